@@ -1,4 +1,4 @@
-// What the Bus port promises, in both worlds.
+// Conformance spec for the NATS and in-memory Bus adapters.
 
 import { decode, encode, HEADER, respondError } from '../../messaging/envelope.ts';
 import type { Bus, Message } from '../../messaging/ports.ts';
@@ -30,7 +30,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     return { arrivals, subscription };
   };
 
-  test('carries a request with its headers there and the answer back', async () => {
+  test("delivers a request and its reply with their headers", async () => {
     b.subscribe(`${topic}.*`, (message) => {
       message.respond(text(`${message.subject} ${read(message.data)}`), {
         Seen: message.headers['Troupe-Id']!,
@@ -46,7 +46,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
   });
 
   test.each(['$JS.API.STREAM.DELETE.KV_x', 'troupe.x.node.n1.stop', 'a.*', '>', 'a..b', 'x'.repeat(2_040)])(
-    'answers nobody at %s',
+    "does not reply to the unsafe reply subject %s",
     async (reply) => {
       const heard = await listen(b, '>');
       const asked = await listen(b, `${topic}.ask`);
@@ -54,17 +54,17 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       const [message] = await asked.arrivals.count(1);
       expect(message!.reply).toBeUndefined();
       message!.respond(text('an answer'));
-      // Comes after the answer, had there been one.
+      // This would arrive after the reply, if one had been sent.
       b.publish(`${topic}.last`, text('last'));
       const all = await heard.arrivals.until((some) => some.some((one) => read(one.data) === 'last'));
       expect(all.filter((one) => read(one.data) === 'an answer')).toEqual([]);
       for (const { subscription } of [heard, asked]) subscription.unsubscribe();
-      // Else the server might still count somebody who listens to everything in the next spec.
+      // Otherwise the server might still count the wildcard subscription in the next spec.
       await b.flush();
     },
   );
 
-  test('says UNAVAILABLE when nobody listens and TIMEOUT when nobody answers', async () => {
+  test("fails a request with UNAVAILABLE without responders and with TIMEOUT without a reply", async () => {
     expect(await codeOf(a.request(topic, text(''), { timeoutMs: 30_000 }))).toBe('UNAVAILABLE');
     await listen(b, topic);
     expect(await codeOf(a.request(topic, text(''), { timeoutMs: 50 }))).toBe('TIMEOUT');
@@ -79,7 +79,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     ['a.b', 'a.b.c', false],
     ['a.b.c', 'a.b.c', true],
     ['*.*.>', 'a.b.c', true],
-  ])('the pattern %s and the subject %s: %s', async (pattern, subject, matches) => {
+  ])("matches the pattern %s against the subject %s: %s", async (pattern, subject, matches) => {
     const { arrivals } = await listen(b, `${topic}.${pattern}`);
     const last = await listen(b, `${topic}.last`);
     a.publish(`${topic}.${subject}`, text('x'));
@@ -88,7 +88,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(arrivals.all.length).toBe(matches ? 1 : 0);
   });
 
-  test('gives each message to one member of a group and to everybody without a group', async () => {
+  test("delivers each message to one member of a queue group and to every plain subscriber", async () => {
     const members = [await listen(a, topic, 'g'), await listen(b, topic, 'g')];
     const alone = await listen(b, topic);
     for (let index = 0; index < 100; index += 1) a.publish(topic, text(String(index)));
@@ -99,7 +99,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(Math.min(...counts)).toBeGreaterThan(10);
   });
 
-  test('keeps the order of one sender and subject', async () => {
+  test("preserves the order of one publisher on one subject", async () => {
     const { arrivals } = await listen(b, topic);
     for (let index = 0; index < 1_000; index += 1) a.publish(topic, text(String(index)));
     const all = await arrivals.count(1_000);
@@ -108,7 +108,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     );
   });
 
-  test('delivers a copy, later than the call that sent it', async () => {
+  test("delivers a copy of the payload asynchronously", async () => {
     const { arrivals } = await listen(a, topic);
     const data = text('before');
     a.publish(topic, data);
@@ -127,7 +127,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(arrivals.all).toEqual([]);
   });
 
-  test('a drained subscription hands over what had been sent, and nothing that comes later', async () => {
+  test("delivers pending messages to a draining subscription, but no later ones", async () => {
     const heard = await listen(b, topic);
     for (let index = 0; index < 500; index += 1) a.publish(topic, text(String(index)));
     await a.flush();
@@ -135,13 +135,13 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(heard.arrivals.all.map((one) => read(one.data))).toEqual(
       Array.from({ length: 500 }, (_, index) => String(index)),
     );
-    // Nobody listens any more, and who asks hears that at once.
+    // The subscription is removed, so a request fails immediately with no responders.
     expect(await codeOf(a.request(topic, text('late'), { timeoutMs: 30_000 }))).toBe('UNAVAILABLE');
     await heard.subscription.drain();
     expect(heard.arrivals.all.length).toBe(500);
   });
 
-  test('carries what just fits and refuses what does not with TOO_LARGE', async () => {
+  test("delivers a payload at the size limit and rejects a larger one with TOO_LARGE", async () => {
     const { arrivals } = await listen(b, topic);
     const limit = a.maxPayloadBytes;
     expect(limit).toBe(8 * 1_048_576);
@@ -157,25 +157,25 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     await arrivals.count(2);
   });
 
-  test.each(['', 'a b', 'a..b', 'a.', 'a.*', 'a.>', '.a'])('refuses to send to "%s"', async (subject) => {
+  test.each(['', 'a b', 'a..b', 'a.', 'a.*', 'a.>', '.a'])("rejects the invalid subject \"%s\"", async (subject) => {
     expect(() => a.publish(subject, text(''))).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
     expect(await codeOf(a.request(subject, text(''), { timeoutMs: 100 }))).toBe('BAD_REQUEST');
   });
 
-  test('refuses a header with a line break', () => {
+  test("rejects a header with a line break", () => {
     expect(() => a.publish(topic, text(''), { A: 'b\r\nC: d' })).toThrow(
       expect.objectContaining({ code: 'BAD_REQUEST' }),
     );
   });
 
-  describe('a stream of answers', () => {
+  describe("streamed replies", () => {
     const options = { idleMs: 3_000 };
     const serve = async (act: (message: Message) => void) => {
       b.subscribe(topic, act);
       await b.flush();
     };
 
-    test('yields all answers in order and ends', async () => {
+    test("yields all replies in order and ends", async () => {
       await serve((message) => {
         for (let index = 0; index < 100; index += 1) message.respond(text(String(index)));
         message.respond(text(''), { [HEADER.end]: 'ok' });
@@ -185,7 +185,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       expect(got).toEqual(Array.from({ length: 100 }, (_, index) => index));
     });
 
-    test('throws the error it ends with', async () => {
+    test("throws the error in the final message", async () => {
       const status = new TroupeError('NOT_FOUND', 'pods "x" not found').toStatus();
       await serve((message) => {
         message.respond(text('1'));
@@ -199,7 +199,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       expect(got).toEqual(['1']);
     });
 
-    test('tells the answering side when its reader leaves', async () => {
+    test("notifies the responder when the consumer stops reading", async () => {
       const cancelled = new Arrivals<string>();
       await serve((message) => {
         b.subscribe(`${message.reply}.cancel`, (cancel) => cancelled.add(cancel.subject.slice(-7)));
@@ -223,7 +223,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       expect(count).toBe(1);
     });
 
-    test('fails with TIMEOUT in silence and UNAVAILABLE when nobody listens', async () => {
+    test("fails with TIMEOUT when idle and with UNAVAILABLE without responders", async () => {
       const first = (subject: string, idleMs: number) =>
         a.stream(subject, text(''), { idleMs })[Symbol.asyncIterator]().next();
       expect(await codeOf(first(topic, 1_000))).toBe('UNAVAILABLE');
@@ -232,7 +232,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     });
   });
 
-  describe('a micro service', () => {
+  describe("NATS micro service", () => {
     const describeService = (name: string) => ({
       name,
       version: '1.2.3',
@@ -241,7 +241,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       endpoints: [{ name: 'add', subject: `${name}.add.*`, metadata: { answer: 'json' } }],
     });
 
-    test('answers, shares its load, and shows itself as ADR-32 says', async () => {
+    test("replies, balances load, and serves PING, INFO and STATS as in ADR-32", async () => {
       const name = `svc${number}`;
       const answered = [0, 0];
       const services = [a, b].map((bus, index) =>
@@ -292,7 +292,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     });
   });
 
-  test('tells when the server goes and comes, fails what is under way, and listens again by itself', async () => {
+  test("reports disconnect and reconnect, fails requests in flight, and resubscribes", async () => {
     const { arrivals } = await listen(b, topic);
     const seen: string[] = [];
     const stop = a.onStatus((status) => seen.push(status));
@@ -318,7 +318,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(seen.at(-1)).toBe('connected');
   });
 
-  test('a closed bus serves nobody', async () => {
+  test("fails requests and stops receiving after close", async () => {
     const { bus } = await world.client('c');
     const { arrivals } = await listen(bus, topic);
     const seen: string[] = [];
@@ -330,7 +330,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(bus.status).toBe('closed');
     expect(seen).toEqual(['closed']);
     expect(await codeOf(bus.request(topic, text(''), { timeoutMs: 500 }))).toBe('UNAVAILABLE');
-    // The server may hear of the end a little later than we do; then a request is lost, and the next finds nobody.
+    // The server may notice the close late. A request then times out, and the next finds no responders.
     const ask = () => codeOf(a.request(topic, text(''), { timeoutMs: 500 }));
     let code = await ask();
     for (let again = 0; code === 'TIMEOUT' && again < 5; again += 1) code = await ask();
@@ -345,7 +345,7 @@ interface Stats {
   readonly last_error?: string;
 }
 
-/** The ids of both members of a service. */
+/** Returns the IDs of both instances of a service. */
 async function allIds(bus: Bus, name: string): Promise<string[]> {
   const ids = new Set<string>();
   for await (const answer of bus.stream(`$SRV.PING.${name}`, text(''), { idleMs: 2_000 })) {

@@ -1,4 +1,4 @@
-// One body for the control groups of pods in memory and on this machine.
+// Conformance spec for the real and in-memory Cgroups adapters.
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { MemoryCgroups } from '../../actors/node/drivers/runtime/memory-cgroups.ts';
@@ -19,12 +19,12 @@ describe.each(
     ['in memory', () => new MemoryCgroups()],
     ['on this machine', () => podCgroups()],
   ]),
-)('control groups %s', (_, open) => {
+)("cgroups %s", (_, open) => {
   const cgroups = open();
 
   afterAll(() => cgroups.remove(GROUP));
 
-  test('hold the bounds that were set last, until they are removed with all below them', async () => {
+  test("keeps the latest limits until the cgroup or its parent is removed", async () => {
     const group = `${GROUP}/pod1`;
     expect(await cgroups.boundsOf(group)).toBeUndefined();
     await cgroups.bound(group, free);
@@ -41,7 +41,7 @@ describe.each(
     await cgroups.remove(group);
   });
 
-  test('the root is never touched', async () => {
+  test("refuses to limit or remove the root cgroup", async () => {
     for (const group of ['/', '/..', 'a/../..']) {
       await expect(cgroups.bound(group, free)).rejects.toThrow('root control group');
       await expect(cgroups.remove(group)).rejects.toThrow('root control group');
@@ -50,8 +50,8 @@ describe.each(
 });
 
 describeReal('the real side', () => {
-  /** This machine has version 1; the files of version 2 are put where the kernel would have them. */
-  test('version 2: one tree, weights, and controllers handed down', async () => {
+  /** Uses a fake cgroup v2 tree in a temporary directory, so that the spec also runs on cgroup v1. */
+  test("writes cgroup v2 weights and limits, and enables the controllers in ancestors", async () => {
     const root = await mkdtemp('/tmp/troupe-cgroup2-');
     const put = async (file: string) => {
       await mkdir(path.dirname(path.join(root, file)), { recursive: true });

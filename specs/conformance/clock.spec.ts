@@ -1,4 +1,4 @@
-// What the Clock port promises, of the machine's clock and of the one that specs move by hand.
+// Conformance spec for the system clock and the manual clock.
 import { ManualClock } from '../../messaging/memory/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
@@ -11,11 +11,11 @@ const CLOCKS: [string, Clock, <T>(promise: Promise<T>) => Promise<T>][] = [
 ];
 
 describe.each(selectSides(CLOCKS))('the %s clock', (_name, clock, run) => {
-  test('runs timers by time, and those of one time in the order they were made', async () => {
+  test("runs timers in time order, and simultaneous timers in creation order", async () => {
     const seen: string[] = [];
     await run(
       new Promise<void>((resolve) => {
-        // Times far apart: a process that stands still in between does not change their order.
+        // The delays are far apart, so that a stalled process does not reorder them.
         clock.after(0, () => seen.push('0'));
         clock.after(50, () => seen.push('50 first'));
         clock.after(50, () => seen.push('50 second'));
@@ -27,7 +27,7 @@ describe.each(selectSides(CLOCKS))('the %s clock', (_name, clock, run) => {
     expect(seen).toEqual(['now', '0', '50 first', '50 second', '100']);
   });
 
-  test('does not run what was cancelled', async () => {
+  test("does not run a cancelled timer", async () => {
     const seen: string[] = [];
     const first = clock.after(5, () => seen.push('first'));
     const second = clock.after(0, () => seen.push('second'));
@@ -50,7 +50,7 @@ describe.each(selectSides(CLOCKS))('the %s clock', (_name, clock, run) => {
     expect(clock.monotonic() - since).toBeLessThan(30_000);
   });
 
-  test('only ever grows', async () => {
+  test("never moves monotonic time backwards", async () => {
     const readings: number[] = [];
     for (let index = 0; index < 5; index += 1) {
       readings.push(clock.monotonic());

@@ -1,4 +1,4 @@
-// One body for both sides of the DiskUsage port. The real side mounts a disk of its own, so it needs root.
+// Conformance spec for the DiskUsage adapters. The real one mounts a tmpfs, so it needs root.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ const CAPACITY = 8 * MIB;
 interface Side {
   readonly disk: DiskUsage;
   readonly mountpoint: string;
-  /** Puts a file of so many bytes on the disk, as far as it has room. */
+  /** Writes a file of this size, or as much of it as fits. */
   fill(name: string, bytes: number): Promise<void>;
   close(): Promise<void>;
 }
@@ -62,14 +62,14 @@ describe.each(selectSides(Object.keys(sides)))('the disk usage port: %s', (name)
 
   afterEach(() => side.close());
 
-  test('an empty disk has all its bytes to give', async () => {
+  test("reports the full capacity of an empty disk as available", async () => {
     expect(await side.disk.space(side.mountpoint)).toEqual({
       capacityBytes: CAPACITY,
       availableBytes: CAPACITY,
     });
   });
 
-  test('what is written is no longer available, asked of any path on the disk', async () => {
+  test("subtracts written bytes from the available space, for any path on the disk", async () => {
     await side.fill('a', 3 * MIB);
     const space = { capacityBytes: CAPACITY, availableBytes: 5 * MIB };
     expect(await side.disk.space(side.mountpoint)).toEqual(space);
@@ -79,12 +79,12 @@ describe.each(selectSides(Object.keys(sides)))('the disk usage port: %s', (name)
     expect((await side.disk.space(side.mountpoint)).availableBytes).toBe(6 * MIB);
   });
 
-  test('a full disk has nothing available, never less', async () => {
+  test("reports 0 bytes available on a full disk", async () => {
     await side.fill('a', 9 * MIB);
     expect((await side.disk.space(side.mountpoint)).availableBytes).toBe(0);
   });
 
-  test('a path that is not there is an error', async () => {
+  test("fails with ENOENT for a missing path", async () => {
     await expect(side.disk.space(`${side.mountpoint}-nowhere`)).rejects.toThrow('ENOENT');
     await expect(side.disk.space('')).rejects.toThrow('ENOENT');
   });

@@ -1,4 +1,4 @@
-// The ports at which a machine is asked about its pods: one body for the real ones and their twin.
+// Conformance spec for the real and in-memory servers of health check node ports.
 import { createServer } from 'node:net';
 import { MemoryHealthDoors } from '../../actors/node/drivers/health/memory.ts';
 import { realHealthDoors } from '../../actors/node/drivers/health/real.ts';
@@ -7,7 +7,7 @@ import { selectSides } from '../support/sides.ts';
 
 interface DoorsWorld {
   readonly doors: HealthDoors;
-  /** Status, a header and body; undefined: nobody takes the connection. */
+  /** Returns the status, one header and the body, or undefined if the connection is refused. */
   ask(port: number): Promise<unknown[] | undefined>;
 }
 
@@ -41,7 +41,7 @@ test.each(
     ['real', real],
     ['memory', memory],
   ] as const),
-)('%s: what is answered is what holds then; a port is one’s, and free afterwards', async (_, make) => {
+)("%s: serves the current status, holds its port exclusively and releases it on close", async (_, make) => {
   const { doors, ask } = make();
   const port = await freePort();
   let status: 200 | 503 = 200;

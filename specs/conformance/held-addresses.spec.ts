@@ -1,5 +1,5 @@
-// One body for both sides of the HeldAddresses port: what a machine answers for beside its own addresses. The real side
-// works in network namespaces of its own with real sockets, so it needs root and changes nothing of the machine.
+// Conformance spec for the HeldAddresses adapters, which announce load balancer IPs. The real one runs in private
+// network namespaces with real sockets, so it needs root and does not change the machine.
 import { HELD_SECONDS, MemoryHeldAddresses } from '../../actors/node/drivers/network/held-addresses.ts';
 import { deviceOf } from '../../actors/node/drivers/network/ipvs/device.ts';
 import { RealHeldAddresses } from '../../actors/node/drivers/network/real-held-addresses.ts';
@@ -9,7 +9,7 @@ import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';
 import { describeReal, RUNS_REAL, selectSides } from '../support/sides.ts';
 
-// Many small programs are run, each of which takes its time on a busy machine.
+// The specs spawn many programs, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
 const [ONE, OTHER] = ['192.0.2.50', '192.0.2.51'];
@@ -23,18 +23,18 @@ afterAll(() => world?.close());
 const real = (bridge = BRIDGE, address: string = ADDRESS.node, run = world.run) =>
   new RealHeldAddresses({ bridge, cluster: 'dev', address, run });
 
-/** Whether packets get to the machine, which refuses them also where a server of its own listens. */
+/** Whether packets reach the machine, which rejects them even on a port where a local server listens. */
 async function answers(to: string): Promise<boolean> {
   const [answer] = await world.ask({ from: 'outside', to, port: PORT, isHopeless: true });
   return answer === 'refused';
 }
 
-/** A busy machine may need longer than a hopeless question is waited with. */
+/** Retries, because a busy machine can exceed the short timeout of a request that is expected to fail. */
 const untilAnswers = (to: string) =>
   until(`${to} is answered for`, async () => (await answers(to)) || undefined);
 
 describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) => {
-  test('a machine answers for those that it keeps, and no others', async () => {
+  test("announces exactly the requested addresses", async () => {
     const memory = new MemoryHeldAddresses();
     const held = name === 'memory' ? memory : real();
     const answering = async () => {
@@ -54,7 +54,7 @@ describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) =>
 });
 
 test.each(selectSides(['memory', 'kernel']))(
-  'held addresses: %s: who can take none says so, and lets go',
+  "held addresses: %s: reports a failure to add an address and still removes stale ones",
   async (name) => {
     const memory = new MemoryHeldAddresses();
     const isMemory = name === 'memory';
@@ -79,7 +79,7 @@ test.each(selectSides(['memory', 'kernel']))(
 );
 
 describeReal('the real side', () => {
-  test('to look whether it could answer changes nothing; a machine whose address no link bears could not', async () => {
+  test("checks without changing rules, and fails if no interface has the node address", async () => {
     const rules = async () => (await world.run('nft', ['list', 'ruleset'])).stdout;
     const before = await rules();
     await real().check();
@@ -90,7 +90,7 @@ describeReal('the real side', () => {
     await away.keep([]);
   });
 
-  test('the Service is reached there, and no server of the machine’s own, over TCP and UDP', async () => {
+  test("exposes the Service but not the servers of the machine on the address, over TCP and UDP", async () => {
     const targets = [{ ip: ADDRESS.p1, port: PORT, isLocal: true }];
     const routes = (['tcp', 'udp'] as const).map((protocol) =>
       portRoute('web', { protocol, targets, balancerIPs: [ONE!], nodePort: 30_080 }),
@@ -107,9 +107,9 @@ describeReal('the real side', () => {
     await real().keep([]);
   });
 
-  test('an address that ip_vs has on its device is answered for on the link', async () => {
+  test("announces an address that is also on the IPVS dummy interface", async () => {
     const device = deviceOf(BRIDGE);
-    // One that no neighbour has heard of.
+    // An address that is in no neighbour's ARP cache.
     const third = '192.0.2.52';
     await world.run('ip', ['link', 'add', device, 'type', 'bridge']);
     await world.run('ip', ['address', 'add', `${third}/32`, 'dev', device]);
@@ -122,11 +122,11 @@ describeReal('the real side', () => {
     await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '0\n');
   });
 
-  test('neighbours that know another machine by an address learn of its move', async () => {
+  test("updates the ARP caches of neighbours when an address moves to this machine", async () => {
     const neighbour = (...words: string[]) => world.runAt('outside', 'ip', ['neigh', ...words]);
     await neighbour('replace', ONE!, 'lladdr', '02:00:00:00:00:01', 'dev', 'eth0', 'nud', 'stale');
     await real().keep([ONE!]);
-    // The kernel does not believe that an address moves twice within a second; it is asked for three times.
+    // The kernel ignores a second ARP update within a second, but the request is sent three times.
     await until('it is known anew', async () =>
       (await neighbour('show', ONE!)).stdout.includes('02:00:00:00:00:01') ? undefined : true,
     );
@@ -134,14 +134,14 @@ describeReal('the real side', () => {
     await real().keep([]);
   });
 
-  test('the kernel drops by itself what no agent keeps any more', async () => {
+  test("lets the kernel expire an address that is not renewed", async () => {
     const leftSeconds = async () => {
       const { stdout } = await world.run('ip', ['-j', '-4', 'address', 'show', 'dev', 'up0']);
       return JSON.parse(stdout)[0].addr_info.find((one: any) => one.local === ONE)?.valid_life_time;
     };
     await real().keep([ONE!]);
     expect(await leftSeconds()).toBeLessThanOrEqual(HELD_SECONDS);
-    // As time passes.
+    // Shorten the lifetime to simulate elapsed time.
     const how = `metric ${routeMetric(BRIDGE)} valid_lft 2 preferred_lft 2`;
     const shorten = () => world.run('ip', `address change ${ONE}/32 dev up0 ${how}`.split(' '));
     await shorten();
@@ -154,7 +154,7 @@ describeReal('the real side', () => {
     await real().keep([]);
   });
 
-  test('addresses of users and of other nodes on the machine stay', async () => {
+  test("preserves addresses of users and of other nodes on the machine", async () => {
     await world.run('ip', ['address', 'add', `${OTHER}/32`, 'dev', 'up0']);
     const other = real('troupe999999999');
     await other.keep([ONE!]);

@@ -1,4 +1,4 @@
-// One body for both sides of the MachineLevels port.
+// Conformance spec for the real and in-memory MachineLevels adapters.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -43,14 +43,14 @@ const sides: Record<string, () => Promise<Side>> = {
   },
 };
 
-describe.each(selectSides(Object.keys(sides)))('the levels of a machine: %s', (name) => {
+describe.each(selectSides(Object.keys(sides)))("machine resource levels: %s", (name) => {
   let side: Side;
   beforeEach(async () => {
     side = await sides[name]!();
   });
   afterEach(() => side.close());
 
-  test('tell memory, process ids and the disk; never more than there is, never less than nothing', async () => {
+  test("reports available memory, PIDs and disk space between 0 and the capacity", async () => {
     const levels = await side.levels.read();
     const names = Object.keys(levels);
     expect(names).toEqual(expect.arrayContaining(['memory.available', 'pid.available', 'nodefs.available']));
@@ -61,7 +61,7 @@ describe.each(selectSides(Object.keys(sides)))('the levels of a machine: %s', (n
     }
   });
 
-  test('the capacity stays when something is used up', async () => {
+  test("keeps the capacity constant when space is used", async () => {
     const before = (await side.levels.read())['nodefs.available']!;
     await side.write();
     const after = (await side.levels.read())['nodefs.available']!;
@@ -70,7 +70,7 @@ describe.each(selectSides(Object.keys(sides)))('the levels of a machine: %s', (n
 });
 
 describeReal('the real side', () => {
-  test('a place that is not there is told nothing of', async () => {
+  test("omits the signals of file systems that cannot be read", async () => {
     const levels = realLevels({
       nodePath: '/nowhere/at/all',
       imagePath: () => Promise.reject(new Error('the runtime is away')),

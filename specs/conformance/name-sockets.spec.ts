@@ -1,4 +1,4 @@
-// Sockets for names: one body for the real ones and their twin.
+// Conformance spec for the real and in-memory DNS sockets.
 import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
 import { MemoryNameSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
 import { RealNameSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
@@ -11,7 +11,7 @@ const worlds: Record<string, () => NameSockets> = {
   memory: () => new MemoryNameSockets(clock),
 };
 
-describe.each(selectSides(Object.keys(worlds)))('%s', (world) => {
+describe.each(selectSides(Object.keys(worlds)))("DNS sockets: %s", (world) => {
   let sockets: NameSockets;
   let listener: NameListener;
 
@@ -40,34 +40,34 @@ describe.each(selectSides(Object.keys(worlds)))('%s', (world) => {
           .startsWith(more.wanted ?? ''),
     });
 
-  test.each(['udp', 'tcp'] as const)('a question by %s is answered', async (way) => {
+  test.each(['udp', 'tcp'] as const)("answers a query over %s", async (way) => {
     expect(Buffer.from(await ask('hello', way)).toString()).toBe(`${way} hello`);
   });
 
-  test('many at a time are each answered', async () => {
+  test("answers 100 concurrent queries", async () => {
     const questions = Array.from({ length: 100 }, (_, index) => `q${index}`);
     const answers = await Promise.all(questions.map((one, index) => ask(one, index % 2 ? 'tcp' : 'udp')));
     expect(answers.map((one) => Buffer.from(one).toString().slice(4))).toEqual(questions);
   });
 
-  test('TCP carries what no datagram does', async () => {
+  test("carries a 60 KB message over TCP", async () => {
     const long = 'x'.repeat(60_000);
     expect((await ask(long, 'tcp')).length).toBe(60_004);
   });
 
-  test('silence is TIMEOUT, and so is what is no answer', async () => {
+  test("fails with TIMEOUT if there is no response or only a mismatched one", async () => {
     expect(await codeOf(ask('silence', 'udp', { timeoutMs: 50 }))).toBe('TIMEOUT');
     expect(await codeOf(ask('silence', 'tcp', { timeoutMs: 50 }))).toBe('TIMEOUT');
     expect(await codeOf(ask('hello', 'udp', { timeoutMs: 50, wanted: 'other' }))).toBe('TIMEOUT');
   });
 
-  test('where nobody listens it is UNAVAILABLE', async () => {
+  test("fails with UNAVAILABLE if no server listens", async () => {
     await listener.close();
     expect(await codeOf(ask('hello', 'tcp'))).toBe('UNAVAILABLE');
     expect(await codeOf(ask('hello', 'udp'))).toBe('UNAVAILABLE');
   });
 
-  test('a place is taken once, and free when its listener is closed', async () => {
+  test("holds its port exclusively until the listener is closed", async () => {
     const again = () =>
       sockets.listen(
         listener.place,

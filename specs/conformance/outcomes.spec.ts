@@ -1,4 +1,5 @@
-// The errors of the Bus and Bucket ports state what happened, also when the server is lost with hundreds of calls in flight.
+// Checks that the errors of the Bus and Bucket ports match the actual outcome, even when the server is lost with
+// hundreds of calls in flight.
 import { NEVER } from '../../messaging/buckets.ts';
 import { clock, codeOf, read, type TwinWorld, text, untilStatus, WORLDS } from './worlds.ts';
 

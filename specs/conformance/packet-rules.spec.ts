@@ -1,5 +1,5 @@
-// One body for both sides of the PacketRules port: what becomes of packets under given routes. The real side works in
-// network namespaces of its own with real sockets, so it needs root and changes nothing of the machine.
+// Conformance spec for the PacketRules adapters: how packets are routed for given Service routes. The real one runs in
+// private network namespaces with real sockets, so it needs root and does not change the machine.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,7 +29,7 @@ import {
 } from '../support/packet-world.ts';
 import { describeReal, RUNS_MEMORY, RUNS_REAL } from '../support/sides.ts';
 
-// Many small programs are run, each of which takes its time on a busy machine.
+// The specs spawn many programs, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
 if (RUNS_MEMORY) describePacketRules('memory', async () => memoryWorld());
@@ -62,7 +62,7 @@ describeReal('in the kernel', () => {
     world.written.length = 0;
   });
 
-  test('an agent that has just started writes nothing where all is as it was, and clients stay with their pods', async () => {
+  test("writes nothing after an agent restart with unchanged routes, and preserves session affinity", async () => {
     const kept = routesOf(
       route({ affinitySeconds: 600, nodePort: NODE_PORT, isOutsideLocal: true, externalIPs: ['10.96.7.1'] }),
       route({ protocol: 'udp', targets: [], nodePort: NODE_PORT }),
@@ -85,7 +85,7 @@ describeReal('in the kernel', () => {
     expect(counted(await world.ask(asked))).toEqual(before);
   });
 
-  test('who goes on sending over UDP does not reach a pod by a Service that went while no agent was there', async () => {
+  test("rejects an ongoing UDP flow to a Service that was deleted while the agent was down", async () => {
     const asked = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'alone' } as const;
     await open().keep(OWN, routesOf(route(), route({ protocol: 'udp', targets: [target('p1')] })));
     expect(counted(await world.ask(asked))).toEqual({ p1: 1 });
@@ -93,7 +93,7 @@ describeReal('in the kernel', () => {
     expect(await world.ask(asked)).toEqual(['refused']);
   });
 
-  test('what differs from what an earlier agent left is all that is written', async () => {
+  test("writes only the differences from the rules of the previous agent", async () => {
     await open().keep(OWN, many(3));
     world.written.length = 0;
     await open().keep(OWN, new Map([...many(3), ...many(1, [target('p2')])]));
@@ -104,7 +104,7 @@ describeReal('in the kernel', () => {
     expect(world.written[0]).toContain('mod 1 map { 0 : 10.244.1.3 . 8080 }');
   });
 
-  test('of 1,000 Services with 10 endpoints each, a change writes what it changes', async () => {
+  test("rewrites only the changed Service among 1,000 with 10 endpoints each", async () => {
     const ten = Array.from({ length: 10 }, (_, index) => ({ ...target('p1'), ip: `10.244.2.${1 + index}` }));
     const rules = open();
     const id = 'default/s999/tcp/80';
@@ -132,7 +132,7 @@ describeReal('in the kernel', () => {
     ['a rule more', ['insert', 'rule', 'ip', tableOf(BRIDGE), 'svc/default/s1/tcp/80', 'drop']],
     ['a hook is empty', ['flush', 'chain', 'ip', tableOf(BRIDGE), 'lead-incoming']],
     ['the table is gone', ['delete', 'table', 'ip', tableOf(BRIDGE)]],
-  ])('it is noticed and put right when %s', async (_what, harm) => {
+  ])("detects and repairs drift when %s", async (_what, harm) => {
     const rules = open();
     await rules.keep(OWN, many(3));
     const before = await tables();
@@ -143,7 +143,7 @@ describeReal('in the kernel', () => {
     expect((await tables()).split('\n').sort()).toEqual(before.split('\n').sort());
   });
 
-  test('pods bear the address of their node outside, also after somebody has emptied the packet filter', async () => {
+  test("masquerades outgoing pod traffic, and restores the rule after the ruleset is flushed", async () => {
     const rules = new NodeRules(open(), new Masquerade(BRIDGE, world.run));
     const outside = { from: 'p1', to: ADDRESS.outside, port: PORT } as const;
     await rules.keep(OWN, many(1));
@@ -158,14 +158,14 @@ describeReal('in the kernel', () => {
       expect(await rules.isIntact()).toBe(false);
       await rules.keep(OWN, many(1));
     }
-    // Something changes before anybody has looked.
+    // The routes change before the flush is detected.
     await world.flush();
     await expect(rules.keep(OWN, many(2))).rejects.toMatchObject({ code: 'SETUP' });
     await rules.keep(OWN, many(2));
     expect(await world.ask(outside)).toEqual([{ by: 'outside', kept: false }]);
   });
 
-  test('nftables that refuses leaves all as it was, and is asked again', async () => {
+  test("keeps the old rules when nftables rejects an update, and succeeds on a later attempt", async () => {
     const failing: string[] = [];
     const rules = new RealPacketRules({
       bridge: BRIDGE,
@@ -190,11 +190,11 @@ describeReal('in the kernel', () => {
   });
 
   test.each([
-    // What has been written to a pipe whose writer is gone.
+    // Simulates a partial script in a pipe whose writer died.
     ['it hands them over', (input?: string) => [input?.slice(0, 65_536)]],
     ['nft reads them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.02']],
     ['nft writes them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.2']],
-  ])('an agent that dies while %s leaves the old rules or the new ones', async (_when, dying) => {
+  ])("leaves either the old or the new rules if the agent dies while %s", async (_when, dying) => {
     await open().keep(OWN, many(3));
     const directory = await mkdtemp(join(tmpdir(), 'troupe-rules-'));
     const run: Run = (program, args, input) => {
@@ -210,7 +210,7 @@ describeReal('in the kernel', () => {
     await rm(directory, { recursive: true });
   });
 
-  test('tables of other nodes and of users are never touched, not even by removal', async () => {
+  test("never changes tables of other nodes or users, even on removal", async () => {
     await world.run('nft', ['-f', '-'], 'table ip mine { chain mine { ip daddr 10.96.0.1 accept; }; }');
     const other = open('troupe999999999');
     await other.keep('10.244.9.0/24', many(2));
@@ -223,7 +223,7 @@ describeReal('in the kernel', () => {
     expect(await tables()).toBe(before);
   });
 
-  test('without conntrack it says what stays undone', async () => {
+  test("returns a warning for UDP Services if conntrack is not installed", async () => {
     const rules = new RealPacketRules({
       bridge: BRIDGE,
       run: async (program, args, input) =>

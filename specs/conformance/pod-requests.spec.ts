@@ -1,5 +1,4 @@
-// One body for both sides of PodRequests: what arrives at a pod, what comes back, in which words a request fails, that
-// nothing stays open.
+// Conformance spec for the PodRequests adapters: requests, responses, error messages and connection cleanup.
 import { spawn } from 'node:child_process';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createTcp, type Server, type Socket } from 'node:net';
@@ -23,7 +22,7 @@ const clock = systemClock();
 const bytes = (text: string) => new TextEncoder().encode(text);
 const LONG = 'x'.repeat(2_000);
 
-/** What both pods answer: to `/echo` what arrived, to `/slow` nothing in time. */
+/** The response of the test pods. By default it echoes the request. */
 function scripted(method: string, path: string, given: string | undefined, body: string) {
   if (path === '/missing') return { status: 404, body: 'no such page' };
   if (path === '/long') return { status: 200, body: LONG };
@@ -84,7 +83,7 @@ async function real(): Promise<RequestsWorld> {
   };
 }
 
-/** A pod that is a NATS server, with somebody who listens there. */
+/** Starts a NATS server with a subscriber, which plays a pod. */
 async function natsPod(): Promise<{ port: number; remove(): Promise<void> }> {
   const free = createTcp();
   await new Promise<void>((resolve) => free.listen(0, '127.0.0.1', resolve));
@@ -120,7 +119,7 @@ describe.each(
     ['simulated', simulated],
     ['real', real],
   ] as const),
-)('%s', (_name, make) => {
+)("pod requests: %s", (_name, make) => {
   let world: RequestsWorld;
   beforeAll(async () => {
     world = await make();
@@ -142,13 +141,13 @@ describe.each(
     return [status, headers['content-type'], new TextDecoder().decode(body)];
   };
 
-  test('method, path, headers and body arrive; status, headers and body come back', async () => {
+  test("sends the method, path, headers and body, and returns the status, headers and body", async () => {
     const more = { method: 'PUT', headers: { 'x-given': 'yes' }, body: bytes('hello') };
     expect(await ask('/echo?a=1', more)).toEqual([200, 'text/plain', 'PUT /echo?a=1 yes hello']);
     expect(await ask('/missing')).toEqual([404, 'text/plain', 'no such page']);
   });
 
-  test('a message to a pod that speaks NATS, and its answer', async () => {
+  test("sends a request to a pod that runs a NATS server and returns the reply", async () => {
     const { nats, closed } = world.ports;
     const message = (subject: string, more: object = {}) =>
       world.requests.ask({
@@ -172,7 +171,7 @@ describe.each(
     await expect(message('echo', { port: closed })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  test('an answer that is too long is none', async () => {
+  test("fails with TOO_LARGE if the response exceeds the limit", async () => {
     expect((await ask('/long', { mostBytes: LONG.length }))[2]).toBe(LONG);
     await expect(ask('/long', { mostBytes: LONG.length - 1 })).rejects.toMatchObject({
       code: 'TOO_LARGE',
@@ -180,7 +179,7 @@ describe.each(
     });
   });
 
-  test('too late, nobody there, and one that hangs up', async () => {
+  test("reports a timeout, a refused connection and a closed connection", async () => {
     await expect(ask('/slow', { timeoutMs: 50 })).rejects.toMatchObject({
       code: 'TIMEOUT',
       message: `the pod at 127.0.0.1:${world.ports.http} did not respond within 50 ms`,
@@ -193,7 +192,7 @@ describe.each(
     await expect(ask('/', { port: rude })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  test('nothing stays open', async () => {
+  test("leaves no connection open", async () => {
     await ask('/echo');
     const until = clock.monotonic() + 30_000;
     while (world.open() > 0 && clock.monotonic() < until) await clock.sleep(10);

@@ -1,5 +1,5 @@
-// One body for both sides of the PodRoutes port. The real side works in a network namespace of its own, so
-// it needs root and changes nothing of the machine.
+// Conformance spec for the PodRoutes adapters. The real one runs in a private network namespace, so it needs root and
+// does not change the machine.
 import { MemoryPodRoutes } from '../../actors/node/drivers/network/memory-routes.ts';
 import { RealPodRoutes, type Run } from '../../actors/node/drivers/network/real-routes.ts';
 import type { PodRoute, PodRoutes } from '../../actors/node/drivers/network/routes.ts';
@@ -7,7 +7,7 @@ import { vxlanDevice, vxlanIdentifier, vxlanMac } from '../../actors/node/driver
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
-// Many small programs are run, each of which takes its time on a busy machine.
+// The specs spawn many programs, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
 const OWN = '10.244.0.0/24';
@@ -25,14 +25,14 @@ const far = (third: number, last: number): PodRoute => ({
 
 interface Side {
   readonly routes: PodRoutes;
-  /** Somebody else has a route there. */
+  /** Adds a route to this CIDR as another program would. */
   lead(range: string): Promise<void>;
   close(): Promise<void>;
 }
 
 let count = 0;
 
-/** A namespace with one link, and a way to run programs in it. */
+/** Creates a network namespace with one link, and returns functions that run programs in it. */
 async function namespace() {
   count += 1;
   const name = `troupe-spec-${process.pid}-${count}`;
@@ -86,12 +86,12 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
 
   afterEach(() => side.close());
 
-  test('begins with none, and knows what it reaches without a router', async () => {
+  test("starts without routes and reports the directly connected subnets", async () => {
     expect(await side.routes.list()).toEqual([]);
     expect(await side.routes.segments()).toEqual(['192.0.2.0/24']);
   });
 
-  test('keeps what it was told last, of both kinds', async () => {
+  test("replaces the installed direct and VXLAN routes", async () => {
     const { routes } = side;
     await routes.keep(OWN, [near(1, 2), far(2, 3), far(3, 4)]);
     expect(await routes.list()).toEqual([near(1, 2), far(2, 3), far(3, 4)]);
@@ -105,14 +105,14 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
     expect(await routes.list()).toEqual([]);
   });
 
-  test('a peer behind a router that moves is reached where it is now', async () => {
+  test("updates a VXLAN route when the address of its peer changes", async () => {
     const { routes } = side;
     await routes.keep(OWN, [far(2, 3), far(3, 4)]);
     await routes.keep(OWN, [far(2, 4), far(3, 3)]);
     expect(await routes.list()).toEqual([far(2, 4), far(3, 3)]);
   });
 
-  test('routes of others that come first are known, those to other ranges do not matter', async () => {
+  test("reports foreign routes that take precedence and ignores those to other CIDRs", async () => {
     const { routes, lead } = side;
     await routes.keep(OWN, [near(1, 2), far(2, 3), near(3, 4)]);
     const ranges = [1, 2, 3].map((third) => `10.244.${third}.0/24`);
@@ -125,7 +125,7 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
     ]);
   });
 
-  test('one that cannot be is refused, and the others are there', async () => {
+  test("rejects a route with an unreachable gateway and installs the others", async () => {
     const { routes } = side;
     const wrong: PodRoute = { podCIDR: '10.244.7.0/24', via: '203.0.113.7', how: 'direct' };
     await expect(routes.keep(OWN, [near(1, 2), wrong, near(2, 3)])).rejects.toMatchObject({ code: 'SETUP' });
@@ -147,7 +147,7 @@ describeReal('in the kernel', () => {
     await space.close();
   });
 
-  test('only what differs is written', async () => {
+  test("writes only the differences", async () => {
     const routes = open();
     await routes.keep(OWN, [near(1, 2), far(2, 3)]);
     space.written.length = 0;
@@ -159,7 +159,7 @@ describeReal('in the kernel', () => {
     ]);
   });
 
-  test('a route of others comes first by its metric or when it leads to a part, and is shown as ip shows it', async () => {
+  test("reports a foreign route with a lower metric or a longer prefix, in the format of ip route", async () => {
     const routes = open();
     await routes.keep(OWN, [near(1, 2), near(2, 3)]);
     await space.ip('route', 'add', '10.244.1.0/24', 'via', '192.0.2.77', 'metric', '4000000000');
@@ -172,13 +172,13 @@ describeReal('in the kernel', () => {
     ]);
   });
 
-  test('two nodes of a machine are not in each other’s way', async () => {
+  test("reports no conflict between two nodes on one machine", async () => {
     const nodes = [open(), open({ bridge: 'troupe999999999' })];
     for (const routes of nodes) await routes.keep(OWN, [near(1, 2), near(2, 3)]);
     for (const routes of nodes) expect(await routes.foreign(['10.244.1.0/24', '10.244.2.0/24'])).toEqual([]);
   });
 
-  test('what vanished is made again, piece by piece', async () => {
+  test("restores deleted routes, neighbour entries, addresses and devices", async () => {
     const routes = open();
     const wanted = [near(1, 2), far(2, 3)];
     const device = vxlanDevice(bridge);
@@ -197,7 +197,7 @@ describeReal('in the kernel', () => {
     expect(await space.ip('-4', '-br', 'address', 'show', 'dev', device)).toContain('10.244.0.0/32');
   });
 
-  test('routes and devices of others are never touched, not even by removal', async () => {
+  test("never changes routes or devices of other programs and nodes, even on removal", async () => {
     await space.ip('route', 'add', '10.244.1.0/24', 'via', '192.0.2.77');
     await space.ip('route', 'add', '10.99.0.0/16', 'via', '192.0.2.77', 'proto', '84', 'metric', '70');
     const other = open({ bridge: 'troupe999999999', cluster: 'other' });
@@ -213,7 +213,7 @@ describeReal('in the kernel', () => {
     expect(await other.list()).toEqual([near(5, 6), far(6, 7)]);
   });
 
-  test('the device carries the cluster’s identifier, is small enough, learns nothing, and goes when it is not needed', async () => {
+  test("creates the VXLAN device with the cluster VNI, a reduced MTU and no learning, and removes it when unused", async () => {
     const routes = open();
     const device = vxlanDevice(bridge);
     await routes.keep(OWN, [far(2, 3)]);
@@ -225,7 +225,7 @@ describeReal('in the kernel', () => {
     });
     await routes.keep(OWN, [near(1, 2)]);
     expect(await space.ip('-br', 'link')).not.toContain(device);
-    // One that was another's is made anew.
+    // A device with different settings is recreated.
     await space.ip('link', 'add', device, 'type', 'vxlan', 'id', '5', 'dstport', '4789', 'nolearning');
     await routes.keep(OWN, [far(2, 3)]);
     expect(await routes.list()).toEqual([far(2, 3)]);

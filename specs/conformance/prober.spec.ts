@@ -1,4 +1,4 @@
-// One body for both sides of the Prober port: what is answered, in which words an attempt fails, that nothing stays open.
+// Conformance spec for the Prober adapters: responses, failure messages and connection cleanup.
 import { LONGEST_BODY_BYTES } from '../../actors/node/ports/prober.ts';
 import { type ProberWorld, realWorld, simulatedWorld } from '../support/prober-worlds.ts';
 import { selectSides } from '../support/sides.ts';
@@ -8,7 +8,7 @@ describe.each(
     ['simulated', simulatedWorld],
     ['real', realWorld],
   ] as const),
-)('%s', (name, make) => {
+)("prober: %s", (name, make) => {
   let world: ProberWorld;
   beforeAll(async () => {
     world = await make();
@@ -27,22 +27,22 @@ describe.each(
     });
   const at = (port: number, timeoutMs = 30_000) => ({ host: world.host, port, timeoutMs });
 
-  test.each([200, 204, 399, 404, 503])('HTTP: the status %d', async (status) => {
+  test.each([200, 204, 399, 404, 503])("HTTP: returns the status %d", async (status) => {
     expect(await http(`/status/${status}`)).toMatchObject({ status });
   });
 
-  test('HTTP: query and headers arrive', async () => {
+  test("HTTP: sends the query string and headers", async () => {
     const answer = await http('/echo?a=1', { headers: [{ name: 'X-Given', value: 'yes' }] });
     expect(answer).toEqual({ status: 200, body: '/echo?a=1 yes' });
   });
 
-  test('HTTPS: a certificate is not verified', async () => {
+  test("HTTPS: does not verify the certificate", async () => {
     expect(await http('/status/200', { scheme: 'HTTPS', port: world.ports.https })).toMatchObject({
       status: 200,
     });
   });
 
-  test('HTTP: redirections on the same host are followed, not for ever', async () => {
+  test("HTTP: follows at most 10 redirects on the same host", async () => {
     expect(await http('/moved')).toMatchObject({ status: 204 });
     const { host, ports } = world;
     expect(await http('/round')).toEqual({
@@ -50,12 +50,12 @@ describe.each(
     });
   });
 
-  test('HTTP: a long body is read no further than its bound', async () => {
+  test("HTTP: truncates a long body at the limit", async () => {
     const answer = (await http('/long')) as { body: string };
     expect(answer.body.length).toBe(LONGEST_BODY_BYTES);
   });
 
-  test('HTTP: too late, and nobody there', async () => {
+  test("HTTP: reports a timeout and a refused connection", async () => {
     const { host, ports } = world;
     expect(await http('/slow', { timeoutMs: 100 })).toEqual({
       failure:
@@ -67,7 +67,7 @@ describe.each(
     });
   });
 
-  test('TCP: a port that listens, and one that does not', async () => {
+  test("TCP: succeeds for an open port and fails for a closed one", async () => {
     const { host, ports, prober } = world;
     expect(await prober.tcp(at(ports.http))).toBeUndefined();
     expect(await prober.tcp(at(ports.mute))).toBeUndefined();
@@ -76,13 +76,13 @@ describe.each(
     });
   });
 
-  test('gRPC: what the health service says of a service', async () => {
+  test("gRPC: returns the serving status of a service", async () => {
     const { ports, prober } = world;
     expect(await prober.grpc({ ...at(ports.grpc), service: '' })).toEqual({ serving: 'SERVING' });
     expect(await prober.grpc({ ...at(ports.grpc), service: 'ill' })).toEqual({ serving: 'NOT_SERVING' });
   });
 
-  test('gRPC: a server without the health service is said so', async () => {
+  test("gRPC: reports a connection failure for a server that does not speak gRPC", async () => {
     const { ports, prober } = world;
     for (const port of [ports.http, ports.rude]) {
       const answer = await prober.grpc({ ...at(port), service: '' });
@@ -90,7 +90,7 @@ describe.each(
     }
   });
 
-  test('gRPC: too late, and nobody there', async () => {
+  test("gRPC: reports a timeout and a refused connection", async () => {
     const { host, ports, prober } = world;
     expect(await prober.grpc({ ...at(ports.mute, 300), service: '' })).toEqual({
       failure: 'timeout: health rpc did not complete within 0.3s',
@@ -102,7 +102,7 @@ describe.each(
     });
   });
 
-  test('nothing stays open', async () => {
+  test("leaves no connection open", async () => {
     for (let n = 0; n < 50; n += 1)
       await Promise.all([http('/status/200'), world.prober.tcp(at(world.ports.http))]);
     const until = performance.now() + 30_000;

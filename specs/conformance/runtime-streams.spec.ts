@@ -1,4 +1,4 @@
-// The streams of the runtime port, on containerd and on its simulated twin.
+// Conformance spec for exec, attach and port forwarding, on containerd and on the simulated runtime.
 import {
   type ContainerConfig,
   type Process,
@@ -16,7 +16,7 @@ async function all(source: AsyncIterable<Uint8Array>): Promise<Buffer> {
 
 const text = async (source: AsyncIterable<Uint8Array>) => (await all(source)).toString();
 
-/** Reads on until `pattern` is there. */
+/** Reads until the output matches `pattern`. */
 async function until(source: AsyncIterable<Uint8Array>, pattern: RegExp): Promise<string> {
   let read = '';
   for await (const piece of source) {
@@ -26,7 +26,7 @@ async function until(source: AsyncIterable<Uint8Array>, pattern: RegExp): Promis
   throw new Error(`${pattern} did not come, but ${JSON.stringify(read)}`);
 }
 
-/** Succeeds while the command lives, and does not find itself. */
+/** Exits with 0 while `sleep 1234` is running. The pattern does not match this command itself. */
 const LOOK = ['sh', '-c', 'cat /proc/[0-9]*/cmdline | tr "\\0" " " | grep -q "[s]leep 1234"'];
 
 describe.each(
@@ -79,7 +79,7 @@ describe.each(
     expect(await world.remove()).toEqual([]);
   }, 60_000);
 
-  test('a command gives both outputs and its exit code', async () => {
+  test("exec returns stdout, stderr and the exit code", async () => {
     const process = await exec(['sh', '-c', 'echo out; echo err >&2; exit 7']);
     expect(await Promise.all([text(process.stdout), text(process.stderr), process.exited])).toEqual([
       'out\n',
@@ -88,14 +88,14 @@ describe.each(
     ]);
   });
 
-  test('its input can end while its output goes on', async () => {
+  test("exec delivers output after stdin is closed", async () => {
     const process = await exec(['wc', '-c']);
     await process.write(Buffer.from('abc\n'));
     await process.endInput();
     expect([await text(process.stdout), await process.exited]).toEqual(['4\n', 0]);
   });
 
-  test('much goes through it both ways, whole', async () => {
+  test("exec transfers 3 MiB intact in both directions", async () => {
     const much = Buffer.alloc(3 * 1024 * 1024 + 1, 'abcdefg');
     const process = await exec(['cat']);
     const output = all(process.stdout);
@@ -105,7 +105,7 @@ describe.each(
     expect(await process.exited).toBe(0);
   });
 
-  test('who does not read holds up the writer, and nothing is lost', async () => {
+  test("exec blocks the writer while the output is unread, and loses no data", async () => {
     const much = Buffer.alloc(32 * 1024 * 1024, 'x');
     const process = await exec(['cat']);
     let isWritten = false;
@@ -120,7 +120,7 @@ describe.each(
     await writing;
   });
 
-  test('a terminal has a size and one output', async () => {
+  test("exec with a TTY applies the terminal size and merges stderr into stdout", async () => {
     const process = await exec(['sh', '-c', 'read x; stty size; echo got $x >&2'], {
       tty: true,
       stderr: false,
@@ -133,7 +133,7 @@ describe.each(
     expect([error, await process.exited]).toEqual(['', 0]);
   });
 
-  test('a command that is not there is an error in the words of the runtime', async () => {
+  test("exec of a missing command fails with the error message of the runtime", async () => {
     const exited = async (process: Process) => process.exited;
     const failed = exec(['/no/such/program']).then(exited);
     await expect(failed).rejects.toMatchObject({
@@ -145,7 +145,7 @@ describe.each(
   test.each([
     ['without a terminal', { stdin: false }, ['sleep', '1234']],
     ['with a terminal', { tty: true, stderr: false }, ['sh', '-c', 'trap "" HUP; sleep 1234']],
-  ])('a command ends when its streams are closed: %s', async (_what, more, command) => {
+  ])("terminates an exec command when its streams are closed: %s", async (_what, more, command) => {
     const process = await exec(command, more);
     await gone(0);
     process.close();
@@ -153,7 +153,7 @@ describe.each(
     await gone(1);
   });
 
-  /** Asks in the container until the command lives (0) or does not (1). */
+  /** Polls in the container until the command is running (0) or has exited (1). */
   async function gone(wanted: 0 | 1): Promise<void> {
     const end = world.clock.monotonic() + 30_000;
     for (;;) {
@@ -164,7 +164,7 @@ describe.each(
     }
   }
 
-  test('two commands that look alike are told apart', async () => {
+  test("terminates only the closed one of two identical exec commands", async () => {
     const [first, second] = await Promise.all([1, 2].map(() => exec(['cat'])));
     first!.close();
     await expect(first!.exited).rejects.toMatchObject({ code: 'RUNTIME' });
@@ -176,14 +176,14 @@ describe.each(
 
   const streams = { tty: false, stdin: false, stdout: true, stderr: true };
 
-  test('attached, the output of the container is seen, and it goes on afterwards', async () => {
+  test("attach streams the container output, and the container keeps running after detach", async () => {
     const process = await world.runtime.attach({ ...streams, containerId: id });
     expect(await until(process.stdout, /tick\ntick\n/)).toContain('tick');
     process.close();
     expect((await world.runtime.containerStatus(id)).state).toBe('running');
   });
 
-  test('attached with input, the container reads it', async () => {
+  test("attach forwards stdin to the container", async () => {
     const reader = await start('reading', PROGRAMS.reading, { stdin: true });
     const process = await world.runtime.attach({ ...streams, stdin: true, containerId: reader.id });
     await process.write(Buffer.from('to the container\n'));
@@ -192,7 +192,7 @@ describe.each(
     await world.runtime.removePodSandbox(reader.sandbox);
   });
 
-  test('when the container exits, who is attached hears the end', async () => {
+  test("ends the attached streams when the container exits", async () => {
     const brief = await start('brief', PROGRAMS.obedient);
     const process = await world.runtime.attach({ ...streams, containerId: brief.id });
     await world.runtime.stopContainer(brief.id, 0);
@@ -200,7 +200,7 @@ describe.each(
     await world.runtime.removePodSandbox(brief.sandbox);
   });
 
-  test('connections into the pod, many at once', async () => {
+  test("forwards concurrent connections to a pod port", async () => {
     const fetch = async () => {
       const connection = await world.runtime.portForward(sandbox, 80);
       await connection.write(Buffer.from('GET / HTTP/1.0\r\n\r\n'));
@@ -212,7 +212,7 @@ describe.each(
     expect(pages).toEqual(Array.from({ length: 10 }, () => expect.stringMatching(/^HTTP\/1\.\d 200 OK$/)));
   });
 
-  test('a port on which nobody listens is refused', async () => {
+  test("reports a refused connection when forwarding to a closed port", async () => {
     const connection = await world.runtime.portForward(sandbox, 81);
     await expect(connection.failed).rejects.toMatchObject({
       code: 'RUNTIME',
@@ -222,7 +222,7 @@ describe.each(
     connection.close();
   });
 
-  test('what does not run has no streams', async () => {
+  test("refuses streams to unknown or exited containers", async () => {
     const { runtime } = world;
     const kindOf = (promise: Promise<unknown>) => promise.then(() => 'none', runtimeErrorKind);
     const unknown = { ...streams, containerId: 'unknown' };

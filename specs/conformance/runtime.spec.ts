@@ -1,4 +1,4 @@
-// One body for both sides of the runtime port: containerd with crun and CNI on this machine, and its simulated twin.
+// Conformance spec for the runtime port, on containerd with crun and CNI, and on the simulated runtime.
 import {
   type ContainerConfig,
   type RuntimeEvent,
@@ -10,7 +10,7 @@ import { PROGRAMS, type RuntimeWorld, realWorld, simulatedWorld } from '../suppo
 import { selectSides } from '../support/sides.ts';
 
 const BOUND_MS = 20_000;
-// The bounds of the waits must speak first: on a busy machine a restart of containerd takes some seconds.
+// The waits must time out before Jest does. Restarting containerd takes seconds on a busy machine.
 jest.setTimeout(4 * BOUND_MS);
 
 describe.each(
@@ -44,7 +44,7 @@ describe.each(
     expect(await world.remove()).toEqual([]);
   }, 60_000);
 
-  /** Resolves with the first event from place `from` on that fits. */
+  /** Resolves to the first matching event at or after index `from`. */
   function seen(fits: (event: RuntimeEvent) => boolean, from = 0): Promise<RuntimeEvent> {
     return new Promise((resolve, reject) => {
       const look = () => {
@@ -103,12 +103,12 @@ describe.each(
 
   const kindOf = async (promise: Promise<unknown>) => runtimeErrorKind(await failure(promise));
 
-  test('tells its version and that it is ready', async () => {
+  test("reports its version and readiness", async () => {
     expect((await world.runtime.version()).apiVersion).toBe('v1');
     expect(await world.runtime.status()).toEqual({ ready: true, networkReady: true, message: '' });
   });
 
-  test('a sandbox has an address of the pod range, its own, until it is stopped', async () => {
+  test("assigns each sandbox a unique IP from the pod CIDR until it is stopped", async () => {
     const before = world.clock.now();
     const config = pod({ labels: { app: 'a' }, annotations: { note: 'n' } });
     const id = await world.runtime.runPodSandbox(config);
@@ -139,13 +139,13 @@ describe.each(
     await world.runtime.removePodSandbox(other);
   });
 
-  test("a sandbox on the node's network has no address of its own", async () => {
+  test("assigns no IP to a hostNetwork sandbox", async () => {
     const id = await world.runtime.runPodSandbox(pod({ hostname: '', namespaces: { network: 'node' } }));
     expect(await world.runtime.podSandboxStatus(id)).toMatchObject({ ip: undefined, netns: undefined });
     await world.runtime.removePodSandbox(id);
   });
 
-  test('a container that runs: created, running, stopped, removed', async () => {
+  test("reports the status of a container as it is created, started, stopped and removed", async () => {
     const config = pod();
     const sandbox = await world.runtime.runPodSandbox(config);
     const id = await world.runtime.createContainer(
@@ -186,7 +186,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  /** The shell must have set its trap before the signal comes; a command run beside it shows that it got so far. */
+  /** The shell must install its trap before the signal arrives. A completed exec shows that it has had time to. */
   async function settled(id: string): Promise<void> {
     await world.runtime.execSync(id, ['true'], 5);
   }
@@ -194,7 +194,7 @@ describe.each(
   test.each([
     ['succeeding', 0, 'Completed'],
     ['failing', 3, 'Error'],
-  ] as const)('a %s program ends with exit code %d and reason %s', async (program, exitCode, reason) => {
+  ] as const)("a %s program exits with code %d and reason %s", async (program, exitCode, reason) => {
     const { id, sandbox } = await run(program);
     expect(await exitOf(id)).toMatchObject({ exitCode });
     const status = await ended(id);
@@ -202,7 +202,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  /** The event may come some milliseconds before the status says so. */
+  /** Polls for the exited state, which can lag the event by a few milliseconds. */
   async function ended(id: string) {
     const end = world.clock.monotonic() + BOUND_MS;
     for (;;) {
@@ -213,7 +213,7 @@ describe.each(
     }
   }
 
-  test('a container killed for lack of memory says so', async () => {
+  test("reports OOMKilled for a container that exceeds its memory limit", async () => {
     const { id, sandbox } = await run('greedy', { resources: { memoryLimitBytes: 16 * 1024 * 1024 } });
     expect(await exitOf(id)).toMatchObject({ exitCode: 137 });
     expect(await ended(id)).toMatchObject({ exitCode: 137, reason: 'OOMKilled' });
@@ -221,7 +221,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test('a command that is not there is a start error', async () => {
+  test("fails with startError for a missing command", async () => {
     const config = pod();
     const sandbox = await world.runtime.runPodSandbox(config);
     const id = await world.runtime.createContainer(sandbox, container('missing'), config);
@@ -238,7 +238,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test('images: pulled, listed, absent, with a bad name, removed', async () => {
+  test("pulls, lists and removes images, and rejects missing images and invalid names", async () => {
     expect(await world.runtime.imageStatus('busybox')).toMatchObject({
       id: image,
       tags: ['docker.io/library/busybox:latest'],
@@ -264,7 +264,7 @@ describe.each(
     expect(filesystems.map(({ mountpoint }) => mountpoint.startsWith('/'))).toEqual([true]);
   });
 
-  test('what does not heed the stop signal is killed after the grace', async () => {
+  test("kills a container that ignores the stop signal after the grace period", async () => {
     const { id, sandbox } = await run('sleeping');
     const before = world.clock.monotonic();
     await world.runtime.stopContainer(id, 1);
@@ -275,14 +275,14 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test('without grace it is killed at once', async () => {
+  test("kills a container immediately if the grace period is 0", async () => {
     const { id, sandbox } = await run('obedient');
     await world.runtime.stopContainer(id, 0);
     expect(await ended(id)).toMatchObject({ exitCode: 137 });
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test('stopping a sandbox kills what runs in it', async () => {
+  test("kills the containers of a stopped sandbox", async () => {
     const { id, sandbox, config } = await run('obedient');
     const unstarted = await world.runtime.createContainer(
       sandbox,
@@ -298,7 +298,7 @@ describe.each(
     expect(await kindOf(world.runtime.containerStatus(id))).toBe('notFound');
   });
 
-  test('stopping and removing can be repeated, and what is unknown is gone already', async () => {
+  test("stops and removes idempotently, also for unknown IDs", async () => {
     const { id, sandbox } = await run('sleeping');
     for (let round = 0; round < 2; round += 1) await world.runtime.stopContainer(id, 0);
     for (let round = 0; round < 2; round += 1) await world.runtime.removeContainer(id);
@@ -311,14 +311,14 @@ describe.each(
     expect(await world.runtime.listPodSandbox({ id: sandbox })).toEqual([]);
   });
 
-  test('a running container can be removed', async () => {
+  test("removes a running container", async () => {
     const { id, sandbox } = await run('sleeping');
     await world.runtime.removeContainer(id);
     expect(await world.runtime.listContainers({ sandboxId: sandbox })).toEqual([]);
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test('calls on an unknown id say so', async () => {
+  test("fails with notFound for an unknown ID", async () => {
     const { runtime } = world;
     const calls = [
       runtime.podSandboxStatus('unknown'),
@@ -333,7 +333,7 @@ describe.each(
     expect(await Promise.all(calls.map(kindOf))).toEqual(calls.map(() => 'notFound'));
   });
 
-  test('a taken name and attempt tells who has it, so that it can be adopted', async () => {
+  test("returns the existing ID for a duplicate name and attempt, so that it can be adopted", async () => {
     const { id, sandbox, config } = await run('sleeping');
     const sameSandbox = await failure(world.runtime.runPodSandbox(config));
     expect(sameSandbox.details).toMatchObject({ kind: 'alreadyExists', id: sandbox });
@@ -349,7 +349,7 @@ describe.each(
     await world.runtime.removePodSandbox(anew);
   });
 
-  test('lists are narrowed by label, state, sandbox and id', async () => {
+  test("filters lists by label, state, sandbox and ID", async () => {
     const { runtime } = world;
     const labels = { app: 'list', tier: 'one' };
     const config = pod({ labels });
@@ -372,7 +372,7 @@ describe.each(
     await runtime.removePodSandbox(sandbox);
   });
 
-  test('a command run in a container gives its output and exit code, and ends with its time', async () => {
+  test("returns the output and exit code of execSync, and enforces its timeout", async () => {
     const { id, sandbox } = await run('sleeping');
     const result = await world.runtime.execSync(id, ['sh', '-c', 'echo out; echo err >&2; exit 4'], 10);
     expect(result.exitCode).toBe(4);
@@ -383,7 +383,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test('resources can be changed and use is measured while it runs', async () => {
+  test("updates the resources and reports the usage of a running container", async () => {
     const { id, sandbox } = await run('sleeping', { logPath: 'main_0.log' });
     await world.runtime.updateContainerResources(id, { cpuPeriodMicros: 100_000, cpuQuotaMicros: 20_000 });
     await world.runtime.reopenContainerLog(id);
@@ -396,7 +396,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test('killed: calls are unavailable; back: the same processes, true exit codes, and resync', async () => {
+  test("is unavailable while killed, then emits resync and reports surviving containers and exit codes", async () => {
     const lasting = await run('sleeping');
     const passing = await run('brief');
     const before = await world.runtime.containerStatus(lasting.id);
@@ -419,7 +419,7 @@ describe.each(
     for (const { sandbox } of [lasting, passing, later]) await world.runtime.removePodSandbox(sandbox);
   });
 
-  /** The connection may need a moment more than the runtime. */
+  /** Retries while unavailable, because the connection can recover later than the runtime. */
   async function reached<T>(call: () => Promise<T>): Promise<T> {
     const end = world.clock.monotonic() + BOUND_MS;
     for (;;) {

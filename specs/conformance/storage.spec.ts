@@ -1,4 +1,4 @@
-// One body for both sides of the Storage port. The real side mounts, and takes loop devices, so it needs root.
+// Conformance spec for the Storage adapters. The real one uses mounts and loop devices, so it needs root.
 
 import { mkdtemp, open, readdir, readFile, rm, stat, statfs, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -23,11 +23,11 @@ interface Side {
   readonly storage: Storage;
   readonly volumes: Volumes;
   read(path: string): Promise<string | undefined>;
-  /** As a container would. */
+  /** Writes a file as a container would. */
   write(path: string, text: string): Promise<void>;
-  /** What is there: `directory 2777 7` with mode and group, or `device`. */
+  /** Describes a path: `directory 2777 7` with its mode and group, or `device`. */
   look(path: string): Promise<string | undefined>;
-  /** What is mounted, or taken of the machine in another way. */
+  /** Lists the mounts and loop devices that are in use. */
   taken(): Promise<readonly string[]>;
   close(): Promise<void>;
 }
@@ -120,7 +120,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
   }
 
   test.each([LOCAL_PATH, LOOP])(
-    '%s: what one pod writes the next one reads, until it is removed',
+    "%s: keeps data from one pod to the next until the volume is deleted",
     async (kind) => {
       const { storage, volumes } = side;
       const volume = await made(kind);
@@ -150,7 +150,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     },
   );
 
-  test('two pods share what is staged once; the first that leaves takes nothing from the other', async () => {
+  test("shares a staged volume between two pods, and keeps it for one when the other unpublishes", async () => {
     const { storage, volumes } = side;
     const volume = await made(LOOP);
     await storage.stage(volume);
@@ -166,7 +166,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await storage.unstage(volume);
   });
 
-  test('an image holds what was asked for and no more, until it grows', async () => {
+  test("limits an image to its requested size until it is expanded", async () => {
     const { storage, volumes } = side;
     const volume = await made(LOOP);
     const use = async (work: (directory: string) => Promise<void>) => {
@@ -186,7 +186,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await use((directory) => side.write(join(directory, 'large'), large));
   });
 
-  test('a device is given as it is', async () => {
+  test("publishes a block volume as a raw device", async () => {
     const { storage, volumes } = side;
     const volume = await made(LOOP, { volumeMode: 'Block' });
     await storage.stage(volume);
@@ -199,7 +199,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await storage.unstage(volume);
   });
 
-  test('files belong to the group of the pod', async () => {
+  test("applies the fsGroup of the pod to the volume", async () => {
     const { storage, volumes } = side;
     const volume = await made(LOCAL_PATH);
     await storage.stage(volume);
@@ -238,12 +238,12 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     ],
     [LOOP, { parameters: { colour: 'red' } }, 'parameters.colour: troupe.dev/loop has no such parameter'],
     [LOOP, { sizeBytes: 0 }, 'sizeBytes: must be greater than zero'],
-  ])('%s refuses %j', async (kind, more, message) => {
+  ])("%s rejects the request %j", async (kind, more, message) => {
     await expect(side.storage.provision(order(kind, more))).rejects.toThrow(message);
     expect(await side.taken()).toEqual([]);
   });
 
-  test('a hostPath is made when it is missing and nothing is said of it, and is what it has to be', async () => {
+  test("creates a missing hostPath without a type, and checks an explicit type", async () => {
     const { storage, volumes } = side;
     const base = volumes.absolute('host');
     const volume = volumeOf('pv-1', { hostPath: { path: `${base}/made`, type: '' } });
@@ -266,7 +266,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     expect(await side.read(`${base}/made/file`)).toBe('kept');
   });
 
-  test('snapshots are a matter of CSI drivers', async () => {
+  test("rejects snapshot calls for an unregistered CSI driver", async () => {
     const driver = 'none.example.com';
     const take = { name: 's', driver, source: { volumeHandle: 'v' }, parameters: {} };
     const unknown = `driver name ${driver} not found in the list of registered CSI drivers`;
@@ -274,7 +274,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await expect(side.storage.unsnapshot({ name: 's', driver, handle: 'h' })).rejects.toThrow(unknown);
   });
 
-  test('what is not there is said', async () => {
+  test("reports a missing local path and rejects invalid volume names", async () => {
     const gone = volumeOf('pv-1', { local: { path: '/no/such/place' } });
     await expect(side.storage.stage(gone)).rejects.toThrow('path "/no/such/place" does not exist');
     for (const path of ['../out', '/etc']) {
@@ -300,7 +300,7 @@ describeReal('on the machine', () => {
     await side.close();
   });
 
-  /** Whatever the machine can do with NFS, here it answers by this script. */
+  /** Replaces NFS mounts with this script, regardless of the machine's NFS support. */
   async function answerNfs(script: string): Promise<void> {
     const text = `#!/bin/sh\nPATH=${PATH}\nif [ "$2" = nfs ]; then ${script}; fi\nexec mount "$@"\n`;
     await writeFile(join(programs, 'mount'), text, { mode: 0o755 });
@@ -312,7 +312,7 @@ describeReal('on the machine', () => {
     { mountOptions: ['vers=4.2', 'soft'], accessModes: ['ReadWriteMany'] },
   );
 
-  test('an export of an NFS server is mounted with its options, once for all pods', async () => {
+  test("mounts an NFS export once for all pods, with its mount options", async () => {
     const { storage, volumes } = side;
     const asked = join(programs, 'asked');
     await answerNfs(`echo "$@" >> ${asked}; exec mount --bind ${programs} "$6"`);
@@ -327,7 +327,7 @@ describeReal('on the machine', () => {
     expect(await side.read(asked)).toBe(`-t nfs -o vers=4.2,soft 192.0.2.1:/srv ${staged}\n`);
   });
 
-  test('mount options are those of a local directory’s mount; a hostPath has none', async () => {
+  test("applies mount options to a local directory and rejects them for a hostPath", async () => {
     const { storage, volumes } = side;
     const more = { mountOptions: ['noexec', 'nosuid'] };
     const local = volumeOf('pv-1', { local: { path: programs } }, more);
@@ -354,7 +354,7 @@ describeReal('on the machine', () => {
     volumeMode: 'Filesystem' as const,
   };
 
-  /** Programs that say only how they were asked, and that all went well. */
+  /** Installs stub programs that log their arguments and succeed. */
   async function standIn(names: readonly string[], asked: string): Promise<void> {
     for (const name of names) {
       await writeFile(join(programs, name), `#!/bin/sh\necho ${name} "$@" >> ${asked}\n`, { mode: 0o755 });
@@ -362,7 +362,7 @@ describeReal('on the machine', () => {
     process.env.PATH = `${programs}:${PATH}`;
   }
 
-  test('a directory is kept to its size where its file system counts by project', async () => {
+  test("sets a project quota on a local-path volume if the file system supports it", async () => {
     const asked = join(programs, 'asked');
     await standIn(['setquota', 'chattr'], asked);
     const counting = '#!/bin/sh\necho "rw,relatime,prjquota /a disk"\n';
@@ -379,7 +379,7 @@ describeReal('on the machine', () => {
     );
   });
 
-  test('files on XFS grow while a pod uses them, on any kernel', async () => {
+  test("expands an XFS volume while a pod uses it, on any kernel", async () => {
     const { storage, volumes } = side;
     const wanted = { ...localPath, provisioner: LOOP, parameters: { 'csi.storage.k8s.io/fstype': 'xfs' } };
     await expect(storage.provision({ ...wanted, sizeBytes: 100 * MIB })).rejects.toThrow(
@@ -402,14 +402,14 @@ describeReal('on the machine', () => {
     expect(await roomAt('claims/a/data')).toBeGreaterThan(500);
     await storage.unpublish(volume, 'claims/a/data');
     await storage.unstage(volume);
-    // While nobody uses them they cannot; they have the room when somebody does.
+    // XFS cannot grow while unmounted, so it grows at the next mount.
     await storage.expand({ ...named, sizeBytes: 960 * MIB });
     await storage.stage(volume);
     expect(await roomAt('staged/pvc-1')).toBeGreaterThan(800);
     await storage.unstage(volume);
   });
 
-  test('devices that nobody gave back are found by their images, also by removed ones', async () => {
+  test("detaches leaked loop devices, including those of deleted images", async () => {
     const { storage, volumes } = side;
     const order = { name: 'pvc-1', provisioner: LOOP, parameters: {}, sizeBytes: MIB, accessModes: [] };
     const answer = await storage.provision({ ...order, volumeMode: 'Block' });
@@ -424,7 +424,7 @@ describeReal('on the machine', () => {
     expect(await side.taken()).toEqual([]);
   });
 
-  /** A disk of the machine, as far as anybody can tell. */
+  /** Creates a loop device that stands in for a physical disk. */
   async function diskOf(sizeBytes: number): Promise<string> {
     const file = join(programs, 'disk');
     await writeFile(file, '');
@@ -437,7 +437,7 @@ describeReal('on the machine', () => {
   const onDisk = (path: string, more: object = {}, mountOptions: string[] = []) =>
     volumeOf('disk', { local: { path, ...more } }, { mountOptions });
 
-  test.each([[{}], [{ fsType: 'xfs' }]])('a new disk gets its file system once: %j', async (more) => {
+  test.each([[{}], [{ fsType: 'xfs' }]])("formats a blank disk only once: %j", async (more) => {
     const { storage, volumes } = side;
     const volume = onDisk(await diskOf(320 * MIB), more);
     for (const text of [undefined, 'kept']) {
@@ -445,7 +445,7 @@ describeReal('on the machine', () => {
       const file = join(volumes.absolute('staged/disk'), 'file');
       expect(await side.read(file)).toBe(text);
       await side.write(file, 'kept');
-      // Mounted elsewhere, too.
+      // Stage it again while it is mounted.
       const again = { ...volume, name: 'again' };
       await storage.stage(again);
       expect(await side.read(join(volumes.absolute('staged/again'), 'file'))).toBe('kept');
@@ -454,7 +454,7 @@ describeReal('on the machine', () => {
   });
 
   test.each([0, 1 * MIB + 5_000, 63 * MIB + 9])(
-    'a disk with anything at byte %d is not formatted',
+    "does not format a disk with data at byte %d",
     async (at) => {
       const path = await diskOf(64 * MIB);
       const file = await open(path, 'r+');
@@ -469,7 +469,7 @@ describeReal('on the machine', () => {
     },
   );
 
-  test('a new disk is left alone when it is to be read only, or nobody can say what is on it', async () => {
+  test("does not format a blank disk that is read-only or that blkid fails to probe", async () => {
     const path = await diskOf(64 * MIB);
     await expect(side.storage.stage(onDisk(path, {}, ['ro']))).rejects.toThrow(
       `cannot mount unformatted disk ${path} as we are manipulating it in read-only mode`,
@@ -482,7 +482,7 @@ describeReal('on the machine', () => {
     expect((await readFile(join(programs, 'disk'))).equals(Buffer.alloc(64 * MIB))).toBe(true);
   });
 
-  test('a machine without an NFS client says so', async () => {
+  test("reports a missing NFS client", async () => {
     await answerNfs('echo "mount.nfs: No such device" >&2; exit 32');
     await expect(side.storage.stage(exported)).rejects.toThrow(
       'mount failed: mount.nfs: No such device; this machine has no NFS client: it needs nfs-common and kernel NFS support',

@@ -1,5 +1,5 @@
-// What streams promise, in both worlds: bytes in order, nothing unseen, a slow reader that costs a window, an end that
-// both sides hear of.
+// Conformance spec for byte streams over NATS and in memory: ordering, no silent loss, flow control for a slow reader,
+// and closing on both sides.
 import type { Bus, Message } from '../../messaging/ports.ts';
 import {
   acceptStream,
@@ -43,7 +43,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     return { node: 'n1', token: `token${meetings}`.padEnd(12, '0') };
   };
 
-  /** Both ends; the node's end is accepted by `answer`, or at once. */
+  /** Opens a stream and returns both ends. `onOpen` decides whether the node accepts it; by default it does. */
   async function pair(limits = LIMITS, answer = (end: ByteStream) => end.accept()) {
     const accepted = new Promise<ByteStream>((resolve) => {
       node.subscribe(topic, (message) => {
@@ -73,7 +73,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     return { near: await opening, far: await accepted };
   }
 
-  test('bytes go both ways, each channel ends by itself, and the result comes last', async () => {
+  test("transfers bytes both ways, closes channels independently, and delivers the result last", async () => {
     const { near, far } = await pair();
     const echoed = all(far.read('in'));
     const out = all(near.read('out'));
@@ -90,7 +90,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect([await out, await near.done]).toEqual(['one two', { exitCode: 7 }]);
   });
 
-  test('large writes are cut and arrive whole', async () => {
+  test("splits large writes and delivers them intact", async () => {
     const { near, far } = await pair({ windowBytes: 64 * 1024, pieceBytes: 16 * 1024 });
     const sent = Buffer.alloc(1_000_003, 'abcdefghijklm');
     const out = all(near.read('out'));
@@ -99,7 +99,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect((await out) === sent.toString()).toBe(true);
   });
 
-  test('a reader that does not read stops the sender at the window, and no other channel', async () => {
+  test("blocks the sender at the window if a channel is unread, without blocking other channels", async () => {
     const { near, far } = await pair();
     const written = new Arrivals<number>();
     const writing = (async () => {
@@ -119,14 +119,14 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect((await out).length).toBe(3_000);
   });
 
-  test('a refusal is the error of the opening', async () => {
+  test("fails to open with the error of a peer that rejects the stream", async () => {
     const refused = pair(LIMITS, (end) =>
       end.fail(new TroupeError('NOT_FOUND', 'container not found ("x")')),
     );
     await expect(refused).rejects.toMatchObject({ code: 'NOT_FOUND', message: 'container not found ("x")' });
   });
 
-  test('nobody there is UNAVAILABLE', async () => {
+  test("fails to open with UNAVAILABLE without responders", async () => {
     const opening = openStream({
       bus: client,
       clock,
@@ -138,7 +138,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect(await codeOf(opening)).toBe('UNAVAILABLE');
   });
 
-  test('what was sent before a bad end is read before its error', async () => {
+  test("delivers the data sent before a failure, then the error", async () => {
     const { near, far } = await pair();
     await far.write('out', text('last words'));
     far.fail(new TroupeError('NOT_FOUND', 'the pod was deleted'));
@@ -152,7 +152,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect(pieces).toEqual(['last words']);
   });
 
-  test('leaving tells the other side', async () => {
+  test("notifies the peer when one side leaves", async () => {
     const { near, far } = await pair();
     near.leave();
     expect(await far.done).toBeUndefined();
@@ -160,7 +160,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     await far.write('out', text('nobody reads this'));
   });
 
-  test('a side that is silent for too long is given up, by either side', async () => {
+  test("breaks the stream on both sides when a peer stops sending keep-alives", async () => {
     const limits = { keepAliveMs: 40, silenceMs: 200 };
     const { near, far } = await pair(limits);
     await clock.sleep(400);
@@ -199,7 +199,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     await far.done;
   });
 
-  test('with the connection both ends go at once', async () => {
+  test("breaks both ends immediately when the server connection is lost", async () => {
     const { near, far } = await pair();
     await world.serverDown();
     await expect(near.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });

@@ -1,4 +1,4 @@
-// One body for both sides of the Volumes port. The real side mounts, so it needs root.
+// Conformance spec for the Volumes adapters. The real one creates mounts, so it needs root.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -24,10 +24,10 @@ import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {
   readonly volumes: Volumes;
-  /** A place of the machine outside of the volumes. */
+  /** A host directory outside the volumes. */
   readonly outside: string;
   read(path: string): Promise<string | undefined>;
-  /** As a container would. */
+  /** Writes a file as a container would. */
   write(path: string, text: string): Promise<void>;
   link(path: string, target: string): Promise<void>;
   mode(path: string): Promise<string>;
@@ -103,7 +103,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
   });
   afterEach(() => side.close());
 
-  test('a directory has its mode and group, is left alone when it is there, and goes with what it holds', async () => {
+  test("creates a directory with its mode and group, keeps an existing one, and removes it recursively", async () => {
     expect(await volumes.makeDirectory('pods/u/data', { mode: 0o777 })).toBe(true);
     await side.write(join(volumes.absolute('pods/u/data'), 'f'), 'kept');
     expect(await volumes.makeDirectory('pods/u/data', { mode: 0o700 })).toBe(false);
@@ -118,7 +118,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await volumes.list('pods/u/none')).toEqual([]);
   });
 
-  test('memory holds what it may and no more, and is mounted once', async () => {
+  test("mounts a tmpfs once and enforces its size limit", async () => {
     expect(await volumes.mountMemory('pods/u/m', { mode: 0o777, group: 7 }, 64 * 1024)).toBe(true);
     expect(await volumes.mountMemory('pods/u/m', { mode: 0o777, group: 7 }, 64 * 1024)).toBe(false);
     const at = volumes.absolute('pods/u/m');
@@ -129,7 +129,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(at, 'small'))).toBeUndefined();
   });
 
-  test('a tree changes as a whole, knows when nothing changed, and drops what is gone', async () => {
+  test("publishes a file tree atomically, detects an unchanged payload, and removes deleted files", async () => {
     const at = volumes.absolute(`${IN_MEMORY}/u/cfg`);
     await volumes.makeDirectory(`${IN_MEMORY}/u/cfg`, { mode: 0o777 });
     const publish = (files: Record<string, string>) => volumes.publish(`${IN_MEMORY}/u/cfg`, payload(files));
@@ -148,7 +148,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(at, 'a'))).toBeUndefined();
   });
 
-  test('files of a tree have their modes, and the group may read them', async () => {
+  test("applies the modes of published files and makes them readable by the group", async () => {
     await volumes.makeDirectory('pods/u/s', { mode: 0o777, group: 2000 });
     expect(await volumes.publish('pods/u/s', payload({ k: 'v' }, 0o400), 2000)).toBe(true);
     expect(await volumes.publish('pods/u/s', payload({ k: 'v' }, 0o600), 2000)).toBe(true);
@@ -157,7 +157,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
   });
 
   test.each(['../x', '/x', 'a/../../x', '..data', '..x/y', '', 'a//b'])(
-    'a file named %j is refused',
+    "rejects a payload file named %j",
     async (path) => {
       await volumes.makeDirectory('pods/u/v', { mode: 0o755 });
       await expect(volumes.publish('pods/u/v', payload({ [path]: 'x' }))).rejects.toThrow(/invalid path/);
@@ -165,7 +165,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     },
   );
 
-  test('a file is replaced in place, and its end is read', async () => {
+  test("overwrites a file in place and reads its tail", async () => {
     await volumes.writeFile('pods/u/hosts', bytes('one'), 0o644);
     await volumes.writeFile('pods/u/hosts', bytes('longer than that'), 0o644);
     expect(await side.read(volumes.absolute('pods/u/hosts'))).toBe('longer than that');
@@ -175,7 +175,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await volumes.readTail('pods/u/none', 10)).toHaveLength(0);
   });
 
-  test('a part of a volume is pinned: made when missing, found through links that stay inside', async () => {
+  test("binds a subPath, creates it if missing, and follows symlinks inside the volume", async () => {
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     const at = volumes.absolute('pods/u/v');
     const made = await volumes.bind(at, 'new/deep', 'pods/u/parts/0');
@@ -194,7 +194,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(at, 'new/deep/f'))).toBe('through the part');
   });
 
-  test('a part that is pinned stays what it was when the tree changes', async () => {
+  test("does not update a bound subPath when the file tree changes", async () => {
     await volumes.makeDirectory('pods/u/c', { mode: 0o755 });
     await volumes.publish('pods/u/c', payload({ a: '1', 'd/b': '1' }));
     const file = await volumes.bind(volumes.absolute('pods/u/c'), 'a', 'pods/u/parts/0');
@@ -202,11 +202,11 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     await volumes.publish('pods/u/c', payload({ a: '2', 'd/b': '2' }));
     expect(await side.read(file)).toBe('1');
     expect(await side.read(join(volumes.absolute('pods/u/c'), 'd/b'))).toBe('2');
-    // What was in a directory goes with the tree; the directory itself is held.
+    // The directory stays mounted, but its files are deleted with the old tree.
     expect(await side.read(join(folder, 'b'))).not.toBe('2');
   });
 
-  test('nobody gets out of a volume', async () => {
+  test("rejects a subPath that escapes the volume", async () => {
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     const at = volumes.absolute('pods/u/v');
     await side.write(join(side.outside, 'secret'), 'hands off');
@@ -225,7 +225,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(side.outside, 'secret'))).toBe('hands off');
   });
 
-  test('paths of the machine are what their type says, or made', async () => {
+  test("checks hostPath types and creates the paths of OrCreate types", async () => {
     const { outside } = side;
     const file = join(outside, 'file');
     await side.write(file, 'x');
@@ -275,7 +275,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     );
   });
 
-  test('usage is what the files take up', async () => {
+  test("reports the disk usage of the files in a volume", async () => {
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     const before = await volumes.usageBytes('pods/u/v');
     await side.write(join(volumes.absolute('pods/u/v'), 'f'), 'x'.repeat(1_000_000));
@@ -285,7 +285,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await volumes.usageBytes('pods/none')).toBe(0);
   });
 
-  test('files of the machine are read; paths of ours stay ours', async () => {
+  test("reads host files and rejects volume paths outside its directory", async () => {
     expect(new TextDecoder().decode(await volumes.readMachine('/etc/hosts'))).toContain('localhost');
     expect(await volumes.readMachine('/etc/no-such-file')).toBeUndefined();
     expect(() => volumes.absolute('../x')).toThrow(/is not a path/);
@@ -303,7 +303,7 @@ describeReal('on the machine', () => {
     await rm(root, { recursive: true });
   });
 
-  test('volumes opened again are those that are there, mounted once', async () => {
+  test("reuses existing mounts when the volumes are opened again", async () => {
     const first = await openVolumes(join(root, 'v'));
     await first.mountMemory('pods/u/m', { mode: 0o777 }, 65_536);
     await writeFile(join(first.absolute('pods/u/m'), 'f'), 'still here');
@@ -319,7 +319,7 @@ describeReal('on the machine', () => {
     expect(await readdir(root)).toEqual([]);
   });
 
-  test('a volume that cannot be measured is not taken for an empty one', async () => {
+  test("fails instead of reporting 0 bytes if du fails", async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('d', { mode: 0o755 });
     const { PATH } = process.env;
@@ -335,7 +335,7 @@ describeReal('on the machine', () => {
     }
   });
 
-  test('what is mounted below is never removed with it', async () => {
+  test("never deletes bind-mounted data when it removes a directory", async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await mkdir(join(root, 'machine/x'), { recursive: true });
     await writeFile(join(root, 'machine/x/f'), 'precious');
@@ -344,7 +344,7 @@ describeReal('on the machine', () => {
     expect(await readFile(join(root, 'machine/x/f'), 'utf8')).toBe('precious');
   });
 
-  test('what a crash left half written is not seen, and goes', async () => {
+  test("ignores and removes a partial tree left by a crash", async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('pods/u/c', { mode: 0o755 });
     await volumes.publish('pods/u/c', payload({ a: '1' }));
@@ -358,7 +358,7 @@ describeReal('on the machine', () => {
     expect((await lstat(join(at, '..data'))).isSymbolicLink()).toBe(true);
   });
 
-  test('a reader never sees half of a change', async () => {
+  test("never exposes a partial update to a reader", async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('pods/u/c', { mode: 0o755 });
     const at = volumes.absolute('pods/u/c');
@@ -372,7 +372,7 @@ describeReal('on the machine', () => {
         const [a, b] = await Promise.all(
           ['a', 'b'].map((file) => readFile(join(at, tree, file), 'utf8').catch(() => 'gone')),
         );
-        // A tree that was replaced meanwhile may be going away; one that is there is whole.
+        // A replaced tree may be deleted during the read. A tree that still exists is consistent.
         if (a !== 'gone' && b !== 'gone') expect(a).toBe(b);
         seen.add(await readFile(join(at, 'a'), 'utf8'));
       }
@@ -383,7 +383,7 @@ describeReal('on the machine', () => {
     expect(seen.size).toBeGreaterThan(1);
   });
 
-  test('a link swapped in while a part is being found does not lead out', async () => {
+  test("does not escape the volume if a symlink is swapped in during subPath resolution", async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     await mkdir(join(root, 'outside'));
@@ -418,7 +418,7 @@ describeReal('on the machine', () => {
     expect(outcomes.inside + outcomes.refused).toBe(60);
   });
 
-  test('a runtime that does not see what is mounted gets no volume that would be empty', async () => {
+  test("rejects volumes that need mounts if the runtime cannot see them", async () => {
     const socket = join(root, 'runtime.sock');
     const listen = `require('node:net').createServer().listen(${JSON.stringify(socket)}, () => console.log('up'))`;
     const args = ['-m', '--propagation', 'private', process.execPath, '-e', listen];

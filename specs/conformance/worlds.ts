@@ -1,5 +1,5 @@
-// The two worlds behind the ports, for specs that must hold in both: memory, and NATS on a private server, which is the
-// machine's own or a newer one.
+// The environments of the Bus and Store conformance specs: in memory, and a private nats-server in the installed or a
+// newer version.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { selectSides } from '../support/sides.ts';
 
 export const clock = systemClock();
 
-/** A world with a server that can be taken away and several clients. */
+/** An environment with several clients and a server that can be stopped. */
 export interface TwinWorld {
   client(name: string): Promise<{ bus: Bus; store: Store }>;
   serverDown(): Promise<void>;
@@ -79,13 +79,13 @@ export function connectTo(server: NatsServer, name: string) {
 export const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 export const read = (data: Uint8Array): string => new TextDecoder().decode(data);
 
-/** What arrives, in order; `until` waits for as much. */
+/** Collects items in order of arrival. `until` waits for a condition on them. */
 export class Arrivals<T> {
   readonly all: T[] = [];
   #wake: (() => void) | undefined;
   #ended: unknown;
 
-  /** Nothing more will arrive. */
+  /** Marks the end of the items, which fails waits that are not satisfied. */
   end(reason: unknown): void {
     this.#ended = reason ?? new Error('ended');
     this.#wake?.();
@@ -122,7 +122,7 @@ export class Arrivals<T> {
   }
 }
 
-/** A watch being read. Events as short texts: `put a.b@3`, `delete a.b@4`, `current@4`. */
+/** Consumes a watch and records its events as short strings: `put a.b@3`, `delete a.b@4`, `current@4`. */
 export function observe(bucket: Bucket, options: WatchOptions = {}) {
   const end = new AbortController();
   const arrivals = new Arrivals<string>();
@@ -138,7 +138,7 @@ export function observe(bucket: Bucket, options: WatchOptions = {}) {
   })();
   return {
     arrivals,
-    /** The error that ended it, or undefined. */
+    /** Resolves to the error that ended the watch, or undefined. */
     finished,
     async stop(): Promise<void> {
       end.abort();
@@ -152,7 +152,7 @@ export function nameOf(event: WatchEvent): string {
   return `${event.entry.operation} ${event.entry.key}@${event.entry.revision}`;
 }
 
-/** The code of the error that a promise rejects with; `none` when it does not. */
+/** Returns the code of the error that a promise rejects with, or `none` if it resolves. */
 export async function codeOf(promise: Promise<unknown>): Promise<string> {
   try {
     await promise;

@@ -6,7 +6,7 @@ import { leftovers, troupe, until } from '../support/real-cluster.ts';
 
 const ours = () => readdirSync('/tmp').filter((name) => name.startsWith('troupe-demo-'));
 
-test('the demo shows facts, page, table and conversation, and leaves the machine as it was', async () => {
+test("the demo prints facts, the page, the pod table and the messages, and leaves the machine unchanged", async () => {
   const before = ours();
   const { code, stdout, stderr } = await troupe(['demo']);
   expect({ code, said: code === 0 ? '' : stdout + stderr }).toEqual({ code: 0, said: '' });
@@ -25,7 +25,7 @@ test('the demo shows facts, page, table and conversation, and leaves the machine
   expect(ours()).toEqual(before);
 }, 180_000);
 
-test('Ctrl-C in the middle takes everything down, too', async () => {
+test("Ctrl-C during the demo cleans up everything", async () => {
   const before = ours();
   let interrupt: (signal: NodeJS.Signals) => void = () => {};
   const ended = troupe(['demo'], (kill) => {
@@ -41,7 +41,7 @@ test('Ctrl-C in the middle takes everything down, too', async () => {
   expect(await leftovers(directory)).toEqual([]);
 }, 180_000);
 
-test('--keep leaves the cluster up, and down takes it away by its directory', async () => {
+test("--keep leaves the cluster running, and down --directory removes it", async () => {
   const { code, stdout } = await troupe(['demo', '--keep']);
   const directory = /down --directory (\S+)$/m.exec(stdout)?.[1] ?? '';
   try {

@@ -1,5 +1,5 @@
-// Three nats-servers as one cluster, and what becomes of reads, writes and watches when one of them is killed, stands
-// still, or is cut off: nothing acknowledged is lost, no watch has a gap, no consumer is left behind.
+// Reads, writes and watches on a cluster of three nats-servers while one server is killed, paused or partitioned. No
+// acknowledged write is lost, no watch has a gap, and no consumer leaks.
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,11 +20,11 @@ import { expectGapless, expectStored, repeated, steadyWriter } from '../support/
 const CLUSTER = 'spec';
 const STRUCK_MS = 500;
 
-/** So many that no value leaves the history while a watch is away. */
+/** Enough keys that no value drops out of the history while a watch is disconnected. */
 const KEYS = 200;
-/** So that nothing hangs for ever, on a busy machine either. */
+/** Timeout that only guards against hangs. It is generous enough for a busy machine. */
 const HANG_MS = 40_000;
-/** A server that asked in vain for the removal of a consumer asks again after 30 to 60 s, as it is compiled. */
+/** A server whose request to delete a consumer failed retries after 30 to 60 s. The delay is compiled in. */
 const REMOVED_MS = 90_000;
 
 let directory: string;
@@ -35,7 +35,7 @@ beforeAll(async () => {
   cluster = await startNatsCluster({ directory, environment: newerServer });
 }, 60_000);
 
-/** What a test has open: closed with it, also when it fails, so that jest ends and the next one stands alone. */
+/** Resources of the current test. They are closed even if it fails, so that jest exits and tests stay independent. */
 const open: { close(): Promise<unknown> }[] = [];
 
 afterEach(async () => {
@@ -75,7 +75,7 @@ async function infoOf(world: NatsWorld, stream: string): Promise<Info | undefine
   }
 }
 
-/** The server that leads the bucket's stream. */
+/** Returns the leader of the bucket's stream. */
 async function leaderOf(world: NatsWorld, bucket: string): Promise<NatsServer> {
   for (const until = clock.monotonic() + HANG_MS; ; ) {
     const name = (await infoOf(world, `KV_${bucket}`))?.cluster.leader;
@@ -85,7 +85,7 @@ async function leaderOf(world: NatsWorld, bucket: string): Promise<NatsServer> {
   }
 }
 
-test('the servers are for their owner only, and routes need their own password', () => {
+test("only the owner can read the servers' configuration, and routes have a separate password", () => {
   const { routes } = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8'));
   expect(routes.pass.length).toBeGreaterThanOrEqual(32);
   expect(routes.pass).not.toBe(cluster.credentials.pass);
@@ -100,7 +100,7 @@ test('the servers are for their owner only, and routes need their own password',
   }
 });
 
-test('a new bucket has a copy on each server; one that exists keeps what it has', async () => {
+test("a new bucket has a replica on each server, and an existing bucket keeps its replica count", async () => {
   const world = await connect('replicas');
   await world.store.bucket('kept', {});
   await world.store.bucket('volatile', { storage: 'memory', history: 1 });
@@ -124,7 +124,7 @@ test('a new bucket has a copy on each server; one that exists keeps what it has'
   });
 }, 60_000);
 
-test('what the servers promise is told as they tell it', async () => {
+test("durability() reports the servers' versions, sync settings and replicas, and any offline server", async () => {
   const world = await connect('durability');
   await world.store.bucket('told');
   const whole = await toldUntil(world, ({ away, servers }) => away.length === 0 && servers.length === 3);
@@ -164,7 +164,7 @@ test.each([
   ['a wrong password', () => ({ ...cluster.system, pass: 'wrong' })],
   ['a user of another account', () => cluster.credentials],
 ])(
-  'a system user that is none is told of: %s',
+  "warns when the system user has no system account access: %s",
   async (_which, system) => {
     const world = await connect('no-system', system());
     await world.store.bucket('told');
@@ -193,7 +193,7 @@ test.each([
   ['in_memory', 'memory', false],
   ['deny_delete', 'file', true],
 ] as const)(
-  'a leader without a quorum answers plain reads, but no confirmed one: %s',
+  "a leader without a quorum serves plain reads and rejects confirmed reads: %s",
   async (name, storage, denies) => {
     const world = await connect('quorum');
     const until = clock.monotonic() + HANG_MS;
@@ -232,7 +232,7 @@ const FATES = (['another server', 'the leader'] as const).flatMap((which) =>
   HOW.map((how) => [which, how] as const),
 );
 
-/** Strikes a server; resolves to the way to set it right again. */
+/** Injects a fault into a server. Resolves to a function that heals it. */
 async function strike(server: NatsServer, how: (typeof HOW)[number]): Promise<() => Promise<void>> {
   if (how === 'killed -9') {
     await server.kill();
@@ -243,7 +243,7 @@ async function strike(server: NatsServer, how: (typeof HOW)[number]): Promise<()
   return async () => void process.kill(server.pid, 'SIGCONT');
 }
 
-/** Where the other servers are reached by it alone, since they have found each other. */
+/** The route ports of the other servers, to which this server connects. */
 function routePorts(server: NatsServer): number[] {
   const { ports } = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8')) as {
     ports: { client: number; route: number }[];
@@ -251,7 +251,7 @@ function routePorts(server: NatsServer): number[] {
   return ports.filter(({ client }) => client !== server.port).map(({ route }) => route);
 }
 
-/** Both streams whole again, led by one server. */
+/** Waits until all replicas of both streams are current and the streams have the same leader. */
 async function sameLeader(world: NatsWorld, one: string, other: string): Promise<NatsServer> {
   for (const until = clock.monotonic() + HANG_MS; ; await clock.sleep(50)) {
     const [left, right] = await Promise.all([infoOf(world, `KV_${one}`), infoOf(world, `KV_${other}`)]);
@@ -266,7 +266,7 @@ async function sameLeader(world: NatsWorld, one: string, other: string): Promise
   }
 }
 
-/** As many hosts as servers; each takes whichever server it meets first. */
+/** One host per server. Each host connects to whichever server it reaches first. */
 const HOSTS = ['h1', 'h2', 'h3'];
 
 async function startHostOn(name: string, until: number): Promise<void> {
@@ -277,12 +277,12 @@ async function startHostOn(name: string, until: number): Promise<void> {
 }
 
 test.each(FATES)(
-  '%s %s: writes, reads and watches go on, and nothing is lost',
+  "%s %s: writes, reads and watches continue without data loss",
   async (which, how) => {
     const name = nameOf(which, how);
     const isLeader = which === 'the leader';
     const [world, aside] = await Promise.all([connect('writer'), connect('aside')]);
-    // The server that was struck before may just be back.
+    // The server that the previous test disrupted may still be recovering.
     const until = clock.monotonic() + HANG_MS;
     const bucket = await repeated(() => world.store.bucket(name), until);
     const ports = { clock, random: systemRandom(), trace: silentTrace };
@@ -302,11 +302,11 @@ test.each(FATES)(
     await Promise.all([writing.more(5), reading.more()]);
     const repair = await strike(target, how);
     try {
-      // A write that was on its way tells nothing yet.
+      // A write that was in flight when the fault began proves nothing, so let it finish.
       await clock.sleep(STRUCK_MS);
       await writing.more(10);
       await reading.more();
-      // What is written now is watched now, with the server still away.
+      // The watch delivers new writes while the server is still unavailable.
       const last = await bucket.lastRevision();
       await watch.arrivals.until((all) => Number(all.at(-1)?.split('@')[1]) >= last, HANG_MS);
     } finally {
@@ -321,7 +321,7 @@ test.each(FATES)(
   240_000,
 );
 
-test('no consumer of any of the watches is left', async () => {
+test("the watches leave no consumers behind", async () => {
   const world = await connect('consumers');
   const left = async () => {
     const infos = FATES.map(async ([which, how]) => [

@@ -1,4 +1,4 @@
-// Stored facts and past lists on three nats-servers, while the leader of the stream of facts is killed.
+// Stored facts and `asOf` lists on three nats-servers, while the leader of the fact stream is killed.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

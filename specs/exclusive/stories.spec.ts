@@ -1,8 +1,10 @@
-// The stories of many machines, on the lab's: three nodes, three hosts and three nats-servers are killed, paused, cut off
-// and misled, one story after another, while users make pods and delete them. After each all settles: no pod without its
-// container, no container without its pod, no address used twice, and nothing that was acknowledged is lost.
-// nats-servers are struck from 2.11 on, which `npm test` brings: what older ones have acknowledged can be lost.
-// `STORIES=all npx jest specs/exclusive/stories` strikes each machine and each process in each way: half an hour.
+// Multi-machine fault scenarios in the lab. Three nodes, three hosts and three nats-servers are killed, paused,
+// partitioned and given wrong clocks, one scenario at a time, while clients create and delete pods. The cluster must
+// converge after each scenario: pods and containers match, no address is allocated twice, and no acknowledged write is
+// lost.
+// Faults are injected into nats-server only from 2.11 on, which `npm test` installs. Older versions can lose
+// acknowledged writes. `STORIES=all npx jest specs/alone/fault-scenarios` applies every fault to every machine and
+// process, and takes half an hour.
 import { execFileSync } from 'node:child_process';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { compareVersions } from '../../messaging/nats/index.ts';
@@ -15,16 +17,18 @@ import { newerServer } from '../support/newer-server.ts';
 import { healAll, storiesOf } from '../support/stories.ts';
 
 const RACKS = ['--nodes', '3', '--hosts', '3', '--nats', '3'];
-/** So that a node that is away is soon known to be, and each has room for all. */
+/** A short grace period detects a lost node quickly. Each node has capacity for all pods. */
 const NODES = ['--node-monitor-grace-period', '5s', '--cpu', '8', '--memory', '8Gi'];
 const RESIDENTS = 6;
 const USERS = 2;
 const isWhole = process.env.STORIES === 'all';
-/** Requests that are acknowledged while a story lasts: so many that some are about actors of every host. */
+/** Requests to acknowledge during each scenario: enough to reach actors on every host. */
 const MEANWHILE = 100;
-/** Attempts without an answer that show that nothing is answered any more. */
+/** Unanswered attempts after which the cluster counts as unavailable. */
 const UNANSWERED = 4;
-/** So that nothing hangs for ever: longer than any story, and than servers take to find together. */
+/**
+ * Timeout that only guards against hangs. It is longer than any scenario, and than the servers need to form a cluster.
+ */
 const HANG_MS = 120_000;
 
 const version = execFileSync(newerServer.NATS_SERVER, ['--version'], { encoding: 'utf8' }).split(' ').at(-1)!;
@@ -35,7 +39,10 @@ let client: Client;
 let agreement: Agreement;
 let churn: Churn;
 let unanswered = 0;
-/** The story after which not all settled: what comes next would begin with two misfortunes. */
+/**
+ * The scenario after which the cluster did not converge. Later scenarios fail at once, since they would start from a
+ * broken cluster.
+ */
 let unsettled: string | undefined;
 
 beforeAll(async () => {
@@ -63,7 +70,7 @@ afterAll(async () => {
 }, HANG_MS);
 
 test.each(storiesOf({ servers, isWhole }))(
-  '$name, and all settles',
+  "$name: the cluster converges",
   async ({ name, strike, stopsAll }) => {
     if (unsettled !== undefined) throw new Error(`not tried, since not all settled after "${unsettled}"`);
     unsettled = name;
@@ -83,7 +90,7 @@ test.each(storiesOf({ servers, isWhole }))(
 );
 
 test(
-  'more than a hundred pods have come and gone; each that is left answers every node by its address',
+  "after more than a hundred pods were created and deleted, every node reaches each remaining pod by its IP",
   async () => {
     await agreement.untilReached(churn.living, HANG_MS);
     expect(churn.acknowledged).toBeGreaterThan(800);

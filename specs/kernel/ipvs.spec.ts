@@ -1,5 +1,4 @@
-// Services led by ip_vs, with our table of nftables beside it, in a kernel that has both: where packets go, who leads
-// them, and what is left of it.
+// The IPVS proxy mode and its nftables table, on a kernel that supports both: routing, mode selection and cleanup.
 
 import { RealFirewall } from '../../actors/node/drivers/firewall/real.ts';
 import { IpvsKernel } from '../../actors/node/drivers/network/ipvs/kernel.ts';
@@ -20,10 +19,10 @@ import {
 } from '../support/packet-rules.ts';
 import { ADDRESS, BRIDGE, ipvsWorld, type KernelWorld, kernelWorld, OWN } from '../support/packet-world.ts';
 
-// Emulated, each small program takes a tenth of a second.
+// Under emulation, each program takes about 0.1 s.
 jest.setTimeout(120_000);
 
-// Its processes take ten seconds to start.
+// Shared by all specs, because its processes take ten seconds to start.
 let world: KernelWorld;
 
 beforeAll(async () => {
@@ -43,7 +42,7 @@ const SWITCHES = [
   'conf/all/arp_ignore',
 ];
 
-describe('a node that leads Services by ip_vs', () => {
+describe("a node in IPVS proxy mode", () => {
   const web = routesOf(
     route({ nodePort: NODE_PORT, balancerIPs: ['10.96.7.1'] }),
     route({ protocol: 'udp', targets: [target('p2')] }),
@@ -62,7 +61,7 @@ describe('a node that leads Services by ip_vs', () => {
         SWITCHES.map((name) => `/proc/sys/net/ipv4/${name}`),
       )
     ).stdout;
-  /** All that a node may have changed. */
+  /** Captures all the machine state that a node can change. */
   const machine = async () => {
     const said = async (program: string, ...args: string[]) => (await world.run(program, args)).stdout;
     return {
@@ -97,7 +96,7 @@ describe('a node that leads Services by ip_vs', () => {
     }
   });
 
-  test('leaves the machine as it was, and what others have on it all the while', async () => {
+  test("preserves the rules of other programs, and restores the machine state on removal", async () => {
     await world.run('nft', ['-f', '-'], 'table ip mine { chain mine { ip daddr 10.96.0.1 accept; }; }');
     await world.run(
       'ipvsadm',
@@ -112,7 +111,7 @@ describe('a node that leads Services by ip_vs', () => {
     expect(during.tables).toContain(before.tables.trim());
     expect(during.switches).toBe('1\n1\n1\n1\n');
     expect(during.timeouts).toContain(': 432000 ');
-    // Neighbours ask for addresses of load balancers alone.
+    // arp_ignore is needed only while a Service has a load balancer IP.
     await rules.keep(OWN, routesOf(route()));
     expect(await switches()).toBe('1\n1\n1\n0\n');
     await leave();
@@ -121,7 +120,7 @@ describe('a node that leads Services by ip_vs', () => {
     await world.run('nft', ['flush', 'ruleset']);
   });
 
-  test('notices when somebody takes away its device or a setting, and puts it back', async () => {
+  test("detects and repairs a deleted device or a changed sysctl", async () => {
     const rules = open();
     await rules.keep(OWN, web);
     for (const [program, ...args] of [
@@ -136,12 +135,12 @@ describe('a node that leads Services by ip_vs', () => {
     expect(await answers()).toEqual(['p1', 'p2', 'p3']);
   });
 
-  test('goes on after a death midway, and leaves nothing of what was begun there', async () => {
+  test("recovers from a crash during an update and removes the partial changes", async () => {
     const begun = routesOf(route({ targets: [target('p3')], balancerIPs: ['10.96.7.2'] }));
     for (const last of ['ipvsadm', 'ip']) {
       const dying: Run = async (program, args, input) => {
         if (program !== last || input === undefined) return world.run(program, args, input);
-        // A part of it arrives.
+        // Apply only the first two lines.
         await world.run(program, args, input.split('\n').slice(0, 2).join('\n'));
         throw new Error('dead');
       };
@@ -154,7 +153,7 @@ describe('a node that leads Services by ip_vs', () => {
     expect(await answers()).toEqual(['p1', 'p2', 'p3']);
   });
 
-  test('is the first of a machine; the next one leads its own by nftables beside it, and says why', async () => {
+  test("uses IPVS for the first node on a machine, and nftables with a reason for the second", async () => {
     const [first, second] = [
       await packetRules({ bridge: BRIDGE, run: world.run }),
       await packetRules({ bridge: OTHER, run: world.run }),
@@ -163,7 +162,7 @@ describe('a node that leads Services by ip_vs', () => {
       'ip_vs (rr)',
       'nftables (another node on this machine proxies Services with ip_vs, whose table is shared)',
     ]);
-    // The third pod is the other node's from now on. Both clusters have a Service at the same address.
+    // Move the third pod to the other node. Both clusters have a Service with the same IP.
     const far = '10.244.9.4';
     const at = (peer: 'p3' | 'node', ...lines: string[]) =>
       peer === 'node'
@@ -186,7 +185,7 @@ describe('a node that leads Services by ip_vs', () => {
     await second.rules.keep('10.244.9.0/24', routesOf(route({ targets: [{ ...target('p3'), ip: far }] })));
     expect(await answers()).toEqual(['p1', 'p2']);
     expect(Object.keys(counted(await world.ask({ from: 'p3', to: IP, port: 80, times: 4 })))).toEqual(['p3']);
-    // What the other cluster does not have is not led by this one's ip_vs.
+    // This cluster's IPVS must not route the other cluster's pods to a Service that they lack.
     await second.rules.keep('10.244.9.0/24', routesOf());
     expect(await world.ask({ from: 'p3', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);
     expect(await answers()).toEqual(['p1', 'p2']);

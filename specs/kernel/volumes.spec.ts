@@ -1,5 +1,4 @@
-// Volumes where the kernel has all that they can ask of it: an NFS server and a client, file systems that count by project
-// and that grow while they are used.
+// Volumes on a kernel with full storage support: an NFS server and client, project quotas and online resizing.
 import { mkdir, mkdtemp, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { mount, mountsBelow, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
@@ -8,18 +7,18 @@ import { removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { LOCAL_PATH, LOOP, type MachineVolume } from '../../actors/node/ports/storage.ts';
 import { storageParts } from '../support/storage-process.ts';
 
-// Emulated, each small program takes a tenth of a second.
+// Under emulation, each program takes about 0.1 s.
 jest.setTimeout(60_000);
 
 const MIB = 2 ** 20;
-/** As root is in a container: quotas hold it back. */
+/** Drops CAP_SYS_RESOURCE, so that quotas apply as they do to root in a container. */
 const CONTAINED = ['--bounding-set=-sys_resource'];
 
 let root: string;
 const opened = new Map<string, Parts>();
 beforeAll(() => succeed('modprobe', 'loop'));
 beforeEach(async () => {
-  // What is exported has to lie on a file system of its own.
+  // An NFS export must be on a file system of its own.
   root = await mkdtemp('/dev/shm/volumes-');
 });
 afterEach(async () => {
@@ -46,7 +45,7 @@ async function open(directory: string): Promise<Parts> {
   return parts;
 }
 
-/** Has the volume at a path of this machine while it is worked with. */
+/** Stages and publishes the volume while `work` runs. */
 async function used(
   { machine, volumes }: Parts,
   volume: MachineVolume,
@@ -60,7 +59,7 @@ async function used(
   await machine.unstage(volume);
 }
 
-/** Writes as many MiB as there is room for, up to a bound; resolves to how many there were. */
+/** Writes until the volume is full or `mostMib` is reached. Resolves to the MiB written. */
 async function filled(directory: string, mostMib: number): Promise<number> {
   const file = join(directory, 'large');
   const args = ['dd', 'if=/dev/zero', `of=${file}`, 'bs=1M', `count=${mostMib}`];
@@ -69,7 +68,7 @@ async function filled(directory: string, mostMib: number): Promise<number> {
   return (await stat(file)).size / MIB;
 }
 
-describe('of an NFS server', () => {
+describe("NFS volumes", () => {
   const EXPORTS = '/etc/exports';
   beforeEach(async () => {
     await mkdir(join(root, 'exported'));
@@ -87,12 +86,12 @@ describe('of an NFS server', () => {
     await unmount('/proc/fs/nfsd');
   });
 
-  test('what a pod of one node writes a pod of another reads', async () => {
+  test("shares files between pods on different nodes", async () => {
     const shared: MachineVolume = {
       name: 'shared',
       source: { nfs: { server: '127.0.0.1', path: '/' } },
       isBlock: false,
-      // Each node is a client of its own, as if it were on another machine.
+      // Makes each node a separate NFS client, as if it were on another machine.
       mountOptions: ['vers=4.2', 'nosharecache'],
       accessModes: ['ReadWriteMany'],
     };
@@ -117,7 +116,7 @@ async function made({ machine }: Parts, provisioner: string, sizeBytes: number):
   return { name: 'pvc-1', source, isBlock: false, mountOptions: [], accessModes };
 }
 
-/** Fills the volume, enlarges it under whoever has filled it, and fills that. */
+/** Fills the volume, expands it while it is in use, and writes into the new space. */
 async function growsInUse(parts: Parts, provisioner: string): Promise<void> {
   const volume = await made(parts, provisioner, 16 * MIB);
   const { name, source } = volume;
@@ -131,14 +130,14 @@ async function growsInUse(parts: Parts, provisioner: string): Promise<void> {
   await parts.machine.unprovision({ name, provisioner, source });
 }
 
-test('the files of an image grow while they are used', async () => {
+test("expands the file system of an image while it is in use", async () => {
   await growsInUse(await open(root), LOOP);
 });
 
 test.each([
   ['ext4', ['-q', '-O', 'quota,project', '-E', 'quotatype=prjquota']],
   ['xfs', ['-q']],
-])('a directory on %s is kept to its size, and that grows', async (fsType, options) => {
+])("enforces and expands the quota of a local-path volume on %s", async (fsType, options) => {
   const disk = join(root, 'disk');
   const directory = join(root, 'persistent');
   await mkdir(directory);

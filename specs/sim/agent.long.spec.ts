@@ -1,6 +1,6 @@
-// One agent under faults, from seeds: messages lost, doubled and delayed, the agent killed and started again, the
-// runtime away, containers that end by themselves. Whatever happens, a container never runs twice, counters and restart
-// counts only grow, and when the faults end all that was told becomes what was asked.
+// Runs one agent under seeded faults: lost, duplicated and delayed messages, agent restarts, runtime outages and
+// containers that exit. A container must never run twice, and report counters and restart counts must only grow. After
+// the faults end, the reported status must match the desired state.
 import type { Agent } from '../../actors/node/agent/agent.ts';
 import type { ContainerConfig } from '../../actors/node/ports/runtime.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
@@ -91,7 +91,7 @@ class Storm {
     await this.check();
   }
 
-  /** The end of all faults: what is asked for is asked for until it is so. */
+  /** Ends all faults, and resends the desired state until the agent has converged. */
   async calm(): Promise<void> {
     this.isStormy = false;
     this.away(false);
@@ -106,7 +106,7 @@ class Storm {
     await this.agent!.stop({ leavePods: true });
   }
 
-  /** A late order must not bring back what the same agent said is gone. */
+  /** A late run request must not recreate a pod that the same agent has reported as gone. */
   private mustNotComeBack(name: string): void {
     const gone = this.all.host.reportsOf(name).some((report) => report.gone && report.at >= this.startedAt);
     if (gone) this.cameBack.push(name);
@@ -124,7 +124,7 @@ class Storm {
     this.wishes.push({ pod, fence: 0, isWanted: true });
   }
 
-  /** As a Pod actor does: says again what it wants while it does not know that it is so. */
+  /** Resends the desired state of every pod, as a Pod actor does until it is confirmed. */
   private tell(): void {
     for (const wish of this.wishes) {
       this.fence += 1;
@@ -152,7 +152,7 @@ class Storm {
         this.all.host.reportsOf(pod.metadata.name).map((report) => [report.counter, report]),
       );
       const inOrder = [...reports.values()].sort((a, b) => a.counter - b.counter);
-      // That it is gone is also told by who does not remember more.
+      // An agent that has no state for a pod reports it as gone without container statuses.
       const told = inOrder.filter(({ status, gone }) => !gone || status.containerStatuses);
       const counts = told.map(({ status }) => status.containerStatuses![0]!.restartCount);
       expect(counts).toEqual([...counts].sort((a, b) => a - b));
@@ -160,7 +160,7 @@ class Storm {
   }
 }
 
-test(`${SEEDS} storms end well`, async () => {
+test(`the agent converges after faults in ${SEEDS} seeds`, async () => {
   for (let seed = 0; seed < SEEDS; seed += 1) {
     const storm = new Storm(seed);
     await storm.start();

@@ -1,4 +1,5 @@
-// A host and a node lag while objects are deleted and their tombstones are compacted. Neither may keep or restore one.
+// A host and a node lag while objects are deleted and their tombstones are compacted. Neither may keep or restore a
+// deleted object.
 import { CompactedLog } from '../../actors/kernel/store/compacted-log.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { podNamed } from '../support/kernel-world.ts';
@@ -7,7 +8,7 @@ import { ScriptedWorld } from './support/scripted-world.ts';
 
 const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7];
 
-/** Resolves to the places whose pods differ from those that the client left. */
+/** Resolves to the components (store, view, list, node) whose pods differ from the expected ones. */
 async function run(seed: number): Promise<string[]> {
   const random = seededRandom(seed);
   const world = new ScriptedWorld(seed, 1);
@@ -40,7 +41,7 @@ async function run(seed: number): Promise<string[]> {
   await timeline.advance(50_000);
   const { bucket, view } = lagging.running!.kernel;
   expect(await healthy.running!.kernel.bucket.history('pods.default.p0')).toEqual([]);
-  // The host that lagged takes over everything, and is the only one that the node can ask.
+  // The lagging host takes over all shards, and is the only host that the node can reach.
   healthy.crash();
   world.reconnect('h2');
   await timeline.advance(Math.floor(random.next() * 10_000));
@@ -71,7 +72,7 @@ test.each(SEEDS)('seed %i: deleted pods stay deleted everywhere', async (seed) =
   expect(await run(seed)).toEqual([]);
 });
 
-test('planted bug: a view that ignores the mark keeps and lists deleted pods', async () => {
+test("planted bug: a view that ignores the compaction mark keeps and lists deleted pods", async () => {
   const bug = replaced(CompactedLog, 'mark', () => async () => ({
     compactedRevision: 0,
     tombstoneRevision: 0,

@@ -97,7 +97,7 @@ const CASES: Record<FaultType, [fields: object, steps: object[], check: (result:
   'disk-full': [{ ...ITS_NODE, duration: '25s' }, [], stores('"reason":"Evicted"')],
 };
 
-test.each(Object.entries(CASES))('%s', async (type, [fields, steps, check]) => {
+test.each(Object.entries(CASES))("the %s fault has its effect, counts its hits and heals", async (type, [fields, steps, check]) => {
   const result = await run(WEB, { faults: [{ type, at: '1s', ...fields }], steps });
   expect(result.explanation).toEqual([]);
   expect(result.steps[0]!.hits).toBeGreaterThan(0);
@@ -148,7 +148,7 @@ test('a fault waits for the state of its target', async () => {
   expect(Math.abs(startMs - bound.atMs)).toBeLessThan(3);
 });
 
-test('steps run in series and in parallel, and a skipped one keeps its time', async () => {
+test("steps run in series and in parallel, and a skipped step still takes its time", async () => {
   const pause = (target: string, duration: string) => ({ type: 'node-pause', target, duration });
   const both = { type: 'parallel', steps: [pause('n1', '2s'), { ...pause('n2', '3s'), at: '1s' }] };
   const steps = [pause('n1', '5s'), both, { type: 'wait', duration: '1s' }, pause('n2', '1h')];
@@ -160,7 +160,7 @@ test('steps run in series and in parallel, and a skipped one keeps its time', as
   ]);
 });
 
-test('seeds draw different steps and moments, and every step fits into the fault phase', () => {
+test("seeds draw different steps and start times, and every step fits into the fault phase", () => {
   const steps = [
     { type: 'node-kill', duration: '9m' },
     { type: 'host-crash', duration: '9m' },

@@ -1,11 +1,11 @@
-// Hosts that come and go in good order, under seeds: nothing is lost, and nothing that one of them has done is done
-// again by the next.
+// Hosts start and stop gracefully under seeded schedules. No change is lost, and the next owner of an actor does not
+// repeat the work of the previous one.
 import { ROLLING } from './support/planted.ts';
 import { runSeed } from './support/run.ts';
 
 const SEEDS = 8;
 
-test(`${SEEDS} seeds of nothing but hand-overs`, async () => {
+test(`graceful shard handovers keep every invariant in ${SEEDS} seeds`, async () => {
   for (let seed = 0; seed < SEEDS; seed += 1) {
     const { broken } = await runSeed({ seed, swarm: ROLLING });
     if (broken) throw broken;

@@ -1,5 +1,5 @@
-// Seeds of a Job under faults: never more pods than it may have, each success counted once, and it comes to its end. Each
-// fault that is planted is found. `SEED=7 npx jest specs/sim/jobs` runs one.
+// Runs a Job under seeded faults: it never exceeds its pod limits, counts each success once, and finishes. Each planted
+// bug is detected. `SEED=7 npx jest specs/sim/jobs` runs one seed.
 import { Job } from '../../actors/workload/job/actor.ts';
 import { JobStorm } from '../support/job-storm.ts';
 
@@ -8,7 +8,7 @@ const SEEDS = Number(process.env.SEEDS ?? 2);
 /** The search ends at the first seed that finds the bug. */
 const PLANTED_SEEDS = 10;
 
-test('every seed keeps the bounds at every revision, and settles', async () => {
+test("a Job stays within its limits at every revision and settles, in every seed", async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
   for (const seed of seeds) expect([seed, await new JobStorm(seed).run()]).toEqual([seed, undefined]);
 }, 120_000);
@@ -17,7 +17,7 @@ test.each([
   ['pods that run are taken for ended', { state: 'failed', action: 'Ignore' }, /pods >/],
   ['a success is counted before it is one', { state: 'succeeded' }, /successes counted/],
 ])(
-  '%s: found within the seeds',
+  "detects the planted bug: %s",
   async (_what, wrong, words) => {
     const owner = Job as any;
     const { observe } = owner;

@@ -1,16 +1,17 @@
-// Whole clusters under drawn faults: every seed must keep every invariant, settle after healing and leave nothing behind;
-// and a seed is one run: run again, it has the same digest of every message and commit.
-// `SEED=7 npx jest specs/sim/kernel` replays one and prints the end of its log; `SEEDS=1000` runs more, from `FROM`.
+// Runs whole clusters under random faults. Every seed must keep every invariant, settle after healing and leak nothing.
+// Runs are deterministic: a repeated seed has the same digest of all messages and commits.
+// `SEED=7 npx jest specs/sim/kernel` replays one seed and prints the end of its log. `SEEDS=1000` runs more seeds,
+// starting at `FROM`.
 import { type Outcome, runSeed } from './support/run.ts';
 
 const only = process.env.SEED;
 const FROM = Number(process.env.FROM ?? 0);
 const SEEDS = Number(process.env.SEEDS ?? 120);
-/** Seeds that are run twice. */
+/** The number of seeds that run twice. */
 const REPLAYED = 4;
-/** Lines of the log that are shown of a single seed. */
+/** The number of log lines printed for a single seed. */
 const LINES = Number(process.env.LINES ?? 60);
-/** Broken seeds after which no more are run. */
+/** The test stops after this many failed seeds. */
 const ENOUGH = 5;
 
 async function replay(seed: string): Promise<void> {
@@ -39,11 +40,11 @@ async function runAll(): Promise<void> {
 }
 
 if (only !== undefined) {
-  test(`seed ${only}`, () => replay(only), 60_000);
+  test(`seed ${only} keeps every invariant`, () => replay(only), 60_000);
 } else {
   test(`${SEEDS} seeds from ${FROM} keep every invariant`, runAll, 60_000 + 2_000 * SEEDS);
 
-  test(`${REPLAYED} seeds run again are the same run`, async () => {
+  test(`${REPLAYED} seeds produce the same trace when run twice`, async () => {
     for (let seed = FROM; seed < FROM + REPLAYED; seed += 1) {
       const [first, second] = [await runSeed({ seed }), await runSeed({ seed })];
       expect({ seed, hash: second.hash, steps: second.steps }).toEqual({

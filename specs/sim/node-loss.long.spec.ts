@@ -1,5 +1,5 @@
-// Seeds of lost nodes and of evictions: the brake, what pods bear, and disruption budgets hold at every commit; and each
-// fault that is planted is found by an invariant that is about it. `SEED=7 npx jest specs/sim/node-loss` runs one.
+// Seeded node failures and evictions: the eviction rate limit, tolerations and disruption budgets hold at every commit.
+// Each planted bug is detected by the matching invariant. `SEED=7 npx jest specs/sim/node-loss` runs one seed.
 
 import { Brake } from '../../actors/node/brake.ts';
 import { Pod } from '../../actors/pod/actor.ts';
@@ -28,7 +28,7 @@ interface Plant {
   readonly name: string;
   readonly theme: Theme;
   readonly noticed: readonly string[];
-  /** Puts it in; returns the way to take it out again. */
+  /** Plants the bug, and returns a function that removes it. */
   readonly plant: () => () => void;
 }
 
@@ -80,7 +80,7 @@ const PLANTS: readonly Plant[] = [
 ];
 
 test.each(PLANTS)(
-  '$name',
+  "detects the planted bug: $name",
   async ({ theme, noticed, plant }) => {
     const remove = plant();
     let found: string | undefined;

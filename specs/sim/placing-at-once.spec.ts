@@ -1,6 +1,6 @@
-// Three hosts place pods at the same moment, each by what it has seen so far, with messages and watched
-// entries late in a drawn way. After it all no required rule is broken and no node oversold; with either
-// guard taken away, some seed shows it.
+// Three hosts schedule pods concurrently, each from its own view, while messages and watch entries are randomly
+// delayed. In the end no required rule is violated and no node is overcommitted. If either safeguard is removed, some
+// seed fails.
 
 import { PlacedPods } from '../../actors/pod/scheduling/placed-pods.ts';
 import { clientOf } from '../../messaging/client/index.ts';
@@ -16,7 +16,7 @@ const SEEDS = Number(process.env.SEEDS ?? 6);
 const SEARCHED_SEEDS = 30;
 const ZONE = 'topology.kubernetes.io/zone';
 const NODES = 6;
-/** Two nodes a zone. */
+/** Two nodes per zone. */
 const zoneOf = (node: string) => 'abc'[Number(node.slice(1)) % 3]!;
 
 const SWARM: Partial<Swarm> = {
@@ -55,12 +55,12 @@ function podOf(name: string, rule: string, cpu: string): KubeObject {
 }
 
 interface Outcome {
-  /** The zone of each pod that runs. */
+  /** The zone of each running pod. */
   readonly zones: string[];
   readonly broken: string[];
 }
 
-/** Creates the pods all at once and lets the cluster come to rest. */
+/** Creates all pods at once and lets the cluster settle. */
 async function placeAtOnce(seed: number, pods: readonly KubeObject[]): Promise<Outcome> {
   const broken: string[] = [];
   const cluster = new SwarmCluster({ seed, swarm: SWARM }, ({ invariant, actual }) =>
@@ -97,7 +97,7 @@ const named = (count: number, rule: string, cpu = '10m') =>
 const countsOf = (zones: readonly string[]) =>
   ['a', 'b', 'c'].map((zone) => zones.filter((one) => one === zone).length).sort();
 
-/** What must be true of each rule after any number of pods was placed at once. */
+/** For each rule, whether the final placement satisfies it. */
 const FAITHFUL: Readonly<Record<string, (zones: readonly string[]) => boolean>> = {
   far: (zones) => zones.length === 3 && new Set(zones).size === 3,
   near: (zones) => zones.length === 6 && new Set(zones).size === 1,
@@ -107,7 +107,7 @@ const FAITHFUL: Readonly<Record<string, (zones: readonly string[]) => boolean>> 
 const COUNT: Readonly<Record<string, number>> = { far: 6, near: 6, spread: 9 };
 
 test.each(Object.keys(FAITHFUL))(
-  '%s: no seed breaks the rule',
+  "concurrent scheduling satisfies the %s rule in every seed",
   async (rule) => {
     for (let seed = 0; seed < SEEDS; seed += 1) {
       const { zones, broken } = await placeAtOnce(seed, named(COUNT[rule]!, rule));
@@ -124,7 +124,7 @@ test.each(Object.keys(FAITHFUL))(
 );
 
 test.each(Object.keys(FAITHFUL))(
-  '%s: some seed breaks it, but only if a bound pod is not checked again',
+  "planted bug: some seed violates the %s rule if bound pods are not checked again",
   async (rule) => {
     const holds = async (seed: number) =>
       FAITHFUL[rule]!((await placeAtOnce(seed, named(COUNT[rule]!, rule))).zones);
@@ -142,14 +142,14 @@ test.each(Object.keys(FAITHFUL))(
   120_000,
 );
 
-test('more pods than there is room for: no node is oversold', async () => {
+test("no node is overcommitted when there are more pods than fit", async () => {
   for (let seed = 0; seed < SEEDS; seed += 1) {
     const { broken } = await placeAtOnce(seed, named(40, 'none', '400m'));
     expect({ seed, broken }).toEqual({ seed, broken: [] });
   }
 }, 120_000);
 
-test('a node that promises without counting oversells itself within the seeds', async () => {
+test("planted bug: a node that reserves without checking its capacity is found to be overcommitted", async () => {
   const model = AgentModel.prototype as unknown as { free: () => number };
   const { free } = model;
   model.free = () => Number.POSITIVE_INFINITY;

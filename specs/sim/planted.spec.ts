@@ -1,10 +1,10 @@
-// Each planted fault is found within its number of seeds, by an invariant that is about it; without the plant the very
-// seed that found it passes.
+// Each planted bug is detected within its number of seeds by the matching invariant. Without the bug, the seed that
+// detected it passes.
 import { PLANTED } from './support/planted.ts';
 import { runSeed } from './support/run.ts';
 
 test.each(PLANTED)(
-  '$name: found within $withinSeeds seeds',
+  "detects the planted bug within $withinSeeds seeds: $name",
   async ({ plant, noticed, withinSeeds, swarm }) => {
     const { options, remove } = plant();
     let seed = -1;

@@ -1,5 +1,5 @@
-// Seeds of DaemonSets and StatefulSets that change under faults: their bounds hold at every revision, and everything
-// settles. Each fault that is planted is found. `SEED=7 npx jest specs/sim/sets` runs one.
+// Updates DaemonSets and StatefulSets under seeded faults: their limits hold at every revision, and everything settles.
+// Each planted bug is detected. `SEED=7 npx jest specs/sim/sets` runs one seed.
 import { strategy as daemon } from '../../actors/workload/daemonset/plan.ts';
 import { strategy as stateful } from '../../actors/workload/statefulset/plan.ts';
 import { DaemonStorm } from '../support/daemon-storm.ts';
@@ -14,7 +14,7 @@ test.each([
   ['DaemonSet', DaemonStorm],
   ['StatefulSet', StatefulStorm],
 ])(
-  '%s: every seed keeps the bounds at every revision, and settles',
+  "a %s stays within its limits at every revision and settles, in every seed",
   async (_kind, Storm) => {
     const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
     for (const seed of seeds) expect([seed, await new Storm(seed).run()]).toEqual([seed, undefined]);
@@ -31,7 +31,7 @@ test.each([
   ['DaemonSet: pods count as ready before they are', DaemonStorm, tooSoon, /no pod is ready on/],
   ['StatefulSet: pods count as ready before they are', StatefulStorm, tooSoon, /are not ready/],
 ])(
-  '%s: found within the seeds',
+  "detects the planted bug: %s",
   async (_what, Storm, planted, words) => {
     const owner: any = Storm === DaemonStorm ? daemon : stateful;
     const { plan } = owner;

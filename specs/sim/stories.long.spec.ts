@@ -1,8 +1,8 @@
-// The stories of many machines under seeds, each kind of blow by itself, while a hundred pods come and go: hosts and
-// agents that die or stand still, cuts one-way and two-way, splits 2|1 and 1|1|1, a restart of everything at once, a clock
-// that is ten minutes off, claims of shards that the servers lose, a server whose disk is full. Every invariant holds,
-// every acknowledged change is there, and everything settles after healing.
-// `SEED=7 npx jest specs/sim/stories` runs one seed.
+// Multi-machine fault scenarios, one fault type at a time, while a hundred pods are created and deleted: crashed or
+// paused hosts and agents, one-way and two-way partitions, 2|1 and 1|1|1 splits, a restart of everything at once, a
+// clock that is ten minutes off, shard leases that the servers lose, and a server with a full disk. Every invariant
+// holds, no acknowledged change is lost, and everything settles after healing.
+// `SEED=7 npx jest specs/sim/fault-scenarios` runs one seed.
 import { runSeed } from './support/run.ts';
 import { type Blows, CALM, type Swarm } from './support/swarm.ts';
 
@@ -24,7 +24,7 @@ const STORIES: readonly (keyof Blows)[] = [
   'fullDisk',
 ];
 
-/** Three machines, busy, and one blow soon after the other. */
+/** Three busy machines with frequent faults of one type. */
 const about = (blow: keyof Blows): Partial<Swarm> => ({
   ...CALM,
   blows: { ...CALM.blows, [blow]: true },
@@ -39,7 +39,7 @@ const about = (blow: keyof Blows): Partial<Swarm> => ({
 });
 
 test.each(STORIES)(
-  '%s',
+  "the cluster keeps every invariant and settles under %s faults",
   async (blow) => {
     const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
     for (const seed of seeds) {

@@ -1,5 +1,6 @@
-// Claims, volumes and the pods that use them under drawn faults: a volume is one claim's, and one pod's where it is to be;
-// for a claim one is made; what is to be kept stays; and everything settles. `SEED=7 npx jest specs/sim/volumes` runs one.
+// Claims, volumes and their pods under random faults. A volume is bound to one claim, and used by one pod if it is
+// ReadWriteOncePod. Each claim gets one volume, retained volumes are kept, and everything settles. `SEED=7 npx jest
+// specs/sim/volumes` runs one seed.
 
 import { STORING } from './support/planted-storage.ts';
 import { runSeed } from './support/run.ts';
@@ -8,7 +9,7 @@ const only = process.env.SEED;
 const FROM = Number(process.env.FROM ?? 0);
 const SEEDS = Number(process.env.SEEDS ?? 12);
 
-test('every invariant holds, and everything settles', async () => {
+test("claims and volumes keep every invariant and settle under random faults", async () => {
   const seeds = only ? [Number(only)] : Array.from({ length: SEEDS }, (_, index) => FROM + index);
   const broken: string[] = [];
   for (const seed of seeds) {

@@ -1,6 +1,5 @@
-// Pods that no node takes, on three hosts, with messages and watched entries late in a drawn way: whatever makes room is
-// had by those that wait, long before they would ask again by themselves, and the highest rank is first. With either
-// promise taken away, some seed shows it.
+// Unschedulable pods on three hosts, with randomly delayed messages and watch entries. Freed capacity goes to a waiting
+// pod long before its next retry, and to the highest priority first. If either guarantee is removed, some seed fails.
 import { WaitingPods } from '../../actors/pod/scheduling/queue/waiting-pods.ts';
 import { Waker } from '../../actors/pod/scheduling/queue/waker.ts';
 import { clientOf } from '../../messaging/client/index.ts';
@@ -13,10 +12,10 @@ import { CALM, type Swarm } from './support/swarm.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 4);
 const RANKS = [-10, 0, 10, 20];
-/** By then every pod asks by itself minutes apart. */
+/** After this time, the retries of each pod are minutes apart. */
 const LONG_MS = 200_000;
 const SOON_MS = 8_000;
-/** Where messages are lost: each is said again after seconds. */
+/** For runs that lose messages, which are resent after a few seconds. */
 const LATE_MS = 30_000;
 const WAITING = 12;
 const TURNS = 6;
@@ -47,14 +46,14 @@ function podOf(name: string, rank: number): KubeObject {
 }
 
 interface Outcome {
-  /** Turns in which a pod left and nobody had its room in time. */
+  /** Rounds in which a pod was deleted and no waiting pod was scheduled in time. */
   readonly unused: number;
-  /** Turns in which somebody had it while one of higher rank waited. */
+  /** Rounds in which a pod was scheduled while one with a higher priority was waiting. */
   readonly unfair: number;
   readonly broken: string[];
 }
 
-/** Fills the one node, has others wait for long, then lets one after another leave. */
+/** Fills the only node, lets more pods wait for a long time, then deletes the bound pods one at a time. */
 async function queueUp(seed: number, swarm: Partial<Swarm> = {}, withinMs = SOON_MS): Promise<Outcome> {
   const broken: string[] = [];
   const cluster = new SwarmCluster({ seed, swarm: { ...SWARM, ...swarm } }, ({ invariant, actual }) =>
@@ -85,7 +84,7 @@ async function queueUp(seed: number, swarm: Partial<Swarm> = {}, withinMs = SOON
     const before = bound().map(({ name }) => name);
     if (before.length === 0) break;
     const highest = Math.max(...pods().flatMap((pod) => (pod.nodeName === undefined ? [pod.priority] : [])));
-    // Asked again after a lost answer it is gone already.
+    // A retry after a lost reply finds the pod already deleted.
     const left = users.delete('pods', before[0]!).catch((error: unknown) => {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
     });
@@ -100,13 +99,13 @@ async function queueUp(seed: number, swarm: Partial<Swarm> = {}, withinMs = SOON
   return { unused, unfair, broken };
 }
 
-test('whoever is first in turn has what comes up', async () => {
+test("freed capacity goes to the waiting pod with the highest priority", async () => {
   for (let seed = 0; seed < SEEDS; seed += 1) {
     expect({ seed, ...(await queueUp(seed)) }).toEqual({ seed, unused: 0, unfair: 0, broken: [] });
   }
 }, 120_000);
 
-test('nothing is left unused while messages and watches are late', async () => {
+test("freed capacity is used even when messages and watches are delayed", async () => {
   const rates = { ...CALM.rates, delayed: 0.2, doubled: 0.1, lost: 0.05, lateWatch: 0.3 };
   for (let seed = 0; seed < SEEDS; seed += 1) {
     const { unused, broken } = await queueUp(seed, { rates }, LATE_MS);
@@ -119,7 +118,7 @@ async function foundWithin(seeds: number, isFound: (outcome: Outcome) => boolean
   return false;
 }
 
-test('a change that wakes nobody is found', async () => {
+test("planted bug: detects a change that requeues no waiting pod", async () => {
   const waker = Waker.prototype as unknown as { gather: () => void };
   const { gather } = waker;
   waker.gather = () => {};
@@ -130,7 +129,7 @@ test('a change that wakes nobody is found', async () => {
   }
 }, 120_000);
 
-test('waking in the order of names is found', async () => {
+test("planted bug: detects requeueing in name order instead of priority order", async () => {
   const pods = WaitingPods.prototype;
   const { queue } = pods;
   pods.queue = function byName(this: WaitingPods) {

@@ -1,5 +1,5 @@
-// Seeds of a Deployment that changes under faults: its bounds hold at every commit, and everything settles. Each fault
-// that is planted is found. `SEED=7 npx jest specs/sim/workloads` runs one.
+// Updates a Deployment under seeded faults: its limits hold at every commit, and everything settles. Each planted bug
+// is detected. `SEED=7 npx jest specs/sim/workloads` runs one seed.
 import { Deployment } from '../../actors/workload/deployment/actor.ts';
 import { RolloutStorm } from '../support/rollout-storm.ts';
 
@@ -8,7 +8,7 @@ const SEEDS = Number(process.env.SEEDS ?? 3);
 /** The search ends at the first seed that finds the bug. */
 const PLANTED_SEEDS = 10;
 
-test('every seed keeps the bounds at every revision, and settles', async () => {
+test("a Deployment stays within its limits at every revision and settles, in every seed", async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
   for (const seed of seeds) expect([seed, await new RolloutStorm(seed).run()]).toEqual([seed, undefined]);
 }, 120_000);
@@ -17,7 +17,7 @@ test.each([
   ['pods that have not left yet are not reckoned with', 'most', (set: any) => set.wanted, /pods >/],
   ['pods count as available before they are', 'available', (set: any) => set.wanted, /ready </],
 ])(
-  '%s: found within the seeds',
+  "detects the planted bug: %s",
   async (_what, field, value, words) => {
     const owner = Deployment as any;
     const { observe } = owner;

@@ -1,5 +1,5 @@
-// How hosts are away for a while without their end: paused, paused together with the server that leads, cut off; and what
-// an actor of theirs is told meanwhile.
+// Faults that make a host temporarily unavailable without killing it: a pause, a pause together with the stream leader,
+// and a network partition. Also sends a message to one of the host's actors during the outage.
 import { decode, encode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
@@ -7,7 +7,7 @@ import { cutOff } from './cut.ts';
 import { type ControlPlane, type HostProcess, SHARDS } from './host-processes.ts';
 import { until } from './real-cluster.ts';
 
-/** Goes on, when it is let, as if no time had passed. */
+/** Pauses a process with SIGSTOP. Returns the function that resumes it. */
 function paused(pid: number): () => void {
   process.kill(pid, 'SIGSTOP');
   return () => void process.kill(pid, 'SIGCONT');
@@ -15,7 +15,7 @@ function paused(pid: number): () => void {
 
 type Absence = (plane: ControlPlane, host: HostProcess, tell: () => Promise<void>) => Promise<() => unknown>;
 
-/** How a host is away for a while without its end, and is told something then; each resolves to the way back. */
+/** Each fault makes a host unavailable, sends a message during the outage, and resolves to its undo function. */
 export const AWAY: readonly Absence[] = [
   async (_plane, { pid }, tell) => {
     const goOn = paused(pid);
@@ -40,7 +40,7 @@ export const AWAY: readonly Absence[] = [
   },
 ];
 
-/** The name of a ConfigMap whose actor the host holds. */
+/** Returns the name of a ConfigMap whose shard the host owns. */
 export async function heldBy(plane: ControlPlane, { name: host }: HostProcess): Promise<string> {
   const leases = await plane.nats.store.bucket(bucketsOf(plane.cluster).leases);
   return until(`${host} holds a shard`, async () => {
@@ -54,7 +54,7 @@ export async function heldBy(plane: ControlPlane, { name: host }: HostProcess): 
   });
 }
 
-/** Tells an actor to change its ConfigMap: whoever holds it now hears it, whenever that is. */
+/** Publishes a patch to a ConfigMap's mailbox. The shard's current owner receives it, possibly much later. */
 export async function tellLate(plane: ControlPlane, name: string): Promise<void> {
   const id = { plural: 'configmaps', namespace: 'default', name };
   const subject = subjectsOf(plane.cluster).mail(shardOf(id, SHARDS), id);

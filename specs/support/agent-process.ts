@@ -1,5 +1,5 @@
-// An agent with the cluster's side of the conversation in a process of its own, so that a spec can kill it. Orders
-// come and reports go as messages of the parent process.
+// Runs an agent and a fake host in a child process, so that a spec can kill it. Commands and reports travel over the
+// parent's IPC channel.
 import { join } from 'node:path';
 import { startAgent } from '../../actors/node/agent/agent.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
@@ -55,7 +55,7 @@ async function main({ socket, directory, cgroupRoot }: ProcessOptions): Promise<
     capacity: { cpuMillis: 4_000, memoryBytes: 8 * 1024 ** 3, pods: 110 },
     addresses: [{ type: 'InternalIP', address: '127.0.0.1' }],
     shards: 64,
-    // Often, so that a spec need not wait for what nobody announces.
+    // Relists often, so that specs quickly see changes for which the runtime sends no event.
     limits: { relistMs: 1_000 },
     cgroupRoot,
     cgroups: podCgroups(),

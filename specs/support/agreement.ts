@@ -1,5 +1,5 @@
-// Whether a lab's cluster has settled: what its records say, what containerd has on each node, and what a user was told
-// agree. What does not is said in words.
+// Checks that a lab cluster has converged: the stored pods, containerd's state on each node and the writes acknowledged
+// to the client all agree. Each difference is reported as a message.
 import { join } from 'node:path';
 import { LABEL } from '../../actors/node/agent/scope.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
@@ -16,11 +16,11 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { clock } from '../conformance/worlds.ts';
 import type { SpecLab } from './lab.ts';
 
-/** Uids of the pods that there are to be, by name: those whose creation was acknowledged and whose deletion was not. */
+/** UIDs of the expected pods, by name. Their creation was acknowledged and their deletion was not. */
 export type Living = ReadonlyMap<string, string>;
 
 const LOOK_MS = 200;
-/** Every address at once, since one that is dead takes its time. */
+/** Requests all addresses in parallel, because a dead address fails only after the timeout. */
 const ASK_ALL = `for a in "$@"; do timeout 5 busybox wget -q -O - "http://$a/" & done; wait`;
 
 export class Agreement {
@@ -42,12 +42,12 @@ export class Agreement {
     for (const runtime of this.#runtimes.values()) runtime.close();
   }
 
-  /** Resolves when all agree: no pod without its container, no container without its pod, nothing acknowledged lost. */
+  /** Resolves when every pod has its container, every container has its pod, and no acknowledged write is lost. */
   untilSettled(living: Living, withinMs: number): Promise<void> {
     return this.#untilNone(withinMs, () => this.#differences(living));
   }
 
-  /** Resolves when each pod answers each node by its address, with its own name. */
+  /** Resolves when every node reaches every pod at its IP, and each pod responds with its own name. */
   untilReached(living: Living, withinMs: number): Promise<void> {
     return this.#untilNone(withinMs, async () => {
       const addresses = (await this.#pods()).map(({ status }) => status?.podIP ?? 'none');
@@ -64,7 +64,7 @@ export class Agreement {
   async #untilNone(withinMs: number, look: () => Promise<string[]>): Promise<void> {
     for (const until = clock.monotonic() + withinMs; ; await clock.sleep(LOOK_MS)) {
       const found = await look().catch((error: unknown) => {
-        // A node's containerd, or a host, is just starting.
+        // A node's containerd or a host is still starting.
         if (hasCode(error, 'RUNTIME', 'UNAVAILABLE', 'TIMEOUT')) return [error.message];
         throw error;
       });
@@ -94,7 +94,7 @@ export class Agreement {
     ];
   }
 
-  /** A server that was struck may still lack what others keep: with one more away that would be two. */
+  /** Lists the servers whose replicas have not caught up after a fault. Another fault now would lose two replicas. */
   async #copiesAway(): Promise<string[]> {
     const { nats, plan } = this.#lab;
     const { away } = await nats.store.durability(Object.values(bucketsOf(plan.cluster)));

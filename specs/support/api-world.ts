@@ -24,7 +24,7 @@ export async function apiWorld(limits: Partial<KernelLimits> = {}, maxPayloadByt
     return (await until(client.door.ask(verb, { plural, namespace: 'default', name }, { options, body })))
       .value;
   };
-  /** A watch that does not resume. Its events and its end are appended to the result as they come. */
+  /** Opens a watch that does not resume. Its events and its final outcome are appended to the returned array. */
   const watch = async (plural: string, options: object): Promise<string[]> => {
     const heard: string[] = [];
     const subject = subjectsOf('spec').api('watch', { plural, namespace: 'default', name: '' });

@@ -1,4 +1,4 @@
-// A world of several nodes whose hearts beat while the spec moves the clock, until it stops one of them or cuts it off.
+// A test cluster whose nodes send heartbeats while the spec advances the clock. A spec can silence or partition a node.
 import type { StartHostOptions } from '../../actors/host.ts';
 import { encode } from '../../messaging/envelope.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
@@ -13,11 +13,11 @@ export class BeatingWorld extends KernelWorld {
   readonly agents = new Map<string, FakeAgent>();
   readonly silent = new Set<string>();
   readonly api = this.client();
-  /** What becomes of each message; all arrive without it. */
+  /** Decides whether each message is delivered. By default, all are. */
   onMessage: (() => MessageFate) | undefined;
   private readonly heart = this.network.bus('hearts');
 
-  /** `n1`, `n2`, …, each with the labels it is given, and hosts `h1`, `h2`, … */
+  /** Starts nodes `n1`, `n2`, … with the given labels, and hosts `h1`, `h2`, … */
   static async start(
     nodes: number,
     options: { hosts?: number; labels?: (index: number) => object; host?: Partial<StartHostOptions> } = {},
@@ -34,7 +34,7 @@ export class BeatingWorld extends KernelWorld {
     return world;
   }
 
-  /** Time passes, and the hearts of all nodes beat that are not silent. */
+  /** Advances the clock. Every node that is not silenced sends one heartbeat per second. */
   async pass(seconds: number): Promise<void> {
     for (let passed = 0; passed < seconds; passed += 1) {
       for (const name of this.agents.keys()) {
@@ -44,7 +44,7 @@ export class BeatingWorld extends KernelWorld {
     }
   }
 
-  /** These nodes are neither heard nor do they hear. */
+  /** Partitions these nodes from the network in both directions. */
   lose(...names: string[]): void {
     for (const name of names) this.silent.add(name);
     this.reconnect();
@@ -65,7 +65,7 @@ export class BeatingWorld extends KernelWorld {
     return this.clock.until(this.api.get('nodes', name));
   }
 
-  /** `Ready:True`, … of the conditions, and `key:effect` of the taints without their common prefix. */
+  /** Returns the status of the node's Ready condition, and its taints as `key:effect` without the common prefix. */
   async look(name: string): Promise<{ ready: string | undefined; taints: string[] }> {
     const { spec, status } = (await this.node(name)) as any;
     const taints = (spec.taints ?? []).map(
@@ -78,7 +78,7 @@ export class BeatingWorld extends KernelWorld {
     };
   }
 
-  /** Nodes whose pods are let go. */
+  /** Returns the nodes that have a NoExecute taint, whose pods are being evicted. */
   async expelling(): Promise<string[]> {
     const { items } = await this.clock.until(this.api.list('nodes'));
     const isExpelling = ({ spec }: any) => spec.taints?.some(({ effect }: any) => effect === 'NoExecute');
@@ -89,7 +89,7 @@ export class BeatingWorld extends KernelWorld {
     return this.clock.until(this.api.get('pods', name));
   }
 
-  /** A pod that runs on this node. */
+  /** Creates a pod on this node and waits until it runs. */
   async runs(name: string, node: string, more: object = {}): Promise<any> {
     await this.clock.until(this.api.create(podNamed(name, { nodeName: node, ...more })));
     await this.pass(2);
@@ -107,7 +107,7 @@ export class BeatingWorld extends KernelWorld {
   }
 }
 
-/** Status of a condition; undefined when there is none. */
+/** Returns the object's condition of this type, if it has one. */
 export function conditionOf(object: any, type: string): any {
   return object.status?.conditions?.find((condition: { type: string }) => condition.type === type);
 }

@@ -1,15 +1,15 @@
-// Kubernetes' rules of binding as cases: what there is, what a claim asks for, and what it gets. Each has a class of its own,
-// called like it, so that all can be tried at once.
+// Test cases for Kubernetes' volume binding rules: the existing volumes, the claim, and the volume that it binds. Each
+// case has a StorageClass named after it, so all cases can run at the same time.
 import type { KubeObject } from '../../schemas/object.ts';
 import { claim, volume } from './storage-world.ts';
 
 type Asked = readonly [size: string, spec?: object];
 
 interface BindingCase {
-  /** Volumes, by the ends of their names. */
+  /** The volumes, by name suffix. */
   readonly has: Readonly<Record<string, Asked>>;
   readonly asks: Asked;
-  /** Which one it gets; absent: it waits. */
+  /** The volume that the claim binds. If absent, the claim stays Pending. */
   readonly gets?: string;
 }
 
@@ -20,7 +20,7 @@ const keptFor = (name: string) => ({ claimRef: { namespace: 'default', name } })
 const labelled = (name: string) => ({ selector: { matchLabels: { name } } });
 
 const CASES: Readonly<Record<string, BindingCase>> = {
-  // "accessModes, storageClassName need to be identical whereas capacity can be identical or lower in the PVC"
+  // Access modes and the StorageClass must match. The claim may request less capacity than the volume has.
   'all-identical': { has: { a: ['5Gi'] }, asks: ['5Gi'], gets: 'a' },
   'capacity-lower-in-claim': { has: { a: ['5Gi'] }, asks: ['1Gi'], gets: 'a' },
   'capacity-higher-in-claim': { has: { a: ['5Gi'] }, asks: ['6Gi'] },
@@ -52,7 +52,7 @@ const CASES: Readonly<Record<string, BindingCase>> = {
 export interface BindingRule {
   readonly volumes: readonly KubeObject[];
   readonly claim: KubeObject;
-  /** The name of the volume that the claim gets; absent: it waits. */
+  /** The name of the volume that the claim binds. If absent, the claim stays Pending. */
   readonly gets?: string;
 }
 

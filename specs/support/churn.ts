@@ -1,24 +1,24 @@
-// A user who makes pods and deletes them again without end, whatever happens to the cluster, and who knows what was
-// acknowledged. Each request is repeated until it is answered, so that its outcome is always known.
+// A workload that keeps creating and deleting pods during faults, and records which requests were acknowledged. Each
+// request is retried until it gets a reply, so its outcome is always known.
 import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock } from '../conformance/worlds.ts';
 import { podOf } from './said.ts';
 
-/** Serves its own name; ends at once when it is told to. */
+/** Serves the pod's name over HTTP, and exits immediately on SIGTERM. */
 const SERVE = `hostname > /tmp/index.html; httpd -f -h /tmp -p 80 & trap 'kill $!' TERM; wait`;
-/** A pod that does not run after so long is deleted as it is. */
+/** A pod that is not running after this time is deleted anyway. */
 const PATIENCE_MS = 3_000;
 
 export interface ChurnOptions {
-  /** Each has one pod at a time. */
+  /** Number of concurrent workers. Each has one pod at a time. */
   readonly users: number;
-  /** So that nothing hangs for ever. */
+  /** Timeout for waiting on acknowledgements. */
   readonly hangMs: number;
 }
 
 export class Churn {
-  /** Uids of pods whose creation was acknowledged and whose deletion nobody has asked for, by name. */
+  /** UIDs, by name, of the pods whose creation was acknowledged and whose deletion has not been requested. */
   readonly living = new Map<string, string>();
   created = 0;
   deleted = 0;
@@ -33,12 +33,12 @@ export class Churn {
     this.#options = options;
   }
 
-  /** Requests that were acknowledged. */
+  /** Number of acknowledged requests. */
   get acknowledged(): number {
     return this.created + this.deleted;
   }
 
-  /** Makes a pod that stays. */
+  /** Creates a pod that the workers do not delete. */
   async make(name: string): Promise<void> {
     const { metadata } = await this.#client.create(podOf(name, SERVE, { spec: { restartPolicy: 'Always' } }));
     this.living.set(name, metadata.uid!);
@@ -48,17 +48,17 @@ export class Churn {
   begin(): void {
     this.#isOn = true;
     this.#working = Promise.all(Array.from({ length: this.#options.users }, () => this.#work()));
-    // Told when they come to rest.
+    // A failure is reported when the churn is stopped.
     this.#working.catch(() => {});
   }
 
-  /** Resolves when all that was asked for is acknowledged; what lives then stays as it is. */
+  /** Stops the workers and resolves when all their requests are acknowledged. The remaining pods are kept. */
   async rest(): Promise<void> {
     this.#isOn = false;
     await this.#working;
   }
 
-  /** Resolves when so many more requests have been acknowledged. */
+  /** Resolves after `count` more requests have been acknowledged. */
   async more(count: number): Promise<void> {
     const wanted = this.acknowledged + count;
     for (const until = clock.monotonic() + this.#options.hangMs; this.acknowledged < wanted; ) {

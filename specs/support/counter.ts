@@ -1,5 +1,5 @@
-// A kind of actor for kernel specs: it counts what it is told, can be told to throw, arms a deadline, and asks for
-// an effect whose performance the spec watches.
+// An actor kind for kernel specs. It counts `add` events, throws on request, sets a deadline, and requests an effect
+// that the spec can observe.
 import { assign, setup } from 'xstate';
 import {
   type ActorDefinition,

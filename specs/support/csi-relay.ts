@@ -1,5 +1,5 @@
-// Stands between an agent and a real CSI driver: it registers where the agent looks, passes every call on, and tells
-// what the driver has done before the agent hears of it.
+// A proxy between an agent and a real CSI driver. It registers as a plugin, forwards every call, and notifies the spec
+// of each completed call before the agent receives the response.
 import { join } from 'node:path';
 import { credentials, type Server, status } from '@grpc/grpc-js';
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
@@ -10,13 +10,13 @@ export interface RelayOptions {
   readonly name: string;
   /** The driver's own socket. */
   readonly driver: string;
-  /** Where the agent looks for drivers. */
+  /** The agent's plugin registration directory. */
   readonly registry: string;
-  /** The agent hears the answer when this resolves. */
+  /** Called after the driver completes a call. The response is held back until this resolves. */
   readonly onDone: (call: string) => Promise<void> | void;
 }
 
-/** Resolves to what ends it. */
+/** Starts the proxy and resolves to the function that stops it. */
 export async function relayDriver({ name, driver, registry, onDone }: RelayOptions): Promise<() => void> {
   const { csi, pluginregistration } = csiServices();
   const clients = [csi.v1.Identity, csi.v1.Controller, csi.v1.Node].map((Service) => ({

@@ -1,9 +1,12 @@
-// Cuts a process off: nothing that it sends over TCP arrives and nothing reaches it, though it goes on running. By
-// packet filter, on the ports of this one process and nothing else.
+// Partitions a running process from the network by dropping its TCP traffic in both directions. The nftables rules
+// match only the ports of that process.
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 
-/** `newPorts`: where nobody but it will want a new connection while it is cut off. Resolves to the way to heal it. */
+/**
+ * Resolves to the function that heals the partition. New connections to `newPorts` are dropped too, so no other process
+ * may need to open one in the meantime.
+ */
 export async function cutOff(pid: number, newPorts: readonly number[]): Promise<() => Promise<void>> {
   const table = `inet troupe_cut_${pid}`;
   const ports = `{ ${[...(await portsOf(pid))].join(', ')} }`;
@@ -14,7 +17,7 @@ export async function cutOff(pid: number, newPorts: readonly number[]): Promise<
   return () => nft(`delete table ${table}\n`);
 }
 
-/** Where it listens, and its ends of the connections that it has made. */
+/** Returns the process's listening ports and the local ports of its connections. */
 async function portsOf(pid: number): Promise<Set<number>> {
   const inodes = new Set<string>();
   for (const name of await readdir(`/proc/${pid}/fd`)) {

@@ -1,16 +1,18 @@
-// One seed of a DaemonSet whose template changes and whose nodes come to be meant and not meant: never two of its pods on
-// a node but for those that may stand beside, and never more nodes without one than is allowed.
+// One seeded simulation of a DaemonSet whose template and eligible nodes change. It checks that no node has two of its
+// pods beyond maxSurge, and that the nodes without a ready pod never exceed maxUnavailable.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
 import { SetStorm, serves } from './set-storm.ts';
 import { daemonSet, template } from './workloads.ts';
 
-/** Nodes that are always meant, and one that is sometimes. */
+/** Three nodes always match the node selector, and one matches only at times. */
 const STEADY = ['n0', 'n1', 'n2'];
 const MOVING = 'n3';
 
 export class DaemonStorm extends SetStorm {
-  /** A new pod stands beside the old one, or the old one goes first: on one node at a time. */
+  /**
+   * maxSurge. With 1 the new pod starts next to the old one, with 0 the old pod is deleted first. One node at a time.
+   */
   private readonly surge: number;
   private isComplete = false;
   private images = 0;
@@ -70,7 +72,7 @@ export class DaemonStorm extends SetStorm {
   }
 }
 
-/** The node that it asks for. */
+/** Returns the node that the pod's node affinity selects. */
 function nodeOf({ spec }: KubeObject): string {
   const { requiredDuringSchedulingIgnoredDuringExecution: required } = (spec as any).affinity.nodeAffinity;
   return required.nodeSelectorTerms[0].matchFields[0].values[0];

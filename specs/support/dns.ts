@@ -1,8 +1,8 @@
-// Asks a name server for the addresses of a Service, in memory or on a machine.
+// Queries a DNS server, simulated or real, for the addresses of a Service.
 import { decode, encode } from 'dns-packet';
 import type { NameSockets } from '../../actors/node/ports/dns-sockets.ts';
 
-/** The addresses of a Service, `name.namespace`, in order. */
+/** Returns the sorted addresses of a Service, given as `name.namespace`. */
 export async function addressesAt(
   sockets: Pick<NameSockets, 'exchange'>,
   server: string,

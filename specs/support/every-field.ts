@@ -1,14 +1,14 @@
-// An object in which every field that its codec knows has a value of its own, so that one field taken for another shows.
+// Builds an object with a distinct value in every field of its codec, so that specs detect swapped fields.
 import type { Kind } from '../../schemas/kinds.ts';
 import { type Description, describe } from '../../schemas/meta.ts';
 
-/** Two entries in each list, one in each map. */
+/** Lists get two entries, and maps get one. */
 export function everyField(kind: Kind): Record<string, any> {
   let count = 0;
   const value = ({ type, format, fields, items, enum: words }: Description): unknown => {
     count += 1;
     if (type === 'object') {
-      // Operators of selectors are the only words that are read.
+      // Selector operators are the only strings that must have a valid value.
       const filled = ([name, field]: [string, Description]) => [
         name,
         name === 'operator' ? 'In' : value(field),

@@ -1,5 +1,5 @@
-// A node agent reduced to its words: it grants every offer and reports what it is told. For specs of the actors'
-// side of the conversation; the real agent has its own.
+// A fake node agent that implements only the protocol: it grants every offer and reports the statuses that the spec
+// chooses. It is for specs of the actors. The real agent has its own specs.
 import { answerOf, decode, encode, respondError } from '../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../messaging/identity.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
@@ -17,9 +17,9 @@ export interface FakeAgentOptions {
   readonly clock: Clock;
   readonly cluster: string;
   readonly node: string;
-  /** Report Running as soon as it is told to run. Default true. */
+  /** Whether to report Running as soon as a `run` request arrives. Default true. */
   readonly eager?: boolean;
-  /** Ranges that its machine has routes for. */
+  /** CIDRs that the node's machine already has routes for. */
   readonly avoidCidrs?: readonly string[];
 }
 
@@ -28,15 +28,15 @@ export class FakeAgent {
   allocatable: Record<string, string> = {};
   readonly orders: { verb: string; body: any }[] = [];
   readonly running = new Map<string, KubeObject>();
-  /** Answers offers with this reason instead of granting. */
+  /** If set, offers are refused with this reason. */
   refuse: string | undefined;
-  /** Takes an order to stop, and does not come to an end with it. */
+  /** If true, `stop` requests are accepted but the pod never terminates. */
   lingering = false;
-  /** How a pod ends that is told to stop. */
+  /** The status reported for a pod after a `stop` request. */
   stopped: object = { phase: 'Succeeded' };
-  /** Its disks. */
+  /** The node's fake volume provisioner. */
   storage = new FakeStorage();
-  /** What it says it uses. */
+  /** The resource usage that the agent reports. */
   usage: object = { at: 0, windowMs: 1_000, cpuNanoCores: 0, memoryBytes: 0, pods: [] };
   private counter = 0;
   private readonly options: FakeAgentOptions;
@@ -56,7 +56,7 @@ export class FakeAgent {
     });
   }
 
-  /** `conditions`: beside its being ready. Said again when they change. */
+  /** Registers the node as Ready, with these additional conditions. Call it again to change them. */
   async register(conditions: readonly object[] = []): Promise<void> {
     const { bus, cluster, node, avoidCidrs } = this.options;
     const subjects = subjectsOf(cluster);
@@ -79,7 +79,7 @@ export class FakeAgent {
     return this.tell({ plural: 'pods', namespace, name }, event);
   }
 
-  /** One that is lost is said again with the next order. */
+  /** Sends a report without waiting. A lost report is sent again on the next request. */
   private say(pod: KubeObject, status: object, gone = false): void {
     this.report(pod, status, gone).catch(() => {});
   }
@@ -87,7 +87,7 @@ export class FakeAgent {
   private async tell(id: ActorId, event: object): Promise<unknown> {
     const { bus, clock, cluster, node } = this.options;
     const subject = subjectsOf(cluster).fromNode(node).mail(shardOf(id, SHARDS), id);
-    // As a real agent does, it tells again when the actor is just moving to another host.
+    // Like a real agent, retries while the actor is moving to another host.
     for (let attempt = 1; ; attempt += 1) {
       try {
         return answerOf(await bus.request(subject, encode(event), { timeoutMs: 5_000 }));

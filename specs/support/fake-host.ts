@@ -1,5 +1,5 @@
-// The cluster's side of the conversation with an agent, for specs of the agent alone: answers the API and the
-// mailboxes of nodes and pods over the memory network, and records what it was told.
+// A fake control plane for specs of the agent alone. It serves the API and the Node and Pod mailboxes on the memory
+// network, and records the messages that it receives.
 
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
@@ -38,7 +38,7 @@ export interface Report extends Omit<NodeReported, 'status'> {
   readonly at: number;
 }
 
-/** What a mailbox does with a report: acknowledge it, or say nothing. */
+/** Returns the mailbox's reply to a status report, or undefined to send no reply. */
 export type Acknowledge = (report: Report) => { accepted: boolean; unknown: boolean } | undefined;
 
 const KINDS = {
@@ -57,24 +57,24 @@ export class FakeHost {
   readonly claims: any[] = [];
   readonly beats: any[] = [];
   readonly facts: any[] = [];
-  /** Objects of pods and of nodes that `list` shows. */
+  /** The pods and nodes that `list` returns. */
   podList: unknown[] = [];
   nodeList: unknown[] = [];
   /** ConfigMaps and Secrets by `plural/name`, all in the namespace `default`. */
   private readonly objects = new Map<string, object>();
-  /** Services and EndpointSlices by `plural/namespace/name`, and who watches them. */
+  /** Services and EndpointSlices by `plural/namespace/name`, and the open watches on them. */
   private readonly shown = new Map<string, KubeObject>();
   private readonly watches: { message: Message; plural: string }[] = [];
-  /** Whoever watches is told nothing. */
+  /** If true, watch requests get no reply. */
   isSilent = false;
   podCIDR: string | undefined = '10.244.1.0/24';
   acknowledge: Acknowledge = () => ({ accepted: true, unknown: false });
-  /** What a machine that asks to be the node is answered. */
+  /** Returns the reply to a machine that claims the node name. */
   grant: (claim: any) => { granted: boolean; epoch?: number; holder?: string } = () => ({
     granted: true,
     epoch: 1,
   });
-  /** What PersistentVolumes were told, and what they answer who asks for them. */
+  /** Messages sent to PersistentVolumes, and the function that replies to their attach requests. */
   readonly volumes: any[] = [];
   lend: (asked: any) => object | undefined = () => ({ granted: true });
   private readonly subjects = subjectsOf(CLUSTER);
@@ -108,14 +108,14 @@ export class FakeHost {
     return this.order('stop', { uid, name, namespace, graceSeconds, fence });
   }
 
-  /** The whole of a log. */
+  /** Reads a whole log. */
   async logs(request: object, node = NODE): Promise<string> {
     let text = '';
     for await (const bytes of this.logPieces(request, node)) text += new TextDecoder().decode(bytes);
     return text;
   }
 
-  /** A log as it comes. */
+  /** Yields a log in chunks as they arrive. */
   async *logPieces(request: object, node = NODE): AsyncGenerator<Uint8Array> {
     const stream = await this.open('logs', request, node);
     try {
@@ -126,7 +126,7 @@ export class FakeHost {
     }
   }
 
-  /** Opens a stream of the node, as the door passes it on. */
+  /** Opens a stream to the node, as the API service does for a client. */
   open(verb: StreamVerb, request: object, node = NODE): Promise<ByteStream> {
     return openStream({
       bus: this.bus,
@@ -139,7 +139,7 @@ export class FakeHost {
     });
   }
 
-  /** Makes or changes a ConfigMap or Secret; `isSilent`: no news of it reaches anybody. */
+  /** Creates or updates a ConfigMap or Secret. With `isSilent`, no fact is published. */
   put(plural: keyof typeof KINDS, name: string, object: object, isSilent = false): void {
     this.version += 1;
     const { metadata: more, ...rest } = object as { metadata?: object };
@@ -172,7 +172,7 @@ export class FakeHost {
     this.bus.publish(this.subjects.fact({ plural, namespace: 'default', name }, 'changed'), encode({}));
   }
 
-  /** Makes, changes or deletes a Service or one of its slices, in the namespace `default` unless it says another. */
+  /** Creates, updates or deletes a Service or EndpointSlice. The namespace defaults to `default`. */
   show(object: KubeObject, type: 'ADDED' | 'DELETED' = 'ADDED'): void {
     this.version += 1;
     const plural = object.kind === 'Service' ? 'services' : 'endpointslices';
@@ -269,16 +269,16 @@ export interface Stage {
   readonly files: MemoryFiles;
   readonly volumes: MemoryVolumes;
   readonly notes: { reason: string; message: string; name: string }[];
-  /** Takes away and gives back the connection of a client: `host`, `agent-1`, `agent-2`… */
+  /** Disconnects or reconnects a network client: `host`, `agent-1`, `agent-2`, … */
   cut(client: string): void;
   mend(client: string): void;
-  /** Starts an agent over what is there; each one is a process of its own. */
+  /** Starts an agent on the existing files and runtime. Each call simulates a new process. */
   start(options?: Partial<AgentOptions>): ReturnType<typeof startAgent>;
 }
 
 export interface StageOptions {
   readonly runtime?: Partial<SimulatedRuntimeOptions>;
-  /** What becomes of each message; all arrive without it. */
+  /** Decides whether each message is delivered. By default, all are. */
   readonly onMessage?: () => MessageFate;
 }
 

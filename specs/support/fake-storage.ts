@@ -1,5 +1,5 @@
-// A node's disks reduced to their words: volumes that are made, enlarged and removed as the cluster asks. Shared by nodes
-// or not, as its owner says.
+// A fake volume provisioner that implements only the protocol: it provisions, expands, snapshots and deletes volumes on
+// request. Several nodes can share one instance.
 
 import { TroupeError } from '../../schemas/errors.ts';
 import type { RemoveSnapshot, TakeSnapshot } from '../../schemas/protocols/snapshot.ts';
@@ -9,34 +9,34 @@ export const PROVISIONER = 'troupe.dev/local-path';
 const VERBS: ReadonlySet<string> = new Set(['provision', 'unprovision', 'expand', 'snapshot', 'unsnapshot']);
 
 export class FakeStorage {
-  /** What there is, by name. */
+  /** The provisioned volumes, by name. */
   readonly made = new Map<string, { sizeBytes: number; from?: Provision['from'] }>();
   /** Snapshots by their handles. */
   readonly snapshots = new Map<string, { sizeBytes: number }>();
-  /** Whether volumes can be made of its snapshots. */
+  /** Whether its snapshots are ready to use. */
   areReady = true;
-  /** Does what it is asked for, and cannot say so: so many answers are lost. */
+  /** Number of upcoming requests that are executed but whose reply is lost. */
   mute = 0;
-  /** Answers so many questions with what is no answer. */
+  /** Number of upcoming requests that get a malformed reply. */
   nonsense = 0;
-  /** `provision pvc-…` for each question, repeated ones included. */
+  /** One entry per request, including retries, such as `provision pvc-…`. */
   readonly asked: string[] = [];
-  /** Refuses everything with this text. */
+  /** If set, every request is refused with this message. */
   refuse: string | undefined;
-  /** Says of so many questions more that it is under way. */
+  /** Number of upcoming requests that are reported as still in progress. */
   underWay = 0;
   isOnNode = true;
-  /** From where its volumes can be reached, as a driver says it. */
+  /** The accessible topology of its volumes, as a CSI driver reports it. */
   topology: Provisioned['topology'];
-  /** The kernel does not let files grow that pods use. */
+  /** Simulates a file system that cannot be expanded while pods use it. */
   isInUse = false;
-  /** What it says that a volume holds after it was to grow; undefined: what was asked for. */
+  /** The capacity reported after an expansion. Defaults to the requested size. */
   grownBytes: number | undefined;
-  /** The CSI driver that makes them; absent: the node itself. */
+  /** The CSI driver that provisions the volumes. If absent, they are local volumes. */
   driver: string | undefined;
-  /** Lost machines that the last volume had to be taken from before its end, and with which Secret. */
+  /** The lost machines that the last deleted volume had to be detached from, and the Secret for that. */
   lost: Pick<Unprovision, 'lostMachines' | 'attachSecrets'> = {};
-  /** What the driver was told of who asks, by verb. */
+  /** The secrets that the driver received, by verb. */
   readonly secrets: Record<string, object | undefined> = {};
 
   serves(verb: string): boolean {

@@ -1,10 +1,10 @@
-// Work of a simulated user that needs the simulated time to go on.
+// Waits for promises that settle only while simulated time advances.
 import type { Timeline } from '../../lab/sim/timeline.ts';
 
-/** So that nothing hangs for ever. */
+/** The clock is advanced by at most this much. */
 const MOST_SECONDS = 60;
 
-/** Resolves when all of it is done, while time goes on second by second. */
+/** Advances the clock one second at a time until all promises have resolved. */
 export async function finished(timeline: Pick<Timeline, 'advance'>, work: Promise<unknown>[]): Promise<void> {
   let isDone = false;
   const done = Promise.all(work).then(() => {

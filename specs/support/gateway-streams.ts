@@ -1,4 +1,4 @@
-// A cluster in this process with a pod that answers commands, and clients of its gateway that speak as kubectl does.
+// An in-process cluster with a pod that runs commands, and gateway clients that use kubectl's streaming protocols.
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Duplex } from 'node:stream';
@@ -11,9 +11,9 @@ import { EXECUTED } from './simulated-programs.ts';
 export const POD = '/api/v1/namespaces/default/pods/web';
 
 export interface StreamGateway extends ClusterGateway {
-  /** Commands that run on until somebody ends them. */
+  /** The long-running commands that have not been terminated yet. */
   readonly living: Set<string>;
-  /** Bytes that `yes` has said. */
+  /** Number of bytes that `yes` has written. */
   saidBytes(): number;
 }
 
@@ -56,11 +56,11 @@ export async function startStreamGateway(): Promise<StreamGateway> {
   return { ...gateway, living, saidBytes: () => saidBytes };
 }
 
-/** A command over a WebSocket: what came in each channel, and what is sent. */
+/** A command over a WebSocket: collects the output of each channel, and sends input. */
 export class SocketCommand {
   readonly socket: WebSocket;
   readonly channels = ['', '', '', '', ''];
-  /** The code with which it was closed. */
+  /** Resolves to the WebSocket close code. */
   readonly closed: Promise<number>;
 
   constructor({ url, authority, admin }: SpecGateway, path: string, protocol = 'v5.channel.k8s.io') {
@@ -83,7 +83,7 @@ export class SocketCommand {
     this.socket.send(Buffer.concat([Buffer.of(channel), Buffer.from(text)]));
   }
 
-  /** Resolves to what it said, what it complained of, and its Status. */
+  /** Resolves to the command's stdout, stderr and Status. */
   async ended(): Promise<[string, string, any]> {
     await this.closed;
     return [this.channels[1]!, this.channels[2]!, JSON.parse(this.channels[3]!)];
@@ -92,12 +92,12 @@ export class SocketCommand {
 
 export interface Upgraded {
   readonly answer: IncomingMessage;
-  /** Undefined when the upgrade was refused; then this is the answer's text. */
+  /** Undefined if the upgrade was refused. In that case `text` is the response body. */
   readonly socket: Duplex | undefined;
   readonly text: string;
 }
 
-/** Asks for an upgrade with these headers, by hand. */
+/** Sends a raw upgrade request with these headers. */
 export function upgrade(gateway: SpecGateway, path: string, headers: object, as = gateway.admin) {
   const { url, authority } = gateway;
   return new Promise<Upgraded>((resolve, reject) => {

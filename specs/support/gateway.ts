@@ -1,4 +1,4 @@
-// A gateway before a cluster in this process, and somebody who asks it over real HTTPS with a certificate.
+// A gateway in front of an in-process cluster, and an HTTPS client that authenticates with a certificate.
 import type { IncomingMessage } from 'node:http';
 import { Agent, request as openRequest } from 'node:https';
 import {
@@ -19,7 +19,7 @@ export interface Reply {
   readonly status: number;
   readonly headers: IncomingMessage['headers'];
   readonly text: string;
-  /** The text as JSON; undefined when it is none. */
+  /** The body parsed as JSON, or undefined if it is not JSON. */
   readonly value: any;
 }
 
@@ -28,7 +28,7 @@ export interface Question {
   /** Default `application/json`. */
   readonly type?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Default: an administrator; null: nobody. */
+  /** The client certificate. Defaults to an administrator's, and null sends none. */
   readonly as?: Certified | null;
 }
 
@@ -37,9 +37,9 @@ export interface SpecGateway {
   readonly authority: Certified;
   readonly admin: Certified;
   ask(method: string, path: string, question?: Question): Promise<Reply>;
-  /** The answer as it comes. */
+  /** Returns the response as a stream. */
   open(method: string, path: string, question?: Question): Promise<IncomingMessage>;
-  /** The gateway alone. */
+  /** Stops only the gateway. */
   stop(): Promise<void>;
 }
 

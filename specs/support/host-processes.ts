@@ -1,5 +1,5 @@
-// A control plane as processes of this machine: nats-servers that form a cluster, hosts as the compiled command runs
-// them, and simulated nodes in the spec's own process. Everything can be killed, paused and started again.
+// A control plane of local processes: a nats-server cluster, hosts run by the compiled command, and simulated nodes in
+// the spec's own process. Each part can be killed, paused and restarted.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -22,18 +22,18 @@ export interface HostProcess {
   readonly name: string;
   pid: number;
   kill(signal: NodeJS.Signals): void;
-  /** Ends it in good order, or by force when it takes too long. */
+  /** Stops the host gracefully, and kills it after a timeout. */
   end(): Promise<void>;
-  /** Whether it has said so since it was started. */
+  /** Whether the host has logged this text since it started. */
   hasSaid(words: string): boolean;
-  /** Starts it anew once it has ended. */
+  /** Starts the host again after it has exited. */
   restart(): Promise<void>;
-  /** Ends it in good order and starts a newer Troupe in its place, from now on: see newer-pods.mjs. */
+  /** Stops the host gracefully and replaces it with a newer Troupe version. See newer-pods.mjs. */
   upgrade(): Promise<void>;
 }
 
 export interface StreamState {
-  /** The server that leads it. */
+  /** The stream leader. */
   readonly leader: NatsServer;
   readonly consumers: number;
 }
@@ -47,7 +47,7 @@ export interface ControlPlane {
   readonly client: Client;
   readonly nats: NatsWorld;
   connect(name: string): Promise<NatsWorld>;
-  /** The stream of objects; undefined while it has no leader. */
+  /** The state of the objects stream, or undefined while it has no leader. */
   stream(): Promise<StreamState | undefined>;
   remove(): Promise<void>;
 }
@@ -56,7 +56,7 @@ export interface ControlPlaneOptions {
   readonly hosts?: number;
   readonly nodes?: number;
   readonly servers?: number;
-  /** Called with the directory of the servers before they are started. */
+  /** Called with the servers' directory before they start. */
   readonly prepare?: (directory: string) => Promise<void>;
 }
 
@@ -167,7 +167,7 @@ class Process implements HostProcess {
     await until(`${this.name} is gone`, ended, END_MS);
   }
 
-  /** Resolves when it says that it is ready. */
+  /** Resolves when the host logs that it is ready. */
   async restart(): Promise<void> {
     await until(`${this.name} has ended`, () => (this.#isAlive() ? undefined : true), END_MS);
     const words = [...this.#program, 'host', '--name', this.name, '--context-file', this.#context];

@@ -1,6 +1,6 @@
-// One seed of a Job under faults: hosts and agents die and stand still, messages and writes are lost, late or double,
-// pods are deleted, and the Job is made wider and narrower, held up and let go on. At no commit are there more pods than
-// it may have, or more successes than there were; in the end each has counted once.
+// One seeded simulation of a Job under faults. Hosts and agents crash and pause, messages and writes are lost, delayed
+// or duplicated, pods are deleted, and the Job is scaled, suspended and resumed. At every commit, active pods must not
+// exceed the parallelism, nor counted successes the real ones. In the end, each success must be counted exactly once.
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
@@ -24,19 +24,19 @@ const SWARM: Partial<Swarm> = {
 };
 const COMPLETIONS = 12;
 const ROUNDS = 8;
-/** Pods that fail one after the other are made up for ever more slowly. */
+/** Long, because consecutive pod failures increase the back-off. */
 const SETTLE_SECONDS = 3_600;
 
 export class JobStorm {
   private readonly cluster: SwarmCluster;
   private readonly random: Random;
-  /** Then failures do not count, and a pod is made up for only when it has ended. */
+  /** In an Indexed Job, failures are ignored and a pod is replaced only after it has terminated. */
   private readonly isIndexed: boolean;
   private users!: Client;
   private broken: string | undefined;
   private most = 3;
   private readonly pods = new Map<string, ActorRecord>();
-  /** Uids of pods that have succeeded; of those that were told to end before, it cannot be known whether they count. */
+  /** UIDs of succeeded pods. A pod that was already being deleted may or may not count, so it is tracked separately. */
   private readonly well = new Set<string>();
   private readonly unsure = new Set<string>();
 
@@ -48,7 +48,7 @@ export class JobStorm {
     });
   }
 
-  /** Resolves to what did not hold first; undefined: everything did. */
+  /** Resolves to the first invariant violation, or undefined if there was none. */
   async run(): Promise<string | undefined> {
     const { cluster, random } = this;
     const { timeline } = cluster;
@@ -96,7 +96,7 @@ export class JobStorm {
     await finished(cluster.timeline, [users.patch('jobs', 'sum', { spec })]);
   }
 
-  /** Every entry of the objects' bucket, in order. */
+  /** Receives every entry of the objects bucket, in order. */
   private committed({ key, value, operation, revision }: Entry): void {
     if (key === 'jobs.default.sum') this.checkJob(decodeRecord(value, key).object as Job, revision);
     if (!key.startsWith('pods.')) return;

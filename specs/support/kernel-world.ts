@@ -1,4 +1,4 @@
-// A world for kernel specs: the memory network and a clock that stands still until the spec moves it.
+// A test fixture for kernel specs: the memory network and a manual clock.
 import { type RunningHost, type StartHostOptions, startHost } from '../../actors/host.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import {
@@ -22,7 +22,7 @@ export class KernelWorld {
   readonly clock = new ManualClock();
   readonly random = seededRandom(1);
   readonly network: MemoryNetwork;
-  /** Everything traced, by all. */
+  /** The log lines of all processes. */
   readonly lines: Line[] = [];
   readonly trace: Trace = {
     log: (level, message, fields) => void this.lines.push({ level, message, fields }),
@@ -33,7 +33,7 @@ export class KernelWorld {
     this.network = memoryNetwork({ clock: this.clock, random: this.random.fork('network'), maxPayloadBytes });
   }
 
-  /** The world as the process `name` has it. */
+  /** Returns the ports for the process `name`. */
   of(name: string): World {
     const { clock, random, network, trace } = this;
     return { clock, random: random.fork(name), bus: network.bus(name), store: network.store(name), trace };
@@ -57,7 +57,7 @@ export class KernelWorld {
     return agent;
   }
 
-  /** The facts announced from now on, as `<subject tail>` texts such as `pods.default.web.ready`. */
+  /** Collects the facts published from now on, as subject suffixes such as `pods.default.web.ready`. */
   facts(): string[] {
     const heard: string[] = [];
     const root = `troupe.${this.cluster}.fact.`;

@@ -7,7 +7,7 @@ import { placeOf } from '../../daemon/place.ts';
 import { kubectl } from './kubectl.ts';
 import type { CommandResult, RealCluster } from './real-cluster.ts';
 
-/** Lines of words, as a table has them. */
+/** Splits table output into rows of cells. */
 export const rowsOf = (text: string) =>
   text
     .trimEnd()
@@ -21,7 +21,7 @@ export function kubectlFor(clusterOf: () => RealCluster) {
   });
   afterAll(() => rm(home, { recursive: true, force: true }));
 
-  /** Runs kubectl to its end, which it has to come to within 60 s; `input` is what it reads. */
+  /** Runs kubectl until it exits, with a 60 s timeout. `input` is its stdin. */
   function run(line: string, input = ''): Promise<CommandResult> {
     const { directory } = clusterOf();
     const words = ['--kubeconfig', placeOf(directory).kubeconfig, '--cache-dir', path.join(home, 'cache')];

@@ -1,4 +1,4 @@
-// Which kubectl specs run: what KUBECTL names, else the one that `npm test` has brought, else that of the PATH, which may be
+// The kubectl that specs run: $KUBECTL, else the one that `npm test` installed, else the one on the PATH, which may be
 // too old.
 import { existsSync } from 'node:fs';
 import path from 'node:path';

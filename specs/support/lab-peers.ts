@@ -1,5 +1,5 @@
-// Processes on a lab's machines, on its switch and in the networks of its pods that answer with their names over TCP and
-// UDP, and ask others: who reaches whom, over real sockets.
+// Connectivity checks over real sockets. Peer processes run on a lab's machines, on its switch and in pods' network
+// namespaces. Each replies with its name over TCP and UDP, and sends requests to the others.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { placesOf } from '../../lab/machines/plan.ts';
@@ -8,10 +8,10 @@ import type { SpecLab } from './lab.ts';
 import { PeerProcess } from './packet-world.ts';
 import { containerPids, until } from './real-cluster.ts';
 
-/** At which all of them answer. */
+/** The port that every peer listens on. */
 export const PEER_PORT = 8080;
 const RUNNING_WITHIN = { withinMs: 60_000 };
-/** A packet that was sent before its node knew where to is sent again only after a second: it is asked anew sooner. */
+/** TCP retransmits a packet that was sent before the node had a route only after a second, so retry sooner. */
 const ANEW_MS = 250;
 
 export interface Asked {
@@ -21,7 +21,7 @@ export interface Asked {
 }
 
 export class LabPeers {
-  /** Of the pods that have a peer. */
+  /** The IP of each pod that has a peer. */
   readonly podIP: Record<string, string> = {};
   private readonly lab: SpecLab;
   private readonly peers = new Map<string, PeerProcess>();
@@ -30,7 +30,7 @@ export class LabPeers {
     this.lab = lab;
   }
 
-  /** In the network of a pod, when it runs. */
+  /** Waits until the pod runs, then starts a peer in its network namespace. */
   async inPod(name: string): Promise<void> {
     const isRunning = ({ status }: { status?: { phase?: string } }) => status?.phase === 'Running';
     const pod = await this.lab.client.pod(name).until(isRunning, RUNNING_WITHIN);
@@ -39,12 +39,12 @@ export class LabPeers {
     await this.listen(name, ['nsenter', `--net=/proc/${pid}/ns/net`]);
   }
 
-  /** On a machine, or on the switch. */
+  /** Starts a peer on a machine or on the switch. */
   async onMachine(name: string): Promise<void> {
     await this.listen(name, enter(this.directoryOf(name))!);
   }
 
-  /** Who answers, each time: `NAME hears ADDRESS`, or what else became of the question. */
+  /** Returns one result per request: `NAME hears ADDRESS` (the responder and the source IP it saw), or the error. */
   async ask(from: string, to: string, port: number, more: Asked = {}): Promise<string[]> {
     const question = { to, port, protocol: 'tcp', times: 1, withinMs: 5_000, ...more };
     const answers = await this.peers.get(from)!.ask(question);
@@ -53,12 +53,12 @@ export class LabPeers {
     );
   }
 
-  /** The names alone. */
+  /** Returns only the responders' names. */
   async namesFrom(...asked: Parameters<LabPeers['ask']>): Promise<string[]> {
     return (await this.ask(...asked)).map((answer) => answer.split(' ')[0]!);
   }
 
-  /** Asks until what is known has reached the node. */
+  /** Retries until the expected peer responds, which shows that the node has applied the change. */
   async untilAnswers(expected: string, from: string, to: string, port: number): Promise<void> {
     await until(`${expected} answers ${from} at ${to}:${port}`, async () => {
       const [name] = await this.namesFrom(from, to, port, { withinMs: ANEW_MS });

@@ -1,5 +1,5 @@
-// A lab as a user has it: the compiled command's own `lab up`, its machines, a real nats-server and
-// containerd. Taken away so thoroughly that `remove` resolves to nothing.
+// A lab as a user runs it: `lab up` of the compiled command, with real machines, nats-server and containerd. `remove`
+// tears it down and reports any leftovers.
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
@@ -21,18 +21,18 @@ export interface SpecLab {
   readonly plan: LabPlan;
   readonly client: Client;
   readonly nats: NatsWorld;
-  /** `troupe lab WORD… --name … --directory …`; it must end well. */
+  /** Runs `troupe lab WORD… --name … --directory …`, and throws if it fails. */
   lab(...words: string[]): Promise<CommandResult>;
   troupe(...args: string[]): Promise<CommandResult>;
-  /** A program on a machine, or on the switch. */
+  /** Runs a program on a machine or on the switch. */
   on(machine: string, ...words: string[]): Promise<ProgramResult>;
-  /** What a program in a pod prints; undefined when it fails. */
+  /** Runs a program in a pod. Returns its output, or undefined if it fails. */
   inPod(pod: string, ...words: string[]): Promise<string | undefined>;
-  /** Takes all away; resolves to what is left all the same, in words. */
+  /** Tears the lab down. Resolves to a description of each leftover. */
   remove(): Promise<string[]>;
 }
 
-/** `flags`: more of `lab up`, such as `--nodes 2`. Several nats-servers are newer ones. */
+/** `flags` are extra flags for `lab up`, such as `--nodes 2`. A lab with `--nats` uses the newer nats-server. */
 export async function startLab(...flags: string[]): Promise<SpecLab> {
   const directory = await mkdtemp('/tmp/tlab-');
   const name = `spec${process.pid}`;
@@ -99,7 +99,7 @@ async function machineFolders(directory: string): Promise<string[]> {
   return names.filter((entry) => entry.isDirectory()).map(({ name }) => path.join(directory, name));
 }
 
-/** What bears the lab's names on this machine, in words. */
+/** Lists the processes, mounts, network resources, cgroups and files of the lab that still exist. */
 export async function labLeftovers(
   name: string,
   directory: string,

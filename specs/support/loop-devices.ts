@@ -1,7 +1,7 @@
 // Finds the loop devices that a spec has attached.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 
-/** Loop devices of images below a directory. One that the kernel frees with its last user is free. */
+/** Lists the loop devices backed by files under a directory. Devices marked autoclear count as released. */
 export async function loopsBelow(root: string): Promise<string[]> {
   const { stdout } = await runProgram('losetup', [
     '--noheadings',

@@ -1,5 +1,5 @@
-// One seed of nodes that vanish and come back, hosts that are cut off, messages that are lost, users who evict; and what
-// must hold at every commit of it.
+// One seeded simulation of node loss, host partitions, message loss and evictions. It checks its invariants at every
+// commit.
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import { CLUSTER } from '../../lab/sim/trace.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
@@ -14,21 +14,21 @@ const NODES = 7;
 const PODS = 7;
 const ROUNDS = 40;
 const SETTLE_SECONDS = 300;
-/** Seconds that pods bear a lost node. */
+/** How long pods tolerate an unreachable node, in seconds. */
 const BEARS = 20;
-/** Pods that the budget keeps. */
+/** The disruption budget's minAvailable. */
 const KEPT = 4;
 const PACE_MS = 10_000;
-/** What was so for less may not be known everywhere yet. */
+/** A change that is more recent than this may not have reached every host. */
 const KNOWN_MS = 3_000;
 
-/** What a seed is about. Both at once would excuse each other. */
+/** The behaviour that a seed tests. In a combined run, each would mask violations of the other. */
 export type Theme = 'loss' | 'budget';
 
 const UNREACHABLE = 'node.kubernetes.io/unreachable';
 
 export class LossStorm {
-  /** The invariant that did not hold first, and how. */
+  /** The first invariant violation. */
   broken: { readonly invariant: string; readonly detail: string } | undefined;
   private readonly theme: Theme;
   private readonly random;
@@ -36,7 +36,7 @@ export class LossStorm {
   private readonly newest = new Map<string, ActorRecord>();
   private lastLetGoAt = Number.NEGATIVE_INFINITY;
   private disturbedSince = Number.POSITIVE_INFINITY;
-  /** Since when pods of a node are let go; kept for a moment after it came back. */
+  /** The period in which each node had the NoExecute taint. The entry is kept after the node recovers. */
   private readonly letGo = new Map<string, { from: number; to: number }>();
 
   constructor(seed: number, theme: Theme) {
@@ -91,7 +91,7 @@ export class LossStorm {
     await this.world.timeline.until(this.world.client.create(pod).catch(() => undefined));
   }
 
-  /** Nodes vanish, one or most of them, and come back. */
+  /** Partitions or reconnects one node or many. */
   private strike(): void {
     const { world, random } = this;
     const names = [...world.simNodes.keys()];
@@ -103,7 +103,7 @@ export class LossStorm {
     else if (draw < 0.68) world.reconnect(...away);
   }
 
-  /** Two users at a time, and somebody who makes anew what is missing. */
+  /** Sends two concurrent evictions, and sometimes recreates a pod. */
   private async evict(): Promise<void> {
     const { world, random } = this;
     const ask = () => world.client.evict(`p${random.below(PODS)}`).catch(() => undefined);
@@ -171,7 +171,7 @@ export class LossStorm {
     }
   }
 
-  /** Why the cluster is not at rest; undefined when it is. */
+  /** Returns why the cluster has not converged, or undefined if it has. */
   private unsettled(): string | undefined {
     for (const [key, { object, actor }] of this.newest) {
       if (key.startsWith('nodes.') && (!isReady(object) || (object.spec as { taints?: object[] }).taints)) {

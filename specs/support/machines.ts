@@ -1,5 +1,5 @@
-// Real agents on simulated machines, each with files, containers and a connection of its own: for
-// specs in which several machines, or a machine and its successor, are one node.
+// Real agents on simulated machines, each with its own files, containers and connection. It is for specs in which
+// several machines, or a machine and its replacement, use the same node name.
 import { type Agent, startAgent } from '../../actors/node/agent/agent.ts';
 import type { AgentOptions } from '../../actors/node/agent/agent-options.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
@@ -8,12 +8,12 @@ import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Clock, Random, World } from '../../messaging/ports.ts';
 
-/** What machines stand in: a kernel's world, or a real one. */
+/** The environment of the machines: a `KernelWorld` or a real cluster. */
 export interface Surroundings {
   readonly cluster: string;
   readonly clock: Clock;
   readonly random: Random;
-  /** The world as the process of this name has it. */
+  /** Returns the ports for the process with this name. */
   of(name: string): World;
 }
 
@@ -33,7 +33,7 @@ export class MachineOf {
     this.runtime = new SimulatedRuntime({ clock: world.clock, random, podCIDR: '10.244.0.0/24' });
   }
 
-  /** Starts an agent over what the machine has. */
+  /** Starts an agent on the machine's existing files and containers. */
   async start(node: string, more: Partial<AgentOptions> = {}): Promise<Agent> {
     this.starts += 1;
     this.agent = await startAgent({
@@ -54,12 +54,12 @@ export class MachineOf {
     return this.agent;
   }
 
-  /** Its connection, as the network knows it. */
+  /** The name of the agent's current client on the memory network. */
   get client(): string {
     return `${this.name}-${this.starts}`;
   }
 
-  /** Names of pods whose containers run here. */
+  /** Returns the names of the pods that have running containers on this machine. */
   async running(): Promise<string[]> {
     const containers = await this.runtime.listContainers({ state: 'running' });
     return containers.map(({ labels }) => labels['io.kubernetes.pod.name']!).sort();

@@ -1,5 +1,5 @@
-// Many Services with the same pods behind them, in a namespace of their own: made through the API, and looked at where
-// they end, in the packet filter of each node.
+// Creates many Services that select the same pods, in a separate namespace, and checks the resulting nftables rules on
+// each node.
 import { tableOf } from '../../actors/node/drivers/network/nftables/frame.ts';
 import { namesOf } from '../../daemon/place.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
@@ -10,14 +10,14 @@ import { busybox, until } from './real-cluster.ts';
 
 const NAMESPACE = 'many';
 const LABELS = { app: 'many' };
-/** Requests under way at once. */
+/** Maximum number of requests in flight. */
 const AT_A_TIME = 50;
 const WITHIN_MS = 60_000;
 
 export class ManyServices {
-  /** Of the pods that there should be, by name. */
+  /** The IPs of the expected pods, by name. */
   private readonly podIP = new Map<string, string>();
-  /** Of the Services, by name. */
+  /** The cluster IPs of the Services, by name. */
   readonly clusterIP = new Map<string, string>();
   private readonly lab: SpecLab;
 
@@ -29,7 +29,7 @@ export class ManyServices {
     await this.lab.client.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: NAMESPACE } });
   }
 
-  /** One that answers with its name. */
+  /** Creates a pod that responds with its name. */
   async createPod(name: string, nodeName: string): Promise<void> {
     const { client } = this.lab;
     const said = JSON.stringify({ name, from: 'somebody' });
@@ -59,7 +59,7 @@ export class ManyServices {
     await Promise.all(Array.from({ length: AT_A_TIME }, create));
   }
 
-  /** Resolves when each Service has a slice with all pods that there should be, and these nodes lead there alone. */
+  /** Resolves when every Service's EndpointSlice has exactly the expected pods, and these nodes route only to them. */
   async led(nodes: readonly string[]): Promise<void> {
     await this.sliced();
     const all = this.clusterIP.size;
@@ -86,7 +86,7 @@ export class ManyServices {
     throw new Error(`after ${WITHIN_MS} ms ${done.size} of ${this.clusterIP.size} slices have ${wanted}`);
   }
 
-  /** Of how many Services a node leads packets to all pods that there should be, and to no other. */
+  /** Counts the Services that a node routes to exactly the expected pods. */
   private async ledOn(node: string): Promise<number> {
     const { bridge } = namesOf(placesOf(this.lab.plan.directory).machine(node));
     const { stdout } = await this.lab.on(node, 'nft', 'list', 'table', 'ip', tableOf(bridge));

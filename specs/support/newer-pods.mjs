@@ -1,5 +1,5 @@
-// Preloaded into the command as the compiler makes it, not yet bundled, it makes a newer Troupe of it: one that stores pods
-// in a version more, which says the same in the same words.
+// Simulates a newer Troupe version when it is preloaded into the compiled, unbundled command. It adds one Pod record
+// version, whose upgrade and downgrade change nothing.
 const { Pod } = await import(new URL('../../dist/actors/pod/actor.js', import.meta.url));
 const same = (record) => record;
 Object.assign(Pod, { upgrades: [...(Pod.upgrades ?? []), { up: same, down: same }] });

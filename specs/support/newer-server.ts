@@ -1,12 +1,12 @@
-// Which nats-server specs of clusters run: what NATS_SERVER names, else the newer one that `npm run test:system` has brought, else
-// the machine's own, which may lose acknowledged writes when its neighbours are cut off.
+// The nats-server for specs of NATS clusters: $NATS_SERVER, else the newer one that `npm run test:system` installed,
+// else the machine's own, which can lose acknowledged writes when its peers are partitioned.
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { findServer } from '../../daemon/nats-server/index.ts';
 
 const BROUGHT = path.join(__dirname, '../../node_modules/.cache/nats-server');
 
-/** The environment in which servers and the compiled command find it. */
+/** Environment variables that select this binary for servers and for the compiled command. */
 export const newerServer = {
   // Looked up on use: the in-memory specs import this file on machines that have no nats-server.
   get NATS_SERVER(): string {

@@ -1,5 +1,5 @@
-// One end of connections in a network namespace: answers on TCP and UDP with its name and the address it saw, and asks
-// others when it is told to. Speaks JSON lines: questions on stdin, answers on stdout.
+// A peer process in a network namespace. It replies over TCP and UDP with its name and the source address that it saw,
+// and sends requests to other peers on command. Commands on stdin and results on stdout are JSON lines.
 import { createSocket } from 'node:dgram';
 import { createConnection, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
@@ -8,7 +8,7 @@ const [name, port] = process.argv.slice(2);
 const say = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
 const seen = (address) => JSON.stringify({ name, from: address.replace('::ffff:', '') });
 const kept = new Map();
-/** Of UDP the sending itself is refused on the machine that refuses. */
+/** For UDP, the send call itself fails with EPERM on the machine that rejects the packet. */
 const REFUSALS = ['ECONNREFUSED', 'EPERM'];
 const refusalOf = ({ code }) => (REFUSALS.includes(code) ? 'refused' : code);
 
@@ -30,7 +30,7 @@ function askTcp({ to, port, withinMs }) {
   });
 }
 
-/** With the same `socket` the same source port is used again. */
+/** Requests with the same `socket` key reuse the source port. */
 function askUdp({ to, port, withinMs, socket: key }) {
   return new Promise((resolve) => {
     const known = kept.get(key);

@@ -1,4 +1,4 @@
-// What becomes of packets under given routes: one body for every side of the PacketRules port.
+// The conformance spec of the PacketRules port: how each implementation routes packets for a given set of routes.
 import type { PortRoute, Target } from '../../actors/node/ports/proxy.ts';
 import { ADDRESS, type Answer, GATEWAY, OWN, type PacketWorld, type Peer, PORT } from './packet-world.ts';
 import { portRoute, routesById } from './port-routes.ts';
@@ -13,7 +13,7 @@ export const route = (more: Partial<PortRoute> = {}) =>
   portRoute('web', { clusterIP: IP, targets: all, ...more });
 export const routesOf = (...routes: PortRoute[]) => routesById(routes);
 
-/** How often each answered; anything else than an answer fails. */
+/** Counts the responses by responder. Failures are counted under their own names. */
 export function counted(answers: readonly Answer[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const answer of answers) {
@@ -23,9 +23,9 @@ export function counted(answers: readonly Answer[]): Record<string, number> {
   return counts;
 }
 
-/** Whoever calls it has to give its specs their time. */
+/** The caller must set a suitable test timeout. */
 export function describePacketRules(name: string, open: () => Promise<PacketWorld>): void {
-  describe(`the packet rules port: ${name}`, () => packetRules(open));
+  describe(`PacketRules port: ${name}`, () => packetRules(open));
 }
 
 function packetRules(open: () => Promise<PacketWorld>): void {
@@ -52,12 +52,12 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     ['udp', 'p1', ADDRESS.node, NODE_PORT, false],
     ['udp', 'node', ADDRESS.node, NODE_PORT, false],
     ['udp', 'outside', ADDRESS.node, NODE_PORT, false],
-  ] as const)('%s from %s to %s:%i is led to a pod', async (protocol, from, to, port, kept) => {
+  ] as const)("routes %s from %s to %s:%i to a pod", async (protocol, from, to, port, kept) => {
     await keep(route({ protocol, nodePort: NODE_PORT, targets: [target('p2')] }));
     expect(await world.ask({ from, to, port, protocol })).toEqual([{ by: 'p2', kept }]);
   });
 
-  test('connections are drawn evenly, from each place', async () => {
+  test("spreads connections evenly over the pods, from a pod and from outside", async () => {
     await keep(route({ nodePort: NODE_PORT }));
     for (const [from, to, port] of [
       ['p1', IP, 80],
@@ -65,12 +65,12 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     ] as const) {
       const counts = counted(await world.ask({ from, to, port, times: 90 }));
       expect(Object.keys(counts).sort()).toEqual(['p1', 'p2', 'p3']);
-      // Fewer than 8 of 90 come once in millions of runs.
+      // The chance of fewer than 8 of 90 is about one in millions.
       expect(Math.min(...Object.values(counts))).toBeGreaterThanOrEqual(8);
     }
   });
 
-  test('a pod reaches itself', async () => {
+  test("lets a pod reach itself through its Service", async () => {
     await keep(route({ targets: [target('p1')] }), route({ protocol: 'udp', targets: [target('p1')] }));
     for (const protocol of ['tcp', 'udp'] as const) {
       const answers = await world.ask({ from: 'p1', to: IP, port: 80, protocol });
@@ -78,7 +78,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     }
   });
 
-  test('a client stays with its pod, also when others come, until that pod goes', async () => {
+  test("with session affinity, keeps a client on its pod until that pod is removed", async () => {
     const staying = { affinitySeconds: 600, nodePort: NODE_PORT };
     await keep(route(staying));
     const asked = { from: 'p1', to: IP, port: 80, times: 12 } as const;
@@ -94,7 +94,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(second).not.toBe(first);
   });
 
-  test('without any pod it is refused at once, and so is a port that the Service does not have', async () => {
+  test("rejects connections to a Service without endpoints, and to a port that it does not have", async () => {
     await keep(
       route({ targets: [], nodePort: NODE_PORT }),
       route({ protocol: 'udp', targets: [], nodePort: NODE_PORT }),
@@ -110,7 +110,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'p1', to: IP, port: 81 })).toEqual(['refused']);
   });
 
-  test('packets of the cluster that are to stay on the node stay there, and are refused where no pod is', async () => {
+  test("with internalTrafficPolicy Local, routes only to local pods and rejects if there are none", async () => {
     const targets = [target('p1'), target('p2', false)];
     await keep(route({ isInsideLocal: true, targets }));
     expect(counted(await world.ask({ from: 'p3', to: IP, port: 80, times: 9 }))).toEqual({ p1: 9 });
@@ -118,7 +118,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'p3', to: IP, port: 80 })).toEqual(['refused']);
   });
 
-  test('packets from outside that are to stay on the node do, with their source; the cluster’s own go anywhere', async () => {
+  test("with externalTrafficPolicy Local, routes external traffic to local pods with its source IP, and internal to any", async () => {
     const more = { isOutsideLocal: true, nodePort: NODE_PORT };
     const at = { to: ADDRESS.node, port: NODE_PORT };
     await keep(route({ ...more, targets: [target('p1'), target('p2', false)] }));
@@ -134,7 +134,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'p1', to: IP, port: 80 })).toEqual([{ by: 'p2', kept: true }]);
   });
 
-  test('external addresses and load balancers lead to the pods; the latter only who may come', async () => {
+  test("routes external IPs and load balancer IPs, and enforces source ranges only for the latter", async () => {
     const [external, balancer] = ['10.96.7.1', '10.96.7.2'];
     const more = { externalIPs: [external], balancerIPs: [balancer], targets: [target('p2')] };
     await keep(route(more));
@@ -149,7 +149,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'outside', to: external, port: 80 })).toEqual([{ by: 'p2', kept: false }]);
   });
 
-  test('a client that goes on sending over UDP is led anew when its pod goes', async () => {
+  test("reroutes an existing UDP flow when its pod is removed", async () => {
     const asked = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'same' } as const;
     await keep(route({ protocol: 'udp', targets: [target('p1')] }));
     expect(await world.ask({ ...asked, times: 3 })).toEqual(Array(3).fill({ by: 'p1', kept: true }));
@@ -157,7 +157,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ ...asked, times: 3 })).toEqual(Array(3).fill({ by: 'p2', kept: true }));
   });
 
-  test('nor does it reach its pod by a port, a node port or an address that is gone', async () => {
+  test("stops routing an existing UDP flow when its port, node port or external IP is removed", async () => {
     const [external, protocol] = ['10.96.7.1', 'udp'] as const;
     const web = { protocol, targets: [target('p1')], nodePort: NODE_PORT, externalIPs: [external] };
     const ask = (from: Peer, to: string, port: number, isHopeless = false) =>
@@ -174,7 +174,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await ask('p3', IP, 80)).toEqual(['refused']);
   });
 
-  test('nor does it stay with a pod elsewhere once it is to stay on the node', async () => {
+  test("moves an existing UDP flow off a remote pod when the traffic policy becomes Local", async () => {
     const [protocol, elsewhere] = ['udp', target('p2', false)] as const;
     const web = { protocol, nodePort: NODE_PORT, isInsideLocal: true, isOutsideLocal: true };
     const ask = async () => [
@@ -198,7 +198,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await ask()).toEqual(['refused', 'refused']);
   });
 
-  test('a client that was sending over UDP before there was a Service is led', async () => {
+  test("routes a UDP flow that began before the Service existed", async () => {
     for (const [to, port] of [
       [IP, 80],
       [ADDRESS.node, NODE_PORT],
@@ -211,7 +211,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     }
   });
 
-  test('a filter that somebody emptied is noticed, and restored by the next keep', async () => {
+  test("detects a flushed ruleset and restores it on the next sync", async () => {
     const kept = routesOf(route());
     await world.rules.keep(OWN, kept);
     expect(await world.rules.isIntact()).toBe(true);
@@ -223,7 +223,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(counted(await world.ask({ from: 'p1', to: IP, port: 80 }))).not.toHaveProperty('silent');
   });
 
-  test('what is kept no more is led no more', async () => {
+  test("stops routing a Service that was removed", async () => {
     await keep(route());
     await keep();
     expect(await world.ask({ from: 'p1', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);

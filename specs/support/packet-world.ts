@@ -1,5 +1,5 @@
-// A node with three pods and somebody outside, twice: in network namespaces of their own, with real sockets, and as the
-// twin sees them. Both answer the same question: who answers whom, and what address does it see.
+// A test network of one node, three pods and an external client. It has two implementations: network namespaces with
+// real sockets, and the in-memory rules. Both report which peer responds to a request and which source IP it sees.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -21,7 +21,7 @@ export const ADDRESS = {
   node: '192.0.2.1',
   outside: '192.0.2.9',
 } as const;
-/** What the node has beside its own address. */
+/** The node's second address, on the pod bridge. */
 export const GATEWAY = '10.244.1.1';
 export const PORT = 8080;
 export type Peer = keyof typeof ADDRESS;
@@ -32,19 +32,19 @@ export interface Question {
   readonly port: number;
   readonly protocol?: 'tcp' | 'udp';
   readonly times?: number;
-  /** True: an answer is not expected, and not waited for longer than it takes. */
+  /** If true, no response is expected and a short timeout applies. */
   readonly isHopeless?: boolean;
-  /** Of UDP: what is asked with the same word comes from the same port. */
+  /** For UDP, requests with the same key use the same source port. */
   readonly socket?: string;
 }
 
-/** Who answered, and whether it saw the address of who asked. */
+/** The peer that responded, and whether the client's source IP was preserved. */
 export type Answer = { readonly by: Peer; readonly kept: boolean } | 'refused' | 'silent';
 
 export interface PacketWorld {
   readonly rules: PacketRules;
   ask(question: Question): Promise<Answer[]>;
-  /** Somebody empties the packet filter. */
+  /** Flushes the packet filter, as another program might. */
   flush(): Promise<void>;
   close(): Promise<void>;
 }
@@ -74,21 +74,21 @@ export function memoryWorld(): PacketWorld {
 }
 
 const ANSWER_WITHIN_MS = 20_000;
-/** How long it is waited for an answer that must not come. */
+/** How long to wait for a response that must not arrive. */
 const HOPELESS_MS = 700;
 let count = 0;
 
 export interface KernelWorld extends PacketWorld {
   readonly run: Run;
-  /** Runs a program where another one is than the node. */
+  /** Runs a program in a peer's network namespace. */
   runAt(peer: Peer, program: string, args: readonly string[]): Promise<ProgramResult>;
-  /** The same, while others are asked. */
+  /** Like `runAt`, but returns the running process. */
   spawnAt(peer: Peer, program: string, args: readonly string[]): ChildProcess;
-  /** What was handed to nft. */
+  /** The scripts that were passed to nft. */
   readonly written: string[];
 }
 
-/** The same one by ip_vs, which few kernels have. It stays open. */
+/** The same network with IPVS rules, which few kernels support. Closing it leaves the underlying network open. */
 export function ipvsWorld(world: KernelWorld): PacketWorld {
   const { run } = world;
   const flush = async () => {
@@ -104,7 +104,7 @@ export function ipvsWorld(world: KernelWorld): PacketWorld {
   };
 }
 
-/** Namespaces, cables and processes. Needs root, and changes nothing of the machine. */
+/** Creates the namespaces, veth pairs and peer processes. Needs root, and does not change the machine's own network. */
 export async function kernelWorld(): Promise<KernelWorld> {
   count += 1;
   const space = (peer: string) => `troupe-pkt-${process.pid}-${count}-${peer}`;
@@ -124,7 +124,8 @@ export async function kernelWorld(): Promise<KernelWorld> {
     must('nsenter', inside(peer, 'ip', '-batch', '-'), `${lines.join('\n')}\n`);
   await batch('node', [
     'link set lo up',
-    // Without one of its own it takes a port's, and another when that leaves: neighbours go on asking at the old one.
+    // Without a fixed MAC, the bridge takes a port's and changes it when that port leaves, so neighbours' ARP entries
+    // go stale.
     `link add ${BRIDGE} address 02:00:00:00:00:01 type bridge`,
     `address add ${GATEWAY}/24 dev ${BRIDGE}`,
     `link set ${BRIDGE} up`,
@@ -145,12 +146,12 @@ export async function kernelWorld(): Promise<KernelWorld> {
   const routes = ['10.96.0.0/16', '10.244.0.0/16'].map((cidr) => `route add ${cidr} via ${ADDRESS.node}`);
   const address = `address add ${ADDRESS.outside}/24 dev eth0`;
   await batch('outside', ['link set lo up', address, 'link set eth0 up', ...routes]);
-  // A new namespace may begin as the machine is: one beside the node that forwards would send back what it gets.
+  // A new namespace can inherit ip_forward from the machine. A peer that forwards would send packets back to the node.
   for (const peer of peers) {
     const forwards = peer === 'node' ? '1\n' : '0\n';
     await must('nsenter', inside(peer, 'tee', '/proc/sys/net/ipv4/ip_forward'), forwards);
   }
-  // Else it says only once in a second that it refuses, to whoever has heard it six times.
+  // Otherwise the kernel limits ICMP rejections to one per second for each client, after a burst of six.
   await must('nsenter', inside('node', 'tee', '/proc/sys/net/ipv4/icmp_ratelimit'), '0\n');
   const ends = new Map(await Promise.all(peers.map(async (peer) => [peer, await startPeer(peer)] as const)));
 

@@ -1,6 +1,6 @@
-// Three hosts that place pods at once, step by step in any order: each has its own view, which lags behind the bucket as
-// far as the spec wants. Choosing, the nodes' promises and the second look are the real ones; the steps between them,
-// which the kernel would take, are taken here.
+// Three hosts that schedule pods concurrently, one step at a time in any order. Each has its own view, which lags
+// behind the bucket as far as the spec chooses. Node ranking, reservations and the conflict check after binding are the
+// real code. This class takes the steps between them in place of the kernel.
 import { Promises } from '../../actors/node/agent/resources/promises.ts';
 import { standingOf } from '../../actors/pod/bound-first.ts';
 import { repelledOn } from '../../actors/pod/scheduling/beside.ts';
@@ -14,7 +14,7 @@ import { SpecScene } from './scene.ts';
 
 export const HOSTS = 3;
 const clock = systemClock();
-/** A pod that gave way, or was refused, so often looks no further. */
+/** A pod that has yielded or been refused this many times stays unscheduled. */
 const MOST_ROUNDS = 20;
 
 interface Entry {
@@ -27,7 +27,7 @@ interface Pod {
   readonly host: number;
   readonly key: string;
   object: KubeObject;
-  /** Its revision, the newest. */
+  /** The pod's latest revision. */
   revision: number;
   state: 'placing' | 'asking' | 'bound' | 'settled' | 'unplaced';
   ranked: string[];
@@ -58,7 +58,7 @@ export class PlacingHosts {
     for (let host = 0; host < HOSTS; host += 1) this.show(host, nodes.length);
   }
 
-  /** The host's view takes in so many more entries. */
+  /** Delivers up to `count` more entries to the host's view. */
   show(host: number, count: number): void {
     const scene = this.scenes[host]!;
     for (let n = 0; n < count && scene.revision < this.log.length; n += 1) {
@@ -67,7 +67,7 @@ export class PlacingHosts {
     }
   }
 
-  /** The next step of a pod on its way. */
+  /** Runs the next scheduling step of a pod. */
   async step(index: number): Promise<void> {
     const pod = this.pods[index]!;
     if (pod.state === 'placing') this.choose(pod);
@@ -75,7 +75,7 @@ export class PlacingHosts {
     else if (pod.state === 'bound') await this.lookAgain(pod);
   }
 
-  /** Everything comes to rest, with views that are up to date by then. */
+  /** Runs all pods to completion, with up-to-date views. */
   async finish(): Promise<void> {
     for (let round = 0; round < 10 * MOST_ROUNDS; round += 1) {
       for (let host = 0; host < HOSTS; host += 1) this.show(host, this.log.length);
@@ -118,7 +118,7 @@ export class PlacingHosts {
     else pod.state = 'placing';
   }
 
-  /** Its host's view has to show its own binding by then. */
+  /** Checks a bound pod for conflicts. The host's view is first advanced to include the binding. */
   private async lookAgain(pod: Pod): Promise<void> {
     const { host, key, object, revision } = pod;
     const scene = this.scenes[host]!;

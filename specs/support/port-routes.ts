@@ -1,4 +1,4 @@
-// Routes of ports of Services, as specs write them: what is not said is as with a plain Service.
+// Builds Service port routes for specs. Omitted fields have the values of a plain ClusterIP Service.
 import type { PortRoute, PortRoutes } from '../../actors/node/ports/proxy.ts';
 
 export function portRoute(name: string, more: Partial<PortRoute> = {}): PortRoute {

@@ -1,5 +1,5 @@
-// The two worlds the prober's conformance spec runs in: real servers on loopback, and simulated containers that act
-// like them. Both know the same paths and services.
+// The two environments of the prober's conformance spec: real servers on loopback, and simulated containers that behave
+// like them. Both serve the same paths and gRPC services.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -28,7 +28,7 @@ export interface ProberWorld {
   readonly prober: Prober;
   readonly host: string;
   readonly ports: { http: number; https: number; grpc: number; mute: number; rude: number; closed: number };
-  /** Connections that are open at the servers now; always 0 where there are none. */
+  /** Number of open connections at the servers. Always 0 in the simulation. */
   connections(): number;
   remove(): Promise<void>;
 }

@@ -1,6 +1,6 @@
-// A cluster on this machine as a user has it: the compiled command's own `up`, its processes, a real
-// nats-server and, unless simulated, a real containerd that pulls from a registry on loopback. Taken away so
-// thoroughly that `leftovers` is empty.
+// A local cluster as a user runs it: `up` of the compiled command, with its processes, a real nats-server and, unless
+// simulated, a real containerd that pulls from a registry on loopback. `remove` tears it down and reports any
+// leftovers.
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
@@ -26,7 +26,7 @@ export interface CommandResult {
   readonly stderr: string;
 }
 
-/** Runs the compiled `troupe` to its end. `onStart` gets the process. */
+/** Runs the compiled `troupe` until it exits. `onStart` receives a function that sends it signals. */
 export function troupe(
   args: readonly string[],
   onStart: (kill: (signal: NodeJS.Signals) => void) => void = () => {},
@@ -57,20 +57,20 @@ export function troupe(
 
 export interface RealCluster {
   readonly directory: string;
-  /** What `up` said when it was done. */
+  /** The output of `up`. */
   readonly said: string;
   readonly client: Client;
   readonly nats: NatsWorld;
-  /** Address of the mirror; absent when simulated. */
+  /** The URL of the registry mirror. Absent with the simulated runtime. */
   readonly mirror: string | undefined;
   troupe(...args: string[]): Promise<CommandResult>;
   pidOf(role: Role | 'nats-server' | 'containerd'): Promise<number>;
-  /** Kills it with -9; resolves to the process id it had. */
+  /** Sends SIGKILL to the process, and resolves to its PID. */
   kill(role: Role | 'nats-server' | 'containerd'): Promise<number>;
-  /** Resolves when another process than `former` has taken the part. */
+  /** Resolves when a process other than `former` has this role. */
   restarted(role: Role | 'nats-server' | 'containerd', former: number): Promise<number>;
   up(): Promise<CommandResult>;
-  /** Takes all away; resolves to what is left all the same, in words. */
+  /** Tears the cluster down. Resolves to a description of each leftover. */
   remove(): Promise<string[]>;
 }
 
@@ -78,9 +78,9 @@ export interface RealClusterOptions {
   readonly runtime: 'containerd' | 'simulated';
   /** Called with the cluster's directory before anything is started in it. */
   readonly prepare?: (directory: string) => Promise<void>;
-  /** More flags of `up`. */
+  /** Extra flags for `up`. */
   readonly flags?: readonly string[];
-  /** More of the environment of `up`. */
+  /** Extra environment variables for `up`. */
   readonly env?: Readonly<Record<string, string>>;
   /** Default `spec`. */
   readonly cluster?: string;
@@ -171,7 +171,7 @@ async function pidNow(
   return undefined;
 }
 
-/** Asks until there is an answer: for what nothing announces. A time-out says what was waited for. */
+/** Polls until the function returns a value, for state that cannot be watched. `what` appears in the timeout error. */
 export async function until<T>(
   what: string,
   look: () => Promise<T | undefined> | T | undefined,
@@ -186,7 +186,7 @@ export async function until<T>(
   }
 }
 
-/** What bears the directory's names on this machine, in words. */
+/** Lists the processes, mounts, network resources, cgroups and files of the cluster that still exist. */
 export async function leftovers(directory: string): Promise<string[]> {
   const { bridge, cgroupRoot } = namesOf(directory);
   const found: string[] = [];
@@ -208,7 +208,7 @@ export async function leftovers(directory: string): Promise<string[]> {
   return found;
 }
 
-/** A pod of one busybox. */
+/** A pod with one busybox container. */
 export function busybox(name: string, command: readonly string[], more: object = {}): KubeObject {
   const container = { name: 'main', image: 'busybox', imagePullPolicy: 'IfNotPresent', command };
   return {
@@ -219,7 +219,7 @@ export function busybox(name: string, command: readonly string[], more: object =
   } as KubeObject;
 }
 
-/** Process ids of the containers of a pod, the sandbox's own left out; from its control groups. */
+/** Reads the PIDs of a pod's containers from its cgroups. The sandbox's own process is excluded. */
 export async function containerPids(directory: string, uid: string): Promise<number[]> {
   const { cgroupRoot } = namesOf(directory);
   const pids = new Set<number>();

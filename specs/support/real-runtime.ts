@@ -1,5 +1,5 @@
-// A private containerd with its own pod network for one spec file: started from images that are built here and served
-// by a registry on loopback, and taken away so thoroughly that `leftovers` has nothing to tell.
+// A private containerd with its own pod network for one spec file. Its images are built locally and served by a
+// registry on loopback. `remove` tears it down and reports any leftovers.
 import { randomInt } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -20,7 +20,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 
 const PREFIX = '/tmp/troupe-rt-';
-/** Holds the process id of the spec. */
+/** The file that holds the spec's PID. */
 const OWNER = 'owner';
 
 export interface RealRuntime {
@@ -31,21 +31,21 @@ export interface RealRuntime {
   readonly directory: string;
   readonly podCIDR: string;
   readonly bridge: string;
-  /** Where containerd has its files. */
+  /** containerd's state directory. */
   readonly containerdDirectory: string;
   readonly cgroupRoot: string;
-  /** Kills containerd with -9; containers go on. */
+  /** Sends SIGKILL to containerd. Containers keep running. */
   kill(): Promise<void>;
-  /** Starts it again, as an agent that comes back would. */
+  /** Restarts containerd, as a restarted agent would. */
   revive(): Promise<Containerd>;
-  /** Takes all away and returns what is left all the same, in words. */
+  /** Tears everything down. Resolves to a description of each leftover. */
   remove(): Promise<string[]>;
 }
 
 export interface RealRuntimeOptions {
   /** Gives containerd a disk of this size. */
   readonly diskBytes?: number;
-  /** Registries beside the one that has all other names. */
+  /** Mirrors for specific registries. All other images come from the default mirror. */
   readonly mirrors?: Readonly<Record<string, string>>;
 }
 
@@ -111,14 +111,14 @@ async function removeWorld(directory: string, clock: Clock): Promise<void> {
   await removeVolumes(path.join(directory, 'volumes'));
 }
 
-/** Takes away what specs left that were killed in the middle: their containerd outlives them, as it should. */
+/** Cleans up after specs that were killed. Their containerd outlives them by design. */
 async function removeAbandoned(clock: Clock): Promise<void> {
   for (const name of await readdir(path.dirname(PREFIX))) {
     const directory = path.join(path.dirname(PREFIX), name);
     if (!directory.startsWith(PREFIX)) continue;
     const owner = Number(await readFile(path.join(directory, OWNER), 'utf8').catch(() => ''));
     if (!(owner > 0) || commandLine(owner).length > 0) continue;
-    // Of several specs that see it, the one that makes this folder takes it away.
+    // If several specs find the directory, the one that creates this folder removes it.
     const isMine = await mkdir(path.join(directory, 'abandoned')).then(
       () => true,
       () => false,
@@ -167,7 +167,7 @@ async function leftovers(directory: string, bridge: string, cgroupRoot: string):
   return found;
 }
 
-/** A /24 of 10.0.0.0/8 that no route of this machine touches. */
+/** Returns a /24 in 10.0.0.0/8 that overlaps no route of this machine. */
 async function freeCIDR(): Promise<string> {
   const routes = (await runProgram('ip', ['-o', 'route'])).stdout;
   for (;;) {

@@ -1,4 +1,4 @@
-// A server for the real kubectl that answers what it is told to and keeps what is sent to it.
+// A stub API server for the real kubectl. It returns canned responses and records write requests.
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -17,11 +17,11 @@ export interface Sent {
 }
 
 export interface RecordingApi extends AsyncDisposable {
-  /** What GET answers, by path; anything else is not found. */
+  /** The responses to GET requests, by path. Any other request gets a 404. */
   readonly answers: Map<string, unknown>;
-  /** Where files for kubectl may lie. */
+  /** A directory for kubectl's input files. */
   readonly home: string;
-  /** Runs kubectl against this server; gives what it prints, and what it sent to change something. */
+  /** Runs kubectl against this server. Returns its output and the write requests that it sent. */
   run(line: string): Promise<{ stdout: string; stderr: string; sent: readonly Sent[] }>;
 }
 
@@ -50,7 +50,7 @@ export async function recordingApi(kinds: readonly Kind[]): Promise<RecordingApi
     run: (line) =>
       new Promise((resolve) => {
         sent = [];
-        // Changes fail, since nothing is kept here; what was sent counts.
+        // Writes fail because the stub stores nothing. Only the recorded requests matter.
         execFile(kubectl, [...own, ...line.split(' ')], options, (_error, stdout, stderr) =>
           resolve({ stdout, stderr, sent }),
         );
@@ -63,7 +63,7 @@ export async function recordingApi(kinds: readonly Kind[]): Promise<RecordingApi
   };
 }
 
-/** What there is: as kubectl asked for it before there was one list for all, and as OpenAPI. */
+/** The legacy (non-aggregated) discovery documents and the OpenAPI documents, by path. */
 function discovery(kinds: readonly Kind[]): [string, unknown][] {
   const versions = [...new Set(kinds.map(({ apiVersion }) => apiVersion))];
   const groups = versions

@@ -41,7 +41,7 @@ export async function untilReplicated(
   }
 }
 
-/** What each server reports of its own replicas of streams. */
+/** Returns each server's report on its own stream replicas. */
 async function replicasOf(system: NatsConnection, servers: number): Promise<Replica[]> {
   const replies = await system.requestMany('$SYS.REQ.SERVER.PING.RAFTZ', JSON.stringify({ account: '$G' }), {
     strategy: 'count',

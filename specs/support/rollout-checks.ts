@@ -1,15 +1,15 @@
-// What must hold of the pods of a Deployment at every revision: never more than it may have, never fewer ready than it
-// has to keep. The spec says which bounds hold from now on.
+// Checks a Deployment's pods at every revision: the total never exceeds the maximum, and the ready pods never drop
+// below the minimum. The spec sets the current bounds.
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import type { Entry } from '../../messaging/ports.ts';
 import { conditionOf } from './beating-world.ts';
 
 export class RolloutChecks {
-  /** The first that did not hold. */
+  /** The first violation. */
   broken: string | undefined;
   most = Number.POSITIVE_INFINITY;
   least = 0;
-  /** The most and the fewest that were seen since the bounds were said. */
+  /** The highest total and the lowest ready count since the bounds were set. */
   seen = { most: 0, least: Number.POSITIVE_INFINITY };
   private readonly pods = new Map<string, ActorRecord['object']>();
 
@@ -18,7 +18,7 @@ export class RolloutChecks {
     this.seen = { most: 0, least: Number.POSITIVE_INFINITY };
   }
 
-  /** Every entry of the objects' bucket, in order. */
+  /** Receives every entry of the objects bucket, in order. */
   committed({ key, value, operation, revision }: Entry): void {
     if (!key.startsWith('pods.')) return;
     if (operation === 'delete') this.pods.delete(key);

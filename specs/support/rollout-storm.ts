@@ -1,5 +1,6 @@
-// One seed of a Deployment whose template, size and bounds change while hosts die, stand still and come back, and while
-// messages and writes are lost, late or double: what must hold of its pods at every commit, and that all settles.
+// One seeded simulation of a Deployment whose template, replicas and rollout bounds change. Hosts crash, pause and
+// restart, and messages and writes are lost, delayed or duplicated. It checks the pod counts at every commit, and that
+// the cluster converges.
 
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
@@ -55,7 +56,7 @@ export class RolloutStorm {
     );
   }
 
-  /** Resolves to what did not hold first; undefined: everything did. */
+  /** Resolves to the first invariant violation, or undefined if there was none. */
   async run(): Promise<string | undefined> {
     const { cluster, checks } = this;
     const { timeline } = cluster;
@@ -88,7 +89,7 @@ export class RolloutStorm {
     return { strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge, maxUnavailable } } };
   }
 
-  /** Another template, an earlier one, or another size. Until all has settled the wider bounds hold. */
+  /** Updates the template, rolls it back, or scales. The wider bounds apply until the rollout converges. */
   private async change(): Promise<void> {
     const { random, checks } = this;
     const isScaled = random.next() < 0.3;
@@ -101,7 +102,7 @@ export class RolloutStorm {
     await finished(this.cluster.timeline, [this.users.patch('deploy', 'web', { spec })]);
   }
 
-  /** Resolves to why it does not; from then on the bounds are those of its size. */
+  /** Waits for convergence and resolves to the reason if it fails. Then resets the bounds to the replica count. */
   private async settle(): Promise<string | undefined> {
     const { timeline } = this.cluster;
     let why = this.unsettled();

@@ -1,4 +1,4 @@
-// The two worlds the runtime's conformance spec runs in. Both know the same few programs, by the same command lines.
+// The two environments of the runtime's conformance spec. Both run the same few programs with the same command lines.
 
 import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
 import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
@@ -12,17 +12,17 @@ import { EXECUTED, streamingRun } from './simulated-programs.ts';
 export interface RuntimeWorld {
   readonly runtime: Runtime;
   readonly clock: Clock;
-  /** First three numbers of the pods' addresses, with the dot that ends them. */
+  /** The first three octets of pod IPs, with a trailing dot. */
   readonly prefix: string;
   readonly cgroupRoot: string;
   readonly logRoot: string;
   kill(): Promise<void>;
   revive(): Promise<void>;
-  /** Takes all away; returns what is left all the same. */
+  /** Tears everything down and returns the leftovers. */
   remove(): Promise<string[]>;
 }
 
-/** What the specs run in containers, as busybox understands it. */
+/** The busybox commands that the specs run in containers. */
 export const PROGRAMS = {
   sleeping: ['sleep', '3600'],
   obedient: ['sh', '-c', 'trap "exit 7" TERM; sleep 3600 & wait'],

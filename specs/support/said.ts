@@ -1,4 +1,4 @@
-// Pods that say something and end, on a real cluster: what each wrote, for specs of what a container finds around it.
+// Runs a shell script in a pod on a real cluster and returns its output, for specs of a container's environment.
 import type { Client } from '../../messaging/client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -9,7 +9,7 @@ export interface Saying {
   readonly metadata?: object;
 }
 
-/** A pod of one container of busybox; `more` adds to it. */
+/** A pod with one busybox container that runs the script. The last argument adds fields. */
 export function podOf(name: string, script: string, { container, spec, metadata }: Saying = {}): KubeObject {
   const main = {
     name: 'main',
@@ -26,7 +26,7 @@ export function podOf(name: string, script: string, { container, spec, metadata 
   } as unknown as KubeObject;
 }
 
-/** What the one container wrote until it ended. */
+/** Runs the script in a pod and returns the container's output after it exits. */
 export async function said(client: Client, name: string, script: string, more?: Saying): Promise<string> {
   await client.create(podOf(name, script, more));
   await client.pod(name).until(hasEnded, { withinMs: 40_000 });
@@ -44,7 +44,7 @@ export function hasEnded({ status }: Pod): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
-/** Why the first container waits. */
+/** Returns the waiting state of the first container. */
 export function waitingOf({ status }: Pod): { reason?: string; message?: string } | undefined {
   return status?.containerStatuses?.[0]?.state?.waiting;
 }

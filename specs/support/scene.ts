@@ -1,5 +1,4 @@
-// A scene for specs of placement: nodes and pods as objects, as the API has them, read by the code that reads
-// the view.
+// A fixture for scheduling specs. Nodes and pods are API objects in a fake view, which the real scheduler code reads.
 import type { ActorRecord } from '../../actors/kernel/store/record.ts';
 import type { View } from '../../actors/kernel/store/view.ts';
 import type { Change } from '../../actors/kernel/store/view-entry.ts';
@@ -53,7 +52,7 @@ export function podObject(name: string, parts: PodParts = {}): KubeObject {
   } as KubeObject;
 }
 
-/** A view that shows what it is told, and nothing else, with the table that reads it. */
+/** A view that contains only the objects that the spec adds, with the node table built from it. */
 export class SpecScene {
   readonly table: NodeTable;
   readonly view: View;
@@ -89,7 +88,7 @@ export class SpecScene {
     this.change(keyOfObject(object), undefined);
   }
 
-  /** The pod as bound to the node. */
+  /** Adds the pod as bound to the node. */
   bind(pod: KubeObject, nodeName: string): void {
     this.show({ ...pod, spec: { ...pod.spec, nodeName } });
   }
@@ -98,17 +97,17 @@ export class SpecScene {
     return choose(wantedOf(pod), this.table);
   }
 
-  /** Names of the nodes that may take it, best first. */
+  /** Returns the names of the feasible nodes for the pod, best first. */
   ranked(pod: KubeObject): string[] {
     return this.choose(pod).ranked.map(({ node }) => node.name);
   }
 
-  /** The reasons of each node that does not take it. */
+  /** Returns the reasons of each node that rejects the pod. */
   refused(pod: KubeObject): Record<string, readonly string[]> {
     return Object.fromEntries([...this.choose(pod).refused].map(([name, { reasons }]) => [name, reasons]));
   }
 
-  /** Shows a record as it was stored at a revision, in the state `value` of its actor. */
+  /** Adds a record as it was stored at a revision, with its actor in the state `value`. */
   deliver(key: string, object: KubeObject, value: string, revision: number, context: object = {}): void {
     this.revision = revision;
     this.tell(key, { object, actor: { value, context } } as unknown as ActorRecord);

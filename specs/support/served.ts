@@ -1,9 +1,10 @@
-// Which certificate a running nats-server shows. It greets in plain text before it speaks TLS.
+// Checks which certificate a running nats-server presents. The server sends INFO in plain text before the TLS
+// handshake.
 import { createConnection } from 'node:net';
 import { connect } from 'node:tls';
 import { clock } from '../conformance/worlds.ts';
 
-/** True as soon as the server shows the certificate with this fingerprint. */
+/** Resolves to true once the server presents the certificate with this fingerprint, or to false after 30 s. */
 export async function served(url: string, fingerprint: string): Promise<boolean> {
   const { hostname: host, port } = new URL(url);
   const shown = () =>

@@ -1,11 +1,11 @@
-// Services and slices as a node knows them, told by a spec.
+// A node's view of Services and EndpointSlices, filled by the spec.
 
 import { ServiceTable } from '../../actors/node/agent/network/services/table.ts';
 import type { ServiceView } from '../../actors/node/ports/services.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
 export class ServiceScene {
-  /** How often a Service was looked at. */
+  /** Number of Service lookups. */
   looked = 0;
   private readonly table = new ServiceTable();
   private readonly listeners = new Set<(key: string) => void>();
@@ -24,7 +24,7 @@ export class ServiceScene {
     },
   };
 
-  /** In the namespace `default` unless the name says `namespace/name`; without a spec it is deleted. */
+  /** Sets a Service, or deletes it if `spec` is undefined. `path` is `namespace/name`, or a name in `default`. */
   service(path: string, spec: object | undefined): void {
     const [name = '', namespace = 'default'] = path.split('/').reverse();
     const service = { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace }, spec } as KubeObject;
@@ -45,7 +45,7 @@ export class ServiceScene {
   }
 }
 
-/** A slice of a Service in the namespace `default`; an endpoint that is a text is a ready address. */
+/** An EndpointSlice of a Service in the namespace `default`. An endpoint given as a string is a ready address. */
 export function sliceOf(
   service: string,
   endpoints: readonly (string | object)[],

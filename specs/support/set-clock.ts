@@ -1,8 +1,8 @@
-// A machine's clock whose time of day can be set, while what it measures goes on.
+// A clock whose wall time can be shifted without affecting its monotonic time or timers.
 import type { Clock } from '../../messaging/ports.ts';
 
 export class SetClock implements Clock {
-  /** How far its time of day is ahead. */
+  /** How far the wall time is ahead. */
   offsetMs: number;
   readonly #clock: Clock;
 

@@ -1,5 +1,5 @@
-// One seed of a DaemonSet or StatefulSet that users change while hosts die, stand still and come back, and messages and
-// writes are lost, late or double. What must hold at every commit, and when all has settled, says each kind for itself.
+// One seeded simulation of a DaemonSet or StatefulSet that a client updates. Hosts crash, pause and restart, and
+// messages and writes are lost, delayed or duplicated. Subclasses define the invariants and the converged state.
 import { decodeRecord } from '../../actors/kernel/store/record.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
@@ -18,10 +18,10 @@ const SETTLE_SECONDS = 240;
 export abstract class SetStorm {
   protected readonly cluster: SwarmCluster;
   protected readonly random: Random;
-  /** By key; those on their way out are there until nothing of them is left. */
+  /** The pods by key. Terminating pods stay until their record is deleted. */
   protected readonly pods = new Map<string, KubeObject>();
   protected users!: Client;
-  /** The first that did not hold. */
+  /** The first invariant violation. */
   private broken: string | undefined;
 
   constructor(seed: number, swarm: Partial<Swarm> = {}) {
@@ -31,15 +31,15 @@ export abstract class SetStorm {
     );
   }
 
-  /** Makes the set. */
+  /** Creates the workload. */
   protected abstract begin(): Promise<void>;
-  /** A user wants it otherwise. */
+  /** Applies a random change to the workload. */
   protected abstract change(): Promise<void>;
   /** Called after every commit of a pod. */
   protected abstract check(revision: number): void;
-  /** Why it has not settled. */
+  /** Returns why the workload has not converged, or undefined if it has. */
   protected abstract unsettled(): string | undefined;
-  /** Looks at the machines, once a second. */
+  /** Checks the machines. Called once per second. */
   protected async inspect(): Promise<void> {}
 
   protected fail(what: string): void {
@@ -50,7 +50,7 @@ export abstract class SetStorm {
     return finished(this.cluster.timeline, [work]);
   }
 
-  /** Resolves to what did not hold first; undefined: everything did. */
+  /** Resolves to the first invariant violation, or undefined if there was none. */
   async run(): Promise<string | undefined> {
     const { cluster, random } = this;
     await cluster.start();
@@ -84,7 +84,7 @@ export abstract class SetStorm {
     }
   }
 
-  /** Resolves to why it does not. */
+  /** Waits for convergence and resolves to the reason if it fails. */
   private async settle(): Promise<string | undefined> {
     for (let second = 0; this.restless() && second < SETTLE_SECONDS && !this.broken; second += 1)
       await this.pass(1);
@@ -98,14 +98,14 @@ export abstract class SetStorm {
     return this.unsettled() ?? (busy && `${busy[0]} still wants something`);
   }
 
-  /** The set as it is stored. */
+  /** Returns the stored workload object. */
   protected stored(plural: string): KubeObject {
     const { newest } = this.cluster.invariants;
     return newest.get(`${plural}.default.web`)?.record?.object ?? ({ metadata: {} } as KubeObject);
   }
 }
 
-/** It is ready, and not on its way out. */
+/** Whether the pod is ready and not terminating. */
 export function serves(pod: KubeObject): boolean {
   return pod.metadata.deletionTimestamp === undefined && conditionOf(pod, 'Ready')?.status === 'True';
 }

@@ -1,4 +1,4 @@
-// What busybox does in specs of streams, as the simulated runtime has it.
+// Simulated equivalents of the busybox commands that the stream specs run.
 import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
 import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-streams.ts';
@@ -6,7 +6,7 @@ import { systemClock } from '../../messaging/system/clock.ts';
 
 const clock = systemClock();
 
-/** By the command line. */
+/** The programs, by command line. */
 export const EXECUTED = {
   'sh -c echo out; echo err >&2; exit 7': async ({ write }) => {
     await write('out\n');
@@ -41,7 +41,7 @@ export const EXECUTED = {
   },
 } satisfies Record<string, SimulatedProgram>;
 
-/** A container that serves a page on port 80, ticks for whoever attaches, and runs the above. */
+/** A container that serves a page on port 80, prints ticks to attached clients, and runs the programs above. */
 export function streamingRun(): SimulatedRun {
   let living = 0;
   const lasting: SimulatedProgram = async ({ signal, write }) => {

@@ -1,6 +1,6 @@
-// One seed of a StatefulSet whose template and size change: no two machines ever run a pod of one name, none is missing
-// below another but for the one that is being replaced, and there are never more than were asked for. In every other seed
-// agents die, too.
+// One seeded simulation of a StatefulSet whose template and replicas change. It checks that no two machines run a pod
+// with the same name, that at most one expected ordinal is not ready, and that the pods never exceed the replica count.
+// With odd seeds, agents crash too.
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
 import { SWARM } from './rollout-storm.ts';
 import { SetStorm, serves } from './set-storm.ts';
@@ -11,7 +11,7 @@ export class StatefulStorm extends SetStorm {
   private isComplete = false;
   private images = 0;
   private replicas = 3;
-  /** Since the last time that all had settled. */
+  /** The highest and lowest replica counts so far. */
   private most = 3;
   private least = 3;
 

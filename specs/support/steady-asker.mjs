@@ -1,5 +1,5 @@
-// Asks addresses in turns over HTTP, so many times a second, each time over a new connection, until its stdin ends; says
-// then how often it asked and what failed.
+// An HTTP load generator. It requests the URLs round-robin at a fixed rate, each time on a new connection. When stdin
+// closes, it prints the number of requests and the failures.
 import { request } from 'node:http';
 
 const [perSecond, ...urls] = process.argv.slice(2);
@@ -30,7 +30,7 @@ function ask(url) {
 }
 
 const timer = setInterval(() => {
-  // As many as should have been asked by now, also when this process stood still.
+  // Catches up with the target rate, even after this process has stalled.
   while (asked < ((performance.now() - began) / 1_000) * Number(perSecond)) {
     const one = ask(urls[asked % urls.length]).then(() => underWay.delete(one));
     underWay.add(one);

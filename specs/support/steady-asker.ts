@@ -1,4 +1,4 @@
-// Steady requests from a machine of a lab, by `steady-asker.mjs`.
+// Sends HTTP requests at a fixed rate from a lab machine, using `steady-asker.mjs`.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { placesOf } from '../../lab/machines/plan.ts';
@@ -7,12 +7,12 @@ import type { SpecLab } from './lab.ts';
 
 export interface SteadyAnswers {
   readonly asked: number;
-  /** What became of each that was not answered well. */
+  /** A description of each failed request. */
   readonly failed: readonly string[];
   readonly slowestMs: number;
 }
 
-/** Asks the addresses in turns, so many times a second, until the returned function is called. */
+/** Requests the URLs round-robin, `perSecond` times a second, until the returned function is called. */
 export function askSteadily(
   lab: SpecLab,
   machine: string,

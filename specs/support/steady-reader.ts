@@ -1,12 +1,12 @@
-// Reads through the door of a host while objects change.
+// Reads continuously through a host's API while objects change.
 import type { Client } from '../../messaging/client/index.ts';
 import { clock } from '../conformance/worlds.ts';
 
-/** Reads an object through the door of a host, one time after another. */
+/** Alternates `get` and `list` requests until it is stopped. */
 export function steadyReader(client: Client, hangMs: number) {
   let isOn = true;
   let count = 0;
-  // Something newer than the hosts have seen, for lists to wait for.
+  // Keeps writing, so that lists have to wait for a revision that the hosts have not seen yet.
   const changing = (async () => {
     for (let number = 0; isOn; number += 1) {
       const change = { metadata: { annotations: { number: String(number) } } };

@@ -1,30 +1,30 @@
-// Writes to a bucket in turn by compare and set, as actors do: after an unsure write it reads. It knows what was
-// acknowledged, and how long nothing was.
+// Writes to a bucket continuously with compare-and-set. Like an actor, it reads the key again after a write with an
+// unknown outcome. It records the acknowledged writes.
 import type { Bucket } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock, read, text } from '../conformance/worlds.ts';
 
-/** Longer than servers take to choose a leader. */
+/** Longer than a leader election takes. */
 const CHOSEN_MS = 30_000;
-/** A leader that stood still was seen to answer from what it had for 0.4 s at most, on a busy machine. */
+/** After a pause, a deposed leader was measured to serve stale reads for up to 0.4 s on a busy machine. */
 const DEPOSED_MS = 3_000;
 
 export interface WriterOptions {
-  /** Each writes by itself, one write after another. */
+  /** One sequential writer runs for each name. */
   readonly names: readonly string[];
-  /** Keys of each; so many that no value leaves the history while a watch is away. */
+  /** Keys per writer. Use enough that no value drops out of the history while a watch is disconnected. */
   readonly keys: number;
   readonly pauseMs?: number;
-  /** So that nothing hangs for ever. */
+  /** Timeout for waiting on acknowledgements. */
   readonly hangMs: number;
 }
 
 export interface Writer {
-  /** What was written, by its revision. */
+  /** The acknowledged values, by revision. */
   readonly acknowledged: ReadonlyMap<number, string>;
-  /** Writes of which it was not known whether they were stored. */
+  /** Number of writes with an unknown outcome. */
   readonly unsure: number;
-  /** Resolves when so many more have been acknowledged. */
+  /** Resolves after `count` more writes have been acknowledged. */
   more(count: number): Promise<void>;
   stop(): Promise<void>;
 }
@@ -82,8 +82,8 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
 }
 
 /**
- * Every write that was acknowledged is there, under its own revision. A leader may just be being chosen, and one that
- * has just come back answers from what it had until it hears of the other.
+ * Asserts that every acknowledged write is stored at its revision. It retries, because an election may be in progress,
+ * and a resumed leader serves stale reads until it learns of its successor.
  */
 export async function expectStored(bucket: Bucket, { acknowledged }: Writer): Promise<void> {
   const until = clock.monotonic() + CHOSEN_MS;
@@ -98,14 +98,14 @@ export async function expectStored(bucket: Bucket, { acknowledged }: Writer): Pr
   }
 }
 
-/** What a watch has seen begins with revision 1, goes to `last` at least, and has neither a gap nor a double. */
+/** Asserts that a watch saw every revision from 1 to at least `last`, without gaps or duplicates. */
 export function expectGapless(seen: readonly string[], last: number): void {
   const revisions = seen.filter((one) => one.startsWith('put')).map((one) => Number(one.split('@')[1]));
   expect(revisions.length).toBeGreaterThanOrEqual(last);
   expect(revisions).toEqual(Array.from({ length: revisions.length }, (_, index) => index + 1));
 }
 
-/** Until the servers have found together; one that is only just back is missed as if there were too few. */
+/** Retries until the NATS cluster has formed. A server that has just restarted can still be reported as offline. */
 export async function repeated<T>(ask: () => Promise<T>, until: number): Promise<T> {
   for (;;) {
     try {

@@ -1,7 +1,7 @@
-// What an agent does with one persistent volume, in a process of its own that ends itself by SIGKILL after the step of
-// the given number: makes it, brings it to a pod that writes a file, takes it off again and deletes it. Each step is
-// noted in a file: words on disk, questions to the PersistentVolume, and every program that the machine runs for it. What
-// a CSI driver does is noted by who stands between them.
+// Runs the life cycle of one persistent volume in a child process that kills itself with SIGKILL after a given step. It
+// provisions the volume, mounts it for a pod that writes a file, unmounts it and deletes it. Each step is logged to a
+// file: checkpoint writes, requests to the PersistentVolume, and every external program. The CSI relay logs the calls
+// to a driver.
 import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 const PROGRAMS = ['mkfs.ext4', 'fallocate', 'losetup', 'e2fsck', 'mount', 'umount'];
 export const NAME = 'pvc-1';
 
-/** The parts of an agent that have to do with volumes, over the machine; `onStep` hears of what is not a program. */
+/** Opens the agent's volume components on the real machine. `onStep` is called for each step that is not a program. */
 export async function storageParts(root: string, onStep: (step: string) => void = () => {}) {
   const [clock, trace] = [systemClock(), silentTrace];
   const volumes = await openVolumes(join(root, 'volumes'));
@@ -67,7 +67,7 @@ export const attachment = (uid: string, volume: MachineVolume) => ({
   use: { isReadOnly: false },
 });
 
-/** Each program is followed by a line in the file, and the right one by the end of whoever runs it. */
+/** Writes a wrapper that logs each run of the program, and kills the calling process at step `last`. */
 async function noteProgram(folder: string, program: string, steps: string, last: number): Promise<void> {
   const lines = [
     '#!/bin/sh',

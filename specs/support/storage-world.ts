@@ -1,4 +1,4 @@
-// A cluster for specs about volumes: a host, nodes that make volumes, and short words for what users do.
+// A test cluster for volume specs: a host, nodes that provision volumes, and shorthands for API requests.
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
@@ -9,7 +9,7 @@ import { PROVISIONER } from './fake-storage.ts';
 import { podNamed } from './kernel-world.ts';
 
 export class StorageWorld extends BeatingWorld {
-  /** A node that names these provisioners. */
+  /** Adds a node that advertises these provisioners. */
   async storageNode(name: string, provisioners = PROVISIONER): Promise<FakeAgent> {
     const agent = await this.agent(name);
     this.agents.set(name, agent);
@@ -19,7 +19,7 @@ export class StorageWorld extends BeatingWorld {
     return agent;
   }
 
-  /** Waits until what follows from it has come to rest. */
+  /** Creates the object and waits for reconciliation to finish. */
   async make(object: KubeObject): Promise<KubeObject> {
     const made = await this.clock.until(this.api.create(object));
     await this.clock.advance(100);
@@ -37,7 +37,7 @@ export class StorageWorld extends BeatingWorld {
     await this.clock.advance(100);
   }
 
-  /** Undefined when there is none. */
+  /** Returns undefined if the object does not exist. */
   async read(plural: string, name: string): Promise<any> {
     const { items } = await this.clock.until(
       this.api.list(plural, { fieldSelector: `metadata.name=${name}` }),
@@ -53,13 +53,13 @@ export class StorageWorld extends BeatingWorld {
     return this.read('persistentvolumes', name);
   }
 
-  /** `Bound pv-1`, `Pending `. */
+  /** Returns the claim's phase and volume, such as `Bound pv-1` or `Pending `. */
   async stateOf(claim: string): Promise<string> {
     const { spec, status } = await this.claim(claim);
     return `${status?.phase} ${spec?.volumeName ?? ''}`;
   }
 
-  /** `reason: message` of what happened to an object. */
+  /** Returns the object's Events as `reason: message`. */
   async eventsOf(name: string): Promise<string[]> {
     await this.clock.advance(100);
     const { items } = await this.clock.until(
@@ -114,7 +114,7 @@ export function snapshotClass(name: string, more: object = {}, isDefault = false
   };
 }
 
-/** Of this claim, or with what `spec` says. */
+/** A VolumeSnapshot of this claim. `spec` can override the source. */
 export function snapshot(name: string, claimName: string, spec: object = {}): KubeObject {
   return {
     apiVersion: 'snapshot.storage.k8s.io/v1',
@@ -124,7 +124,7 @@ export function snapshot(name: string, claimName: string, spec: object = {}): Ku
   };
 }
 
-/** The content of a snapshot that is there already, for the VolumeSnapshot of this name. */
+/** A pre-provisioned VolumeSnapshotContent for the VolumeSnapshot with this name. */
 export function snapshotContent(name: string, snapshotName: string, spec: object = {}): KubeObject {
   return {
     apiVersion: 'snapshot.storage.k8s.io/v1',

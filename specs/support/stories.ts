@@ -1,5 +1,6 @@
-// What befalls a lab of three racks, each with a machine for pods, one for a host and one for a nats-server. The machines of
-// a rack are struck together, as one that runs all three would be; each by itself is a single process that is.
+// Fault scenarios for a lab of three racks, each with a node, a host and a nats-server machine. A rack fault hits all
+// three machines, like the failure of one machine that runs all three roles. A fault on one machine stands for the
+// failure of a single process.
 import { cutsOf } from '../../lab/machines/cuts.ts';
 import { cut, fillDisks, heal, killMachine, pauseMachine, shiftClocks } from '../../lab/machines/lab.ts';
 import { type LabPlan, placesOf } from '../../lab/machines/plan.ts';
@@ -9,7 +10,7 @@ import { clock } from '../conformance/worlds.ts';
 export interface Story {
   readonly name: string;
   readonly strike: (plan: LabPlan) => Promise<void>;
-  /** While it lasts nothing is answered. */
+  /** True if the whole cluster is unavailable during the fault. */
   readonly stopsAll?: boolean;
 }
 
@@ -22,7 +23,7 @@ const tools = { clock };
 const separated =
   (oneWay?: 'in' | 'out'): Blow =>
   (plan, names) => {
-    // A user still reaches both sides.
+    // Clients can still reach both sides.
     const others = plan.machines.map(({ name }) => name).filter((name) => !names.includes(name));
     return cut(plan, cutsOf({ machines: names, others, oneWay }), tools);
   };
@@ -43,8 +44,8 @@ const BLOWS = {
 } as const satisfies Record<string, Blow>;
 
 /**
- * `servers`: whether nats-servers are struck, too: before 2.11 their copies of a bucket may differ for ever afterwards, so that
- * what was acknowledged is lost. `isWhole`: each machine and each process by itself as well.
+ * With `servers`, nats-servers are faulted too. Before NATS 2.11 their replicas can then diverge permanently, which
+ * loses acknowledged writes. With `isWhole`, there is also a scenario for each single machine and process.
  */
 export function storiesOf({ servers, isWhole }: { servers: boolean; isWhole: boolean }): Story[] {
   const letters = servers ? ['n', 'h', 's'] : ['n', 'h'];
@@ -84,7 +85,7 @@ export function storiesOf({ servers, isWhole }: { servers: boolean; isWhole: boo
   return isWhole ? [...stories, ...all.flatMap(ofMachine), ...all.flatMap(ofProcesses)] : stories;
 }
 
-/** All that was done is undone. */
+/** Removes all injected faults. */
 export const healAll = (plan: LabPlan): Promise<void> => heal(plan, [], tools);
 
 function ofMachine(name: string): Story[] {
@@ -93,7 +94,7 @@ function ofMachine(name: string): Story[] {
   });
 }
 
-/** What runs on a machine, by the first letter of its name. */
+/** The processes on a machine, by the first letter of its name. */
 const PROCESSES: Readonly<Record<string, readonly ProcessName[]>> = {
   n: ['agent', 'containerd'],
   h: ['host'],

@@ -1,4 +1,4 @@
-// A private nats-server that trusts signed credentials, and connections to it as anybody: for specs of who may what.
+// A private nats-server that accepts signed credentials, and connections to it in any role, for authorization specs.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,9 +14,9 @@ export const CLUSTER = 'trusted';
 export interface TrustedServer {
   readonly directory: string;
   readonly server: NatsServer;
-  /** Connects with a credential made for this member; closed with the server. */
+  /** Connects with new credentials for this member. The connection is closed with the server. */
   as(member: Member, expiresAt?: number): Promise<NatsWorld>;
-  /** Path of such a credential. */
+  /** Writes new credentials for this member and returns the file's path. */
   credsOf(member: Member, expiresAt?: number): Promise<string>;
   connect(creds: string, more?: { ca?: string }): Promise<NatsWorld>;
   remove(): Promise<void>;

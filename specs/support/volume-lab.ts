@@ -1,5 +1,4 @@
-// A lab for specs about volumes: two machines with disks of their own, pods that use claims there, and short words for
-// what such specs do again and again.
+// A lab for volume specs: two machines with their own disks, pods that use claims on them, and shared helpers.
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -13,12 +12,12 @@ const WITHIN = { withinMs: 60_000 };
 export const running = ({ status }: Pod) => status?.phase === 'Running';
 const ended = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
-/** Runs its words again and again, without the pause that a machine makes after each end. */
+/** Restarts a command in a loop, without the delay that a lab machine adds after each exit. */
 const AT_ONCE = ['sh', '-c', 'while :; do "$@"; done', 'agent'];
 
 export class VolumeLab {
   readonly lab: SpecLab;
-  /** Where the agent of the first machine, `n1`, keeps everything. */
+  /** The state directory of the agent on the first machine, `n1`. */
   readonly node: string;
 
   constructor(lab: SpecLab) {
@@ -30,14 +29,14 @@ export class VolumeLab {
     return new VolumeLab(await startLab('--nodes', '2', '--hosts', '2', '--shared'));
   }
 
-  /** A program that `n1` keeps running from now on. */
+  /** Adds a program that `n1` runs and restarts from now on. */
   async keep(name: string, words: readonly string[]): Promise<void> {
     const units = placesOf(this.lab.plan.directory).units('n1');
     await writeFile(path.join(units, `.${name}`), words.map((word) => `${word}\0`).join(''));
     await rename(path.join(units, `.${name}`), path.join(units, name));
   }
 
-  /** From now on the agent of `n1` dies after each step that it takes for a volume, once, while the file is there. */
+  /** Makes the agent on `n1` crash once after each volume operation step, for as long as the `steps` file exists. */
   async endanger(steps: string): Promise<void> {
     const unit = path.join(placesOf(this.lab.plan.directory).units('n1'), 'node');
     const [node, ...words] = (await readFile(unit, 'utf8')).split('\0').slice(0, -1);
@@ -46,18 +45,18 @@ export class VolumeLab {
     await this.lab.lab('kill', 'n1', '--process', 'agent');
   }
 
-  /** Makes the pod for this machine. */
+  /** Creates the pod on this node. */
   async create(nodeName: string, pod: KubeObject): Promise<void> {
     await this.lab.client.create({ ...pod, spec: { ...pod.spec, nodeName } });
   }
 
-  /** Runs the pod to its end on a machine; what it says last. */
+  /** Runs the pod to completion on a node and returns its termination message. */
   async said(nodeName: string, pod: KubeObject): Promise<string | undefined> {
     await this.create(nodeName, pod);
     return this.lastWords(pod.metadata.name);
   }
 
-  /** Of a pod that ends by itself, and is deleted then. */
+  /** Waits until the pod finishes, deletes it, and returns its termination message. */
   async lastWords(name: string, within = WITHIN): Promise<string | undefined> {
     const { status } = await this.lab.client.pod(name).until(ended, within);
     await this.remove(name, within);
@@ -69,7 +68,7 @@ export class VolumeLab {
     await this.lab.client.pod(name).untilGone(within);
   }
 
-  /** Resolves when an object has come to this. */
+  /** Resolves when the object satisfies the predicate. */
   objectIs(plural: string, name: string, what: string, isSo: (object: any) => unknown): Promise<any> {
     return until(`${plural} ${name}: ${what}`, async () => {
       const object = await this.lab.client.get(plural, name);
@@ -81,7 +80,7 @@ export class VolumeLab {
     return this.objectIs(plural, name, phase, ({ status }) => status.phase === phase);
   }
 
-  /** Resolves when no such object is there. */
+  /** Resolves when the object no longer exists. */
   gone(plural: string, name: string): Promise<true> {
     return until(`${plural} ${name} is gone`, async () => {
       const { items } = await this.lab.client.list(plural, { fieldSelector: `metadata.name=${name}` });
@@ -89,7 +88,7 @@ export class VolumeLab {
     });
   }
 
-  /** Resolves to what an Event says of the object, such as why it waits. */
+  /** Resolves to the message of an Event on the object that contains the given text. */
   noted(name: string, words: string): Promise<string> {
     return until(`it is said of ${name}: ${words}`, async () => {
       const { items } = await this.lab.client.list('events', {
@@ -99,7 +98,7 @@ export class VolumeLab {
     });
   }
 
-  /** Mounts of persistent volumes on `n1`, and loop devices of what it keeps. */
+  /** Lists the persistent volume mounts on `n1`, and the loop devices backed by its files. */
   async taken(): Promise<string[]> {
     const { stdout: mounts } = await this.lab.on('n1', 'cat', '/proc/self/mountinfo');
     const columns = ['--noheadings', '--raw', '--output', 'BACK-FILE'];

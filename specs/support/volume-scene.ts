@@ -1,11 +1,12 @@
-// A node in memory whose containers can be looked into: what they have mounted, read and write.
+// An in-memory node for volume specs. A spec can inspect each container's mounts, and read and write files through
+// them.
 import type { Mount } from '../../actors/node/ports/runtime.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type Stage, type StageOptions, stage } from './fake-host.ts';
 
 export const base64 = (text: string) => Buffer.from(text).toString('base64');
 
-/** A stage whose containers can be looked into. */
+/** Starts an agent fixture with access to the containers' mounts. */
 export async function scene(options: StageOptions = {}) {
   const mounts = new Map<string, readonly Mount[]>();
   const runs: Record<string, object> = {};
@@ -43,7 +44,7 @@ export async function scene(options: StageOptions = {}) {
   };
 }
 
-/** All that the agent has on its disk. */
+/** Returns the contents of all pod checkpoint files. */
 export async function contentsOf(files: Stage['files']): Promise<string[]> {
   const names = await files.list('pods');
   return Promise.all(names.map(async (name) => new TextDecoder().decode(await files.read(`pods/${name}`))));

@@ -2,7 +2,7 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import { busybox } from './real-cluster.ts';
 
-/** A pod with the claim at /data, or as the device /dev/disk. */
+/** A pod that mounts the claim at /data, or attaches it as the device /dev/disk. */
 export function user(name: string, claimName: string, script: string, isDevice = false): KubeObject {
   const pod: any = busybox(name, ['sh', '-c', script], {
     restartPolicy: 'Never',
@@ -15,7 +15,7 @@ export function user(name: string, claimName: string, script: string, isDevice =
   return pod;
 }
 
-/** A pod with each of the claims at /data/<its name>, or as the device /dev/<its name>. */
+/** A pod that mounts each claim at /data/<name>, or attaches it as the device /dev/<name>. */
 export function userOfAll(name: string, claims: readonly KubeObject[], script: string): KubeObject {
   const names = claims.map(({ metadata }) => metadata.name);
   const isDevice = (one: string) => claims[names.indexOf(one)]!.spec!.volumeMode === 'Block';
@@ -30,5 +30,5 @@ export function userOfAll(name: string, claims: readonly KubeObject[], script: s
   return pod;
 }
 
-/** How large the volume is, in KiB, and what the file says. */
+/** A script that writes the volume's size in KiB and the file's content to the termination log. */
 export const SHOW = "echo $(df -k /data | awk 'END { print $2 }') $(cat /data/file) > /dev/termination-log";

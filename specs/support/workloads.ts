@@ -1,4 +1,4 @@
-// ReplicaSets and Deployments for specs, and what a spec asks of them.
+// Workload manifests for specs, and a query for their pods.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { BeatingWorld } from './beating-world.ts';
 
@@ -29,7 +29,7 @@ export function statefulSet(replicas: number, more: object = {}): KubeObject {
   return { ...replicaSet(replicas, more), kind: 'StatefulSet' };
 }
 
-/** Pods that stay, by name. */
+/** Lists the pods that are not terminating, sorted by name. */
 export async function podsOf({ clock, api }: BeatingWorld): Promise<any[]> {
   const { items } = await clock.until(api.list('pods', { namespace: 'default' }));
   return items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);

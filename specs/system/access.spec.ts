@@ -1,5 +1,5 @@
-// Limited credentials on a real cluster: with kubectl on the Kubernetes API, and with the library, the command and a
-// plain NATS client on a real nats-server.
+// Limited credentials on a real cluster. Covers kubectl on the Kubernetes API, and the library, the CLI and a plain
+// NATS client on a real nats-server.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { credsAuthenticator, connect as dial, headers, type NatsConnection } from '@nats-io/transport-node';
@@ -51,7 +51,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-test('a kubeconfig has the permissions of its role, and revoking it ends its watch', async () => {
+test("a kubeconfig has the permissions of its role, and revoking it closes its watch", async () => {
   const alice = await kubeconfigFlag('alice --clusterrole view --group dev');
   const watch = run(`${alice} get pods -w`);
   expect(await output(`${alice} auth whoami`)).toMatch(/alice\nGroups +\[dev troupe:credential:/);
@@ -145,7 +145,7 @@ describe('a NATS credential', () => {
     expect(await textOf(connection)).toMatch(/^HTTP/);
   });
 
-  test('works with the command', async () => {
+  test("works with the CLI", async () => {
     const own = (line: string) => troupe(['--context-file', contextFile, ...line.split(' ')]);
     expect((await own('describe pod web')).stdout).toContain('Running');
     expect((await own('version')).stdout).toContain('Server Version');
@@ -178,7 +178,7 @@ describe('a NATS credential', () => {
     expect((await lamp.ask({ type: 'toggle' })).status).toMatchObject({ phase: 'on' });
   });
 
-  test('reaches neither the bucket nor the subjects of others', async () => {
+  test("cannot access the bucket, internal subjects or other users' subjects", async () => {
     const other = '0'.repeat(12);
     const internal = [
       'api.list.secrets._._',
@@ -204,7 +204,7 @@ describe('a NATS credential', () => {
       expect(String(await raw.subscribe(subject).closed)).toMatch(/Permissions Violation/i);
   });
 
-  test('cannot choose its user or the inbox of another', async () => {
+  test("cannot impersonate a user or use another user's inbox", async () => {
     const api = `troupe.spec.user.${id}.api`;
     const forged = headers();
     forged.set('Troupe-User', '{"username":"admin","groups":["system:masters"]}');

@@ -1,4 +1,4 @@
-// The agent on a real containerd: what it starts, what users see of it, and what outlives its death.
+// The agent on a real containerd: the containers it starts, the status it reports, and recovery after it is killed.
 import { type ChildProcess, fork } from 'node:child_process';
 import { get } from 'node:http';
 import path from 'node:path';
@@ -11,7 +11,7 @@ import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 const HERE = path.join(__dirname, '..', 'support');
 const WITHIN_MS = 30_000;
 
-/** An agent in a process of its own. */
+/** An agent that runs in a child process. */
 class AgentProcess {
   readonly child: ChildProcess;
   readonly reports: Report[] = [];
@@ -152,7 +152,7 @@ afterAll(async () => {
   expect(await real.remove()).toEqual([]);
 }, 60_000);
 
-test('a pod runs, outlives the agent with the same process, and goes without a trace', async () => {
+test("a pod runs, keeps its process across an agent restart, and leaves nothing behind when stopped", async () => {
   const first = start();
   await first.ready();
   expect(await first.order('run', { pod: web, fence: 1 })).toEqual({ accepted: true, gone: false });
@@ -195,7 +195,7 @@ test('a pod runs, outlives the agent with the same process, and goes without a t
   await second.kill();
 }, 120_000);
 
-test('crashes, bad commands and missing images are shown as Kubernetes shows them', async () => {
+test("reports crashes, bad commands and missing images with the same reasons as Kubernetes", async () => {
   const agent = start();
   await agent.ready();
   const pods = [
@@ -234,7 +234,7 @@ test('crashes, bad commands and missing images are shown as Kubernetes shows the
   await agent.kill();
 }, 120_000);
 
-test('a container that somebody made in the sandbox of a pod is removed; the pod goes on', async () => {
+test("removes an unknown container from a pod's sandbox and keeps the pod running", async () => {
   const agent = start();
   await agent.ready();
   const host = pod('visited', { command: ['sleep', '99'] });
@@ -260,7 +260,7 @@ test('a container that somebody made in the sandbox of a pod is removed; the pod
   await agent.kill();
 }, 60_000);
 
-test('with containerd killed and back, a container that exited meanwhile is found and restarted', async () => {
+test("restarts a container that exited while containerd was down", async () => {
   const agent = start();
   await agent.ready();
   const flaky = pod('flaky', {

@@ -36,7 +36,7 @@ async function helm(line: string): Promise<string> {
   return (await promisify(execFile)(HELM, line.split(' '), { env, cwd: home })).stdout;
 }
 
-/** Starts a pod under a new account of the same name, and returns its address. */
+/** Starts a pod under a new ServiceAccount of the same name, and returns the pod's IP. */
 async function startPod(name: string, program: string, command: string[]): Promise<string> {
   await output(`create serviceaccount ${name}`);
   const spec = { serviceAccountName: name, securityContext: { runAsUser: 65_534 } };
@@ -71,7 +71,7 @@ test("kubectl in a pod has its account's permissions and no others", async () =>
     'User "system:serviceaccount:default:reader" cannot list',
   );
   await output('create rolebinding reader --clusterrole view --serviceaccount default:reader');
-  // Several windows of the tunnel.
+  // Large enough to span several flow-control windows of the tunnel.
   const value = 'x'.repeat(900_000);
   await cluster.client.create({
     apiVersion: 'v1',

@@ -1,5 +1,5 @@
-// A real CSI driver, the one of the examples, in a process of its own: found by its socket, and its volumes made,
-// mounted, grown and removed over gRPC. Mounts, so it needs root.
+// The example CSI driver in a child process. The node discovers its socket, and provisions, mounts, expands and deletes
+// volumes over gRPC. Needs root for the mounts.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
@@ -30,7 +30,7 @@ function start(): ChildProcess {
   return spawn(process.execPath, [HOOK, SCRIPT, ...places], { stdio: 'inherit' });
 }
 
-/** Resolves when the node has heard of the driver, or that it is gone. */
+/** Resolves when the node has registered the driver, or has unregistered it. */
 async function heard(isThere: boolean): Promise<void> {
   while (storage.provisioners.includes(DRIVER) !== isThere) {
     await new Promise<void>((resolve) => {
@@ -88,12 +88,12 @@ async function used(volume: MachineVolume, work: (path: string) => Promise<void>
   expect(await mountsBelow(root)).toEqual(before);
 }
 
-test('the node hears from the driver where it is', () => {
+test("the node gets its topology from the driver", () => {
   expect(storage.topology).toEqual({ [`${DRIVER}/node`]: 'n1' });
   expect(storage.topologyKeys[DRIVER]).toEqual([`${DRIVER}/node`]);
 });
 
-test('what is written stays, in a volume that grows and goes', async () => {
+test("a volume keeps its data when it is expanded, and is then deleted", async () => {
   const volume = await made('pvc-1');
   expect(await made('pvc-1')).toEqual(volume);
   expect(volume.source.csi).toMatchObject({ driver: DRIVER, volumeHandle: 'pvc-1', fsType: 'ext4' });
@@ -117,7 +117,7 @@ test('what is written stays, in a volume that grows and goes', async () => {
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
-test('a device is given as it is', async () => {
+test("publishes a Block volume as a raw device", async () => {
   const volume = await made('pvc-2', { volumeMode: 'Block' });
   await used(volume, async (path) => expect((await stat(path)).isBlockDevice()).toBe(true));
   const { stdout } = await runProgram('losetup', ['--associated', join(root, 'data/pvc-2')]);
@@ -125,7 +125,7 @@ test('a device is given as it is', async () => {
   await storage.unprovision({ name: 'pvc-2', provisioner: DRIVER, source: volume.source });
 });
 
-test('a snapshot holds what was written before it, also while a pod writes on', async () => {
+test("a snapshot of a volume in use excludes later writes, and can be restored", async () => {
   const volume = await made('pvc-7');
   const volumeHandle = 'pvc-7';
   const take = { name: 'snapshot-1', driver: DRIVER, source: { volumeHandle }, parameters: {} };
@@ -167,7 +167,7 @@ test('a snapshot holds what was written before it, also while a pod writes on', 
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
-test('what a driver refuses is told in its words', async () => {
+test("reports the driver's error message", async () => {
   const volume = await made('pvc-3');
   await storage.unprovision({ name: 'pvc-3', provisioner: DRIVER, source: volume.source });
   await expect(storage.stage(volume)).rejects.toThrow(
@@ -175,7 +175,7 @@ test('what a driver refuses is told in its words', async () => {
   );
 });
 
-test('what a lost machine has is taken from it before it comes here, or goes', async () => {
+test("detaches a volume from a lost node before attaching it here or deleting it", async () => {
   const volume = await made('pvc-4');
   const { source } = volume;
   const holder = join(root, 'data/pvc-4.node');
@@ -192,7 +192,7 @@ test('what a lost machine has is taken from it before it comes here, or goes', a
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
-test('what a pod asks of the driver itself is there for as long as the pod', async () => {
+test("an inline ephemeral volume exists only as long as its pod", async () => {
   const volumeAttributes = { 'csi.storage.k8s.io/ephemeral': 'true', size: '8Mi' };
   const own: MachineVolume = {
     name: 'uid-web-scratch',
@@ -209,7 +209,7 @@ test('what a pod asks of the driver itself is there for as long as the pod', asy
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
-test('a driver that dies is away until it comes back; one that ends is gone', async () => {
+test("a killed driver is unavailable until it restarts, and a driver that exits cleanly is unregistered", async () => {
   const volume = await made('pvc-5');
   driver.kill('SIGKILL');
   await once(driver, 'exit');

@@ -1,4 +1,4 @@
-// Custom kinds beside a real `troupe up`: a CustomResourceDefinition with kubectl, and a service with its own kinds.
+// Custom kinds on a real `troupe up`: a CustomResourceDefinition with kubectl, and a service that hosts its own kinds.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';

@@ -1,4 +1,4 @@
-// `troupe doctor` on this machine: what it says, and that it finds what a run that was killed left behind.
+// `troupe doctor` on the real machine: its output, and its detection of leftovers from a killed run.
 import { chmod } from 'node:fs/promises';
 import { placeOf } from '../../daemon/place.ts';
 import { startRealCluster, troupe } from '../support/real-cluster.ts';
@@ -17,7 +17,7 @@ async function doctor(directory: string): Promise<{ code: number; checks: Check[
 
 const named = (checks: readonly Check[], name: string) => checks.filter((check) => check.name === name);
 
-test('nothing is missing here; a running cluster, a public context file and a dead supervisor are told', async () => {
+test("finds nothing missing, and reports a running cluster, a world-readable context file and a dead supervisor", async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   const { directory } = cluster;
   try {
@@ -69,7 +69,7 @@ test('nothing is missing here; a running cluster, a public context file and a de
   ]);
 }, 60_000);
 
-test('lines for people: verdict, name, what was found, the cure', async () => {
+test("text output has the verdict, name, finding and fix of each check", async () => {
   const { stdout } = await troupe(['doctor', '--directory', '/tmp/troupe-nowhere']);
   const lines = stdout.trimEnd().split('\n');
   expect(lines.find((line) => line.includes('packages'))).toMatch(/^ok +packages +nats-server containerd /);

@@ -1,4 +1,4 @@
-// The emulated machine's archive, as another program than the kernel reads it. That it boots is shown by specs/kernel.
+// The initramfs of the emulated machine, listed with cpio. specs/kernel verifies that it boots.
 import { spawnSync } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -8,7 +8,7 @@ import { SETUP } from '../unit/setup/in-node.ts';
 
 jest.setTimeout(30_000);
 
-test('it holds busybox, the first program, and the modules that are needed with all that they need', async () => {
+test("the initramfs contains busybox, init, and the required kernel modules with their dependencies", async () => {
   const modules = await mkdtemp(join(tmpdir(), 'troupe-modules-'));
   const paths = [
     'net/9pnet.ko',

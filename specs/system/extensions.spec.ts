@@ -1,5 +1,5 @@
-// Webhooks, APIServices and proxies that reach real pods, with the real kubectl. The pod `hook` is on the machine's
-// network, so that this process can be its HTTPS server.
+// Webhooks, APIServices and proxies that reach real pods, with the real kubectl. The pod `hook` uses the host network,
+// so that this process can be its HTTPS server.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import type { TLSSocket } from 'node:tls';
@@ -62,7 +62,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 });
 
-test('a webhook behind a Service mutates a large object, and blocks writes while it is missing or silent', async () => {
+test("a webhook behind a Service mutates a large object, and blocks writes while it is missing or unresponsive", async () => {
   const install = (name: string, { url, caBundle }: { url: string; caBundle: string }) => {
     const service = { namespace: 'default', name, path: new URL(url).pathname };
     return apply(

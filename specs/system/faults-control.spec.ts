@@ -1,5 +1,5 @@
-// Faults of the control plane: nats-server killed -9 in the middle of 200 creations, the host killed -9 at each
-// point of a pod's start. Nothing acknowledged is lost, nothing is started twice, everything converges.
+// Control plane faults: kill -9 of nats-server during 200 creates, and kill -9 of the host at each stage of a pod's
+// start. No acknowledged write is lost, no pod starts twice, and the cluster converges.
 import { decode } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -9,7 +9,7 @@ import { busybox, containerPids, type RealCluster, startRealCluster } from '../s
 const WITHIN = { withinMs: 60_000 };
 const running = ({ status }: Pod) => status?.phase === 'Running' && Boolean(status.podIP);
 
-test('nats-server killed -9 in the middle of 200 creations: what was acknowledged is there and runs', async () => {
+test("every acknowledged pod exists and runs after kill -9 of nats-server during 200 creates", async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   try {
     const { client } = cluster;
@@ -31,7 +31,7 @@ test('nats-server killed -9 in the middle of 200 creations: what was acknowledge
     };
     await Promise.all(Array.from({ length: 8 }, work));
     expect(await cluster.restarted('nats-server', await killed!)).toBeGreaterThan(0);
-    // Each request is repeated with its identity until it is answered, so a short absence is not even seen.
+    // The client retries each request with the same ID until it gets a reply, so a short outage causes no errors.
     expect(refused).toEqual([]);
     for (const name of acknowledged.keys()) await client.pod(name).until(running, WITHIN);
     const { items } = await client.list('pods');
@@ -47,7 +47,7 @@ test('nats-server killed -9 in the middle of 200 creations: what was acknowledge
 
 type Heard = { subject: string; body: any };
 
-/** Points of a pod's start, as they are seen on the bus. */
+/** Stages of a pod's start, each recognized by a message on the bus. */
 const POINTS: Readonly<Record<string, (heard: Heard, name: string) => boolean>> = {
   'it was created': ({ subject }, name) => subject.endsWith(`.fact.pods.default.${name}.created`),
   'it offers itself to the node': ({ subject, body }, name) =>
@@ -61,7 +61,7 @@ const POINTS: Readonly<Record<string, (heard: Heard, name: string) => boolean>> 
     subject.endsWith(`.pods.default.${name}`) && body?.status?.phase === 'Running',
 };
 
-describe('the host killed -9', () => {
+describe("kill -9 of the host", () => {
   let cluster: RealCluster;
   beforeAll(async () => {
     cluster = await startRealCluster({ runtime: 'containerd' });
@@ -71,7 +71,7 @@ describe('the host killed -9', () => {
   }, 60_000);
 
   test.each(Object.keys(POINTS).map((point, index) => [point, `start-${index}`] as const))(
-    'when %s: the pod runs once',
+    "when %s: the pod starts exactly once",
     async (point, name) => {
       const { client, nats, directory } = cluster;
       const host = await cluster.pidOf('host');
@@ -90,7 +90,7 @@ describe('the host killed -9', () => {
       expect(pod.metadata.uid).toBe(metadata.uid);
       expect(pod.status!.containerStatuses![0]!.restartCount).toBe(0);
       const pids = await containerPids(directory, metadata.uid!);
-      // The sandbox's own process and the container's.
+      // The sandbox process and the container process.
       expect(pids.length).toBe(2);
       await client.pod(name).delete({ gracePeriodSeconds: 0 });
       await client.pod(name).untilGone(WITHIN);

@@ -1,5 +1,5 @@
-// Faults of a node: images that are not there, containers that end, the agent and containerd killed with -9, a
-// full disk. Each is a condition that users see, and nothing is lost. One cluster for all, as a user's is.
+// Node faults: missing images, containers that exit, kill -9 of the agent and containerd, and a full disk. Users see
+// each fault in the pod's status, and nothing is lost. The tests share one cluster, as a user's workloads would.
 import { mkdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -31,7 +31,7 @@ describe('on a healthy machine', () => {
     await cluster.client.pod(name).untilGone(WITHIN);
   }
 
-  test('an image that does not exist: ErrImagePull, then ImagePullBackOff, with the registry’s words', async () => {
+  test("a missing image causes ErrImagePull, then ImagePullBackOff, with the registry's error message", async () => {
     const { client } = cluster;
     const pod = busybox('absent', ['true']);
     (pod.spec as any).containers[0].image = 'no-such-image:1';
@@ -47,7 +47,7 @@ describe('on a healthy machine', () => {
     await gone('absent');
   }, 90_000);
 
-  test('a container that exits at once: CrashLoopBackOff, with its exit code and restarts', async () => {
+  test("a container that exits immediately shows CrashLoopBackOff with its exit code and restart count", async () => {
     const { client } = cluster;
     await client.create(busybox('crash', ['sh', '-c', 'echo sorry; exit 3']));
     const pod = await client
@@ -65,14 +65,14 @@ describe('on a healthy machine', () => {
     await gone('crash');
   }, 90_000);
 
-  test('the agent killed with -9: its containers are the same processes afterwards, and it goes on', async () => {
+  test("after kill -9 of the agent, containers keep their processes and the next agent starts new pods", async () => {
     const { client, directory } = cluster;
     const { metadata } = await client.create(busybox('stays', ['sleep', '3600']));
     await client.pod('stays').until(running, WITHIN);
     const before = await containerPids(directory, metadata.uid!);
     expect(before.length).toBeGreaterThan(0);
     const former = await cluster.kill('node');
-    // Accepted while the agent is away, run when it is back.
+    // This pod is accepted while the agent is down, and starts after the agent restarts.
     await client.create(busybox('later', ['sleep', '3600']));
     await cluster.restarted('node', former);
     await client.pod('later').until(running, WITHIN);
@@ -81,7 +81,7 @@ describe('on a healthy machine', () => {
     expect([pod.status?.phase, pod.status?.containerStatuses?.[0]?.restartCount]).toEqual(['Running', 0]);
     await gone('later');
     await gone('stays');
-    // With no grace the object is gone at once, and its processes a moment later.
+    // With a grace period of 0, the object is deleted immediately and its processes exit shortly afterwards.
     await until('the processes have ended', async () =>
       (await containerPids(directory, metadata.uid!)).length === 0 ? true : undefined,
     );
@@ -107,7 +107,7 @@ describe('on a healthy machine', () => {
     await gone('stays');
   }, 120_000);
 
-  test('containerd killed with -9: containers go on, and it is started again', async () => {
+  test("after kill -9 of containerd, containers keep running and containerd is restarted", async () => {
     const { client, directory } = cluster;
     const { metadata } = await client.create(busybox('stays', ['sleep', '3600']));
     await client.pod('stays').until(running, WITHIN);
@@ -123,7 +123,7 @@ describe('on a healthy machine', () => {
     await gone('stays');
   }, 120_000);
 
-  test('agent and containerd killed while a container ends: its exit code is known afterwards', async () => {
+  test("reports the exit code of a container that exited while the agent and containerd were killed", async () => {
     const { client } = cluster;
     const short = busybox('short', ['sh', '-c', 'sleep 3; exit 4'], { restartPolicy: 'Never' });
     await client.create(short);
@@ -138,7 +138,7 @@ describe('on a healthy machine', () => {
   }, 120_000);
 });
 
-test('a disk that is full on the pull: the pod says so and runs when there is room', async () => {
+test("a pod reports a full disk during the image pull, and runs once space is free", async () => {
   let root = '';
   const cluster = await startRealCluster({
     runtime: 'containerd',
@@ -159,7 +159,7 @@ test('a disk that is full on the pull: the pod says so and runs when there is ro
   const fill = path.join(root, 'fill');
   try {
     const { client } = cluster;
-    // Everything but a last few pages.
+    // Fills the disk except for the last few pages.
     await runProgram('dd', ['if=/dev/zero', `of=${fill}`, 'bs=64k']);
     await client.create(busybox('full', ['sleep', '3600']));
     const said = (pod: Pod) => JSON.stringify(pod.status?.containerStatuses ?? '').includes('no space left');

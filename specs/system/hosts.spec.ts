@@ -1,6 +1,6 @@
-// Three hosts on three nats-servers, while pods are made and deleted: every process is killed in its turn; hosts are paused,
-// paused together with the server that leads, cut off, and replaced by newer ones. In the end everything has settled: what
-// was acknowledged is there and runs once, what was deleted is gone.
+// Three hosts on three nats-servers, while clients create and delete pods. Each process is killed in turn. Hosts are
+// also paused, paused together with the NATS leader, partitioned and upgraded. Afterwards the cluster must converge:
+// each acknowledged pod exists and runs once, and no deleted pod remains.
 
 import { versionOf } from '../../actors/kernel/registry/versions.ts';
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
@@ -16,13 +16,13 @@ import { until } from '../support/real-cluster.ts';
 import { untilReplicated } from '../support/replicas.ts';
 
 const clock = systemClock();
-/** Only so that nothing hangs for ever. */
+/** Timeout that only guards against hangs. */
 const HANG_MS = 60_000;
-/** A nats-server that asked in vain for the removal of a consumer asks again after 30 to 60 s, as it is compiled. */
+/** A nats-server whose request to delete a consumer failed retries after 30 to 60 s. The delay is compiled in. */
 const REMOVED_MS = 90_000;
-/** Fewer than the nodes take. */
+/** Below the nodes' total pod capacity. */
 const MOST_KEPT = 60;
-/** Well beyond a lease. */
+/** Much longer than a shard lease. */
 const AWAY_MS = 6_000;
 
 let plane: ControlPlane;
@@ -42,7 +42,7 @@ const podNamed = (name: string): KubeObject => ({
   spec: { terminationGracePeriodSeconds: 0, containers: [{ name: 'main', image: 'nginx' }] },
 });
 
-/** Makes pods and deletes every other one, several at a time, until it is told to stop. */
+/** Creates pods concurrently and deletes most of them, until `stop` is called. */
 function churn(prefix: string) {
   const kept = new Map<string, string>();
   const deleted = new Set<string>();
@@ -72,12 +72,12 @@ function churn(prefix: string) {
     deleted,
     refused,
     async stop(): Promise<void> {
-      // At least as many as the story asks for.
+      // The scenario requires at least 100 pods.
       await until('100 pods are made', () => (number >= 100 ? true : undefined), HANG_MS);
       isOn = false;
       await all;
     },
-    /** However its test ends. */
+    /** Stops the workers even if the test fails. */
     async [Symbol.asyncDispose](): Promise<void> {
       isOn = false;
       await all;
@@ -85,7 +85,7 @@ function churn(prefix: string) {
   };
 }
 
-/** Nothing but what was acknowledged and kept is there, it runs, and runs once. */
+/** Waits until exactly the acknowledged and undeleted pods exist, each with one running container. */
 async function settled({ kept, refused }: ReturnType<typeof churn>): Promise<void> {
   expect(refused).toEqual([]);
   const wanted = [...kept.keys()].sort();
@@ -110,7 +110,7 @@ async function settled({ kept, refused }: ReturnType<typeof churn>): Promise<voi
   for (const name of kept.keys()) await plane.client.delete('pods', `default/${name}`);
 }
 
-/** The pods that do not run: what they are doing, and who holds them. */
+/** Describes each pod that is not running: its actor's state and the host that leases its shard. */
 async function unfinished(): Promise<string[]> {
   const { store } = plane.nats;
   const buckets = bucketsOf(plane.cluster);
@@ -129,7 +129,7 @@ async function unfinished(): Promise<string[]> {
   return Promise.all(lines);
 }
 
-/** As many watches as there are watchers, and none of those that are gone. */
+/** Waits until the stream has one consumer per live watcher, and none of a terminated one. */
 async function noConsumerLeft(): Promise<void> {
   // Each host watches the objects once; agents and clients do not.
   await until(
@@ -139,8 +139,8 @@ async function noConsumerLeft(): Promise<void> {
   );
 }
 
-/** What an actor is told while its host is away is not done by that host when it returns. */
-test('each host killed -9 and away in its turn', async () => {
+/** A host that returns from an outage must not process the messages that its actors were sent during the outage. */
+test("converges when each host in turn is killed with -9 and then becomes unreachable", async () => {
   const { client } = plane;
   await using work = churn('hosts');
   const names: string[] = [];
@@ -168,7 +168,7 @@ test('each host killed -9 and away in its turn', async () => {
   );
 }, 300_000);
 
-/** In which versions pods are stored. */
+/** The record versions in which pods are currently stored. */
 async function storedVersions(): Promise<number[]> {
   const bucket = await plane.nats.store.bucket(bucketsOf(plane.cluster).objects);
   const { items } = await plane.client.list('pods');
@@ -179,11 +179,11 @@ async function storedVersions(): Promise<number[]> {
   return [...new Set(records.map(versionOf))].sort();
 }
 
-/** Each newer one stores pods in another version, once all can read it. */
-test('each host replaced by a newer one in good order', async () => {
+/** The newer host has a new record version for pods, and writes it once all hosts can read it. */
+test("converges during a rolling upgrade of the hosts", async () => {
   await using work = churn('rolls');
   for (const host of plane.hosts) {
-    // What one host cannot read yet nobody writes.
+    // No host writes version 2 while any host cannot read it.
     expect(await storedVersions()).not.toContain(2);
     await host.upgrade();
   }
@@ -194,7 +194,7 @@ test('each host replaced by a newer one in good order', async () => {
   await settled(work);
 }, 300_000);
 
-test('each nats-server killed -9 in its turn', async () => {
+test("converges when each nats-server in turn is killed with -9", async () => {
   await using work = churn('servers');
   for (const server of plane.servers.servers) {
     await server.kill();
@@ -204,12 +204,13 @@ test('each nats-server killed -9 in its turn', async () => {
   }
   await work.stop();
   await settled(work);
-  // Hosts need no more for that than the context file: alone/nats-cluster says how soon there is another leader.
+  // The context file gives hosts enough permissions to request an election. alone/nats-cluster tests the failover
+  // itself.
   expect(plane.hosts.some((host) => host.hasSaid('requesting a NATS leader election'))).toBe(true);
   await noConsumerLeft();
 }, 300_000);
 
-test('everything killed at once and started again', async () => {
+test("recovers after all hosts and nats-servers are killed at once and restarted", async () => {
   const { metadata } = await plane.client.create(podNamed('before'));
   await plane.client.pod('before').until(({ status }) => status?.phase === 'Running', { withinMs: HANG_MS });
   for (const host of plane.hosts) host.kill('SIGKILL');

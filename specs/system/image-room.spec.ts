@@ -1,5 +1,5 @@
-// An image has the room that it was promised, whatever else fills its disk: on a small disk of its own, with real mounts
-// and loop devices, so it needs root.
+// A loop volume's image file keeps its reserved space when other files fill the disk. Uses a small separate disk with
+// real mounts and loop devices, so it needs root.
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -63,14 +63,14 @@ async function used(volume: MachineVolume, work: (path: string) => Promise<void>
 
 const takenBytes = async (name: string) => (await stat(join(directory, 'loop', name))).blocks * 512;
 
-/** Leaves no room to anybody who has none yet. */
+/** Uses up all unreserved space on the disk. */
 async function fillDisk(): Promise<void> {
   const { stderr } = await runProgram('dd', ['if=/dev/zero', `of=${directory}/full`, 'bs=1M']);
   expect(stderr).toContain('No space left on device');
 }
 
-test('what a pod writes is kept on a disk that is full; a second image that would not fit is not made', async () => {
-  // With this option the kernel gives back what is deleted.
+test("a pod can write to its volume on a full disk, and a second volume that does not fit is rejected", async () => {
+  // With `discard`, the kernel releases the blocks of deleted files.
   const volume = await made('first', { mountOptions: ['discard'] });
   await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
   const { source } = volume;
@@ -92,19 +92,19 @@ test('what a pod writes is kept on a disk that is full; a second image that woul
   });
 });
 
-test('what a pod gives back of its device is nobody else’s, and is taken again for the next pod', async () => {
+test("blocks that a pod discards stay reserved for its volume, and are reallocated for the next pod", async () => {
   const volume = await made('first', { isBlock: true });
   await used(volume, (path) => succeed('blkdiscard', path));
   expect(await takenBytes('first')).toBeLessThan(MIB);
   await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free/);
   await used(volume, async () => expect(await takenBytes('first')).toBeGreaterThanOrEqual(64 * MIB));
-  // Where others have it by now, the volume is had as it is.
+  // If other files have taken the space, the volume is still published, without the reallocation.
   await used(volume, (path) => succeed('blkdiscard', path));
   await fillDisk();
   await used(volume, async () => expect(await takenBytes('first')).toBeLessThan(MIB));
 });
 
-test('where a file system cannot reserve room, what was promised is counted', async () => {
+test("accounts for reserved space on a file system without fallocate", async () => {
   const refusing = '#!/bin/sh\necho "fallocate: fallocate failed: Operation not supported" >&2\nexit 1\n';
   await writeFile(join(root, 'fallocate'), refusing, { mode: 0o755 });
   process.env.PATH = `${root}:${PATH}`;

@@ -1,4 +1,5 @@
-// Images on a real containerd: a registry with a password, progress of a slow pull, collection of what is unused.
+// Images on a real containerd: registry authentication, progress of a slow pull, and garbage collection of unused
+// images.
 import { randomBytes } from 'node:crypto';
 import { copyFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer, request, type Server } from 'node:http';
@@ -25,7 +26,7 @@ import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 const PASSWORD = 'correct-horse-9';
 const IMAGE = 'private.example/team/web:1';
 const SLOW_IMAGE = 'slow.example/slow/web:1';
-/** Larger than the steps of 1 MiB in which containerd counts what it has. */
+/** Several times 1 MiB, the granularity of containerd's download progress. */
 const SLOW_BYTES = 6 * 1024 ** 2;
 const SLOW_BYTES_PER_TICK = 64 * 1024;
 const SLOW_TICK_MS = 30;
@@ -37,7 +38,7 @@ let real: RealRuntime;
 let host: FakeHost;
 let agent: Agent;
 let network: ReturnType<typeof memoryNetwork>;
-/** What the slow registry was asked, `HEAD /v2/…`. */
+/** Requests that the slow registry received, such as `HEAD /v2/…`. */
 const asked: string[] = [];
 let digest: string;
 const notes: string[] = [];
@@ -100,7 +101,7 @@ async function start(more: Partial<AgentOptions>): Promise<Agent> {
   return started;
 }
 
-/** An image of busybox's shell and one file more. */
+/** Builds an image with busybox's `sleep` and one file of the given content. */
 async function imageOf(content: Buffer): Promise<Image> {
   const root = await mkdtemp(join(directory, 'root-'));
   await mkdir(join(root, 'bin'));
@@ -109,7 +110,7 @@ async function imageOf(content: Buffer): Promise<Image> {
   return buildImage(root, { Cmd: ['/bin/sleep', '3600'] });
 }
 
-/** Passes everything on to the registry, blobs byte by byte, nearly. */
+/** Proxies requests to the registry, and throttles blob downloads. */
 async function slowProxy(port: number): Promise<Server> {
   const authorization = `Basic ${btoa(`reader:${PASSWORD}`)}`;
   const server = createServer((question, answer) => {
@@ -154,7 +155,7 @@ function putSecret(password: string): void {
   });
 }
 
-test('two pods at once pull their image once, and are told how far it has come, up to the whole', async () => {
+test("two pods that start together share one image pull, and both get progress facts until it completes", async () => {
   await Promise.all(['slow', 'slower'].map((name) => host.run(withImage(name, SLOW_IMAGE))));
   await runs('slow');
   await runs('slower');
@@ -174,7 +175,7 @@ test('two pods at once pull their image once, and are told how far it has come, 
   }
 });
 
-test('a registry with a password: refused without and with a wrong one, opened by the right one', async () => {
+test("a pull from a private registry fails with no password or a wrong one, and succeeds with the right one", async () => {
   await host.run(withImage('without', IMAGE));
   const refused = await until('refusal', () =>
     waiting('without')?.message ? waiting('without') : undefined,
@@ -197,7 +198,7 @@ test('a registry with a password: refused without and with a wrong one, opened b
   );
 });
 
-test('a digest names the image, with a tag beside it or without', async () => {
+test("pulls an image by digest, with or without a tag", async () => {
   const spec = { imagePullSecrets: [{ name: 'registry' }] };
   const names = {
     digest: `private.example/team/web@${digest}`,
@@ -214,18 +215,18 @@ test('a digest names the image, with a tag beside it or without', async () => {
   expect(refused?.message).toContain(`${absent}: not found`);
 });
 
-/** The names of the images that the node has told of last. */
+/** The image names in the node's latest status. */
 const told = (): string[] =>
   (host.descriptions.at(-1)?.status.images ?? []).flatMap(({ names }: { names: string[] }) => names);
 
-test('the node tells of its images by digest and by tag, with their sizes', async () => {
+test("the node reports its images by digest and by tag, with their sizes", async () => {
   await until('the image is told', () => (told().includes(IMAGE) ? true : undefined));
   expect(told()).toContain(`private.example/team/web@${digest}`);
   const { images } = host.descriptions.at(-1).status;
   expect(images.every(({ sizeBytes }: { sizeBytes: number }) => sizeBytes > 0)).toBe(true);
 });
 
-test('above the threshold the unused image goes; the used one and that of sandboxes stay', async () => {
+test("above the threshold, garbage collection removes an unused image and keeps used images and the pause image", async () => {
   await agent.stop({ leavePods: true });
   await real.runtime.pullImage('unused:1');
   const tags = async () => (await real.runtime.listImages()).flatMap((image) => image.tags).sort();
@@ -256,7 +257,7 @@ test('above the threshold the unused image goes; the used one and that of sandbo
   expect(reported('right')?.phase).toBe('Running');
 });
 
-test('no credential was told in a fact, an Event, a report or a line of the log', () => {
+test("no credential appears in a fact, an Event, a report or a log line", () => {
   const said = JSON.stringify([notes, traced, host.facts, host.reports]);
   expect(traced.length).toBeGreaterThan(0);
   for (const text of ['horse', btoa('reader:wrong-horse-9'), btoa(`reader:${PASSWORD}`)]) {

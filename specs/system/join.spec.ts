@@ -1,5 +1,4 @@
-// Machines that join by token, as a user joins them: the compiled command, a real nats-server, TLS. Containers are
-// simulated.
+// Machines that join with a token, using the compiled CLI, a real nats-server and TLS. Containers are simulated.
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { TokenSpec } from '../../actors/cluster/joining/token.ts';
@@ -26,7 +25,7 @@ import {
 } from '../support/real-cluster.ts';
 
 let cluster: RealCluster;
-/** Where machines join from, each a directory of its own. */
+/** Parent of the joining machines' state directories. */
 let machines: string;
 const secrets: string[] = [];
 
@@ -49,7 +48,7 @@ afterAll(async () => {
   expect([...left, ...(await cluster.remove())]).toEqual([]);
 }, 120_000);
 
-/** Made as the command makes them, without a process for each. */
+/** Creates a token with the CLI's code, in this process to avoid a spawn per token. */
 async function newToken(more: Partial<TokenSpec> = {}): Promise<{ id: string; token: string }> {
   const context = (await loadContext(placeOf(cluster.directory).context))!;
   const now = Date.now();
@@ -78,7 +77,7 @@ function join(
   return troupe(words, () => {}, { TROUPE_TOKEN: token });
 }
 
-/** What a join that is refused says; asked in this process, as the command asks. */
+/** Joins in this process with the CLI's code, and returns the error text. */
 async function refusal(role: 'node' | 'host', name: string, token: string): Promise<string> {
   const place = makePlace(at(`refused-${name}`));
   const clock = systemClock();
@@ -93,7 +92,7 @@ async function refusal(role: 'node' | 'host', name: string, token: string): Prom
   }
 }
 
-test('a node joins by a token once, gets pods, and its files are private', async () => {
+test("a node joins with a single-use token, runs pods, and keeps its files private", async () => {
   const made = await cluster.troupe('token', 'create', '--directory', cluster.directory, '-o', 'json');
   expect([made.code, made.stderr]).toEqual([0, '']);
   const { id, token } = JSON.parse(made.stdout) as { id: string; token: string };
@@ -118,7 +117,7 @@ test('a node joins by a token once, gets pods, and its files are private', async
   expect(listed.stdout).not.toContain(token);
 }, 120_000);
 
-test('a host joins, serves as any other, and with the keys lets others join when the first one is silent', async () => {
+test("a joined host serves requests, and with signing keys admits nodes while the first host is unresponsive", async () => {
   const { token } = await newToken({ role: 'host', signs: true });
   expect(await refusal('node', 'n4', token)).toBe(
     'Error from server (Unauthorized): the token is for a host and not for a node: ask for a new one',
@@ -129,7 +128,7 @@ test('a host joins, serves as any other, and with the keys lets others join when
     '',
     'host "h2" has joined cluster "spec"',
   ]);
-  // With the first one paused the second answers alone, once the first is given up.
+  // While the first host is paused, the second takes over and serves requests alone.
   const first = await cluster.pidOf('host');
   process.kill(first, 'SIGSTOP');
   try {
@@ -148,7 +147,7 @@ test('a host joins, serves as any other, and with the keys lets others join when
   expect((await stat(path.join(placeOf(at('h2')).nats, 'trust.json'))).mode & 0o777).toBe(0o600);
 }, 180_000);
 
-test('a name that a living machine has is refused; the machine itself comes back with what it has', async () => {
+test("rejects the name of a live node, and lets the node itself rejoin with its saved credential", async () => {
   const { token } = await newToken({ uses: 2 });
   for (const name of ['n1', 'n2']) {
     expect(await refusal('node', name, token)).toBe(
@@ -167,12 +166,12 @@ test('a name that a living machine has is refused; the machine itself comes back
       'node "n2" has rejoined cluster "spec"',
     ],
   ]);
-  // It is not the process before, which the cluster does not miss yet, that was heard.
+  // The join waited for the new agent process, and did not take the previous one, which still counts as live, for it.
   const [, ...lives] = (await readFile(placeOf(at('n2')).log('node'), 'utf8')).split('node is ready');
   expect(lives).toHaveLength(2);
 }, 120_000);
 
-test('a credential that is revoked is of no use, and a new token makes a new one', async () => {
+test("a revoked credential is rejected, and a new token issues a new one", async () => {
   const own = placeOf(at('n2')).context;
   const asked = () => codeOf(openedBy(own));
   expect(await asked()).toBe('none');
@@ -186,7 +185,7 @@ test('a credential that is revoked is of no use, and a new token makes a new one
     'credential "node/n2" revoked: notified the NATS server\n',
   ]);
   expect(await asked()).toBe('UNAUTHORIZED');
-  // It was connected, and is not any more.
+  // The server also closes the node's existing connection.
   const log = placeOf(at('n2')).log('node');
   await until(
     'n2 is cut off',
@@ -209,7 +208,7 @@ test('a credential that is revoked is of no use, and a new token makes a new one
   ]);
 }, 180_000);
 
-/** Connects as the machine of this context file. */
+/** Connects with the credential in a context file, then disconnects. */
 async function openedBy(file: string): Promise<void> {
   const { server, creds, ca } = (await loadContext(file))!;
   const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
@@ -217,7 +216,7 @@ async function openedBy(file: string): Promise<void> {
   await nats.close();
 }
 
-test('a token that expired, was revoked, or leads to a server that is not the cluster’s', async () => {
+test("rejects an expired token, a revoked token, and a server that the token's CA does not verify", async () => {
   const expired = await newToken({ expiresAt: Date.now() - 5_000 });
   expect(await refusal('node', 'n5', expired.token)).toBe(
     'Error from server (Unauthorized): the token has expired: ask for a new one',
@@ -233,7 +232,7 @@ test('a token that expired, was revoked, or leads to a server that is not the cl
   expect(await refusal('node', 'n5', misleading)).toContain('could not be verified as this cluster');
 }, 120_000);
 
-test('no secret is in a log, a plan, the store’s record or a list of processes', async () => {
+test("no secret appears in a log, a plan, a stored record or a process command line", async () => {
   const seeds = JSON.parse(
     await readFile(path.join(cluster.directory, 'nats', 'trust.json'), 'utf8'),
   ) as object;

@@ -1,5 +1,5 @@
-// The tables of field numbers against the real kubectl: what it sends as Protocol Buffers is decoded to what it says that it
-// would send as JSON.
+// Checks the Protocol Buffers field numbers against the real kubectl: each body that it sends must decode to the JSON
+// of its dry run.
 import { decodeBody } from '../../gateway/bodies/decode.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
 import { everyField } from '../support/every-field.ts';
@@ -18,7 +18,7 @@ async function sentBy(line: string): Promise<any> {
   return decodeBody(sent[0]!.body, sent[0]!.type);
 }
 
-/** Without null and `{}`: in JSON Go writes them also for what has no value. */
+/** Removes null and `{}`, which Go also writes in JSON for unset fields. */
 function lean(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(lean);
   if (typeof value !== 'object' || value === null) return value ?? undefined;
@@ -45,13 +45,13 @@ test.each([
   'create priorityclass high --value=-5 --global-default',
   'create poddisruptionbudget web --selector=app=web --min-available=50%',
   'create poddisruptionbudget web --selector=app=web,tier=x --max-unavailable=0',
-])('%s', async (line) => {
+])("decodes the Protocol Buffers body of kubectl %s", async (line) => {
   const decoded = await sentBy(line);
   const { stdout } = await api.run(line.replace(/( -- .*)?$/, ' --dry-run=client -o json$1'));
   expect(lean(decoded)).toEqual(lean(JSON.parse(stdout)));
 });
 
-test('every field of a pod has the number that kubectl gives it', async () => {
+test("every pod field has the same Protocol Buffers field number as in kubectl", async () => {
   const pod = everyField(podKind);
   pod.metadata.name = 'web';
   api.answers.set('/api/v1/namespaces/default/pods/web', pod);
@@ -60,7 +60,7 @@ test('every field of a pod has the number that kubectl gives it', async () => {
   const copy = await sentBy(`debug web --copy-to=copy --image=busybox --container=dbg --same-node ${flags}`);
   const { containers, ...rest } = copy.spec;
   expect(containers.pop()).toMatchObject({ name: 'dbg', image: 'busybox' });
-  // An older kubectl sends fewer fields than there are, but none that is not known here.
+  // An older kubectl sends fewer fields, but Troupe must know every field that it sends.
   expect(pod.spec).toMatchObject({ ...rest, containers });
   expect(Object.keys(rest).length).toBeGreaterThan(30);
   expect(copy.metadata.annotations).toEqual(pod.metadata.annotations);

@@ -1,4 +1,4 @@
-// The real kubectl reads our OpenAPI documents: to explain fields, and before it sends a manifest.
+// The real kubectl reads Troupe's OpenAPI documents, for `explain` and before it sends a manifest.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { KINDS } from '../../schemas/kinds.ts';
@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => api[Symbol.asyncDispose]());
 
-test('explain tells what a kind, a struct and a value are', async () => {
+test("explain describes a kind, a struct and a scalar field", async () => {
   const pod = (await api.run('explain pod')).stdout;
   expect(pod).toMatch(/KIND: +Pod\nVERSION: +v1\n/);
   expect(pod).toMatch(/spec\t<PodSpec>/);
@@ -23,7 +23,7 @@ test('explain tells what a kind, a struct and a value are', async () => {
   expect((await api.run('explain pod.spec.nope')).stderr).toMatch(/field "nope" does not exist/);
 });
 
-test('create leaves it to the server to check the fields', async () => {
+test("create leaves field validation to the server", async () => {
   const file = join(api.home, 'settings.yaml');
   writeFileSync(file, 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: settings }\nunknown: 1\n');
   const { sent } = await api.run(`create -f ${file}`);

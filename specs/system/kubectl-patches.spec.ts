@@ -1,5 +1,5 @@
-// Patches against the real kubectl: what it makes of an object by itself (`patch --local`), and what it sends when a manifest
-// is applied for the second time.
+// Checks strategic merge patches against the real kubectl: the result of `patch --local`, and the patch that it sends
+// on a second `apply`.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { withLastApplied } from '../../actors/kernel/api/merge.ts';
@@ -69,7 +69,7 @@ test.each<[string, object]>([
     { volumes: [{ name: 'v', $retainKeys: ['name', 'hostPath'], hostPath: { path: '/' } }] },
   ],
   ['nothing more', { volumes: null, tolerations: null, nodeName: null }],
-])('%s', async (_about, spec) => {
+])("a strategic merge patch gives the same result as kubectl: %s", async (_about, spec) => {
   const file = join(api.home, 'before.json');
   writeFileSync(file, JSON.stringify(before));
   const patch = { metadata: { '$deleteFromPrimitiveList/finalizers': ['a'] }, spec: { template: { spec } } };
@@ -114,7 +114,7 @@ test.each<[string, KubeObject, KubeObject]>([
       spec: { selector: { app: 'b' }, ports: [{ name: 'b', port: 81 }] },
     },
   ],
-])('apply for the second time: %s becomes what a new one would be', async (_about, first, second) => {
+])("a second apply of %s gives the same spec as creating it", async (_about, first, second) => {
   const stored = (document: KubeObject) => orThrow(validate(document, { strict: true })).object;
   const live = stored(withLastApplied(first, first));
   const [group, plural] =

@@ -1,5 +1,5 @@
-// The real kubectl reaches into pods of a real containerd: by WebSockets, as it does by itself, and by SPDY, as older ones do
-// and newer ones when they are told to.
+// The real kubectl streams to and from pods on a real containerd. Covers WebSockets, its default, and SPDY, which older
+// versions use and newer ones can be configured to use.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -50,7 +50,7 @@ interface Running {
   err: string;
 }
 
-/** What comes before the words of any command. */
+/** Global flags for every kubectl command. */
 const own = () => [
   '--kubeconfig',
   placeOf(cluster.directory).kubeconfig,
@@ -83,7 +83,7 @@ async function run(line: string | readonly string[], more: object = {}, input = 
   return { code, out: running.out, err: running.err };
 }
 
-test('all that logs can be asked for', async () => {
+test("logs supports tail, selector, prefix, timestamps, byte limit, since and previous", async () => {
   const said = async (line: string) => (await run(`logs ${line}`)).out;
   expect(await said('web')).toBe('line 1\nline 2\nline 3\n');
   const [tail, one, stamped, bytes] = await Promise.all(
@@ -94,7 +94,7 @@ test('all that logs can be asked for', async () => {
   expect([tail, one, bytes]).toEqual(['line 2\nline 3\n', '[pod/web/main] line 3\n', 'line 1']);
   const [time, ...line] = stamped!.split(' ');
   expect([Date.parse(time!) > 0, line.join(' ')]).toEqual([true, 'line 3\n']);
-  // kubectl tells whole seconds.
+  // kubectl sends --since-time in whole seconds.
   const later = new Date(Date.parse(time!) + 2_000).toISOString();
   expect(await said(`web -c main --since-time=${later}`)).toBe('');
   expect(await said(`web --since=1h`)).toBe('line 1\nline 2\nline 3\n');
@@ -103,7 +103,7 @@ test('all that logs can be asked for', async () => {
   ).toBe('run\n');
 });
 
-test('a log is followed', async () => {
+test("logs -f streams new lines", async () => {
   const followed = begin(kubectl, [...own(), 'logs', '-f', 'web', '--tail=1']);
   await until('what there is', () => followed.out === 'line 3\n' || undefined);
   expect(await run(['exec', 'web', '--', 'sh', '-c', 'echo more > /proc/1/fd/1'])).toMatchObject({ code: 0 });
@@ -113,7 +113,7 @@ test('a log is followed', async () => {
 });
 
 describe.each(CARRIERS)('over %s', (carrier, more) => {
-  test('exec passes on input, output and the exit code', async () => {
+  test("exec forwards stdin, stdout, stderr and the exit code", async () => {
     const command = ['exec', '-i', 'web', '--', 'sh', '-c', 'wc -c; echo err >&2; exit 7'];
     const err = 'err\ncommand terminated with exit code 7\n';
     expect(await run(command, more, 'abc\n')).toEqual({ code: 7, out: '4\n', err });
@@ -124,7 +124,7 @@ describe.each(CARRIERS)('over %s', (carrier, more) => {
     ]);
   });
 
-  test('exec -it has the size of the terminal it is run on, also later', async () => {
+  test("exec -it forwards the terminal's size and later resizes", async () => {
     const sized = (size: string) => `until stty size | grep '${size}'; do sleep 0.05; done`;
     const line = [
       kubectl,
@@ -133,13 +133,13 @@ describe.each(CARRIERS)('over %s', (carrier, more) => {
       `"${sized('40 100')}; ${sized('31 91')}; exit 5"`,
     ];
     const resized = '(sleep 1; stty -F /dev/tty rows 31 cols 91) &';
-    // script(1) gives the command a terminal and passes on its exit code.
+    // script(1) gives the command a terminal and forwards its exit code.
     const script = ['stty rows 40 cols 100', resized, `exec ${line.join(' ')}`].join('\n');
     const running = begin('script', ['-qec', script, '/dev/null'], more);
     expect([await running.code, running.out]).toEqual([5, expect.stringMatching(/40 100\s+31 91/)]);
   });
 
-  test('attach shows what is said from now on', async () => {
+  test("attach streams the container's new output", async () => {
     const attached = begin(kubectl, [...own(), 'attach', 'web'], more);
     await until('it is heard', async () => {
       await run(['exec', 'web', '--', 'sh', '-c', 'echo heard > /proc/1/fd/1'], more);
@@ -149,7 +149,7 @@ describe.each(CARRIERS)('over %s', (carrier, more) => {
     await attached.code;
   });
 
-  test('cp brings 5 MB there and back as they were', async () => {
+  test("cp copies 5 MB to a pod and back unchanged", async () => {
     const [there, back] = [join(place, `there-${carrier}`), join(place, `back-${carrier}`)];
     writeFileSync(there, randomBytes(5_000_000));
     expect(await run(['cp', there, `web:/tmp/${carrier}`], more)).toMatchObject({ code: 0 });
@@ -157,7 +157,7 @@ describe.each(CARRIERS)('over %s', (carrier, more) => {
     expect(sha(readFileSync(back))).toBe(sha(readFileSync(there)));
   });
 
-  test('port-forward takes many connections at once, and says when nobody listens', async () => {
+  test("port-forward handles concurrent connections, and reports a closed port", async () => {
     const forward = async (...words: string[]) => {
       const running = begin(kubectl, [...own(), 'port-forward', ...words], more);
       const port = await until('it listens', () => /127\.0\.0\.1:(\d+) ->/.exec(running.out)?.[1]);

@@ -1,4 +1,4 @@
-// Our tables as the real kubectl prints them: the same text as that of `troupe get`.
+// The real kubectl prints Troupe's tables with the same text as `troupe get`.
 import { Table } from '../../cli/print/table.ts';
 import { tableOf } from '../../gateway/objects/table.ts';
 import { columnsOf } from '../../schemas/columns/columns.ts';
@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => api[Symbol.asyncDispose]());
 
-test.each(KINDS.map((kind) => [kind.plural, kind] as const))('%s', async (plural, kind) => {
+test.each(KINDS.map((kind) => [kind.plural, kind] as const))("kubectl prints the same table as troupe get: %s", async (plural, kind) => {
   const objects = ['first', 'the-second'].map((name) => {
     const object = everyField(kind) as KubeObject;
     const metadata = { ...object.metadata, name, namespace: kind.namespaced ? 'shop' : undefined };

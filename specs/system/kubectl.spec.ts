@@ -1,4 +1,4 @@
-// The real kubectl with a cluster that `troupe up` started, as somebody uses it who knows Kubernetes.
+// Everyday kubectl workflows with the real kubectl, on a cluster that `troupe up` started.
 
 import { readFile, stat } from 'node:fs/promises';
 import { placeOf } from '../../daemon/place.ts';
@@ -23,7 +23,7 @@ test('the kubeconfig is private and found by troupe', async () => {
   expect(await output('config current-context')).toBe('troupe-spec\n');
 });
 
-test('what there is, and who asks', async () => {
+test("version, api-resources, auth, get and describe work on a new cluster", async () => {
   expect(await output('version')).toContain('Server Version: v1.33.0+troupe-');
   const resources = rowsOf(await output('api-resources'));
   expect(resources).toContainEqual(['deployments', 'deploy', 'apps/v1', 'true', 'Deployment']);
@@ -43,7 +43,7 @@ test('what there is, and who asks', async () => {
   ]);
 });
 
-test('a pod runs, is waited for, described, measured and deleted', async () => {
+test("run, wait, describe, top, watch and delete work on a pod", async () => {
   const watched = run('get pods -w --request-timeout=3s');
   expect(await output('run web --image=nginx --labels=app=web')).toBe('pod/web created\n');
   expect(await output('wait --for=condition=Ready pod/web --timeout=15s')).toBe('pod/web condition met\n');
@@ -58,7 +58,7 @@ test('a pod runs, is waited for, described, measured and deleted', async () => {
   expect((await watched).stdout).toMatch(/^web +1\/1 +Running/m);
 });
 
-test('a manifest is applied, again, and with a change; what does not fit is refused', async () => {
+test("apply creates, reapplies and updates objects, and rejects unknown fields and kinds", async () => {
   const manifest = await readFile('examples/configured.yaml', 'utf8');
   const applied = async (text = manifest) => (await output('apply -f -', text)).split('\n').slice(0, 3);
   expect(await applied()).toEqual([
@@ -66,8 +66,8 @@ test('a manifest is applied, again, and with a change; what does not fit is refu
     'secret/door created',
     'pod/configured created',
   ]);
-  // As with Kubernetes: what a Secret's `stringData` says is never there to be compared.
-  // kubectl also sends the order of a pod's volumes, since the stored pod has the token volume too.
+  // As in Kubernetes, a Secret's `stringData` is not stored, so kubectl always finds a difference. kubectl also sends
+  // the order of a pod's volumes, since the stored pod has the token volume too.
   const others = ['secret/door configured', 'pod/configured configured'];
   expect(await applied()).toEqual(['configmap/greeting unchanged', ...others]);
   expect(await output('get pod configured -o jsonpath={.metadata.generation}')).toBe('1');
@@ -82,7 +82,7 @@ test('a manifest is applied, again, and with a change; what does not fit is refu
   expect(await output('delete --now -f -', manifest)).toContain('configmap "greeting" deleted');
 });
 
-test('a deployment is rolled out, scaled, and leaves a node that is drained', async () => {
+test("a Deployment is rolled out, scaled, exposed, and drained from a node", async () => {
   expect(await output('create deployment shop --image=nginx --replicas=2')).toBe(
     'deployment.apps/shop created\n',
   );
@@ -97,7 +97,7 @@ test('a deployment is rolled out, scaled, and leaves a node that is drained', as
   expect(await output('delete deployment,service shop')).toContain('deployment.apps "shop" deleted');
 });
 
-test('what was applied from one side goes on from the other', async () => {
+test("an object can switch between client-side and server-side apply", async () => {
   const shop = (containers: object[]) => {
     const template = { metadata: { labels: { app: 'side' } }, spec: { containers } };
     const spec = { replicas: 0, selector: { matchLabels: { app: 'side' } }, template };
@@ -122,7 +122,7 @@ test('what was applied from one side goes on from the other', async () => {
   expect(await images()).toBe('c:1');
 });
 
-test('DaemonSets and StatefulSets are rolled out, taken back, scaled, and known to a drain', async () => {
+test("DaemonSets and StatefulSets support rollout, undo, scale and drain", async () => {
   const selector = { matchLabels: { app: 'set' } };
   const template = (image: string) => ({
     metadata: { labels: { app: 'set' } },

@@ -1,5 +1,5 @@
-// What `troupe lab` does to machines, as a user types it: three of them, with a NATS cluster of three, two hosts and two
-// nodes, cut off, paused, killed and started again; and nothing is left afterwards, however it ended.
+// The machine commands of `troupe lab`. Three machines, with three nats-servers, two hosts and two nodes, are
+// partitioned, paused, killed and restarted. `lab down` must leave nothing behind, even after an interrupted `lab up`.
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -10,7 +10,7 @@ import { kubectl } from '../support/kubectl.ts';
 import { labLeftovers, type SpecLab, startLab } from '../support/lab.ts';
 import { troupe, until } from '../support/real-cluster.ts';
 
-// Many small programs are run, each of which takes its time on a busy machine.
+// The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
 let lab: SpecLab;
@@ -29,13 +29,13 @@ const rows = (text: string) =>
     .split('\n')
     .map((line) => line.split(/ {2,}/));
 
-/** Whether one machine gets an answer from another. */
+/** Whether a ping from one machine to another succeeds. */
 async function hears(from: string, to: string): Promise<boolean> {
   const ping = await lab.on(from, 'busybox', 'ping', '-c', '1', '-W', '1', addressOf(to));
   return ping.exitCode === 0;
 }
 
-/** For when an answer must come, however busy everything is. */
+/** Retries until a ping succeeds, since a single ping can time out on a busy machine. */
 async function untilHears(from: string, to: string): Promise<void> {
   await until(`${to} answers ${from}`, async () => ((await hears(from, to)) ? true : undefined));
 }
@@ -60,7 +60,7 @@ test('kubectl reaches the lab with a limited kubeconfig', async () => {
   await rm(file);
 });
 
-test('status shows a row a machine, and all of it as JSON', async () => {
+test("status prints one row per machine, or JSON with -o json", async () => {
   const { stdout } = await lab.lab('status');
   const [first, second, third] = lab.plan.segments.length === 1 ? [11, 12, 83] : [];
   const start = lab.plan.segments[0]!.replace('.0/24', '');
@@ -82,7 +82,7 @@ test('status shows a row a machine, and all of it as JSON', async () => {
   });
 });
 
-test('a machine has a name, processes, mounts and addresses of its own', async () => {
+test("a machine has its own hostname, processes, mounts and addresses", async () => {
   expect((await lab.on('n1', 'hostname')).stdout).toBe('n1\n');
   expect((await lab.on('n1', 'cat', '/proc/1/cmdline')).stdout).toContain('troupe-lab-machine');
   await lab.on('n1', 'touch', '/run/mine');
@@ -95,7 +95,7 @@ test('a machine has a name, processes, mounts and addresses of its own', async (
   expect([code, stdout]).toEqual([3, 'n2\n']);
 });
 
-test('the servers are one cluster, and every write is kept by three of them', async () => {
+test("the nats-servers form one cluster, and the bucket has three replicas", async () => {
   const { items } = await lab.client.list('nodes');
   expect(items.map(({ metadata }) => metadata.name)).toEqual(['n1', 'n2']);
   const answer = await lab.nats.bus.request(`$JS.API.STREAM.INFO.KV_troupe_${lab.name}`, new Uint8Array(0), {
@@ -105,14 +105,14 @@ test('the servers are one cluster, and every write is kept by three of them', as
   expect([config.num_replicas, cluster.replicas.length]).toEqual([3, 2]);
 });
 
-test('a cut goes both ways or one, between some or from all, and heals', async () => {
+test("cut partitions a machine from some or all others, in one or both directions, until heal", async () => {
   for (const [one, other] of [
     ['n1', 's3'],
     ['s3', 'n1'],
     ['n2', 's3'],
   ] as const) {
     await untilHears(one, other);
-    // So that no question about hardware addresses is lost instead.
+    // Static ARP entries ensure that the partition drops pings rather than ARP requests.
     const mac = (await lab.on(other, 'cat', '/sys/class/net/eth0/address')).stdout.trim();
     await lab.on(one, 'ip', 'neigh', 'replace', addressOf(other), 'lladdr', mac, 'dev', 'eth0');
   }
@@ -137,13 +137,13 @@ test('a cut goes both ways or one, between some or from all, and heals', async (
   await untilHears('n2', 's3');
 }, 120_000);
 
-test('a slow machine answers late, a lossy one not always, also after it was started again, until it heals', async () => {
+test("slow adds delay or packet loss, which survives a restart and lasts until heal", async () => {
   const took = async () => {
     const { stdout } = await lab.on('n1', 'busybox', 'ping', '-c', '3', '-W', '2', addressOf('s3'));
     return Number(/min\/avg\/max = ([\d.]+)/.exec(stdout)?.[1] ?? 'NaN');
   };
   expect(rows((await lab.lab('slow', 's3', '--delay', '60')).stdout)[3]).toContain('delay 60 ms');
-  // Both ways.
+  // The delay applies in both directions.
   expect(await took()).toBeGreaterThan(119);
   await lab.lab('kill', 's3');
   await lab.lab('start', 's3');
@@ -155,8 +155,8 @@ test('a slow machine answers late, a lossy one not always, also after it was sta
   await until('s3 answers quickly', async () => ((await took()) < 60 ? true : undefined));
 }, 120_000);
 
-test('a paused machine stands still as a whole, and goes on where it stood', async () => {
-  // Counts for as long as it is let.
+test("pause freezes all processes of a machine, and resume continues them", async () => {
+  // Increments a counter while the machine runs.
   const count = 'i=0; while [ -d /run ]; do i=$((i + 1)); echo $i > /run/count; sleep 0.05; done';
   await lab.on('s3', 'sh', '-c', `setsid sh -c '${count}' > /dev/null 2>&1 &`);
   const path = `/proc/${initOf(placesOf(lab.plan.directory).machine('s3'))}/root/run/count`;
@@ -164,7 +164,7 @@ test('a paused machine stands still as a whole, and goes on where it stood', asy
   await until('it counts', async () => ((await counted()) > 0 ? true : undefined));
   expect(rows((await lab.lab('pause', 's3')).stdout)[3]).toContain('paused');
   const before = await counted();
-  // The kernel of a machine that stands still answers; what runs on it does not, and the others go on without it.
+  // A paused machine's kernel still answers pings. Its processes are frozen, and the cluster works without them.
   await untilHears('n1', 's3');
   expect((await lab.client.get('nodes', 'n1')).metadata.name).toBe('n1');
   expect(await counted()).toBe(before);
@@ -172,13 +172,13 @@ test('a paused machine stands still as a whole, and goes on where it stood', asy
   await until('it counts on', async () => ((await counted()) > before ? true : undefined));
 }, 120_000);
 
-test('the power of a machine fails: all is gone at once but its disk, and it comes back with its cuts', async () => {
+test("kill powers off a machine, and start brings it back with its disk and its partitions", async () => {
   await writeFile(join(placesOf(lab.plan.directory).machine('s3'), 'mine'), 'kept');
   await lab.lab('cut', 's3', '--from', 'n1');
   expect(rows((await lab.lab('kill', 's3')).stdout)[3]).toContain('off');
   expect(await namespaces()).not.toContain(namespaceOf(lab.name, 's3'));
   expect(await hears('n2', 's3')).toBe(false);
-  // Off already, and started already: neither is an error.
+  // `kill` and `start` are idempotent.
   await lab.lab('kill', 's3');
   for (let turn = 0; turn < 2; turn += 1) {
     expect(rows((await lab.lab('start', 's3')).stdout)[3]).toContain('on');
@@ -191,7 +191,7 @@ test('the power of a machine fails: all is gone at once but its disk, and it com
   await lab.lab('heal');
 }, 120_000);
 
-test('doctor takes its machines for those of a lab that is up', async () => {
+test("doctor reports a running lab's machines as running, not as leftovers", async () => {
   const { directory } = lab.plan;
   const { stdout } = await troupe(['doctor', '-o', 'json', '--directory', placesOf(directory).machine('n1')]);
   const { checks } = JSON.parse(stdout) as { checks: { name: string; found: string }[] };
@@ -201,7 +201,7 @@ test('doctor takes its machines for those of a lab that is up', async () => {
   expect(own).toEqual([{ name: 'running', verdict: 'ok', found: `lab "${lab.name}"` }]);
 });
 
-test('what cannot be is said, and a second lab of that name is refused', async () => {
+test("reports invalid commands, and rejects a second lab with the same name", async () => {
   const own = ['--name', lab.name, '--directory', lab.plan.directory];
   const unknown = await troupe(['lab', 'cut', 'n7', ...own]);
   expect([unknown.code, unknown.stderr]).toEqual([
@@ -233,7 +233,7 @@ test('what cannot be is said, and a second lab of that name is refused', async (
   await rm(elsewhere, { recursive: true });
 }, 120_000);
 
-test('down takes all away although the lab was killed while it was being made, and nothing else', async () => {
+test("down removes a lab whose creation was killed, and leaves other labs running", async () => {
   const directory = await mkdtemp('/tmp/tlab-');
   const own = ['--name', `${lab.name}-b`, '--directory', directory];
   let kill: (signal: NodeJS.Signals) => void = () => {};
@@ -255,7 +255,7 @@ test('down takes all away although the lab was killed while it was being made, a
       `error: lab "${lab.name}-b" is incomplete or still being created: remove it first (troupe lab down ${own.join(' ')})\n`,
     ]);
   }
-  // Its machines say where it is kept.
+  // Without --directory, `down` finds the lab's directory from its machines.
   const down = await troupe(['lab', 'down', '--name', `${lab.name}-b`]);
   expect([down.code, down.stdout, down.stderr]).toEqual([
     0,
@@ -268,7 +268,7 @@ test('down takes all away although the lab was killed while it was being made, a
   await untilHears('n1', 'n2');
 }, 120_000);
 
-test('down of a directory that is no lab’s touches nothing in it', async () => {
+test("down does not modify a directory that is not a lab", async () => {
   const directory = await mkdtemp('/tmp/tlab-');
   await writeFile(join(directory, 'mine'), 'kept');
   const { code, stdout } = await troupe(['lab', 'down', '--name', 'nosuchlab', '--directory', directory]);

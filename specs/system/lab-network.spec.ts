@@ -1,6 +1,6 @@
-// The pod network between machines: three real machines in two segments with a router between them, so that
-// n1 and n3 are neighbours and n2 is reached over VXLAN. Every pod reaches every pod by its address, every
-// machine reaches every pod, and what leaves the cluster bears the machine's own address.
+// The pod network across three real machines in two segments with a router between them. n1 and n3 share a segment, and
+// n2 is reached over VXLAN. Every pod and every machine reaches every pod by its IP, and traffic that leaves the
+// cluster is masqueraded to the node's IP.
 
 import { TOKEN_PATH } from '../../actors/access/service-account/automount.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
@@ -10,12 +10,12 @@ import { kubectl } from '../support/kubectl.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { busybox, containerPids, until } from '../support/real-cluster.ts';
 
-// Many small programs are run, each of which takes its time on a busy machine.
+// The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
 const WITHIN = { withinMs: 60_000 };
 const NODES = ['n1', 'n2', 'n3'];
-/** Serves its own name, and who asked. */
+/** Serves the pod's hostname and the client's IP. */
 const SERVE = `mkdir -p /www/cgi-bin; cd /www; hostname > index.html; head -c 300000 /dev/zero > large
 printf "#!/bin/sh\\necho; echo \\$REMOTE_ADDR" > cgi-bin/who; chmod +x cgi-bin/who
 exec httpd -f -h /www -p 0.0.0.0:80`;
@@ -82,7 +82,7 @@ test('pods of a joined node reach the Kubernetes API, and its relay refuses othe
   expect((await lab.on('n3', ...request)).stderr).toMatch(/connection reset|EOF/);
 });
 
-test.each(pairs)('a pod on %s reaches the pod on %s, which sees its own address', async (from, to) => {
+test.each(pairs)("a pod on %s reaches the pod on %s with its source IP preserved", async (from, to) => {
   expect(await until('the pod answers', () => fromPod(from, `http://${address[to]}/`))).toBe(`on-${to}`);
   expect(await fromPod(from, `http://${address[to]}/cgi-bin/who`)).toBe(address[from]);
 });
@@ -91,12 +91,12 @@ test.each(pairs)('machine %s reaches the pod on %s', async (from, to) => {
   expect(await until('the pod answers', () => fromMachine(from, `http://${address[to]}/`))).toBe(`on-${to}`);
 });
 
-test('neighbours are gateways, what is behind the router is reached over VXLAN with smaller packets', async () => {
+test("routes directly to nodes on the same segment, and over VXLAN with a smaller MTU to the others", async () => {
   const routes = async (node: string) => (await lab.on(node, 'ip', 'route', 'show', 'proto', '84')).stdout;
   expect(await routes('n1')).toMatch(/via 192\.168\.\d+\.13 dev eth0/);
   expect(await routes('n1')).toMatch(/dev trou[0-9a-f]{9}vx/);
   expect((await routes('n2')).match(/dev trou[0-9a-f]{9}vx/g)).toHaveLength(2);
-  // A whole large page arrives over both ways.
+  // A large page arrives complete over both kinds of route.
   for (const [from, to] of [
     ['n1', 'n2'],
     ['n2', 'n3'],
@@ -107,18 +107,18 @@ test('neighbours are gateways, what is behind the router is reached over VXLAN w
   }
 });
 
-test('to the outside a pod bears the address of its machine', async () => {
+test("masquerades traffic that leaves the cluster to the node's IP", async () => {
   const [segment] = lab.plan.segments;
   const gateway = segment!.replace('0/24', '1');
   const registry = `http://${gateway}:5000/v2/`;
   expect(await fromPod('n1', registry)).toBe('{}');
-  // Who asks is seen on the switch, which has no route to pods: without masquerading nothing would come back.
+  // The switch has no route to pods, so replies arrive only if the requests were masqueraded.
   const { stdout } = await lab.on(SWITCH, 'ip', 'route');
   expect(stdout).not.toContain('10.244.');
   expect(await fromPod('n2', registry)).toBe('{}');
 });
 
-test('after a power cut a machine’s pods come back with it, and are reached', async () => {
+test("after a power cut, a machine's pods restart and are reachable", async () => {
   const before = (await lab.client.pod('on-n2').get()).metadata.uid;
   await lab.lab('kill', 'n2');
   await lab.lab('start', 'n2');
@@ -130,7 +130,7 @@ test('after a power cut a machine’s pods come back with it, and are reached', 
   expect(await until('the pod answers', () => fromPod('n1', `http://${address.n2}/`))).toBe('on-n2');
 }, 120_000);
 
-test('a pod that was replaced while its machine was cut off ends there, and runs once', async () => {
+test("a pod that was replaced during a partition is terminated on its old node after the heal", async () => {
   const { uid } = (await lab.client.pod('on-n3').get()).metadata;
   const machineOf = (node: string) => placesOf(lab.plan.directory).machine(node);
   const onN3 = () => containerPids(machineOf('n3'), uid!);
@@ -138,7 +138,7 @@ test('a pod that was replaced while its machine was cut off ends there, and runs
   await lab.client.delete('pods', 'on-n3', { gracePeriodSeconds: 0 });
   await lab.client.create(busybox('on-n3', ['sh', '-c', SERVE], { nodeName: 'n1' }));
   const replaced = await lab.client.pod('on-n3').until(isServing, WITHIN);
-  // Nobody could tell the machine.
+  // The partitioned node has not learned of the deletion.
   expect((await onN3()).length).toBeGreaterThan(0);
   await lab.lab('heal');
   await until('the old one has ended', async () => ((await onN3()).length === 0 ? true : undefined), 60_000);
@@ -147,7 +147,7 @@ test('a pod that was replaced while its machine was cut off ends there, and runs
   expect((await containerPids(machineOf('n1'), now.metadata.uid!)).length).toBeGreaterThan(0);
 }, 120_000);
 
-test('when a node leaves its route goes, and comes back with it', async () => {
+test("removes the route of a deleted node, and adds it again when the node rejoins", async () => {
   const cidrOf = async (name: string) =>
     ((await lab.client.get('nodes', name)).spec as { podCIDR?: string }).podCIDR;
   const cidr = (await cidrOf('n3'))!;

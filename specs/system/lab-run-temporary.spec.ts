@@ -1,4 +1,4 @@
-// `troupe lab run` without a lab: it creates one, runs the user's kinds in it, and removes it whatever happens.
+// `troupe lab run` without an existing lab: it creates one, runs the user's kinds in it, and always removes it.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
-// `troupe lab run` on real machines: verdicts from real requests, every supported fault, and leases that end by
-// themselves.
+// `troupe lab run` on real machines: verdicts from real requests, every supported fault, and fault leases that expire
+// automatically.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -65,7 +65,7 @@ const NODE_LOSS: ScenarioSpec = {
   invariants: [{ type: 'service-available', service: 'shop', maxGap: '3s' }],
 };
 
-test('one replica fails the loss of its node, and the run cleans up', async () => {
+test("a single replica fails the node-loss scenario, and the run cleans up", async () => {
   const report = await run(1, commandLine('single.yaml', NODE_LOSS));
   expect(report.seeds[0]!.violation).toMatchObject({
     invariant: 'service-available',
@@ -75,7 +75,7 @@ test('one replica fails the loss of its node, and the run cleans up', async () =
   expect((await lab.client.list('deployments')).items).toEqual([]);
 });
 
-test('spread replicas pass it', async () => {
+test("replicas spread across nodes pass the node-loss scenario", async () => {
   const report = await run(0, commandLine('spread.yaml', NODE_LOSS));
   expect(report.faults.map(({ hits }) => hits)).toEqual([1, 1]);
   expect(
@@ -83,7 +83,7 @@ test('spread replicas pass it', async () => {
   ).toContain('NotServing');
 });
 
-test('all other faults hit and heal, also when they overlap', async () => {
+test("all other fault types are injected and healed, even when they overlap", async () => {
   const types = MACHINE_FAULTS.filter((type) => type !== 'node-kill' && type !== 'message-loss');
   const fields: Record<string, object> = {
     'container-kill': { at: '0s' },
@@ -101,7 +101,7 @@ test('all other faults hit and heal, also when they overlap', async () => {
   expect(faultyMachines()).toBe('');
 });
 
-test('a lease expires while the runner is frozen, and all end when it is killed', async () => {
+test("a fault's lease expires while the runner is frozen, and all faults heal when the runner is killed", async () => {
   const faults: ScenarioSpec['faults'] = [
     { type: 'node-drain', target: 'n1' },
     { type: 'partition', target: 'n1' },

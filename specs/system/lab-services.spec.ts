@@ -1,6 +1,6 @@
-// Services between three real machines: who reaches whom by which address and name, how connections are spread, what
-// stays on a node, how soon packets follow a change, a thousand Services, and that nothing is lost when pods are replaced,
-// the packet filter is emptied or an agent is killed.
+// Services across three real machines: reachability by IP and name, load balancing, local traffic policies, endpoint
+// changes and 1,000 Services. No request may fail when pods are replaced, and routing recovers when nftables is flushed
+// or an agent is killed.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasWaiting } from '../../actors/node/drivers/network/real-arrivals.ts';
 import { gatewayOf } from '../../lab/machines/plan.ts';
@@ -10,18 +10,21 @@ import { ManyServices } from '../support/many-services.ts';
 import { busybox, until } from '../support/real-cluster.ts';
 import { askSteadily } from '../support/steady-asker.ts';
 
-// Many small programs are run, each of which takes its time on a busy machine.
+// The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
 const WITHIN = { withinMs: 60_000 };
-/** How often all four pods of a Service are replaced under load. */
+/** How many times all four pods of a Service are replaced under load. */
 const ROLLS = Number(process.env.ROLLS ?? 20);
 const ROLLS_WITHIN_MS = 60_000 + 12_000 * ROLLS;
 const NODES = ['n1', 'n2', 'n3'] as const;
-/** Pods and their nodes; those but `beside` are of the Service `web`. */
+/** Pods and their nodes. All except `beside` back the Service `web`. */
 const PODS = { p1: 'n1', p2: 'n2', p3: 'n3', beside: 'n2' } as const;
 const WEB = ['p1', 'p2', 'p3'] as const;
-/** A pod beside `p2` and `p2` itself, pods and machines beside and elsewhere, and outside. */
+/**
+ * Clients relative to the backend `p2`: the pod itself, a pod and a machine on its node and on another node, and an
+ * external client.
+ */
 const PLACES = ['p1', 'p2', 'beside', 'n1', 'n2', SWITCH] as const;
 const DOMAIN = 'default.svc.cluster.local';
 
@@ -53,10 +56,10 @@ const balancerOf = async (name: string) =>
 const outsideOf = (name: string): Promise<string> =>
   until(`${name} has an address outside`, async () => (await balancerOf(name)).ingress?.[0].ip);
 
-/** An address with its ports for TCP and UDP, and who is to answer there. */
+/** A destination IP, its TCP and UDP ports, and the pod that must reply. */
 type Way = readonly [to: string, ports: readonly number[], by: string];
 
-/** Asks from everywhere, over TCP and UDP; returns what is not answered as it should be. */
+/** Connects from every client over TCP and UDP, and returns the unexpected replies. */
 async function wrongAnswers(ways: readonly Way[]): Promise<string[]> {
   const asked = PLACES.flatMap((from) =>
     ways.flatMap(([to, ports, by]) =>
@@ -94,7 +97,7 @@ beforeAll(async () => {
     ...Object.keys(PODS).map((name) => peers.inPod(name)),
     ...[...NODES, SWITCH].map((name) => peers.onMachine(name)),
   ]);
-  // Who is outside may have routes to the cluster's own addresses.
+  // An external client may have routes to cluster-internal IPs.
   for (const [name, node] of Object.entries(PODS)) {
     await lab.on(SWITCH, 'ip', 'route', 'add', peers.podIP[name]!, 'via', nodeIP[node]!);
   }
@@ -106,7 +109,7 @@ afterAll(async () => {
   expect(await lab?.remove()).toEqual([]);
 }, 60_000);
 
-test('by each address, from pods, nodes and outside, on the same node and others, over TCP and UDP', async () => {
+test("cluster IP, node ports and load balancer IP are reachable from pods, nodes and outside over TCP and UDP", async () => {
   const { clusterIP, ports } = await service('one', { type: 'LoadBalancer', selector: { pod: 'p2' } });
   const ip = await outsideOf('one');
   await lab.on(SWITCH, 'ip', 'route', 'add', clusterIP, 'via', nodeIP.n1!);
@@ -124,7 +127,7 @@ test('by each address, from pods, nodes and outside, on the same node and others
   expect(await peers.ask('p1', clusterIP, 80)).toEqual([`p2 hears ${peers.podIP.p1}`]);
 });
 
-test('the address of a load balancer moves to another node with its port', async () => {
+test("a load balancer IP moves to another node when its node is excluded, and stays reachable", async () => {
   const { ingress, announcedBy } = await balancerOf('one');
   const labels = { 'node.kubernetes.io/exclude-from-external-load-balancers': '' };
   await lab.client.patch('nodes', announcedBy, { metadata: { labels } });
@@ -138,12 +141,12 @@ test('the address of a load balancer moves to another node with its port', async
   await peers.untilAnswers('p2', SWITCH, ingress[0].ip, 80);
 });
 
-test('by names: the pods themselves of a Service without an address, and the one that another name stands for', async () => {
+test("a headless Service resolves to its pods, and an ExternalName Service to its target", async () => {
   await service('bare', { clusterIP: 'None', selector: { app: 'web' } });
   await service('alias', { type: 'ExternalName', externalName: `one.${DOMAIN}` });
   const resolved = async (name: string) => {
     const said = (await lab.inPod('beside', 'nslookup', name)) ?? '';
-    // That of the server bears its port.
+    // The pattern skips the DNS server's address, which is printed with a port.
     return [...said.matchAll(/^Address: (\d+\.\d+\.\d+\.\d+)$/gm)].map(([, address]) => address!);
   };
   const found = await until('all pods are named', async () => {
@@ -156,7 +159,7 @@ test('by names: the pods themselves of a Service without an address, and the one
   expect(await wrongAnswers([...pods, [address!, [80, 80], 'p2']])).toEqual([]);
 });
 
-test('each node answers dig with every kind of record', async () => {
+test("each node's DNS server answers dig for every record type", async () => {
   const [one, { podIP }] = [(await specOf('one')).clusterIP, peers];
   const records: Record<string, string[]> = {
     [`A one.${DOMAIN}`]: [one],
@@ -193,15 +196,15 @@ test('each node answers dig with every kind of record', async () => {
   }
 });
 
-test('connections are spread evenly, unless a client is to stay with its pod', async () => {
+test("balances connections evenly, except with ClientIP session affinity", async () => {
   const { clusterIP } = await specOf('web');
   const all = await until('all pods answer', async () => {
     const answers = await peers.namesFrom('beside', clusterIP, 80, { times: 300 });
     return new Set(answers).size === 3 ? answers : undefined;
   });
-  // Of 300 draws among three, fewer than 60 for one of them come once in millions of runs.
+  // With 300 random picks among three pods, one pod gets fewer than 60 once in millions of runs.
   for (const name of WEB) expect(all.filter((one) => one === name).length).toBeGreaterThan(60);
-  // Of these, too, one is on the node that has the address outside, and the others are not.
+  // One of these pods is on the node that announces the load balancer IP, and the others are not.
   const ip = await outsideOf('web');
   for (const protocol of ['tcp', 'udp'] as const) {
     await until(`all answer outside over ${protocol}`, async () => {
@@ -219,7 +222,7 @@ test('connections are spread evenly, unless a client is to stay with its pod', a
   expect(new Set(await peers.namesFrom('beside', staying, 80, { times: 50 })).size).toBe(1);
 });
 
-test('packets on every node follow each change of endpoints', async () => {
+test("every node routes to the new endpoints after each change", async () => {
   const { clusterIP } = await service('moving', { selector: { pod: 'p3' } });
   const from = [...NODES, ...WEB];
   const follow = (name: string) =>
@@ -232,7 +235,7 @@ test('packets on every node follow each change of endpoints', async () => {
   }
 });
 
-test('what is to stay on its node does, and keeps the address of who asked', async () => {
+test("Local traffic policies keep traffic on the node and preserve the client IP", async () => {
   const policies = { internalTrafficPolicy: 'Local', externalTrafficPolicy: 'Local' };
   const { clusterIP, ports } = await service('here', {
     type: 'NodePort',
@@ -248,7 +251,7 @@ test('what is to stay on its node does, and keeps the address of who asked', asy
   await peers.untilAnswers('refused', 'p1', clusterIP, 80);
 });
 
-test('rules that somebody takes away are put back, also by an agent that was killed meanwhile', async () => {
+test("restores flushed rules, and an agent that was killed applies later changes", async () => {
   const { clusterIP } = await specOf('one');
   const outside = gatewayOf(lab.plan.segments[0]!);
   const asNode = `${SWITCH} hears ${nodeIP.n1}`;
@@ -266,7 +269,7 @@ test('rules that somebody takes away are put back, also by an agent that was kil
 });
 
 test(
-  'pods are replaced under 200 requests a second, and none is lost',
+  "no request fails while pods are replaced under 200 requests per second",
   async () => {
     const selector = { app: 'front' };
     const { clusterIP } = await service('front', { selector, ports: [{ port: 80 }] });
@@ -275,7 +278,7 @@ test(
       const made = [0, 1, 2, 3].map((index) => `front-${round}-${index}`);
       const port = { containerPort: 80 };
       const readinessProbe = { httpGet: { port: 80 }, periodSeconds: 1 };
-      // Without any, whatever else the machine does comes before them.
+      // Without a CPU request, every other process on the machine takes priority over these pods.
       const resources = { requests: { cpu: '100m' } };
       await Promise.all(
         made.map((name, index) =>
@@ -315,7 +318,7 @@ test(
   ROLLS_WITHIN_MS,
 );
 
-test('a pod that is too busy to take its connections is told to end when it has', async () => {
+test("a deleted pod gets SIGTERM only after it has accepted its queued connections", async () => {
   const containers = [{ name: 'main', image: 'nginx' }];
   await lab.client.create({
     apiVersion: 'v1',
@@ -327,7 +330,7 @@ test('a pod that is too busy to take its connections is told to end when it has'
   const ask = () => lab.on('n1', 'busybox', 'wget', '-q', '-O', '-', `http://${clusterIP}/`);
   await until('it answers', async () => ((await ask()).exitCode === 0 ? true : undefined));
 
-  // All but the first process, which only looks after the others.
+  // Stops all processes except PID 1, which only supervises the workers.
   await lab.inPod('busy', 'sh', '-c', 'kill -STOP -1');
   const answers = Promise.all(Array.from({ length: 8 }, ask));
   await until('connections wait', async () => {
@@ -335,28 +338,28 @@ test('a pod that is too busy to take its connections is told to end when it has'
     return hasWaiting(sockets ?? '') || undefined;
   });
   await lab.client.delete('pods', 'busy');
-  // Other nodes have long stopped leading anything to it by then.
+  // Long enough for the other nodes to stop routing to the pod.
   await sleep(1_000);
   await lab.inPod('busy', 'sh', '-c', 'kill -CONT -1');
   expect((await answers).map(({ exitCode }) => exitCode)).toEqual(Array.from({ length: 8 }, () => 0));
   await lab.client.pod('busy').untilGone(WITHIN);
 });
 
-test('1,000 Services of ten pods on three nodes: every node leads to them, and to none that goes', async () => {
+test("with 1,000 Services of ten pods, every node routes to all pods and stops routing to a deleted one", async () => {
   const many = new ManyServices(lab);
   const pods = Array.from({ length: 10 }, (_, index) => `m${index}`);
   await many.begin();
   await Promise.all(pods.map((name, index) => many.createPod(name, NODES[index % 3]!)));
   await many.createServices(1_000);
   await many.led(NODES);
-  /** Who answers on connections from everywhere to Services here and there among them. */
+  /** The pods that reply to connections from all nodes and `web` pods to a sample of the Services. */
   const answering = async () => {
     const answers = [...NODES, ...WEB].map((place, index) =>
       peers.namesFrom(place, many.clusterIP.get(`s${index * 199}`)!, 80, { times: 50 }),
     );
     return [...new Set((await Promise.all(answers)).flat())].sort();
   };
-  // Of 300 draws among ten, none for one of them comes once in thousands of millions of runs.
+  // With 300 random picks among ten pods, one pod gets none less than once in a billion runs.
   expect(await answering()).toEqual(pods);
   await many.deletePod('m0');
   await many.led(NODES);

@@ -1,7 +1,8 @@
-// Whoever takes addresses of the box does so alone, also beside other processes, and gives way when it fails.
+// The lock that serializes the allocation of this machine's addresses, also across processes. A holder that fails
+// releases it.
 import { inTurn } from '../../lab/machines/turn.ts';
 
-test('one after another, also after one that failed', async () => {
+test("runs callers one at a time, and continues after one fails", async () => {
   const log: string[] = [];
   const work = (name: string) =>
     inTurn(async () => {

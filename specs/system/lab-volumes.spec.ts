@@ -1,6 +1,6 @@
-// Volumes on the machines of a lab, with real mounts: which one a claim gets, what one pod writes and the next one reads,
-// on another machine where the volume is shared, what becomes of it all in the end, and that nothing is lost or left although
-// the node's agent is killed after each step from a claim to its mount and back.
+// Volumes on lab machines, with real mounts: binding, data that persists from one pod to the next, shared volumes
+// across machines, and reclaim policies. No data is lost and nothing leaks when the agent is killed after each step of
+// setup and teardown.
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { serveVolumes } from '../../examples/nats-volumes.ts';
@@ -12,12 +12,14 @@ import { running, VolumeLab } from '../support/volume-lab.ts';
 import { SHOW, user, userOfAll } from '../support/volume-user.ts';
 
 const WITHIN = { withinMs: 60_000 };
-/** An agent that keeps dying takes its time. */
+/** A longer timeout, for an agent that is killed repeatedly. */
 const SLOWLY = { withinMs: 90_000 };
 const CLAIMS = 'persistentvolumeclaims';
 const VOLUMES = 'persistentvolumes';
 
-/** What the agent does for a volume of `troupe.dev/loop` until a pod has it, in order, and until nothing is left of it. */
+/**
+ * The agent's steps, in order, to set up a `troupe.dev/loop` volume for a pod. The next list has the teardown steps.
+ */
 const THERE = [
   ...['mkfs.ext4 image', 'rename image', 'write asked note', 'volume.attach', 'write granted note'],
   ...['losetup image', 'e2fsck image', 'mkdir staged', 'mount staged'],
@@ -30,7 +32,7 @@ const BACK = [
 
 let world: VolumeLab;
 let lab: SpecLab;
-/** Of the machines: what lies here they see. */
+/** A directory that the lab's machines can also see. */
 let folder: string;
 
 beforeAll(async () => {
@@ -45,11 +47,11 @@ afterAll(async () => {
   expect(await lab?.remove()).toEqual([]);
 }, 60_000);
 
-test('a claim gets what the rules of binding say, and a pod the files or the device of just that', async () => {
+test("claims bind according to the binding rules, and a pod gets the files or device of the bound volume", async () => {
   const { client } = lab;
   const places = path.join(folder, 'rules');
   const bound = BINDING_RULES.filter(({ gets }) => gets);
-  // What lies at these two is a file system in memory, and a directory from elsewhere.
+  // One of these two paths is a tmpfs, and the other is a bind mount.
   const [inMemory, elsewhere] = bound.map(({ gets }) => path.join(places, gets!));
   const beside = path.join(folder, 'beside');
   for (const place of [inMemory!, elsewhere!, beside]) await mkdir(place, { recursive: true });
@@ -87,7 +89,7 @@ test('a claim gets what the rules of binding say, and a pod the files or the dev
   expect(found.sort()).toEqual([`beside:${bound[1]!.claim.metadata.name}`, ...wanted].sort());
 }, 90_000);
 
-test('of claims that race for a volume over two hosts one has it, and the next one takes what comes', async () => {
+test("of claims that race for a volume across two hosts, one binds, and another binds the next volume", async () => {
   const { client } = lab;
   const names = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `race-${name}`);
   const ofRace = { storageClassName: 'race' };
@@ -109,7 +111,7 @@ test('of claims that race for a volume over two hosts one has it, and the next o
   expect(both.join()).toContain('has race-2');
 }, 60_000);
 
-test('Retain keeps a volume with its data, for nobody until it is let go; Delete removes both, when nobody uses them', async () => {
+test("Retain keeps a released volume until its claimRef is cleared; Delete removes it and its data once unused", async () => {
   const { client } = lab;
   const retained = {
     provisioner: 'troupe.dev/local-path',
@@ -123,7 +125,7 @@ test('Retain keeps a volume with its data, for nobody until it is let go; Delete
   const { volumeName } = ((await client.get(CLAIMS, 'former')) as any).spec;
   const data = path.join(world.node, 'persistent/local-path', volumeName);
 
-  // Kubernetes has given up Recycle: it is taken for Retain.
+  // Kubernetes has deprecated Recycle, so Troupe treats it as Retain.
   await client.patch(VOLUMES, volumeName, { spec: { persistentVolumeReclaimPolicy: 'Recycle' } });
   await client.delete(CLAIMS, 'former');
   await world.phaseIs('Released', VOLUMES, volumeName);
@@ -153,7 +155,7 @@ test('Retain keeps a volume with its data, for nobody until it is let go; Delete
   expect(await readdir(path.dirname(data))).toEqual([]);
 }, 90_000);
 
-test('what a pod writes to a network volume one on another machine reads, when the first has let go if need be', async () => {
+test("a pod on another machine reads a network volume's data, after the first pod detaches if ReadWriteOnce", async () => {
   const { client, nats, name } = lab;
   const directory = await mkdtemp(path.join(folder, 'shared-'));
   const service = await serveVolumes(nats.bus, name, 'shared', directory);
@@ -177,7 +179,7 @@ test('what a pod writes to a network volume one on another machine reads, when t
   service.unsubscribe();
 }, 90_000);
 
-describe('a CSI driver that comes to a machine', () => {
+describe("a CSI driver installed on a machine", () => {
   const DRIVER = 'csi-loop.troupe.dev';
   const write = (to: string) => `echo written > ${to}; sync; head -c 7 ${to} > /dev/termination-log`;
   let volumes: string;
@@ -197,7 +199,7 @@ describe('a CSI driver that comes to a machine', () => {
     await lab.client.create(storageClass('xfs', { ...more, parameters }));
   });
 
-  /** Resolves when nothing is left of them. */
+  /** Deletes the claims, and waits until the driver has deleted all volumes. */
   async function removed(...claims: readonly string[]): Promise<void> {
     for (const name of claims) await lab.client.delete(CLAIMS, name);
     await until(
@@ -206,7 +208,7 @@ describe('a CSI driver that comes to a machine', () => {
     );
   }
 
-  test('makes volumes, and devices', async () => {
+  test("provisions Filesystem and Block volumes", async () => {
     await lab.client.create(claim('files', '16Mi', { storageClassName: 'csi' }));
     await lab.client.create(claim('disk', '16Mi', { storageClassName: 'csi', volumeMode: 'Block' }));
     expect(await world.said('n1', user('writer', 'files', write('/data/file')))).toBe('written');
@@ -214,7 +216,7 @@ describe('a CSI driver that comes to a machine', () => {
     await removed('files', 'disk');
   }, 90_000);
 
-  test('makes a volume of a snapshot that holds what was there when it was taken', async () => {
+  test("restores a snapshot to a volume with the data from the time of the snapshot", async () => {
     const { client } = lab;
     const writes = async (word: string) => {
       const written = await lab.troupe('exec', 'writing', '--', 'sh', '-c', `echo ${word} > /data/file`);
@@ -241,7 +243,7 @@ describe('a CSI driver that comes to a machine', () => {
     await removed('live', 'restored');
   }, 90_000);
 
-  test('lets a volume grow under the pod that uses it', async () => {
+  test("expands a volume while a pod uses it", async () => {
     const { client } = lab;
     await client.create(claim('growing', '320Mi', { storageClassName: 'xfs' }));
     const isLarge = "[ $(df -k /data | awk 'END { print $2 }') -gt 500000 ]";
@@ -256,7 +258,7 @@ describe('a CSI driver that comes to a machine', () => {
   }, 90_000);
 });
 
-test('the agent dies after each step there and back: the next pod reads what was written, and nothing is left', async () => {
+test("keeps the data and leaks nothing when the agent is killed after each setup and teardown step", async () => {
   const { client } = lab;
   const [images, steps] = [path.join(world.node, 'persistent/loop'), path.join(folder, 'steps')];
   const deaths = async () => (await readFile(steps, 'utf8')).trim().split('\n');
@@ -270,13 +272,13 @@ test('the agent dies after each step there and back: the next pod reads what was
   await client.create(first);
   await client.pod('first').until(running, SLOWLY);
   expect(await deaths()).toEqual(THERE);
-  // The files get the room at once, or with the next pod: not every kernel lets them grow in use.
+  // The file system grows either now or for the next pod, since not every kernel supports online resize.
   const larger = { spec: { resources: { requests: { storage: '32Mi' } } } };
   await client.patch(CLAIMS, 'data', larger);
   const [volumeName] = await readdir(images);
   const isGrown = async () => (await stat(path.join(images, volumeName!))).size === 32 * 2 ** 20;
   await until('the image has grown', async () => (await isGrown()) || undefined);
-  // It is there before the first one goes.
+  // Creates the second pod before the first is deleted.
   await world.create('n1', user('second', 'data', SHOW));
   await world.noted('second', 'in use by another pod');
   await world.remove('first', SLOWLY);

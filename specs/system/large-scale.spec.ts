@@ -1,4 +1,4 @@
-// A mistyped replica count on a real server: it is refused, or it can be corrected.
+// A mistyped replica count on a real server is either rejected or can be corrected.
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const labels = { app: 'web' };

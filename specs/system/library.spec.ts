@@ -1,5 +1,5 @@
-// The library on a real nats-server: a cluster that keeps its records in an embedded one, and a second client that
-// connects from elsewhere, as another process would.
+// The library on a real nats-server: a cluster that stores its records in an embedded server, and a second client with
+// its own connection, as another process would have.
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test('a cluster on an embedded server keeps what it stored over its own end', async () => {
+test("a cluster on an embedded server keeps its objects after it is closed and restarted", async () => {
   {
     await using cluster = await startCluster({ nats: 'embedded', directory });
     await cluster.apply(WEB);
@@ -31,7 +31,7 @@ test('a cluster on an embedded server keeps what it stored over its own end', as
   await again.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
 }, 60_000);
 
-test('a client connects by address and credentials, and sees and does the same', async () => {
+test("a client that connects with a URL and credentials reads and writes the same objects", async () => {
   const server = await startNatsServer({ directory });
   try {
     const target = { servers: server.url, ...server.credentials };
@@ -62,7 +62,7 @@ console.log('all run');
 await cluster.close();
 `;
 
-test('many may wait at once in one program: Node does not take them for a leak', async () => {
+test("many concurrent waits in one program cause no MaxListenersExceededWarning", async () => {
   const library = pathToFileURL(join(import.meta.dirname, '..', '..', 'dist', 'index.js')).href;
   const words = ['--input-type=module', '--eval', MANY, library];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, words, { timeout: 50_000 });

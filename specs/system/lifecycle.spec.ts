@@ -122,7 +122,7 @@ test('stop removes containers and keeps images', async () => {
   }
 });
 
-test('a lab refuses taken names and removes only its own files', async () => {
+test("a lab refuses to overwrite existing files, and removes only its own files", async () => {
   const name = `--name life${process.pid}`;
   fs.writeFileSync(join(directory, 'n1'), 'mine');
   expect(await run(`lab up ${name}`, 1)).toContain('would overwrite: n1');

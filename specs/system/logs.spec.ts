@@ -1,5 +1,5 @@
-// Logs on a real containerd with tiny files: a fast writer is followed over many rotations, every line exactly once;
-// what is read afterwards, of which container and of which run.
+// Logs on a real containerd with a tiny rotation size. Following a fast writer across many rotations yields each line
+// exactly once. Also covers the selection of containers and of previous runs.
 import { readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -23,7 +23,7 @@ async function filesOf(name: string): Promise<string[]> {
   return folder ? (await readdir(path.join(root, folder, 'main'))).sort() : [];
 }
 
-/** Numbers of the lines that a `logs` command printed. */
+/** The line numbers in the output of a `logs` command. */
 const numbersOf = (text: string) =>
   text
     .trim()
@@ -31,8 +31,8 @@ const numbersOf = (text: string) =>
     .map((line) => Number(line.split(' ').at(-1)));
 const ascending = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at);
 
-test('a fast writer is followed over rotations: every line once, in order, and few files are kept', async () => {
-  // About 20 kB a second for half a minute; the agent looks every 10 s.
+test("follows a fast writer across rotations with each line once and in order, and limits the number of files", async () => {
+  // About 20 kB per second for half a minute. The agent checks the log size every 10 s.
   const script =
     'i=0; while [ $i -lt 9000 ]; do echo "a line of this log with the number $i"; i=$((i+1)); [ $((i%300)) = 0 ] && sleep 1; done; true';
   await cluster.client.create(podOf('fast', script));
@@ -59,7 +59,7 @@ test('a fast writer is followed over rotations: every line once, in order, and f
   );
 }, 120_000);
 
-test('of init containers, of all containers, of pods with a label, of the run before', async () => {
+test("reads logs of an init container, all containers, pods by label, and the previous run", async () => {
   const pod = podOf('several', 'echo main', { metadata: { labels: { app: 'web' } } });
   const first = {
     name: 'first',
@@ -90,7 +90,7 @@ test('of init containers, of all containers, of pods with a label, of the run be
   const labelled = await cluster.troupe('logs', '-l', 'app=web', '-c', 'main', '--prefix');
   expect(labelled.stdout).toContain('[pod/several/main] main\n');
   expect(labelled.stdout).toContain('[pod/crashing/main] run\n');
-  // Of a container that crashes again and again only the last two runs are kept.
+  // Only the logs of the last two runs of a crash-looping container are kept.
   await cluster.client
     .pod('crashing')
     .until(({ status }) => (status?.containerStatuses?.[0]?.restartCount ?? 0) > 4);

@@ -1,5 +1,5 @@
-// Two machines as people have them: a VPN route to 10.0.0.0/8, Docker's FORWARD policy, and on the first one
-// containerd 2.x beside the distribution's crun. The tests build on each other.
+// Two machines with common real-world settings: a VPN route to 10.0.0.0/8, Docker's FORWARD policy, and, on the first,
+// containerd 2.x with the distribution's crun. The tests depend on their order.
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
@@ -55,7 +55,7 @@ test('up names the conflicting route and suggests free ranges', async () => {
   await first.run('test ! -e state');
 });
 
-test('up starts with those ranges, warns about the firewall and leaves the NRI socket alone', async () => {
+test("up starts with the suggested ranges, warns about the firewall and does not touch the NRI socket", async () => {
   await openFirewall(first, await first.run(`${UP} ${RANGES} 2>&1`));
   expect(await first.run('cat /run/nri/nri.sock')).toBe('untouched');
   const { stdout } = await first.attempt('troupe doctor --directory state');
@@ -64,7 +64,7 @@ test('up starts with those ranges, warns about the firewall and leaves the NRI s
   expect(stdout).toMatch(/ok +firewall/);
 });
 
-test('join checks the ranges of the cluster, and succeeds once the route is gone', async () => {
+test("join rejects a route that overlaps the cluster's ranges, and succeeds once the route is deleted", async () => {
   const { token } = JSON.parse(await first.run(`${CLIENT} token create --directory state -o json`));
   const join = `troupe node join --name n2 --token - ${NODE} 2>&1`;
   await second.run('ip route add 172.16.0.0/12 dev eth0');
@@ -89,7 +89,7 @@ test('a pod on containerd 2.x reaches a Service on the other node and keeps its 
   expect(await first.run('nft list ruleset')).not.toContain('10.244.');
 });
 
-test('the private containerd listens on no socket that the machine sees in /run', async () => {
+test("the private containerd creates no socket in the machine's /run", async () => {
   expect(await first.run('find /run -type s')).toBe('');
 });
 

@@ -103,7 +103,7 @@ function shop(name: string, node: string) {
   return deployment;
 }
 
-/** The spans from the root to the start of this Deployment's container, once every process has exported its part. */
+/** The spans from the root to the start of this Deployment's container, once every process has exported its spans. */
 function chainOf(name: string, root: string) {
   return until(`the trace of ${name}`, () => {
     const { spans } = collector;

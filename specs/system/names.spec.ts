@@ -1,5 +1,5 @@
-// Names on a real machine: asked with dig from the node and with nslookup from pods, by UDP and TCP, as endpoints change,
-// with NATS away and after the agent was killed.
+// Cluster DNS on a real machine, queried with dig from the node and nslookup from pods. Covers UDP and TCP, endpoint
+// changes, a NATS outage and a killed agent.
 import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
 import { RealNameSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -41,7 +41,7 @@ async function dig(...args: string[]): Promise<string> {
   return stdout;
 }
 
-/** The data of the answers, in order. */
+/** The data of the answer records, sorted. */
 async function short(...args: string[]): Promise<string[]> {
   return (await dig('+short', ...args)).split('\n').filter(Boolean).sort();
 }
@@ -71,7 +71,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-test('what there is none of, by TCP, and in sizes of all kinds', async () => {
+test("handles unknown names, TCP, EDNS buffer sizes and unsupported queries", async () => {
   expect(await dig(`none.${DOMAIN}`)).toMatch(
     /status: NXDOMAIN[\s\S]*AUTHORITY: 1[\s\S]*cluster\.local\.\s+5\s+IN\s+SOA/,
   );
@@ -82,7 +82,7 @@ test('what there is none of, by TCP, and in sizes of all kinds', async () => {
   expect(await dig('CH', 'TXT', 'version.bind')).toMatch(/status: REFUSED/);
 });
 
-test('pods find Services by their short names, on the machine’s network too', async () => {
+test("pods resolve Services by short name, and hostNetwork pods can use cluster DNS", async () => {
   expect(await nslookup('web')).toContain(`web.${DOMAIN}\nAddress: ${webAddress}\n`);
   expect(await nslookup(`web-0.db.${DOMAIN}`)).toContain(`Address: ${podAddress}\n`);
   const spec = { hostNetwork: true, dnsPolicy: 'ClusterFirstWithHostNet' };
@@ -91,7 +91,7 @@ test('pods find Services by their short names, on the machine’s network too', 
   expect(await nslookup(`web.${DOMAIN}`, 'onhost')).toContain(`Address: ${webAddress}\n`);
 }, 60_000);
 
-test('a container has the Services of its namespace in its variables', async () => {
+test("a container has environment variables for the Services of its namespace", async () => {
   const { stdout } = await cluster.troupe('exec', 'web-0', '--', 'env');
   const variables = stdout.split('\n');
   expect(variables).toContain(`WEB_SERVICE_HOST=${webAddress}`);
@@ -99,7 +99,7 @@ test('a container has the Services of its namespace in its variables', async () 
   expect(variables).toContain(`WEB_PORT=tcp://${webAddress}:80`);
 });
 
-test('an endpoint that comes and goes does so in its names', async () => {
+test("DNS records are added and removed with their endpoint", async () => {
   await cluster.client.create(pod('web-1'));
   const address = await running('web-1');
   const name = `${address.replaceAll('.', '-')}.db.${DOMAIN}`;
@@ -110,7 +110,7 @@ test('an endpoint that comes and goes does so in its names', async () => {
   expect(await short(`db.${DOMAIN}`)).toEqual([podAddress]);
 }, 60_000);
 
-test('names follow each change of their endpoints', async () => {
+test("DNS records follow each change of an EndpointSlice", async () => {
   await cluster.client.create(service('mine', { clusterIP: 'None', ports: [{ port: 80 }] }));
   const clock = systemClock();
   const sockets = new RealNameSockets(clock, DNS_LIMITS);
@@ -125,7 +125,7 @@ test('names follow each change of their endpoints', async () => {
   expect(await short(`mine.${DOMAIN}`)).toEqual([changes.at(-1)]);
 }, 60_000);
 
-test('with NATS away names stay, also when the agent is killed meanwhile', async () => {
+test("names still resolve while NATS is down, even after the agent is killed", async () => {
   const nats = await cluster.pidOf('nats-server');
   process.kill(nats, 'SIGSTOP');
   let former: number;

@@ -1,5 +1,5 @@
-// Three nats-servers that trust signed credentials, over TLS for clients and between themselves: who may what is the same
-// at each of them.
+// Three nats-servers with JWT authentication and TLS for clients and routes. Every server enforces the same
+// permissions.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -64,7 +64,10 @@ async function credsOf(member: Member): Promise<string> {
   return path;
 }
 
-/** What a server says to whoever opens a route, with this certificate or none; empty when it is not let in. */
+/**
+ * Opens a route connection, with or without a client certificate. Returns the server's greeting, or '' if it is
+ * rejected.
+ */
 function heardAtRoute(
   host: string,
   port: number,
@@ -82,7 +85,7 @@ function heardAtRoute(
   });
 }
 
-test('a message from one server reaches listeners at the others, each by its own credential', async () => {
+test("a node's credential has the same permissions on every server, and its messages cross routes", async () => {
   const host = await connect(cluster.creds({ role: 'host', name: 'h1' }), [cluster.urls[0]!]);
   const heard = new Arrivals<string>();
   host.bus.subscribe(subjects.fromNodes.facts, ({ subject }) => heard.add(subject));
@@ -103,14 +106,14 @@ test('a message from one server reaches listeners at the others, each by its own
   }
 });
 
-test('nobody gets in anywhere without a credential of this cluster, nor is a server believed that is not one', async () => {
+test("every server rejects another cluster's credential, and clients reject another cluster's certificate", async () => {
   const stranger = join(directory, 'stranger.creds');
   const { publicKey, seed } = newUser();
   const jwt = await userJwt(newSeeds(), { name: 'admin', publicKey, permissions: undefined });
   writeFileSync(stranger, credsText(jwt, seed), { mode: 0o600 });
   const foreign = (await newAuthority('other', clock.now(), 1_000_000)).certificate;
   for (const url of cluster.urls) {
-    // The servers tell even a stranger of each other.
+    // The servers advertise each other even to an unauthenticated client.
     await expect(connect(stranger, [url])).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
     await expect(connect(cluster.creds('admin'), [url], foreign)).rejects.toMatchObject({
       message: expect.stringContaining('could not be verified as this cluster'),
@@ -118,7 +121,7 @@ test('nobody gets in anywhere without a credential of this cluster, nor is a ser
   }
 });
 
-test('routes are for servers with a certificate of the cluster, and a server has none of its keys', async () => {
+test("routes require a certificate of the cluster, and no server holds the signing keys", async () => {
   const seeds = Object.values(readSeeds(cluster.keys)!) as string[];
   const { ports } = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8'));
   for (const [index, url] of cluster.urls.entries()) {
@@ -137,7 +140,7 @@ test('routes are for servers with a certificate of the cluster, and a server has
   }
 });
 
-test('a bucket is kept by all three, and a client goes on at another server', async () => {
+test("a bucket has three replicas, and a client fails over to another server", async () => {
   const { bus, store } = await connect(cluster.creds('admin'), cluster.urls);
   const bucket = await store.bucket('kept');
   await bucket.put('a', text('1'));
@@ -153,14 +156,14 @@ test('a bucket is kept by all three, and a client goes on at another server', as
       expect(new TextDecoder().decode(value!.value)).toBe('1');
       break;
     }
-    // It was connected to that one.
+    // The client may have been connected to the killed server.
     if (!hasCode(value, 'UNAVAILABLE', 'TIMEOUT') || clock.monotonic() > until) throw value;
   }
   await other.restart();
   expect((await connect(cluster.creds('admin'), [other.url])).bus.status).toBe('connected');
 }, 60_000);
 
-test('a revoked node neither speaks nor listens at any server, also after restarts; others go on', async () => {
+test("every server rejects a revoked node, also after restarts, and other nodes stay connected", async () => {
   const [revoked, other] = [
     await credsOf({ role: 'node', name: 'n8' }),
     await credsOf({ role: 'node', name: 'n9' }),
@@ -188,7 +191,7 @@ test('a revoked node neither speaks nor listens at any server, also after restar
   }
   expect(beside.map(({ bus }) => bus.status)).toEqual(['connected', 'connected']);
   await away!.restart();
-  // It hears of it from the others.
+  // The restarted server learns of the revocation from the others.
   for (const until = clock.monotonic() + 40_000; ; await clock.sleep(100)) {
     const code = await codeOf(connect(revoked, [away!.url]));
     if (code === 'UNAUTHORIZED') break;
@@ -203,7 +206,7 @@ test('a revoked node neither speaks nor listens at any server, also after restar
       'none',
     ]);
   }
-  // What is issued anew forgets none of it.
+  // Reissuing the trust files keeps the revocation.
   const directories = cluster.servers.map((_, index) => join(directory, String(index + 1)));
   const issued = directories.map((one) => ({ directory: one, host: new URL(first!.url).hostname }));
   await issueTrust(cluster.keys, issued, CLUSTER, clock.now());

@@ -1,4 +1,4 @@
-// The ways in which the library and the command line connect to a user's NATS.
+// Connection options of the library and the CLI for a user's own NATS.
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as dial, type NatsConnectionImpl, nkeys } from '@nats-io/transport-node';
@@ -125,7 +125,7 @@ test('troupe nats context writes a private context for the local cluster', async
   }
 }, 120_000);
 
-test('troupe up names the subject that its host may not use', async () => {
+test("troupe up reports the subject for which its host has no permission", async () => {
   await using server = await userNats(`${JETSTREAM}
 authorization { users: [{ user: app, password: spec, permissions: { publish: { deny: ["$KV.>"] } } }] }`);
   const env = { TROUPE_SERVER: server.url.replace('//', '//app:spec@') };

@@ -1,5 +1,5 @@
-// Three nats-servers as `troupe nats create` makes them, started by the very lines it prints, each with files of its own
-// where the others have theirs, as on three machines; and a cluster on them that others join.
+// Three nats-servers configured by `troupe nats create` and started with the commands that it prints. Each has a
+// private mount at the same install path, as on three machines. A cluster runs on them, and other machines join it.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
@@ -30,7 +30,7 @@ async function ip(...words: string[]): Promise<void> {
   expect([exitCode, stderr]).toEqual([0, '']);
 }
 
-/** A machine that has the server's folder, and nothing else, where it is installed. */
+/** Starts a server in a mount namespace whose install directory holds only that server's files. */
 function startServer(host: string, installed: string, lines: readonly string[]): void {
   const disk = join(root, `disk-${host}`);
   mkdirSync(disk);
@@ -49,7 +49,7 @@ async function kill(host: string): Promise<void> {
 
 beforeAll(async () => {
   root = mkdtempSync('/tmp/troupe-own-');
-  // Of no network, yet not loopback: these servers want TLS.
+  // The addresses are local but not loopback, so the servers require TLS.
   await ip('link', 'add', LINK, 'type', 'bridge');
   await ip('link', 'set', LINK, 'up');
   for (const host of HOSTS) await ip('address', 'add', `${host}/32`, 'dev', LINK);
@@ -78,7 +78,7 @@ afterAll(async () => {
   expect(left).toEqual([]);
 }, 120_000);
 
-test('all that was made is private, and a server gets none of the keys', () => {
+test("all generated files are private, and no server gets the signing keys", () => {
   const made = join(root, 'made');
   const files = readdirSync(made, { recursive: true, encoding: 'utf8' }).map((name) => join(made, name));
   expect(new Set(files.map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o700, 0o600]));
@@ -90,7 +90,7 @@ test('all that was made is private, and a server gets none of the keys', () => {
   ).toEqual([]);
 });
 
-test('servers that run take new certificates by the very lines that renew prints', async () => {
+test("running servers load new certificates with the commands that nats renew prints", async () => {
   const made = join(root, 'made');
   const places = ['--directory', made, '--install-directory', join(root, 'installed')];
   const renewed = await troupe(['nats', 'renew', ...places]);
@@ -105,7 +105,7 @@ test('servers that run take new certificates by the very lines that renew prints
   }
 }, 60_000);
 
-/** Joins by a token as `troupe token create` makes it unless told otherwise. */
+/** Joins with a token that `troupe token create` issued with its defaults. */
 async function joinAs(role: 'node' | 'host', name: string, ...more: string[]): Promise<void> {
   const made = await cluster.troupe('token', 'create', '--role', role, '--directory', cluster.directory);
   expect([made.code, made.stderr]).toEqual([0, '']);
@@ -115,7 +115,7 @@ async function joinAs(role: 'node' | 'host', name: string, ...more: string[]): P
   expect([joined.code, joined.stdout.split('\n')[0]]).toEqual([0, said]);
 }
 
-/** Kills the server that leads the cluster's store, then reads a node's record as a joined host and returns its key. */
+/** Kills the leader of the cluster's bucket, then reads a node's record as a joined host and returns its key. */
 async function readWithoutLeader(directory: string): Promise<string | undefined> {
   const { signal } = new AbortController();
   const { context: contextFile } = placeOf(directory);
@@ -133,8 +133,8 @@ async function readWithoutLeader(directory: string): Promise<string | undefined>
   }
 }
 
-test('machines join by tokens, and with one server lost pods start and credentials are taken back', async () => {
-  // Only their own account is told how they sync, and can have a lost leader replaced at once.
+test("machines join with tokens, and pods start and credentials are revoked while one server is down", async () => {
+  // Only the system account can read the servers' sync settings and trigger an immediate leader election.
   expect(cluster.said).toMatch(/each write is stored on 3 servers, synced every 2 minutes/);
   await joinAs('node', 'n2', '--runtime', 'simulated');
   const { server, user } = (await loadContext(placeOf(join(root, 'n2')).context))!;
@@ -144,7 +144,7 @@ test('machines join by tokens, and with one server lost pods start and credentia
   const h2 = join(root, 'h2');
   expect(readSeeds(placeOf(h2).nats)).toBeUndefined();
   expect(statSync(join(h2, 'system.creds')).mode & 0o777).toBe(0o600);
-  // The only one that has the keys, as if it was lost with that server.
+  // Pauses the only host with the signing keys, as if it were lost together with that server.
   const first = await cluster.pidOf('host');
   process.kill(first, 'SIGSTOP');
   try {

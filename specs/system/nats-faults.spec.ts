@@ -1,5 +1,5 @@
-// A real nats-server that is killed in the middle of things: nothing acknowledged is lost, no watch has a gap or a
-// double, and no consumer is left behind.
+// A real nats-server that is killed during writes and watches. No acknowledged write is lost, no watch has a gap or a
+// duplicate, and no consumer leaks.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { hasCode } from '../../schemas/errors.ts';
 import { clock, codeOf, connectTo, observe, read, text } from '../conformance/worlds.ts';
 
 const RESTARTS = 20;
-/** So many that no value leaves the history while a watch is away. */
+/** Enough keys that no value drops out of the history while a watch is disconnected. */
 const KEYS_PER_WRITER = 200;
 
 let directory: string;
@@ -32,7 +32,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** Consumers of the bucket's stream, asked over a connection of its own. */
+/** Counts the consumers of the bucket's stream, over a separate connection. */
 async function consumers(): Promise<number> {
   const { user, pass } = server.credentials;
   const connection: NatsConnection = await connect({ servers: server.url, user, pass });
@@ -44,7 +44,7 @@ async function consumers(): Promise<number> {
   }
 }
 
-/** Within less time than the server takes to remove a consumer that was left behind. */
+/** Waits for a consumer count. The timeout is shorter than the server's own cleanup of an abandoned consumer. */
 async function untilConsumers(wanted: number): Promise<number> {
   const until = clock.monotonic() + 30_000;
   for (;;) {
@@ -55,8 +55,8 @@ async function untilConsumers(wanted: number): Promise<number> {
 }
 
 /**
- * Writes to its keys in turn by compare and set, as an actor does: after an unsure write it reads. Notes each
- * revision that was acknowledged.
+ * Writes its keys in turn with compare-and-set, and rereads a key after an UNSURE write, as an actor does. Records each
+ * acknowledged revision.
  */
 function writer(names: readonly string[]) {
   const acknowledged = new Map<number, string>();
@@ -111,7 +111,7 @@ async function untilAcknowledged(acknowledged: ReadonlyMap<number, string>, more
   }
 }
 
-test(`killed ${RESTARTS} times in the middle of writes: nothing lost, no gap, no double, no consumer left`, async () => {
+test(`${RESTARTS} kills during writes cause no lost write, watch gap, duplicate or leaked consumer`, async () => {
   expect(await consumers()).toBe(0);
   const watch = observe(bucket, { fromRevision: 1 });
   const second = observe(bucket, { filter: 'w.1.*' });
@@ -144,7 +144,7 @@ test(`killed ${RESTARTS} times in the middle of writes: nothing lost, no gap, no
   expect(await untilConsumers(0)).toBe(0);
 }, 120_000);
 
-test('a write under way when the server dies is unsure, and reading tells', async () => {
+test("a write in flight when the server dies is UNSURE, and a later read shows its outcome", async () => {
   await bucket.update('k', text('1'), 0);
   const outcomes: Promise<unknown>[] = [];
   for (let index = 0; index < 2_000; index += 1) {
@@ -164,14 +164,14 @@ test('a write under way when the server dies is unsure, and reading tells', asyn
   }
 }, 60_000);
 
-test('a server that stands still makes writes unsure and requests late; what was on its way is done when it goes on', async () => {
+test("a paused server makes writes UNSURE and requests time out, and applies in-flight writes when it resumes", async () => {
   const other = await connectTo(server, 'other');
   other.bus.subscribe('echo', (message) => message.respond(message.data));
   await other.bus.flush();
   const watch = observe(bucket);
   await watch.arrivals.count(1);
   process.kill(server.pid, 'SIGSTOP');
-  // The signal is on its way; what the server still answers before it stands is no fault.
+  // The signal is asynchronous, and the server may still reply until it has stopped.
   const isStopped = () => readFileSync(`/proc/${server.pid}/stat`, 'utf8').includes(') T ');
   for (const until = clock.monotonic() + 30_000; !isStopped() && clock.monotonic() < until; )
     await clock.sleep(5);
@@ -194,7 +194,7 @@ test('a server that stands still makes writes unsure and requests late; what was
   await other.close();
 }, 30_000);
 
-test('a bucket kept in memory is made anew after the server died, one on disk that is lost is not', async () => {
+test("a memory bucket is recreated after the server dies, and a lost file bucket is not", async () => {
   const leases = await world.store.bucket('leases', { storage: 'memory', history: 1 });
   await leases.update('shard.1', text('h1'), 0);
   await server.kill();

@@ -1,4 +1,4 @@
-// A user of NATS who may not do everything: what the server refuses is FORBIDDEN at once, not a time-out.
+// A NATS user with limited permissions. A denied operation fails immediately with FORBIDDEN instead of timing out.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -67,7 +67,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test('a request that may not be sent is FORBIDDEN, and the connection goes on', async () => {
+test("a denied request fails with FORBIDDEN, and the connection stays usable", async () => {
   owner.bus.subscribe('*.door', (message) => message.respond(text('in')));
   await owner.bus.flush();
   const ask = (subject: string) => codeOf(guest.bus.request(subject, text(''), { timeoutMs: 5_000 }));
@@ -75,7 +75,7 @@ test('a request that may not be sent is FORBIDDEN, and the connection goes on', 
   expect(await ask('open.door')).toBe('none');
 });
 
-test('a bucket that may only be read says so to who writes', async () => {
+test("writes to a read-only bucket fail with FORBIDDEN", async () => {
   const bucket = await owner.store.bucket('shared');
   await bucket.put('k', text('1'));
   const shared = await guest.store.bucket('shared');

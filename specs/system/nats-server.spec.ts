@@ -1,4 +1,4 @@
-// The private nats-server: who may read and use it, that it is found again, and that it ends.
+// The private nats-server: file permissions, authentication, adoption of a running server, and shutdown.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -35,7 +35,7 @@ const isAlive = (pid: number) => {
   }
 };
 
-test('is for its owner only', async () => {
+test("only its owner can read its files or connect", async () => {
   const server = await start();
   expect(server.url).toBe(`nats://127.0.0.1:${server.port}`);
   expect(server.version).toMatch(/^\d+\.\d+\.\d+/);
@@ -55,7 +55,7 @@ test('is for its owner only', async () => {
   });
 });
 
-test('keeps its port, its credentials and its store over a restart', async () => {
+test("keeps its port, credentials and store across a restart", async () => {
   const server = await start();
   const client = await connectTo(server, 'spec');
   const bucket = await client.store.bucket('kept');
@@ -71,12 +71,12 @@ test('keeps its port, its credentials and its store over a restart', async () =>
   await client.close();
 });
 
-test('is adopted when it still runs', async () => {
+test("adopts a server that is still running", async () => {
   const first = await start({ detached: true });
   const second = await start();
   expect([second.adopted, second.pid, second.port]).toEqual([true, first.pid, first.port]);
   expect(second.credentials).toEqual(first.credentials);
-  // A process group of its own: a signal to ours does not reach it.
+  // The server has its own process group, so signals to this process's group do not reach it.
   const stat = readFileSync(`/proc/${first.pid}/stat`, 'utf8');
   expect(Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[2])).toBe(first.pid);
   await second.stop();
@@ -84,7 +84,7 @@ test('is adopted when it still runs', async () => {
   await second.stop();
 });
 
-test('ends even when it does not listen to the signal', async () => {
+test("stop kills a server that does not respond to SIGTERM", async () => {
   const server = await start();
   const { pid } = server;
   process.kill(pid, 'SIGSTOP');
@@ -92,7 +92,7 @@ test('ends even when it does not listen to the signal', async () => {
   expect(isAlive(pid)).toBe(false);
 }, 20_000);
 
-test('says what is missing and how to get it', async () => {
+test("reports a missing executable and how to install it", async () => {
   expect(() => findServer({ PATH: directory }, [])).toThrow(
     expect.objectContaining({
       code: 'SETUP',
@@ -106,7 +106,7 @@ test('says what is missing and how to get it', async () => {
   });
 });
 
-test('says that its port is taken', async () => {
+test("reports that its port is in use", async () => {
   const other = createServer();
   await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
   const { port } = other.address() as { port: number };
@@ -117,7 +117,7 @@ test('says that its port is taken', async () => {
   await new Promise((resolve) => other.close(resolve));
 });
 
-test('refuses to promise what an old version cannot do', async () => {
+test("rejects syncAlways on a version that does not support it", async () => {
   const server = await start();
   await server.stop();
   const promised = start({ syncAlways: true });
@@ -125,7 +125,7 @@ test('refuses to promise what an old version cannot do', async () => {
   else expect((await promised).syncAlways).toBe(true);
 });
 
-test('a server that cannot be reached is UNAVAILABLE, and no secret is told', async () => {
+test("an unreachable server gives UNAVAILABLE, and the error omits the password", async () => {
   const server = await start();
   await server.stop();
   const servers = `nats://someone:secret@127.0.0.1:${server.port}`;
@@ -135,7 +135,7 @@ test('a server that cannot be reached is UNAVAILABLE, and no secret is told', as
   expect((failure as Error).message).not.toContain('secret');
 });
 
-test('a client closes although its server is away', async () => {
+test("a client can close while its server is down", async () => {
   const server = await start();
   const client = await connectTo(server, 'spec');
   await server.kill();

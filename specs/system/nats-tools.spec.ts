@@ -1,5 +1,5 @@
-// What others see: the official client packages, as `nats micro` and `nats kv` use them, read our services and
-// buckets, and we read what they wrote.
+// Compatibility with the official client packages that work like `nats micro` and `nats kv`. They read Troupe's
+// services and buckets, and Troupe reads their writes.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test('the services package finds our service, its endpoints and its figures', async () => {
+test("the services package discovers a Troupe service, its endpoints and its stats", async () => {
   const service = await world.bus.serve(
     {
       name: 'troupe-api',
@@ -61,7 +61,7 @@ test('the services package finds our service, its endpoints and its figures', as
   service.unsubscribe();
 });
 
-test('the kv package reads our buckets, and we read what it writes', async () => {
+test("the kv package and Troupe read each other's writes", async () => {
   const bucket = await world.store.bucket('shared');
   const kv = await new Kvm(tool).open('shared');
   const watch = observe(bucket);

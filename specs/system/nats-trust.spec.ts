@@ -1,5 +1,5 @@
-// What NATS itself refuses to a node: the server knows from the credential who speaks, and lets nobody speak for another,
-// listen to another, or touch the store.
+// The permissions that nats-server itself enforces on a node's credential. A node cannot impersonate another member,
+// subscribe to another member's subjects, or access the store.
 
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -75,7 +75,7 @@ test.each([
   ['a direct read of the store', `$JS.API.DIRECT.GET.KV_${OBJECTS}.$KV.${OBJECTS}.secrets.default.x`],
   ['a consumer of the store', `$JS.API.CONSUMER.CREATE.KV_${OBJECTS}`],
   ['the servers’ own questions', '$SYS.REQ.SERVER.PING'],
-])('a node may not say: %s', async (_what, subject) => {
+])("a node may not publish to: %s", async (_what, subject) => {
   expect(await codeOf(node.bus.request(subject, text('{}'), { timeoutMs: 5_000 }))).toBe('FORBIDDEN');
 });
 
@@ -91,7 +91,7 @@ test.each([
   `$KV.${OBJECTS}.>`,
   subjects.services,
   '>',
-])('a node may not listen to %s', async (subject) => {
+])("a node may not subscribe to %s", async (subject) => {
   const heard: string[] = [];
   const subscription = node.bus.subscribe(subject, (message) => heard.push(message.subject));
   await node.bus.flush();
@@ -120,7 +120,7 @@ test.each([
   expect(heard).toEqual([]);
 });
 
-test('troupe doctor on a node reaches the server, though the node may not ask what it keeps', async () => {
+test("troupe doctor on a node reaches the server, although the node may not query durability", async () => {
   const { directory, server } = trusted;
   const contextFile = join(directory, 'node.json');
   await saveContext(contextFile, { cluster: CLUSTER, server: server.url, creds: nodeCreds });
@@ -135,7 +135,7 @@ test('troupe doctor on a node reaches the server, though the node may not ask wh
   ]);
 });
 
-test('a node gains no right by asking itself for an answer elsewhere', async () => {
+test("a node gains no publish permission by sending itself a request with a forbidden reply subject", async () => {
   const subject = subjects.api('get', { plural: 'secrets', namespace: 'default', name: 'x' });
   const asked = new Arrivals<string>();
   const own = node.bus.subscribe(`${subjects.root}.node.n1.>`, ({ reply }) => asked.add(reply ?? ''));
@@ -150,7 +150,7 @@ test('a node gains no right by asking itself for an answer elsewhere', async () 
   for (const one of [own, answers]) one.unsubscribe();
 });
 
-test('what a node is asked tells it nothing of where other answers go', async () => {
+test("the reply subjects that a node sees are random and do not reveal other reply subjects", async () => {
   const asked = new Arrivals<string>();
   const own = node.bus.subscribe(subjects.nodeAll('n1'), (message) => {
     asked.add(message.reply!);
@@ -168,7 +168,7 @@ test('what a node is asked tells it nothing of where other answers go', async ()
   own.unsubscribe();
 });
 
-test('a node may be a member of a Service that is a subject: it has its share, and answers', async () => {
+test("a node may join the queue group of a subject-based Service and reply to its requests", async () => {
   const subject = subjects.service('default', 'web');
   const member = node.bus.subscribe(subject, (message) => message.respond(text('here')), { queue: 'q' });
   await node.bus.flush();
@@ -177,7 +177,7 @@ test('a node may be a member of a Service that is a subject: it has its share, a
   member.unsubscribe();
 });
 
-test('a node asks and tells below its own name, answers its orders, and tells Events through the door', async () => {
+test("a node uses the API under its own name, replies to requests, and records Events through the API", async () => {
   const wire = new Wire({
     world: worldOf(node),
     cluster: CLUSTER,
@@ -225,7 +225,7 @@ test('a node asks and tells below its own name, answers its orders, and tells Ev
   await client.close();
 });
 
-test('a stream of a node goes both ways, for long', async () => {
+test("a node can keep a long bidirectional stream, which other nodes do not receive", async () => {
   const subscription = node.bus.subscribe(subjects.nodeAll('n1'), (message) => {
     const far = acceptStream(message, {
       bus: node.bus,
@@ -268,7 +268,7 @@ test('a stream of a node goes both ways, for long', async () => {
   expect(overheard).toEqual([]);
 }, 30_000);
 
-test('a token may ask to join and nothing else', async () => {
+test("a token permits only its own join request", async () => {
   const joiner = await trusted.as({ role: 'token', name: 't1' });
   const may = (subject: string) => codeOf(joiner.bus.request(subject, text('{}'), { timeoutMs: 5_000 }));
   admin.bus.subscribe(subjects.join('t1'), (message) => message.respond(text('{}')));
@@ -279,8 +279,8 @@ test('a token may ask to join and nothing else', async () => {
   }
 });
 
-test('a credential that has expired, or is of another cluster, is refused', async () => {
-  // A server compares whole seconds.
+test("rejects an expired credential and a credential of another cluster", async () => {
+  // nats-server compares expiry in whole seconds.
   const late = await trusted.credsOf({ role: 'node', name: 'n3' }, clock.now() - 10_000);
   await expect(trusted.connect(late)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
   const stranger = await startTrustedServer();
@@ -292,7 +292,7 @@ test('a credential that has expired, or is of another cluster, is refused', asyn
   }
 });
 
-test('a connection whose credential ends comes back with the one that was renewed', async () => {
+test("a connection whose credential expires reconnects with the renewed credential", async () => {
   const member = { role: 'node', name: 'n7' } as const;
   const expiresAt = clock.now() + 8_000;
   const creds = await trusted.credsOf(member, expiresAt);
@@ -316,7 +316,7 @@ test('a connection whose credential ends comes back with the one that was renewe
   });
 }, 60_000);
 
-test('a user of the servers’ own account hears what they are, and cannot touch what they keep', async () => {
+test("the system user can read server information, and cannot use Raft subjects or reload a server", async () => {
   const system = await trusted.connect(trusted.server.creds('system'));
   const { data } = await system.bus.request('$SYS.REQ.SERVER.PING.VARZ', text(''), { timeoutMs: 5_000 });
   expect(JSON.parse(Buffer.from(data).toString())).toMatchObject({ data: { jetstream: { config: {} } } });
@@ -326,7 +326,7 @@ test('a user of the servers’ own account hears what they are, and cannot touch
   }
 });
 
-test('a server of passwords becomes one of credentials without losing what it stored', async () => {
+test("a server upgrades from password to JWT authentication without losing data", async () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-upgrade-'));
   const options = { name: 'spec', clock, random: systemRandom(), trace: silentTrace };
   const before = await startNatsServer({ directory });
@@ -336,7 +336,7 @@ test('a server of passwords becomes one of credentials without losing what it st
     const bucket = await old.store.bucket('kept');
     await bucket.put('a', text('1'));
     await old.close();
-    // It still runs when its successor comes.
+    // The old server is still running when the new one starts.
     server = await startNatsServer({ directory, trust: { cluster: CLUSTER, members: [] } });
     expect([server.port, server.adopted]).toEqual([before.port, false]);
     const now = await connectNats({ servers: server.url, ...server.credentials, ...options });
@@ -358,7 +358,7 @@ test('a server of passwords becomes one of credentials without losing what it st
   }
 }, 30_000);
 
-test('beyond loopback everything goes over TLS, for the cluster’s own authority alone', async () => {
+test("a non-loopback address requires TLS with the cluster's CA, and the certificate is renewed", async () => {
   const { address } = await machineFacts();
   let aheadMs = -70 * 86_400_000;
   const far = await startTrustedServer(address, { ...clock, now: () => clock.now() + aheadMs });
@@ -377,7 +377,7 @@ test('beyond loopback everything goes over TLS, for the cluster’s own authorit
     });
     const certificate = new X509Certificate(readFileSync(join(far.directory, 'server.crt')));
     expect(certificate.checkIP(address)).toBe(address);
-    // It ends soon, and is made anew while the server goes on.
+    // The certificate expires soon, and is renewed without restarting the server.
     aheadMs = 0;
     expect(await far.server.renew()).toBe(true);
     const renewed = new X509Certificate(readFileSync(join(far.directory, 'server.crt')));

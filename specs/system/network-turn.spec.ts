@@ -1,10 +1,10 @@
-// Nodes on one machine choose their ranges of pod addresses one after the other.
+// The machine-wide lock under which nodes on one machine allocate their pod CIDRs.
 import { takeTurn } from '../../actors/node/drivers/network/turn.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const shared = { clock: systemClock(), trace: silentTrace, name: `troupe-turn-spec-${process.pid}` };
 
-test('who comes second waits until the first has ended', async () => {
+test("a second caller waits until the first releases the lock", async () => {
   const first = await takeTurn(shared);
   const order: string[] = [];
   const second = takeTurn(shared).then((turn) => {
@@ -19,7 +19,7 @@ test('who comes second waits until the first has ended', async () => {
   expect(order).toEqual(['first ends', 'second']);
 });
 
-test('a turn lapses, and nobody waits longer than it may', async () => {
+test("a caller proceeds without the lock after its timeout, and a held lock expires", async () => {
   const warned: string[] = [];
   const trace = { log: (_level: string, text: string) => void warned.push(text) } as typeof silentTrace;
   const held = await takeTurn(shared);

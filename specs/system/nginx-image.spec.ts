@@ -1,4 +1,4 @@
-// The nginx image made from Debian's package, in a real container: what the demo shows rests on this.
+// The nginx image built from Debian's package, in a real container. The demo depends on this image.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
 import { startRealRuntime } from '../support/real-runtime.ts';
 
-test('nginx serves its page on port 80, logs to standard output and leaves in order when stopped', async () => {
+test("nginx serves its page on port 80, logs to standard output and exits gracefully when stopped", async () => {
   const work = await mkdtemp(join(tmpdir(), 'troupe-nginx-'));
   const real = await startRealRuntime();
   try {
@@ -50,7 +50,7 @@ test('nginx serves its page on port 80, logs to standard output and leaves in or
   }
 }, 180_000);
 
-// Nothing announces from outside that a server listens, so it is asked until it answers.
+// Polls, since there is no notification that the server is listening.
 async function fetchWhenUp(url: string): Promise<Response> {
   const deadline = performance.now() + 15_000;
   for (;;) {

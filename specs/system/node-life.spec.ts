@@ -1,5 +1,5 @@
-// Nodes that come and go on real processes: a node whose agent runs real containers beside two that are acted, all over
-// one real NATS. Short limits instead of long waits.
+// Node lifecycle with real processes: one node with real containers and two simulated nodes, on a real NATS. Short
+// grace periods keep the tests fast.
 
 import type { Agent } from '../../actors/node/agent/agent.ts';
 import { startSimulatedNode } from '../../library/simulated-node.ts';
@@ -61,7 +61,7 @@ const taintsOf = async (name: string): Promise<string[]> => {
   );
 };
 
-test('a node says what it has, what of it may be promised, and that it is short of nothing', async () => {
+test("a node reports its capacity, its allocatable resources and no pressure conditions", async () => {
   const { status } = (await cluster.client.get('nodes', 'n1')) as any;
   for (const amounts of [status.capacity, status.allocatable]) {
     expect(Object.keys(amounts).sort()).toEqual(['cpu', 'ephemeral-storage', 'memory', 'pods']);
@@ -74,7 +74,7 @@ test('a node says what it has, what of it may be promised, and that it is short 
   ]);
 });
 
-test('a NoExecute taint drives a real pod away, and the taint is taken off again', async () => {
+test("a NoExecute taint evicts a real pod, and can be removed", async () => {
   const { metadata } = await runsOnFirst('driven');
   expect(await containerPids(cluster.directory, metadata.uid!)).not.toEqual([]);
   expect(await cluster.troupe('taint', 'nodes', 'n1', 'upkeep=now:NoExecute')).toEqual({
@@ -88,7 +88,7 @@ test('a NoExecute taint drives a real pod away, and the taint is taken off again
   await until('no taint is left', async () => ((await taintsOf('n1')).length === 0 ? true : undefined));
 }, 60_000);
 
-test('a drain keeps to the budget, goes on when it may, and leaves the node empty', async () => {
+test("drain respects a PodDisruptionBudget, and empties the node once the budget allows it", async () => {
   await cluster.client.create({
     apiVersion: 'policy/v1',
     kind: 'PodDisruptionBudget',
@@ -120,7 +120,7 @@ test('a drain keeps to the budget, goes on when it may, and leaves the node empt
   await cluster.client.delete('pods', 'web-3');
 }, 90_000);
 
-test('a lost node: its pod is given away, and stopped by the fence when the node comes back', async () => {
+test("a pod is evicted from a lost node, and its containers are stopped when the node returns", async () => {
   const key = 'node.kubernetes.io/unreachable';
   const tolerations = [{ key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 1 }];
   const stale = await runsOnFirst('stale', { tolerations });

@@ -1,5 +1,5 @@
-// Two machines with one node name on a real nats-server: the later one is refused while the first is heard, takes over
-// when it is not, and the first ends what it still runs as soon as it hears of that.
+// Two machines with the same node name, on a real nats-server. The second is rejected while the first sends heartbeats,
+// and takes over when they stop. The first terminates its containers as soon as it learns of the takeover.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -46,7 +46,7 @@ afterAll(async () => {
 
 const around = { cluster: CLUSTER, clock, random, of: (name: string) => worlds.get(name)! };
 
-test('one is the node at a time, and what the other runs ends', async () => {
+test("only one machine holds a node name at a time, and the replaced machine terminates its containers", async () => {
   const [first, second] = [new MachineOf(around, 'first'), new MachineOf(around, 'second')];
   await first.start('n1');
   await first.agent!.ready;
@@ -62,7 +62,7 @@ test('one is the node at a time, and what the other runs ends', async () => {
   });
   expect([await first.running(), await second.running()]).toEqual([['web'], []]);
 
-  // Its agent ends and its containers go on, as when it is killed.
+  // The agent stops and its containers keep running, as after a kill.
   await first.agent!.stop({ leavePods: true });
   const moved = client.pod('web').until(({ status }) => status?.hostIP === '192.0.2.6', { withinMs: 40_000 });
   expect((await moved).metadata.uid).toBe(before.metadata.uid);

@@ -22,7 +22,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-// Nothing announces that a foreign program has reached a state, so /proc is asked until it says so.
+// Polls /proc, since there is no notification when another process changes state.
 async function until(child: ChildProcess, holds: (status: Map<string, string>) => boolean): Promise<void> {
   const deadline = performance.now() + 30_000;
   for (;;) {
@@ -33,12 +33,12 @@ async function until(child: ChildProcess, holds: (status: Map<string, string>) =
   }
 }
 
-// Asleep while SIGCHLD is ignored: it can only be in its one waiting call.
+// A process that sleeps with SIGCHLD ignored must be in the program's only blocking call.
 const waiting = (status: Map<string, string>) =>
   (BigInt(`0x${status.get('SigIgn')}`) & SIGCHLD_BIT) !== 0n && status.get('State')?.startsWith('S') === true;
 
 test.each(['SIGTERM', 'SIGINT'] as const)(
-  'waits, ignores its children, leaves with 0 on %s',
+  "pause blocks, ignores SIGCHLD and exits with 0 on %s",
   async (signal) => {
     const child = spawn(program, [], { stdio: 'ignore' });
     try {
@@ -58,7 +58,7 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
   },
 );
 
-test('the program of each architecture is the code that was checked by running it', () => {
+test("the machine code for each architecture matches the bytes that were verified by running them", () => {
   expect(pauseProgram('amd64').subarray(120).toString('hex')).toBe(
     [
       '4883ec20',

@@ -1,11 +1,11 @@
-// The network for pods of a real node, as the network plugin finds it: of the node's range, also when that changes.
+// The bridge and CNI configuration of a real node use the node's pod CIDR, also after it changes.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { bridgeName, cniConfDir } from '../../actors/node/drivers/network/cni.ts';
 import { RealPodNetwork, removePodNetwork } from '../../actors/node/drivers/network/real-network.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 
-test('a node that gets another range gives addresses of that one only, and keeps its own beside any pod', async () => {
+test("after a pod CIDR change only the new range is used, and the bridge keeps its MAC address when a pod attaches", async () => {
   const directory = await mkdtemp('/tmp/troupe-network-');
   const bridge = bridgeName(directory);
   const network = new RealPodNetwork({ directory, bridge, cluster: 'spec', address: '192.0.2.1' });

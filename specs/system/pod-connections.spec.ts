@@ -1,5 +1,5 @@
-// What becomes of connections to a pod that ends, with real sockets in network namespaces of their own: it takes those
-// that were led to it, and who is still connected to its address afterwards hears that nobody is there.
+// Connections to a terminating pod, with real sockets in separate network namespaces. The pod accepts the connections
+// that were already routed to it. Afterwards, clients that are still connected to its IP are rejected.
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -27,15 +27,17 @@ afterAll(() => world.close());
 
 const node = (script: string) => [process.execPath, ['-e', script]] as const;
 
-/** The Service `web` has this pod alone. */
+/** Makes this pod the only endpoint of the Service `web`. */
 const lead = (pod: 'p1' | 'p2') => {
   const targets = [{ ip: ADDRESS[pod], port: PORT, isLocal: true }];
   return world.rules.keep(OWN, routesById([portRoute('web', { clusterIP: CLUSTER_IP, targets })]));
 };
 
-describe('a pod is awaited', () => {
+describe("draining the connections of a pod", () => {
   const BUSY_PORT = 9000;
-  /** Has room for two connections that it has not accepted; says when it listens; ends when it has answered. */
+  /**
+   * A server with an accept queue of two. It prints a line when it listens, and exits on SIGTERM after it has replied.
+   */
   const SERVER = `const answer = (socket) => socket.once('data', () => socket.end('taken'));
 const server = require('node:net').createServer(answer);
 server.listen({ port: ${BUSY_PORT}, backlog: 1 }, () => console.log('ready'));
@@ -52,7 +54,7 @@ socket.write('?');`;
   });
   afterAll(() => server?.kill('SIGKILL'));
 
-  test('until it has taken those that wait, and those that it had no room for', async () => {
+  test("waits until the pod has accepted both queued connections and those that overflowed the queue", async () => {
     const arrivals = realArrivals(world.run);
     const { signal } = new AbortController();
     const pod = { ip: ADDRESS.p1, pid: server.pid! };
@@ -79,12 +81,12 @@ socket.write('?');`;
   });
 });
 
-describe('an address that a pod has left', () => {
+describe("the IP of a deleted pod", () => {
   const SOURCE = 40_000;
   const CONNECT = `require('node:net').connect({
   host: '${CLUSTER_IP}', port: 80, localPort: ${SOURCE}, allowHalfOpen: true,
 })`;
-  /** Prints who answers, and closes its side when it is told to. */
+  /** Prints the server's reply, and closes its side of the connection on input from stdin. */
   const SLOW = `const socket = ${CONNECT};
 socket.pipe(process.stdout);
 socket.on('error', () => {});
@@ -114,14 +116,14 @@ process.stdin.once('data', () => socket.end(() => process.exit()));`;
 
   const refused = async () => (await world.run('nft', ['list', 'table', 'ip', `${BRIDGE}-left`])).stdout;
 
-  test('is refused, so that the port of a client is led anew', async () => {
+  test("rejects traffic, so that a reused client port is routed to a new endpoint", async () => {
     await until('the table is there', async () => (await refused()) || undefined);
     await lead('p1');
     const client = world.spawnAt('outside', ...node(SLOW));
     const [answer] = await once(client.stdout!, 'data');
     expect(JSON.parse(String(answer)).name).toBe('p1');
 
-    // The pod goes before the client has closed its side.
+    // The pod is removed before the client has closed its side.
     await world.run('ip', ['link', 'set', 'p1', 'down']);
     await lead('p2');
     await rm(join(ipamDir(directory, BRIDGE), ADDRESS.p1));
@@ -135,7 +137,7 @@ process.stdin.once('data', () => socket.end(() => process.exit()));`;
     expect(JSON.parse(next).name).toBe('p2');
   });
 
-  test('is a pod’s again as soon as one has it', async () => {
+  test("accepts traffic again as soon as it is allocated to a new pod", async () => {
     await writeFile(join(ipamDir(directory, BRIDGE), ADDRESS.p1), '');
     await until('it is not refused', async () => !(await refused()).includes(ADDRESS.p1) || undefined);
     await world.run('ip', ['link', 'set', 'p1', 'up']);

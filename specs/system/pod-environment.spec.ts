@@ -1,5 +1,5 @@
-// What a container on a real containerd is told by its environment and its names; and a value of a Secret looked for in
-// all that the cluster's processes say and write.
+// Environment variables, hostname and resolver settings of a container on a real containerd. Also checks that a
+// Secret's value appears in no output or file of the cluster's processes.
 import { readdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -48,7 +48,7 @@ const env = [
   { name: 'CPUS', valueFrom: { resourceFieldRef: { resource: 'limits.cpu', divisor: '1m' } } },
 ];
 
-test('a pod prints its address, keys of a ConfigMap and a Secret, its limit, an expanded argument', async () => {
+test("the environment has the pod IP, ConfigMap and Secret keys and a resource limit, and args are expanded", async () => {
   await cluster.client.apply([
     {
       apiVersion: 'v1',
@@ -58,7 +58,7 @@ test('a pod prints its address, keys of a ConfigMap and a Secret, its limit, an 
     },
     { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'login' }, stringData: { password: CANARY } },
   ] as KubeObject[]);
-  // A shell hides variables that it cannot name.
+  // A shell hides variables whose names are not valid identifiers.
   const dotted = "tr '\\0' '\\n' < /proc/1/environ | grep ^P_a";
   const script = `echo $IP; echo $MODE; echo $SECRET | cut -c1-6; echo $CPUS; ${dotted}; echo $0`;
   await cluster.client.create(
@@ -74,7 +74,7 @@ test('a pod prints its address, keys of a ConfigMap and a Secret, its limit, an 
   expect(lines).toEqual([podIP, 'fast', CANARY.slice(0, 6), '250', 'P_a.b=c', 'arg fast $(NONE) $(MODE)']);
 });
 
-test('hostname, whole name, and resolver settings', async () => {
+test("sets the hostname, FQDN and resolver settings", async () => {
   const named = { hostname: 'front', subdomain: 'shop' };
   const dnsConfig = {
     nameservers: ['192.0.2.53'],
@@ -94,7 +94,7 @@ test('hostname, whole name, and resolver settings', async () => {
   expect(await said('whole')).toEqual(['front.shop.default.svc.cluster.local']);
 });
 
-test('a pod waits for its ConfigMap and starts once it is there', async () => {
+test("a pod waits for a missing ConfigMap, and starts once it is created", async () => {
   const source = { configMapKeyRef: { name: 'late', key: 'k' } };
   await cluster.client.create(podOf('waits', 'echo $A', { env: [{ name: 'A', valueFrom: source }] }));
   const waits = await cluster.client
@@ -111,7 +111,7 @@ test('a pod waits for its ConfigMap and starts once it is there', async () => {
   );
 });
 
-/** Files below a directory that hold the value. */
+/** The files below a directory that contain the Secret's value. */
 async function filesThatTell(directory: string): Promise<string[]> {
   const entries = await readdir(directory, { withFileTypes: true, recursive: true });
   const found = await Promise.all(
@@ -125,7 +125,7 @@ async function filesThatTell(directory: string): Promise<string[]> {
   return found.flat();
 }
 
-test('the value of a Secret is in no fact, Event, log of a process or command line, and not in the pod', async () => {
+test("a Secret's value appears in no fact, Event, process log, command line or Pod object", async () => {
   await cluster.client.create(podOf('holds', 'sleep 1000', { env }));
   await cluster.client.pod('holds').until((pod) => pod.status?.phase === 'Running', { withinMs: 30_000 });
   const wrong = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'wrong' }, data: { a: CANARY } };
@@ -144,7 +144,8 @@ test('the value of a Secret is in no fact, Event, log of a process or command li
     processes.push(await readFile(`/proc/${pid}/cmdline`, 'latin1').catch(() => ''));
   }
   expect(processes.filter(tells)).toEqual([]);
-  // The store holds the Secret itself, containerd what it runs; the cut word of the first pod is in its log.
+  // The store holds the Secret itself, and containerd holds container specs. The first pod's log has only a prefix of
+  // the value.
   const all = await filesThatTell(cluster.directory);
   expect(all.filter((file) => !/^(nats|node\/containerd)\//.test(file))).toEqual([]);
   await cluster.client.pod('holds').delete({ gracePeriodSeconds: 0 });

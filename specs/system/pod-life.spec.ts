@@ -1,5 +1,5 @@
-// The life of pods on a real containerd: probes of all kinds, hooks, sidecars, the way they end, and what outlives the
-// agent. All pods are started together; each test waits for its own.
+// Pod lifecycle on a real containerd: probes, hooks, sidecars, termination and agent restarts. All pods start together,
+// and each test waits for its own pod.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ContainerStatus } from '../../schemas/pod/pod-status.ts';
 import { grpcServer } from '../support/prober-worlds.ts';
@@ -7,7 +7,7 @@ import { containerPids, type RealCluster, startRealCluster, until } from '../sup
 
 const WITHIN = { withinMs: 40_000 };
 const sh = (script: string) => ['sh', '-c', script];
-/** Runs for ever and ends at once when asked to. */
+/** Runs forever, and exits immediately on SIGTERM. */
 const FOREVER = 'trap "exit 0" TERM; while true; do sleep 0.05; done';
 
 function pod(name: string, container: object, spec: object = {}): object {
@@ -33,7 +33,7 @@ const beside = (name: string, script: string, more: object = {}) => ({
 let cluster: RealCluster;
 let health: Awaited<ReturnType<typeof grpcServer>>;
 
-/** Seen from the beginning: the second one may come before its test does. */
+/** Watched from the start, since the second restart may happen before its test runs. */
 let firstRestart: Promise<Pod>;
 
 beforeAll(async () => {
@@ -110,7 +110,7 @@ afterAll(async () => {
   expect(await cluster.remove()).toEqual([]);
 }, 60_000);
 
-/** A shell's child may end by itself meanwhile. */
+/** Ignores a process that has already exited, as a shell's child may have. */
 function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
@@ -130,7 +130,7 @@ const described = async (name: string, text: string | RegExp) =>
     return (typeof text === 'string' ? stdout.includes(text) : text.test(stdout)) ? stdout : undefined;
   });
 
-/** Follows what containers of a pod write while it is deleted; their lines in the order of their times. */
+/** Deletes a pod while following its containers' logs. Returns all lines in timestamp order. */
 async function lastWords(name: string, ...containers: string[]): Promise<string[]> {
   const streams = containers.map((container) => followed(name, container));
   await Promise.all(streams.map(({ begun }) => begun));
@@ -154,7 +154,7 @@ function followed(name: string, container: string): { begun: Promise<unknown>; t
   return { begun, text };
 }
 
-test('http, tcp, exec: started, then ready; not ready is no reason for a restart', async () => {
+test("a pod is started and then ready by tcp and http probes, and a failed readiness probe causes no restart", async () => {
   const before = await when('web', (one) => main(one)?.started === true);
   expect(main(before)).toMatchObject({ ready: false, started: true });
   const after = await when('web', isReady);
@@ -162,31 +162,31 @@ test('http, tcp, exec: started, then ready; not ready is no reason for a restart
   await described('web', 'Readiness probe failed: HTTP probe failed with statuscode: 404');
 }, 60_000);
 
-test('a failed liveness probe restarts the container and says so', async () => {
+test("a failed liveness probe restarts the container and records an Event", async () => {
   const again = await firstRestart;
   expect(main(again).lastState?.terminated).toMatchObject({ exitCode: 0, reason: 'Completed' });
   await described('ill', /Unhealthy.*Liveness probe failed: cat: can't open '\/tmp\/well'/);
   await described('ill', 'Container main failed liveness probe, will be restarted');
 }, 60_000);
 
-test('grpc: a server that serves, and one that speaks something else', async () => {
+test("a gRPC probe passes against a healthy server and fails against a non-gRPC server", async () => {
   await when('serving', isReady);
   await described('mute', /Readiness probe failed: (error: failed to connect service|timeout: health rpc)/);
   expect(main(await when('mute', (one) => main(one)?.started === true)).ready).toBe(false);
 }, 60_000);
 
-test('hooks run after the start and before the signal, which is trapped', async () => {
+test("postStart runs after the container starts, and preStop runs before SIGTERM", async () => {
   await when('hooked', isReady);
   expect(await lastWords('hooked', 'main')).toEqual(['main runs', 'postStart', 'preStop', 'main ends']);
 }, 60_000);
 
-test('a postStart hook that fails ends the container, again and again', async () => {
+test("a failing postStart hook kills the container and causes CrashLoopBackOff", async () => {
   const one = await when('unhooked', (now) => main(now)?.state?.waiting?.reason === 'CrashLoopBackOff');
   expect(main(one)).toMatchObject({ ready: false, started: false });
   await described('unhooked', /FailedPostStartHook.*PostStartHook failed\n/);
 }, 60_000);
 
-test('--grace-period=2 kills after two seconds what does not heed the signal', async () => {
+test("--grace-period=2 kills a container that ignores SIGTERM after two seconds", async () => {
   await when('deaf', isReady);
   const since = performance.now();
   const { code } = await cluster.troupe('delete', 'pod', 'deaf', '--grace-period=2');
@@ -197,7 +197,7 @@ test('--grace-period=2 kills after two seconds what does not heed the signal', a
   await expect(cluster.client.pod('deaf').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 }, 60_000);
 
-test('init containers and sidecars start in order; sidecars end last, in reverse order', async () => {
+test("init containers and sidecars start in order, and sidecars terminate last in reverse order", async () => {
   const running = await when('crew', isReady);
   expect(
     running.status?.initContainerStatuses?.map(({ ready, restartCount }) => [ready, restartCount]),
@@ -225,7 +225,7 @@ test('a job with a sidecar completes', async () => {
   expect(done.status?.initContainerStatuses?.[0]?.state?.terminated).toBeDefined();
 }, 60_000);
 
-test('a readiness gate is met by a patch of the status', async () => {
+test("a status patch satisfies a readiness gate", async () => {
   const before = await when('gated', (one) => main(one)?.ready === true);
   expect(isReady(before)).toBe(false);
   const condition = { conditions: [{ type: 'example.com/traffic', status: 'True' }] };
@@ -241,7 +241,7 @@ test('a readiness gate is met by a patch of the status', async () => {
   await when('gated', isReady);
 }, 60_000);
 
-test('the agent killed: the same processes, and readiness is never lost', async () => {
+test("after the agent is killed, containers keep their processes and never lose readiness", async () => {
   const before = await when('web', isReady);
   const pids = await containerPids(cluster.directory, before.metadata.uid!);
   const seen: boolean[] = [];
@@ -253,7 +253,7 @@ test('the agent killed: the same processes, and readiness is never lost', async 
   })();
   const killed = await cluster.kill('node');
   await cluster.restarted('node', killed);
-  // The agent that came back is at work when it starts anew what was killed behind its back.
+  // Restarting a container that was killed externally proves that the new agent is working.
   const gated = await when('gated', isReady);
   const victims = await containerPids(cluster.directory, gated.metadata.uid!);
   for (const pid of victims) kill(pid);
@@ -262,7 +262,7 @@ test('the agent killed: the same processes, and readiness is never lost', async 
   const after = await when('web', isReady);
   watching.abort();
   await watch.catch(() => {});
-  // Its server has a child for each connection; the first process is the container's own.
+  // httpd forks a child per connection, so compare only the first process.
   expect((await containerPids(cluster.directory, after.metadata.uid!))[0]).toBe(pids[0]);
   expect(main(after).restartCount).toBe(0);
   expect(seen).not.toContain(false);

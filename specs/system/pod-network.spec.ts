@@ -1,5 +1,5 @@
-// What a pod's containers share, what they share with the machine, and how a pod goes: on a real containerd, with the
-// command as a user has it.
+// Namespaces that a pod's containers share with each other and with the host, and pod deletion. Uses a real containerd
+// and the CLI.
 import { get } from 'node:http';
 import { hostname } from 'node:os';
 import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
@@ -16,7 +16,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-/** A pod whose second container, `peer`, does what `script` says. */
+/** A pod whose second container, `peer`, runs `script`. */
 function pair(name: string, script: string, spec: object = {}) {
   const pod = busybox(name, ['sh', '-c', `${SERVE} 8080`], spec);
   const { containers } = pod.spec as { containers: object[] };
@@ -57,7 +57,7 @@ test('containers of a pod reach each other on localhost, and do not see each oth
   expect(await logOf('local', 'peer', /\d\n$/)).toBe('page\n0\n');
 }, 60_000);
 
-test('with shareProcessNamespace they do, and pause is process 1', async () => {
+test("with shareProcessNamespace, containers see each other's processes and pause is PID 1", async () => {
   const script =
     'until ps | grep -q [h]ttpd; do sleep 0.1; done; ps | grep -E "pause|[h]ttpd"; exec sleep 99';
   await cluster.client.create(pair('shared', script, { shareProcessNamespace: true }));
@@ -65,7 +65,7 @@ test('with shareProcessNamespace they do, and pause is process 1', async () => {
   expect(await logOf('shared', 'peer', /httpd/)).toMatch(/^ *1 .*pause[\s\S]*httpd -f/);
 }, 60_000);
 
-test('hostNetwork: the machine’s address and name; its own port is the machine’s', async () => {
+test("a hostNetwork pod uses the host's IP, hostname and ports", async () => {
   const command = ['sh', '-c', `hostname; ${SERVE} 18080`];
   await cluster.client.create(busybox('onhost', command, { hostNetwork: true }));
   const { status } = await running('onhost');
@@ -75,7 +75,7 @@ test('hostNetwork: the machine’s address and name; its own port is the machine
   expect(await until('the page comes', () => page(address, 18_080).catch(() => undefined))).toBe('page\n');
 }, 60_000);
 
-test('hostPort: the machine’s port leads into the pod; a second pod for it is told why it waits', async () => {
+test("a hostPort routes to the pod, and a second pod with the same hostPort is Unschedulable until it is free", async () => {
   const ports = [{ containerPort: 8080, hostPort: 18_081 }];
   const wanting = (name: string) => {
     const pod = busybox(name, ['sh', '-c', `${SERVE} 8080`]);
@@ -101,7 +101,7 @@ test('hostPort: the machine’s port leads into the pod; a second pod for it is 
   expect(await until('the page comes', () => page(address, 18_081).catch(() => undefined))).toBe('page\n');
 }, 90_000);
 
-test('a finalizer keeps the record of a pod that has ended until a patch removes it', async () => {
+test("a finalizer keeps a terminated pod until a patch removes the finalizer", async () => {
   const pod = busybox('held', ['sleep', '99']);
   pod.metadata.finalizers = ['example.com/hold'];
   await cluster.client.create(pod);
@@ -111,14 +111,14 @@ test('a finalizer keeps the record of a pod that has ended until a patch removes
   const ended = await cluster.client
     .pod('held')
     .until(({ status }) => status?.containerStatuses?.[0]?.state?.terminated !== undefined, WITHIN);
-  // kubectl shows what has ended as ended, and only what still runs as Terminating.
+  // As in kubectl, a terminated pod shows its final status, and only a running pod shows Terminating.
   expect(ended.metadata.deletionTimestamp).toBeDefined();
   expect((await cluster.troupe('get', 'pod', 'held')).stdout).toMatch(/held +0\/1 +(Error|Completed)/);
   await cluster.client.patch('pods', 'default/held', { metadata: { finalizers: null } });
   await cluster.client.pod('held').untilGone(WITHIN);
 }, 60_000);
 
-test('held by a finalizer, a pod that is deleted with --force shows how it ended, too', async () => {
+test("a force-deleted pod with a finalizer also reports its terminated state", async () => {
   const pod = busybox('held-hard', ['sleep', '99'], { terminationGracePeriodSeconds: 600 });
   pod.metadata.finalizers = ['example.com/hold'];
   await cluster.client.create(pod);
@@ -131,7 +131,7 @@ test('held by a finalizer, a pod that is deleted with --force shows how it ended
   await cluster.client.pod('held-hard').untilGone(WITHIN);
 }, 60_000);
 
-test('--force takes a pod away at once, and nothing of it stays on the machine', async () => {
+test("--force deletes a pod immediately and leaves nothing on the machine", async () => {
   const stubborn = ['sh', '-c', 'trap "" TERM; while true; do sleep 1; done'];
   await cluster.client.create(busybox('stuck', stubborn, { terminationGracePeriodSeconds: 600 }));
   await running('stuck');

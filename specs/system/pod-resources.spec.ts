@@ -1,5 +1,4 @@
-// Requests and limits on a real containerd: what reaches the kernel, what users see of memory that runs out, of use,
-// and of local storage.
+// Requests and limits on a real containerd: cgroup settings, OOM kills, usage metrics and ephemeral storage.
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
@@ -16,7 +15,7 @@ let cluster: RealCluster;
 
 beforeAll(async () => {
   cluster = await startRealCluster({ runtime: 'containerd', flags: ['--pod-max-pids', '200'] });
-  // Looked at by the last test: the runtime measures a container's layer every ten seconds.
+  // Started early for the last test, since the runtime measures a container's writable layer only every ten seconds.
   const writer = 'dd if=/dev/zero of=/big bs=1M count=3; sleep 600';
   const resources = { limits: { 'ephemeral-storage': '1Mi' } };
   await cluster.client.create(podOf('writer', writer, { container: { resources } }));
@@ -29,7 +28,7 @@ afterAll(async () => {
 const running = ({ status }: Pod) => status?.phase === 'Running';
 const groupOf = ({ metadata }: Pod) => `${namesOf(cluster.directory).cgroupRoot}/pod${metadata.uid}`;
 
-/** A file of the control group of a pod's container, version 1. */
+/** Reads a number from a cgroup v1 file of the pod's container. */
 async function fileOf(pod: Pod, name: string): Promise<number> {
   const id = pod.status!.containerStatuses![0]!.containerID!.replace('containerd://', '');
   for (const folder of await cgroupFolders(`${groupOf(pod)}/${id}`)) {
@@ -39,7 +38,7 @@ async function fileOf(pod: Pod, name: string): Promise<number> {
   throw new Error(`no control group of ${id} has ${name}`);
 }
 
-test('requests and limits reach the control groups of the container and of the pod', async () => {
+test("requests and limits are applied to the cgroups of the container and the pod", async () => {
   const resources = { requests: { cpu: '100m', memory: '16Mi' }, limits: { cpu: '250m', memory: '48Mi' } };
   await cluster.client.create(podOf('bounded', 'sleep 600', { container: { resources } }));
   await cluster.client.create(podOf('free', 'sleep 600'));
@@ -73,13 +72,13 @@ test('requests and limits reach the control groups of the container and of the p
   });
 }, 60_000);
 
-test('whom the kernel kills first', async () => {
+test("sets oom_score_adj according to the QoS class", async () => {
   const adjust = 'cat /proc/self/oom_score_adj';
   const node = (await cluster.client.get('nodes', 'n1')) as Node;
   const memory = bytesOf(node.status!.capacity!.memory!);
   const asked = Math.floor(memory / 20);
   const pid = await cluster.pidOf('containerd');
-  // Without the right to lower it, nobody gets less than containerd itself has, or its shims, which have one more.
+  // Without permission to lower the score, it cannot go below that of containerd, or of its shims, which is one higher.
   const least = Number(await readFile(`/proc/${pid}/oom_score_adj`, 'utf8'));
   const exact = { limits: { cpu: '100m', memory: '32Mi' } };
   const [bestEffort, burstable, guaranteed] = await Promise.all([
@@ -95,7 +94,7 @@ test('whom the kernel kills first', async () => {
   expect(Number(guaranteed)).toBeLessThanOrEqual(Math.max(-997, least + 1));
 }, 60_000);
 
-test('a container that takes more memory than it may is OOMKilled, and started again by its policy', async () => {
+test("a container over its memory limit is OOMKilled, and restarted according to its restartPolicy", async () => {
   const greedy = 'x=$(head -c 67108864 /dev/zero | tr "\\0" x); echo done; sleep 600';
   const resources = { limits: { memory: '32Mi' } };
   await cluster.client.create(podOf('once', greedy, { container: { resources } }));
@@ -112,7 +111,7 @@ test('a container that takes more memory than it may is OOMKilled, and started a
   await cluster.client.pod('again').delete({ gracePeriodSeconds: 0 });
 }, 60_000);
 
-test('top shows what is used, as a table and as metrics', async () => {
+test("top reports resource usage as a table and as metrics objects", async () => {
   const resources = { limits: { cpu: '200m', memory: '64Mi' } };
   await cluster.client.create(podOf('busy', 'while :; do :; done', { container: { resources } }));
   await cluster.client.pod('busy').until(running);
@@ -122,7 +121,7 @@ test('top shows what is used, as a table and as metrics', async () => {
   expect(header!.split(/ +/)).toEqual(['POD', 'NAME', 'CPU(cores)', 'MEMORY(bytes)']);
   const [pod, container, cpu, memory] = row!.split(/ +/);
   expect([pod, container]).toEqual(['busy', 'main']);
-  // The quota is 200m; on a machine that is busy otherwise it gets less.
+  // The quota is 200m. On a busy machine the container gets less.
   expect(Number.parseInt(cpu!, 10)).toBeGreaterThan(20);
   expect(Number.parseInt(cpu!, 10)).toBeLessThan(260);
   expect(memory).toMatch(/^\d+Mi$/);
@@ -138,7 +137,7 @@ test('top shows what is used, as a table and as metrics', async () => {
   await cluster.client.pod('busy').delete({ gracePeriodSeconds: 0 });
 }, 60_000);
 
-test('a container that was started again is shown once', async () => {
+test("metrics list a restarted container only once", async () => {
   const script = 'if [ -e /d/x ]; then sleep 600; fi; touch /d/x; exit 1';
   const volume = { container: { volumeMounts: [{ name: 'd', mountPath: '/d' }] } };
   const spec = { restartPolicy: 'Always', volumes: [{ name: 'd', emptyDir: {} }] };
@@ -147,7 +146,7 @@ test('a container that was started again is shown once', async () => {
     const [main] = status?.containerStatuses ?? [];
     return main?.restartCount === 1 && main.ready;
   });
-  // What was measured last may be older than the pod.
+  // The latest sample may be older than the pod.
   const items = await until('it is measured', async () => {
     const usage = await cluster.client.usage('pods', { name: 'default/restarted' });
     return usage.items.length > 0 ? usage.items : undefined;
@@ -158,7 +157,7 @@ test('a container that was started again is shown once', async () => {
   await cluster.client.pod('restarted').delete({ gracePeriodSeconds: 0 });
 }, 60_000);
 
-test('what only other machines have is waited for', async () => {
+test("a pod that requests an extended resource that no node has is Unschedulable", async () => {
   const resources = { limits: { 'example.com/gpu': '1' } };
   await cluster.client.create(podOf('special', 'true', { container: { resources } }));
   const scheduled = ({ status }: Pod) => status?.conditions?.find(({ type }) => type === 'PodScheduled');
@@ -172,7 +171,7 @@ test('what only other machines have is waited for', async () => {
   });
 }, 60_000);
 
-test('a pod that writes more to its own layer than it may is evicted', async () => {
+test("a pod whose writable layer exceeds its ephemeral-storage limit is evicted", async () => {
   const pod = await cluster.client.pod('writer').until(hasEnded, { withinMs: 60_000 });
   expect(pod.status).toMatchObject({
     phase: 'Failed',

@@ -1,4 +1,4 @@
-// Everything of securityContext on a real containerd: what a container finds itself to be and to be allowed.
+// All securityContext fields on a real containerd, observed from inside the container.
 import { readlinkSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -28,7 +28,7 @@ afterAll(async () => {
   expect(await cluster.remove()).toEqual([]);
 }, 60_000);
 
-/** busybox, with a user's name. */
+/** Pushes a busybox image whose user is given by name. */
 async function pushUserImage(url: string): Promise<void> {
   const directory = await mkdtemp('/tmp/troupe-image-');
   try {
@@ -42,7 +42,10 @@ async function pushUserImage(url: string): Promise<void> {
 }
 
 let pods = 0;
-/** `security`: the container's; `more.spec.securityContext`: the pod's. */
+/**
+ * Runs a script in a new pod and returns its output. `security` is the container's securityContext, and
+ * `more.spec.securityContext` is the pod's.
+ */
 function tell(script: string, security: object = {}, more: Saying = {}): Promise<string> {
   pods += 1;
   const container = { securityContext: security, ...more.container };
@@ -52,7 +55,7 @@ function tell(script: string, security: object = {}, more: Saying = {}): Promise
 const status = (field: string) => `grep ^${field}: /proc/self/status | cut -f2`;
 const IDS = 'echo $(id -u) $(id -g) $(id -G)';
 
-test('users and groups, by number, by the image, and a group alone', async () => {
+test("sets user and groups from numeric IDs, from the image, and from runAsGroup alone", async () => {
   const spec = { securityContext: { supplementalGroups: [3_000], fsGroup: 4_000 } };
   const [numbers, group, named, namedGroup] = await Promise.all([
     tell(IDS, { runAsUser: 1_000, runAsGroup: 2_000 }, { spec }),
@@ -66,7 +69,7 @@ test('users and groups, by number, by the image, and a group alone', async () =>
   expect(namedGroup).toMatch(/^33 2000/);
 }, 60_000);
 
-test('runAsNonRoot refuses root and what cannot be told, and lets others run', async () => {
+test("runAsNonRoot rejects root and non-numeric users, and runs other users", async () => {
   const refused = async (name: string, security: object, container: object = {}) => {
     await cluster.client.create(podOf(name, IDS, { container: { securityContext: security, ...container } }));
     const pod = await cluster.client.pod(name).until((one) => waitingOf(one)?.message !== undefined);
@@ -93,11 +96,11 @@ test('runAsNonRoot refuses root and what cannot be told, and lets others run', a
   expect(other).toMatch(/^65534/);
 }, 60_000);
 
-test('a root file system that is read-only', async () => {
+test("readOnlyRootFilesystem makes the root file system read-only", async () => {
   expect(await tell('touch /x 2>&1', { readOnlyRootFilesystem: true })).toContain('Read-only file system');
 }, 60_000);
 
-test('capabilities added and dropped, with and without their prefix; privilege', async () => {
+test("adds and drops capabilities, with or without the CAP_ prefix, and runs privileged containers", async () => {
   const [none, few, standard, privileged] = await Promise.all([
     tell(status('CapEff'), { capabilities: { drop: ['ALL'] } }),
     tell(status('CapEff'), { capabilities: { drop: ['ALL'], add: ['CAP_CHOWN', 'NET_BIND_SERVICE'] } }),
@@ -114,7 +117,7 @@ test('capabilities added and dropped, with and without their prefix; privilege',
   expect([seccomp, devices]).toEqual(['0', 'devices']);
 }, 60_000);
 
-test('seccomp: the default, none, and a profile of the node', async () => {
+test("applies the RuntimeDefault, Unconfined and Localhost seccomp profiles", async () => {
   const profile = (type: string, localhostProfile?: string) => ({
     seccompProfile: { type, localhostProfile },
   });
@@ -146,7 +149,7 @@ test('seccomp: the default, none, and a profile of the node', async () => {
   });
 }, 60_000);
 
-test('no new privileges where escalation is not allowed', async () => {
+test("allowPrivilegeEscalation: false sets no_new_privs", async () => {
   const [off, on] = await Promise.all([
     tell(status('NoNewPrivs'), { allowPrivilegeEscalation: false }),
     tell(status('NoNewPrivs')),
@@ -154,7 +157,7 @@ test('no new privileges where escalation is not allowed', async () => {
   expect([off, on]).toEqual(['1', '0']);
 }, 60_000);
 
-test('what tells about the machine is masked, and what changes it is read-only', async () => {
+test("masks sensitive /proc and /sys paths and makes /proc/sys read-only, unless privileged", async () => {
   const script = 'wc -c < /proc/interrupts; echo 1 > /proc/sys/kernel/panic; ls /sys/firmware | wc -l';
   const [masked, privileged] = await Promise.all([
     tell(`(${script}) 2>&1`),
@@ -164,7 +167,7 @@ test('what tells about the machine is masked, and what changes it is read-only',
   expect(privileged).toBe('0');
 }, 60_000);
 
-test('sysctls: safe ones are set, unsafe ones refuse the pod', async () => {
+test("sets safe sysctls, and rejects a pod with an unsafe one", async () => {
   const sysctls = (name: string, value: string) => ({
     spec: { securityContext: { sysctls: [{ name, value }] } },
   });
@@ -182,7 +185,7 @@ test('sysctls: safe ones are set, unsafe ones refuse the pod', async () => {
   });
 }, 60_000);
 
-test("the node's processes and its shared memory, when asked for", async () => {
+test("hostPID and hostIPC share the node's PID and IPC namespaces", async () => {
   const own = readlinkSync('/proc/self/ns/ipc');
   const [pid, ipc, neither] = await Promise.all([
     tell('readlink /proc/self/ns/pid', {}, { spec: { hostPID: true } }),

@@ -1,5 +1,5 @@
-// Volumes of pods on a real containerd, as containers see them: shared, bounded, read-only, current; pinned parts that
-// nobody gets out of; last words; and nothing left afterwards. One cluster for all.
+// Pod volumes on a real containerd, as containers see them: sharing, size limits, read-only mounts, updates, subPath
+// confinement, termination messages and cleanup. All tests share one cluster.
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -31,7 +31,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-/** A container that runs a script whose last words are what it writes to its termination log. */
+/** A container that runs a shell script. Scripts report their results in the termination log. */
 const script = (name: string, text: string, more: object = {}) => ({
   name,
   image: 'busybox',
@@ -66,7 +66,7 @@ async function gone(name: string): Promise<void> {
   await cluster.client.pod(name).untilGone(WITHIN);
 }
 
-/** Runs the pod to its end and takes it away. */
+/** Runs the pod to completion, deletes it, and returns its final state. */
 async function ran(pod: KubeObject): Promise<Pod> {
   const { name } = pod.metadata;
   await cluster.client.create(pod);
@@ -75,7 +75,7 @@ async function ran(pod: KubeObject): Promise<Pod> {
   return result;
 }
 
-/** A file as the first container that has it sees it. */
+/** Reads a file in the first of the pod's containers that has it. */
 async function seen(uid: string, file: string): Promise<string | undefined> {
   for (const pid of await containerPids(cluster.directory, uid)) {
     const text = await readFile(`/proc/${pid}/root${file}`, 'utf8').catch(() => undefined);
@@ -88,7 +88,7 @@ async function described(name: string): Promise<string> {
   return (await cluster.troupe('describe', 'pod', name)).stdout;
 }
 
-/** What all pods have left: mounts below the node's volumes, and their folders. */
+/** The mounts and pod directories that remain below the node's volumes directory. */
 async function left(): Promise<string[]> {
   const mounts = (await mountsBelow(volumesFolder)).map((point) => point.slice(volumesFolder.length));
   const folders = await Promise.all(
@@ -97,7 +97,7 @@ async function left(): Promise<string[]> {
   return [...mounts.filter((point) => point !== '' && point !== '/memory'), ...folders.flat()];
 }
 
-/** A pod that is deleted without grace is gone from the cluster before it is gone from its node. */
+/** Waits for the cleanup, since a force-deleted pod leaves the API before the node has removed it. */
 async function nothingLeft(): Promise<void> {
   let found: string[] = [];
   await until(
@@ -111,7 +111,7 @@ async function nothingLeft(): Promise<void> {
 }
 
 test.each(['crun', 'runc'])(
-  '%s: two containers share an emptyDir; memory is bounded; read-only is',
+  "%s: two containers share an emptyDir, and its memory sizeLimit and readOnly are enforced",
   async (runtime) => {
     await made('ConfigMap', 'plain', { a: '1' });
     const volumeMounts = [
@@ -146,7 +146,7 @@ test.each(['crun', 'runc'])(
   60_000,
 );
 
-test('a Secret has its modes and the pod’s group, is readable to its user, and lies on no disk', async () => {
+test("a Secret volume has its file modes and fsGroup, is readable by the pod's user, and is on tmpfs", async () => {
   await made('Secret', 'key', { token: 's3cr3t', other: 'x' });
   const look = 'cat token; echo; stat -L -c "%a %u %g" token other .';
   const use = 'cd /data; echo mine > f; stat -c "%a %u %g" . f; id -G; stat -f -c %T /key';
@@ -194,7 +194,7 @@ test('a Secret has its modes and the pod’s group, is readable to its user, and
   ]);
 }, 60_000);
 
-test('hostPath: each type, good and bad, in words', async () => {
+test("hostPath mounts each type, and reports FailedMount when the type check fails", async () => {
   const at = (name: string) => path.join(hostFolder, name);
   await mkdir(at('dir'));
   await writeFile(at('file'), 'of the machine');
@@ -259,7 +259,7 @@ test('hostPath: each type, good and bad, in words', async () => {
   expect(existsSync(at('dir/here'))).toBe(true);
 }, 60_000);
 
-test('a changed ConfigMap reaches the files whole, soon, and parts of it never', async () => {
+test("a ConfigMap update reaches its files atomically, and never reaches subPath mounts", async () => {
   await made('ConfigMap', 'live', { a: '0', b: '0' });
   const watch =
     'while :; do cd /cfg/..data && a=$(cat a) && b=$(cat b) && [ "$a" != "$b" ] && echo "half: $a $b" >> /out/half; done 2> /dev/null';
@@ -297,7 +297,7 @@ test('a changed ConfigMap reaches the files whole, soon, and parts of it never',
   await nothingLeft();
 }, 60_000);
 
-test('a label that is patched reaches its file', async () => {
+test("a label change updates its downwardAPI file", async () => {
   const items = [{ path: 'labels', fieldRef: { fieldPath: 'metadata.labels' } }];
   const main = script('main', SLEEP, { volumeMounts: [{ name: 'self', mountPath: '/self' }] });
   const spec = { volumes: [{ name: 'self', downwardAPI: { items } }] };
@@ -313,7 +313,7 @@ test('a label that is patched reaches its file', async () => {
   await gone('labelled');
 }, 60_000);
 
-test('what is missing is waited for; optional sources may be; projected ones and fields come together', async () => {
+test("a projected volume waits for a missing source, skips an optional one, and combines all sources", async () => {
   const sources = [
     { configMap: { name: 'later', items: [{ key: 'a', path: 'deep/a' }] } },
     { secret: { name: 'never', optional: true } },
@@ -359,7 +359,7 @@ test('what is missing is waited for; optional sources may be; projected ones and
   await gone('projected');
 }, 60_000);
 
-test('a container cannot lead its next mount out of a volume', async () => {
+test("a container cannot use a symlink to make a subPath escape its volume", async () => {
   await writeFile(path.join(hostFolder, 'precious'), 'hands off');
   const mount = { name: 'd', mountPath: '/d' };
   const trap = script(
@@ -396,7 +396,7 @@ test('a container cannot lead its next mount out of a volume', async () => {
   await nothingLeft();
 }, 60_000);
 
-test('last words: the file a container names, or the end of its log', async () => {
+test("the termination message comes from terminationMessagePath or the end of the log", async () => {
   const file = script('file', 'echo mine > /tmp/words; exit 3', { terminationMessagePath: '/tmp/words' });
   const log = script('log', 'echo first; echo last; exit 4', {
     terminationMessagePolicy: 'FallbackToLogsOnError',
@@ -410,11 +410,11 @@ test('last words: the file a container names, or the end of its log', async () =
   ]);
 }, 60_000);
 
-test('mounts made by a privileged container are seen where that is asked for, and go with the pod', async () => {
+test("a privileged container's mounts follow mountPropagation, and are removed with the pod", async () => {
   const volumeMounts = (mountPropagation: string) => [{ name: 'd', mountPath: '/d', mountPropagation }];
   const awaits = (file: string) => `while ! [ -e ${file} ]; do sleep 0.05; done`;
   const words = '{ cat /d/m/f || echo nothing; } > /dev/termination-log 2> /dev/null';
-  // The two are there before the mount is made.
+  // The other two containers are running before the mount is created.
   const make = 'mkdir /d/m && mount -t tmpfs none /d/m && echo through > /d/m/f && touch /d/made';
   const maker = script(
     'maker',
@@ -432,7 +432,7 @@ test('mounts made by a privileged container are seen where that is asked for, an
   await nothingLeft();
 }, 60_000);
 
-test('an emptyDir that holds more than it may gets its pod evicted', async () => {
+test("a pod is evicted when its emptyDir exceeds its sizeLimit", async () => {
   const fill = `dd if=/dev/zero of=/d/f bs=1M count=3; ${SLEEP}`;
   await cluster.client.create(
     podOf('full', [script('main', fill, { volumeMounts: [{ name: 'd', mountPath: '/d' }] })], {
@@ -446,7 +446,7 @@ test('an emptyDir that holds more than it may gets its pod evicted', async () =>
   await gone('full');
 }, 60_000);
 
-test('agent and containerd killed with -9: volumes go on, stay current, and leave nothing', async () => {
+test("volumes keep working and updating after kill -9 of the agent and containerd, and are cleaned up", async () => {
   await made('ConfigMap', 'kept', { a: '1' });
   const main = script(
     'main',
@@ -482,7 +482,7 @@ test('agent and containerd killed with -9: volumes go on, stay current, and leav
     .until((one) => running(one) && one.status!.containerStatuses![0]!.restartCount === 1, WITHIN);
   expect(await seen(metadata.uid!, '/memory/runs')).toBe('run\nrun\n');
   expect(await seen(metadata.uid!, '/cfg/a')).toBe('2');
-  // Killed in the middle of the removal, too.
+  // Also kills the agent during the teardown.
   await cluster.client.pod('kept').delete({ gracePeriodSeconds: 1 });
   await cluster.kill('node');
   await cluster.client.pod('kept').untilGone(WITHIN);

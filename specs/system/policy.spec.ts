@@ -106,7 +106,7 @@ test("a consumer's backlog scales its workers to zero and back; unacknowledged m
       behavior: { scaleDown: { stabilizationWindowSeconds: 0 } },
     },
   });
-  // A change of the spec saves waiting for the next period.
+  // A spec change triggers a reconcile without waiting for the next period.
   const readNow = () => autoscalers().patch('worker', { spec: { maxReplicas: ++maxReplicas } });
   await until('the missing stream is reported', async () =>
     (await autoscalers().get('worker')).status?.conditions?.find(({ message }) =>

@@ -1,4 +1,4 @@
-// The stand-in for the public registries, with the real docker-registry and Debian's real packages.
+// The local replacement for public registries, with the real docker-registry and Debian's real packages.
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
@@ -68,7 +68,7 @@ test('three images are served with the right digests, and nothing is left after 
   expect(await readdir(directory)).toEqual(['cache']);
 }, 180_000);
 
-// A second stand-in beside the first: its own port, the same nginx, nothing built.
+// A second registry next to the first has its own port, serves the same nginx image, and builds nothing.
 async function cachedRun(cache: string, nginxDigest: string): Promise<void> {
   const lines: string[] = [];
   const second = await serveDebianImages({ directory, cache, progress: (line) => lines.push(line) });
@@ -80,7 +80,7 @@ async function cachedRun(cache: string, nginxDigest: string): Promise<void> {
   }
 }
 
-test('a registry listens on loopback only and its process ends with stop', async () => {
+test("a registry listens only on loopback, and stop terminates its process", async () => {
   const registry = await startRegistry({ directory: join(directory, 'one') });
   const sockets = (await run('ss', ['-Hltn', `sport = :${registry.port}`])).stdout.trim().split('\n');
   await registry.stop();
@@ -88,7 +88,7 @@ test('a registry listens on loopback only and its process ends with stop', async
   expect(existsSync(`/proc/${registry.pid}`)).toBe(false);
 });
 
-test('a port that is taken is an error that names the reason', async () => {
+test("a port that is in use causes an error with the reason", async () => {
   const first = await startRegistry({ directory: join(directory, 'one') });
   try {
     const second = startRegistry({ directory: join(directory, 'two'), port: first.port });
@@ -99,7 +99,7 @@ test('a port that is taken is an error that names the reason', async () => {
   }
 });
 
-test('only what answers like a registry counts as one', async () => {
+test("the reachability check accepts a registry and rejects a captive portal", async () => {
   const registry = await startRegistry({ directory: join(directory, 'one') });
   const portal = await listen();
   try {

@@ -1,4 +1,4 @@
-// Compaction on real servers: what is left on disk, account quotas, and buckets that deny deletes.
+// Compaction on real servers: erasure from disk, account quotas, and buckets that deny deletes.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -56,7 +56,7 @@ async function eventually(check: () => unknown): Promise<unknown> {
 describe.each([
   ['nats', process.env],
   ['newer nats', newerServer],
-])('%s', (_name, environment) => {
+])("compaction on %s", (_name, environment) => {
   test('replaced and deleted Secret values are erased from disk', async () => {
     const { open, isOnDisk } = await startServer(environment);
     const { cluster } = await open();
@@ -70,7 +70,7 @@ describe.each([
     expect(await codeOf(cluster.get('secrets', 'a', { resourceVersion }))).toBe('GONE');
   });
 
-  test('churn of four times the account quota is accepted, and a new host sees only what is left', async () => {
+  test("accepts churn of four times the account quota, and a new host sees only the remaining objects", async () => {
     const { open } = await startServer(environment);
     const { cluster, bucket } = await open();
     const kept = await cluster.create(configMapOf('kept', 'value'));

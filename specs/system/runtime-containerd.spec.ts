@@ -1,4 +1,5 @@
-// What only the real side has: a private containerd that outlives its agent and leaves nothing behind, however it ends.
+// Behaviour that only the real runtime has: a private containerd that outlives its agent, and is cleaned up completely
+// however it exits.
 import { spawn } from 'node:child_process';
 import { mkdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -44,13 +45,16 @@ async function runSleeper(real: RealRuntime, name: string, hostPort?: number): P
   return id;
 }
 
-/** As on a machine where the task took longer to be deleted than containerd waits. */
+/**
+ * Deletes the OCI runtime's state for a sandbox, as happens when deleting a task takes longer than containerd's
+ * timeout.
+ */
 async function forget(real: RealRuntime, sandbox: string): Promise<void> {
   const [program, ...words] = real.containerd.enter(['rm', '-r', `/run/containerd/runc/k8s.io/${sandbox}`]);
   expect(await runProgram(program!, words)).toMatchObject({ exitCode: 0, stderr: '' });
 }
 
-/** portmap's chains stay only as long as some node of this machine has a port in use. */
+/** portmap's chains exist only while some node on this machine uses a host port. */
 async function expectNoIdleChains(): Promise<void> {
   const rules = await natRules();
   expect(rules.includes('-N CNI-HOSTPORT-DNAT')).toBe(rules.includes('-A CNI-HOSTPORT-DNAT'));
@@ -59,7 +63,7 @@ async function expectNoIdleChains(): Promise<void> {
 const natRules = async () => (await runProgram('iptables', ['-w', '-t', 'nat', '-S'])).stdout;
 
 test(
-  'a sandbox that the OCI runtime has forgotten can be stopped and removed all the same',
+  "a sandbox whose OCI runtime state is lost can still be stopped and removed",
   async () => {
     const real = await startRealRuntime();
     try {
@@ -87,7 +91,7 @@ test(
 );
 
 test(
-  'a shim that serves no sandbox is ended, one that serves some is not',
+  "terminates a shim without a sandbox, and keeps shims that have one",
   async () => {
     const real = await startRealRuntime();
     const ending = new AbortController();
@@ -115,7 +119,7 @@ test(
 );
 
 test(
-  'it is adopted by the agent that comes next, and has a session and a mount namespace of its own',
+  "containerd has its own session and mount namespace, and the next agent adopts it",
   async () => {
     const real = await startRealRuntime();
     try {
@@ -153,7 +157,7 @@ test(
 );
 
 test(
-  'removal after kill -9, with a pod that has a host port and processes of its own',
+  "cleanup after kill -9 removes a pod with a host port and child processes",
   async () => {
     const real = await startRealRuntime();
     try {
@@ -171,7 +175,7 @@ test(
 );
 
 test(
-  'removal by force, when containerd cannot be started any more',
+  "cleanup is forced when containerd can no longer start",
   async () => {
     const real = await startRealRuntime();
     try {
@@ -187,7 +191,7 @@ test(
 );
 
 test(
-  'a containerd that does not start tells its last words; a path that is too long is refused',
+  "a failed containerd start reports its last log lines, and a too long path is rejected",
   async () => {
     const clock = systemClock();
     const long = path.join('/tmp', 'a'.repeat(100));
@@ -200,7 +204,7 @@ test(
     const real = await startRealRuntime();
     try {
       await real.kill();
-      // Its state cannot be a file.
+      // containerd fails if its state directory is a file.
       await runProgram('rm', ['-rf', path.join(real.containerdDirectory, 'state')]);
       await writeFile(path.join(real.containerdDirectory, 'state'), '');
       await expect(real.revive()).rejects.toMatchObject({
@@ -215,7 +219,7 @@ test(
 );
 
 test(
-  'a full disk is told as such, and nothing is lost by it',
+  "reports a full disk as diskFull, and works again once there is space",
   async () => {
     const mebibyte = 1024 * 1024;
     const real = await startRealRuntime({ diskBytes: 2 * mebibyte });
@@ -243,7 +247,7 @@ test(
 );
 
 test(
-  'what is asked of sandbox and container arrives there',
+  "applies the sandbox and container configuration",
   async () => {
     const real = await startRealRuntime();
     try {
@@ -296,7 +300,7 @@ test(
       expect(await shell('grep -E "CapBnd|NoNewPrivs|Seccomp:" /proc/self/status | tr "\\t" " "')).toBe(
         'CapBnd: 0000000000000000\nNoNewPrivs: 1\nSeccomp: 2',
       );
-      // Its process namespace is its own: the pause process is not in it.
+      // The container has its own PID namespace, without the pause process.
       expect(await shell('cat /proc/1/comm')).toBe('sleep');
       const log = await readFile(path.join(config.logDirectory, 'main/0.log'), 'utf8');
       expect(
@@ -312,7 +316,7 @@ test(
   BOUND_MS,
 );
 
-test('removing control groups never touches the root, and what is gone is gone', async () => {
+test("removeCgroup rejects the root cgroup and ignores a missing one", async () => {
   await expect(removeCgroup('/')).rejects.toThrow('root control group');
   await expect(removeCgroup('/../..')).rejects.toThrow('root control group');
   await removeCgroup('/troupe-nosuch/group');

@@ -1,6 +1,6 @@
-// An agent that is killed after any step between a claim and the mount, and on the way back: whoever comes after it
-// finds the data, and in the end nothing is mounted, taken or left. So it is with volumes that the machine makes, and with
-// those of a real CSI driver, which goes on. Real mounts and loop devices, so it needs root.
+// Kills the agent after each step of a volume's setup and teardown. The next agent must find the data, and no mount,
+// loop device or file may leak. Covers the node's own loop volumes and a real CSI driver that keeps running. Needs root
+// for the mounts and loop devices.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFile, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
@@ -23,7 +23,7 @@ const DRIVER = 'csi-loop.troupe.dev';
 
 const DELETED = 'DeleteVolume';
 
-/** All that is done for a volume, in order; what the pod writes lies between the way there and the way back. */
+/** The steps for a volume, in order. `written` is the pod's write, between setup and teardown. */
 const STEPS: Readonly<Record<string, readonly string[]>> = {
   [LOOP]: [
     ...['mkfs.ext4', 'fallocate', 'write', 'volume.attach', 'write'],
@@ -50,7 +50,7 @@ afterEach(async () => {
   await rm(root, { recursive: true });
 });
 
-/** Resolves to the signal that ended the agent. */
+/** Resolves to the signal that terminated the agent. */
 async function runUntil(step: number, provisioner: string): Promise<string | null> {
   const args = [HOOK, SCRIPT, 'run', root, String(step), provisioner];
   agent = spawn(process.execPath, args, { stdio: 'inherit' });
@@ -63,7 +63,7 @@ async function stepsTaken(): Promise<string[]> {
   return (await readFile(join(root, 'steps'), 'utf8').catch(() => '')).split('\n').filter(Boolean);
 }
 
-/** What the machine has of the volume beside its data. */
+/** The volume's remaining mounts and loop devices. */
 async function taken(): Promise<string[]> {
   const mounts = (await mountsBelow(root)).filter((point) => /\/(claims|staged)\//.test(point));
   const { stdout } = await runProgram('losetup', ['--noheadings', '--output', 'BACK-FILE']);
@@ -83,7 +83,7 @@ async function killedAfter(count: number, provisioner: string): Promise<void> {
     readFile(join(volumes.absolute(`claims/${pod}/data`), 'file'), 'utf8').catch(() => undefined);
   const wasWritten = steps.includes('written');
   const isKept = wasWritten && !steps.includes(DELETED);
-  // Its pod is still to run, or to end.
+  // The pod has yet to run or to terminate.
   if (!wasWritten) await storage.attach(attachment('first', volume));
   await storage.release('first');
   await storage.attach(attachment('second', volume));
@@ -97,7 +97,7 @@ async function killedAfter(count: number, provisioner: string): Promise<void> {
 const numbered = (provisioner: string) =>
   STEPS[provisioner]!.map((step, index) => [index + 1, step] as const);
 
-test.each(numbered(LOOP))('killed after step %i, %s', async (count) => {
+test.each(numbered(LOOP))("recovers when the agent is killed after step %i, %s", async (count) => {
   await killedAfter(count, LOOP);
   expect(await readdir(join(root, 'persistent/loop'))).toEqual([]);
 });
@@ -112,7 +112,7 @@ describe('with a CSI driver', () => {
     await mkdir(registry);
     const args = [HOOK, EXAMPLE, '--data', data, '--registry', registry, '--node', 'n1'];
     driver = spawn(process.execPath, args, { stdio: 'inherit' });
-    // It registers when all else of it is there.
+    // The driver registers last, once it is ready to serve.
     await until('the driver registers', async () => (await readdir(registry)).length > 0 || undefined);
   });
   afterAll(async () => {
@@ -121,7 +121,7 @@ describe('with a CSI driver', () => {
     await rm(places, { recursive: true });
   });
 
-  /** The agent dies when the driver has taken the step of this number, before it hears of that. */
+  /** Kills the agent after the driver has completed the step with this number, before the agent gets the reply. */
   async function relayUntil(last: number): Promise<() => void> {
     const registry = join(root, 'registry');
     await mkdir(registry);
@@ -137,7 +137,7 @@ describe('with a CSI driver', () => {
     });
   }
 
-  test.each(numbered(DRIVER))('killed after step %i, %s', async (count) => {
+  test.each(numbered(DRIVER))("recovers when the agent is killed after step %i, %s", async (count) => {
     const end = await relayUntil(count);
     try {
       await killedAfter(count, DRIVER);

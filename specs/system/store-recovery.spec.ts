@@ -1,4 +1,4 @@
-// Damage detection, snapshots, restore and encryption on real nats-servers: the machine's own and the newer one.
+// Damage detection, snapshots, restore and encryption on real nats-servers: the installed version and the newer one.
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -32,7 +32,7 @@ async function serve<T>(work: Work<T>, end: 'stop' | 'kill' = 'stop'): Promise<T
   ).finally(() => server[end]());
 }
 
-/** Stores the cluster record and 300 others, under a recorder. */
+/** Stores the cluster record and 300 others while a CheckpointRecorder runs. */
 function fill(end: 'stop' | 'kill' = 'stop'): Promise<Snapshot> {
   return serve(async (bucket, access, server) => {
     const recorder = new CheckpointRecorder(store, server, () => {});
@@ -52,7 +52,7 @@ function fill(end: 'stop' | 'kill' = 'stop'): Promise<Snapshot> {
 const read = () => serve(async (_, access) => (await takeSnapshot(access))!);
 const valuesOf = ({ records }: Snapshot) =>
   Object.fromEntries(records.map(({ key, value }) => [key, decode(value)]));
-/** With the filter that compaction uses. */
+/** Purges a key with the same filter that compaction uses. */
 const purge = ({ bus }: StoreAccess, key: string, keep = 0) =>
   bus.request('$JS.API.STREAM.PURGE.KV_troupe_spec', encode({ filter: `*.troupe_spec.${key}`, keep }), {
     timeoutMs: 10_000,
@@ -122,7 +122,7 @@ describe.each([
     expect((await read()).records.filter(({ revision }) => revision > 301)).toHaveLength(298);
   });
 
-  test.each(['plain', 'encrypted'])('compaction and kill -9 raise no alarm (%s)', async (mode) => {
+  test.each(['plain', 'encrypted'])("compaction followed by kill -9 is not reported as data loss (%s)", async (mode) => {
     if (mode === 'encrypted') await prepareStore(store, { encryptionKeyFile: newKey('key') });
     await fill('kill');
     for (let round = 0; round < 2; round += 1) {
@@ -193,7 +193,7 @@ describe.each([
     expect(Buffer.from(restored.value).toString()).toBe('{"object":{},"actor":{}}');
   });
 
-  test('the next start completes an interrupted restore and ends its server', async () => {
+  test("the next start completes an interrupted restore and stops its server", async () => {
     const backup = await fill();
     await writeBackup(join(store.directory, 'pending.backup'), backup);
     const left = await startNatsServer({

@@ -1,4 +1,4 @@
-// The stream of facts on real servers: replay, its limits, and its guarantee across crashes and restores.
+// The fact stream on real servers: replay, retention limits, and delivery across crashes and restores.
 import { loadSnapshot, takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { Client, type Fact, startCluster, startHost, TroupeError } from '../../index.ts';
 import { type HistoryServer, historyServer } from '../support/history.ts';
@@ -30,7 +30,7 @@ async function stored(client: Client, marker = 'end'): Promise<string[]> {
 describe.each([
   ['nats', process.env],
   ['newer nats', newerServer],
-])('%s', (_name, environment) => {
+])("stored facts on %s", (_name, environment) => {
   let server: HistoryServer;
   const jetStream = (verb: string, body = {}) =>
     server.request(`$JS.API.STREAM.${verb}.${STREAM}`, JSON.stringify(body));
@@ -115,7 +115,7 @@ describe.each([
     expect(await stored(client)).toEqual(['a created', 'b created']);
   });
 
-  test('it is off by default, stays on across a restore, and can be changed and turned off', async () => {
+  test("fact retention is off by default, stays on across a restore, and can be changed and turned off", async () => {
     let cluster = await server.open();
     const hasOutbox = async (name: string) => {
       await cluster.create(configMapOf(name, ''));
@@ -140,7 +140,7 @@ describe.each([
   });
 });
 
-test('bad limits and a cluster in memory are refused', async () => {
+test("rejects invalid limits, and fact retention on an in-memory cluster", async () => {
   await expect(startCluster({ factRetention: { maxAgeMs: 1 } })).rejects.toThrow('factRetention.maxAgeMs');
   await expect(startCluster({ factRetention: {} })).rejects.toThrow('JetStream');
 });

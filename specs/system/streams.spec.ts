@@ -1,4 +1,4 @@
-// Reaching into pods as a user does, with the compiled command, on a real containerd and a real nats-server.
+// exec, cp, port-forward and logs with the compiled CLI, on a real containerd and a real nats-server.
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import {
@@ -29,7 +29,7 @@ beforeAll(async () => {
   cluster = await startRealCluster({ runtime: 'containerd' });
   await cluster.client.create(busybox('web', ['sh', '-c', `${SERVER}; exec sleep 3600`]));
   await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 40_000 });
-  // Nobody tells the node that this client is gone; the last tests see what came of it.
+  // Kills a client without notifying the node. A later test checks that its command was terminated.
   const running = begin('exec', 'web', '--', 'sleep', '1234');
   await until('the command runs', async () => (await orphanLives()) || undefined);
   running.child.kill('SIGKILL');
@@ -48,7 +48,7 @@ interface Running {
   said: string;
 }
 
-/** The command, going on, with its standard input open. */
+/** Starts the CLI and leaves its stdin open. */
 function begin(...args: string[]): Running {
   const child = spawn(
     process.execPath,
@@ -82,33 +82,33 @@ async function exec(args: readonly string[], input: Uint8Array | string = '') {
   return { out: await running.out, code: await running.code, err: running.err };
 }
 
-/** Whether the command of a client that was killed runs on. */
+/** Whether the command of the killed client is still running. */
 async function orphanLives(): Promise<boolean> {
   const look = 'cat /proc/[0-9]*/cmdline | tr "\\0" " " | grep -q "[s]leep 1234"';
   return (await exec(['web', '--', 'sh', '-c', look])).code === 0;
 }
 
-test('the exit code of the command is that of exec', async () => {
+test("exec exits with the command's exit code", async () => {
   const { out, code, err } = await exec(['web', '--', 'sh', '-c', 'echo out; echo err >&2; exit 7']);
   expect([out.toString(), code, err]).toEqual(['out\n', 7, 'err\ncommand terminated with exit code 7\n']);
   expect(await exec(['web', '--', 'ls', '-d', '/'])).toMatchObject({ code: 0, err: '' });
 });
 
-test('what is piped in ends', async () => {
+test("exec forwards the end of stdin", async () => {
   const { out, code } = await exec(['-i', 'web', '--', 'wc', '-c'], 'abc\n');
   expect([out.toString(), code]).toEqual(['4\n', 0]);
 });
 
-test('20 MiB through a command and back are the same', async () => {
+test("20 MiB pass through a command unchanged", async () => {
   const much = randomBytes(20 * 1024 * 1024);
   const { out, code } = await exec(['-i', 'web', '--', 'cat'], much);
   expect([out.length, sha(out), code]).toEqual([much.length, sha(much), 0]);
 }, 60_000);
 
-/** A size reaches a command a moment after it was told, beside what is typed. */
+/** Polls for a terminal size, since a resize arrives asynchronously and separately from stdin. */
 const sized = (size: string) => `until stty size 2> /dev/null | grep '${size}'; do sleep 0.05; done`;
 
-test('a terminal has the size it is told, also later', async () => {
+test("a TTY gets its initial size and later resizes", async () => {
   const command = ['sh', '-c', `${sized('41 101')}; ${sized('33 99')}`];
   const remote = await cluster.client.exec('web', command, { stdin: true, tty: true });
   let said = '';
@@ -122,7 +122,7 @@ test('a terminal has the size it is told, also later', async () => {
   expect([/33 99/.test(said), await remote.exit]).toEqual([true, 0]);
 });
 
-test('on a terminal of its own, exec -it is as wide as that is, also later, and passes on the exit code', async () => {
+test("exec -it forwards the local terminal's size and resizes, and returns the exit code", async () => {
   const flag = join(place, 'narrower');
   const remote = `${sized('40 100')}; ${sized('31 91')}; exit 5`;
   const lines = [
@@ -130,7 +130,7 @@ test('on a terminal of its own, exec -it is as wide as that is, also later, and 
     `(until [ -e ${flag} ]; do sleep 0.05; done; stty -F /dev/tty rows 31 cols 91) &`,
     `exec ${process.execPath} ${MAIN} --context-file ${placeOf(cluster.directory).context} exec -it web -- sh -c "${remote}"`,
   ];
-  // script(1) gives the command a terminal and passes on its exit code.
+  // script(1) gives the command a terminal and forwards its exit code.
   const child = spawn('script', ['-qec', lines.join('\n'), '/dev/null'], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
@@ -144,7 +144,7 @@ test('on a terminal of its own, exec -it is as wide as that is, also later, and 
   expect([await ended, /31 91/.test(said)]).toEqual([5, true]);
 }, 60_000);
 
-test('what cannot be: no such pod, container, command; no command', async () => {
+test("exec reports an unknown pod, container or program, and a missing command", async () => {
   const failures = await Promise.all([
     exec(['nosuch', '--', 'true']),
     exec(['web', '-c', 'nosuch', '--', 'true']),
@@ -159,7 +159,7 @@ test('what cannot be: no such pod, container, command; no command', async () => 
   expect(none).toBe('error: you must specify at least one command for the container\n');
 }, 60_000);
 
-test('files and directories are copied both ways', async () => {
+test("cp copies files and directories in both directions", async () => {
   const source = join(place, 'tree');
   mkdirSync(join(source, 'deep'), { recursive: true });
   const much = randomBytes(5_000_000);
@@ -186,7 +186,7 @@ test('files and directories are copied both ways', async () => {
   expect([absent.code, absent.stderr]).toEqual([1, expect.stringContaining('nosuch')]);
 }, 60_000);
 
-test('a link out of what is copied is left out', async () => {
+test("cp skips a symlink that points outside the copied tree", async () => {
   await exec([
     'web',
     '--',
@@ -223,7 +223,7 @@ async function forward(pod: string, remote: number) {
   return { running, port };
 }
 
-test('ten connections at once through one forwarded port; a closed port is told', async () => {
+test("port-forward handles ten concurrent connections, and reports a closed port", async () => {
   const { running, port } = await forward('pod/web', 80);
   expect(await Promise.all(Array.from({ length: 10 }, () => page(port)))).toEqual(Array(10).fill('hello\n'));
   running.child.kill('SIGINT');
@@ -238,7 +238,7 @@ test('ten connections at once through one forwarded port; a closed port is told'
   await closed.running.code;
 });
 
-test('port-forward ends with the pod and says so', async () => {
+test("port-forward exits with an error when the pod is deleted", async () => {
   await cluster.client.create(busybox('brief', ['sh', '-c', `${SERVER}; exec sleep 3600`]));
   await cluster.client.pod('brief').until(({ status }) => status?.phase === 'Running', { withinMs: 30_000 });
   const { running } = await forward('brief', 80);
@@ -247,7 +247,7 @@ test('port-forward ends with the pod and says so', async () => {
   expect(running.err).toBe('error: lost connection to pod "brief": it was deleted\n');
 });
 
-test('a command does not outlive its client, even one killed with -9', async () => {
+test("a command is terminated when its client is killed with -9", async () => {
   await until('the command is gone', async () => !(await orphanLives()) || undefined, 25_000);
 }, 60_000);
 
@@ -255,7 +255,7 @@ function rssBytes(pid: number): number {
   return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]) * 1024;
 }
 
-test('a slow reader of a loud log costs the agent nothing, and holds up nobody', async () => {
+test("a slow reader of a large log neither grows the agent's memory nor blocks other readers", async () => {
   const loud = 'yes "a line of some length, well, of quite some length" | head -c 80000000; exec sleep 3600';
   await cluster.client.create(busybox('loud', ['sh', '-c', loud]));
   await cluster.client.pod('loud').until(({ status }) => status?.phase === 'Running', { withinMs: 30_000 });
@@ -274,7 +274,7 @@ test('a slow reader of a loud log costs the agent nothing, and holds up nobody',
   await cluster.client.delete('pods', 'loud', { gracePeriodSeconds: 0 });
 }, 60_000);
 
-test('with the agent killed in the middle, the client says so and ends', async () => {
+test("exec and logs exit with an error when the agent is killed", async () => {
   const logs = begin('logs', '-f', 'web');
   const command = begin('exec', 'web', '--', 'sh', '-c', 'echo begun; sleep 1235');
   await until('the command runs', () => /begun/.test(command.said) || undefined);

@@ -1,4 +1,4 @@
-// Every example does what its first line says, applied as a user applies it, on a real containerd.
+// Applies each example with the CLI on a real containerd, and checks the behaviour that its first line describes.
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -9,9 +9,9 @@ const WITHIN = { withinMs: 45_000 };
 
 interface Example {
   readonly shows: (pod: Pod) => boolean;
-  /** What `logs` prints then, by container. */
+  /** The expected output of `logs`, by container. */
   readonly logs?: Readonly<Record<string, string>>;
-  /** Objects applied beside the pod. */
+  /** Other objects that the manifest creates. */
   readonly beside?: readonly string[];
 }
 
@@ -53,14 +53,14 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-test('each example is tried here, except those that the demo and custom-kinds apply', () => {
+test("every example is covered, except those that the demo and custom-kinds specs apply", () => {
   const manifests = readdirSync(FOLDER).filter((file) => file.endsWith('.yaml'));
   const names = manifests.map((file) => file.replace('.yaml', ''));
   expect(names.sort()).toEqual([...Object.keys(EXAMPLES), 'nginx-pod', 'widget-crd'].sort());
 });
 
 test.each(Object.entries(EXAMPLES))(
-  '%s',
+  "the example %s behaves as described",
   async (name, { shows, logs = {}, beside = [] }) => {
     const file = path.join(FOLDER, `${name}.yaml`);
     const made = [...beside, `pod/${name}`];

@@ -1,5 +1,6 @@
-// Services as a user has them on one machine: ranges and pool by flags of `up`, made by `expose` and `create service`,
-// reached at their addresses, by `port-forward svc/` and as a subject of NATS; a host that says other ranges is not let in.
+// Services on a single machine. Flags of `up` set the ranges and the load balancer pool, and `expose` and `create
+// service` create the Services. They are reached by IP, by `port-forward svc/` and over a NATS subject. A host with
+// different ranges is rejected.
 import { spawn } from 'node:child_process';
 import { placeOf } from '../../daemon/place.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
@@ -23,7 +24,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-/** Undefined when nobody answers. */
+/** Resolves to undefined if the request fails. */
 function pageAt(url: string): Promise<string | undefined> {
   return fetch(url, { signal: AbortSignal.timeout(5_000) }).then(
     (answer) => answer.text(),
@@ -31,7 +32,7 @@ function pageAt(url: string): Promise<string | undefined> {
   );
 }
 
-test('addresses and ports are of the ranges that `up` was told', async () => {
+test("allocates IPs and node ports from the ranges given to `up`", async () => {
   expect(
     await cluster.troupe('expose', 'pod/web', '--port=80', '--target-port=http', '--type=NodePort'),
   ).toEqual({
@@ -50,7 +51,7 @@ test('addresses and ports are of the ranges that `up` was told', async () => {
   expect(rows).toMatch(/^web +NodePort +10\.97\.0\.\d+ +<none> +80:3100\d\/TCP /m);
 }, 90_000);
 
-test('packets to its address and to its port of the node reach the pod', async () => {
+test("the cluster IP and the node port route to the pod", async () => {
   await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
   const { clusterIP, ports } = ((await cluster.client.get('services', 'web')) as any).spec;
   const { addresses } = ((await cluster.client.get('nodes', 'n1')) as any).status;
@@ -59,7 +60,7 @@ test('packets to its address and to its port of the node reach the pod', async (
   }
 }, 90_000);
 
-test('port-forward leads to a pod of the Service, by the name of its port', async () => {
+test("port-forward to a Service reaches its pod through a named target port", async () => {
   const words = ['--context-file', placeOf(cluster.directory).context, 'port-forward', '--address=127.0.0.1'];
   const forward = spawn(process.execPath, [MAIN, ...words, 'svc/web', ':80'], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -78,10 +79,10 @@ test('port-forward leads to a pod of the Service, by the name of its port', asyn
   }
 }, 90_000);
 
-test('a load balancer that asks a node is told whether it has pods of the Service', async () => {
+test("healthCheckNodePort reports the node's local endpoints", async () => {
   const spec = { externalTrafficPolicy: 'Local', selector: { app: 'web' } };
   const front: any = await cluster.client.patch('services', 'front', { spec });
-  // As one outside asks: a node port answers there as well, and not at 127.0.0.1.
+  // Uses the node's IP like an external load balancer. Node ports are not served on 127.0.0.1 either.
   const { addresses } = ((await cluster.client.get('nodes', 'n1')) as any).status;
   const url = `http://${addresses[0].address}:${front.spec.healthCheckNodePort}/healthz`;
   const answer = await until('the node has its pod', async () => {
@@ -91,14 +92,14 @@ test('a load balancer that asks a node is told whether it has pods of the Servic
   expect(answer).toMatchObject({ service: { namespace: 'default', name: 'front' }, localEndpoints: 1 });
 }, 60_000);
 
-test('as a subject of NATS, when it asks for it: a request reaches the pod over HTTP', async () => {
+test("a request to the NATS subject of an annotated Service is proxied to the pod over HTTP", async () => {
   expect(await cluster.troupe('annotate', 'service', 'web', 'troupe.dev/nats=http')).toMatchObject({
     code: 0,
   });
   const { bus } = cluster.nats;
   const ask = (rest: string) =>
     bus.request(`troupe.spec.svc.default.web${rest}`, new Uint8Array(), { timeoutMs: 10_000 });
-  // The pod runs, and its server may not listen yet.
+  // The pod is running, but its server may not be listening yet.
   const answer = await until('its node listens, and its server', async () => {
     const heard = await ask('').catch(() => undefined);
     return heard?.headers['Troupe-Status'] === undefined ? undefined : heard;
@@ -116,7 +117,7 @@ test('as a subject of NATS, when it asks for it: a request reaches the pod over 
   });
 }, 60_000);
 
-test('a host that says other ranges than the cluster has is refused', async () => {
+test("rejects a host whose ranges differ from the cluster's", async () => {
   const context = placeOf(cluster.directory).context;
   const words = ['host', '--name', 'other', '--context-file', context, '--service-cluster-ip-range'];
   const { code, stderr } = await troupe([...words, '10.98.0.0/24']);

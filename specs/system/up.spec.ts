@@ -1,5 +1,5 @@
-// `troupe up` and `troupe down` as a user runs them: a real pod on a real containerd, and nothing left
-// afterwards, however the processes ended.
+// `troupe up` and `troupe down` with a real pod on a real containerd. `down` must leave nothing behind, however the
+// processes exited.
 import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { fetchPage } from '../../cli/demo/page.ts';
@@ -21,7 +21,7 @@ const SERVER = [
 ];
 const running = ({ status }: Pod) => status?.phase === 'Running' && Boolean(status.podIP);
 
-test('up, a pod that serves its page, the table, up again, down: nothing is left', async () => {
+test("up runs a pod that serves a page, a second up changes nothing, and down leaves nothing behind", async () => {
   const cluster = await startRealCluster({ runtime: 'containerd' });
   try {
     await cluster.client.create(busybox('web', SERVER));
@@ -69,13 +69,13 @@ test('up, a pod that serves its page, the table, up again, down: nothing is left
   }
 }, 120_000);
 
-test('down takes everything away although every process of ours was killed before, and again', async () => {
+test("down cleans up after all processes were killed, and is idempotent", async () => {
   const cluster = await startRealCluster({ runtime: 'containerd' });
   let left: string[] | undefined;
   try {
     await cluster.client.create(busybox('web', ['sleep', '3600']));
     await cluster.client.pod('web').until(running, { withinMs: 30_000 });
-    // The supervisor first, or it would start the others again.
+    // Kills the supervisor first, or it would restart the others.
     for (const part of ['up', 'node', 'host', 'containerd', 'nats-server'] as const) await cluster.kill(part);
     expect(await leftovers(cluster.directory)).not.toEqual([]);
   } finally {
@@ -86,7 +86,7 @@ test('down takes everything away although every process of ours was killed befor
   expect([again.code, again.stdout]).toEqual([0, 'cluster "dev" is not up\n']);
 }, 120_000);
 
-test('clusters on one machine share no addresses; one uses the containerd of another and leaves it alone', async () => {
+test("clusters on one machine get separate pod CIDRs, and one can share another's containerd without harming it", async () => {
   const clusters = [await startRealCluster({ runtime: 'containerd' })];
   const left: string[][] = [];
   try {
@@ -119,7 +119,7 @@ test('clusters on one machine share no addresses; one uses the containerd of ano
   expect(left).toEqual([[], [], []]);
 }, 120_000);
 
-/** Also a node that leads no packets says so to others whose pods end. */
+/** A node that does not route Services must still acknowledge the drain requests of other nodes. */
 async function untilDrained(bus: Bus, cluster: string): Promise<void> {
   const subjects = subjectsOf(cluster);
   let isDrained: true | undefined;
@@ -132,7 +132,7 @@ async function untilDrained(bus: Bus, cluster: string): Promise<void> {
   });
 }
 
-test('the user’s own NATS: its data stays there, and no password is on a command line, in an environment or a log', async () => {
+test("with the user's own NATS, data stays there and no password is in a command line, environment or log", async () => {
   const directory = await mkdtemp('/tmp/troupe-nats-');
   const system = { user: 'sys', pass: 'another secret' };
   const server = await startNatsServer({ directory, system });
@@ -184,7 +184,7 @@ test('the user’s own NATS: its data stays there, and no password is on a comma
   }
 }, 120_000);
 
-test('a supervisor that was killed is followed by one that takes over; down --keep-data ends all but the store', async () => {
+test("a new supervisor adopts the processes of a killed one, and down --keep-data keeps only the store", async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   try {
     const before = [
@@ -220,7 +220,7 @@ test('a supervisor that was killed is followed by one that takes over; down --ke
   }
 }, 60_000);
 
-test('in the foreground up ends everything on Ctrl-C and keeps the data', async () => {
+test("Ctrl-C stops all processes of a foreground up and keeps the data", async () => {
   const directory = await mkdtemp('/tmp/troupe-spec-');
   try {
     let interrupt: (signal: NodeJS.Signals) => void = () => {};
@@ -239,7 +239,7 @@ test('in the foreground up ends everything on Ctrl-C and keeps the data', async 
   }
 }, 60_000);
 
-test('what cannot be is said with its cure, and nothing is left', async () => {
+test("up reports invalid options with a fix, and leaves nothing behind", async () => {
   const long = `/tmp/troupe-spec-${'x'.repeat(80)}`;
   const tooLong = await troupe(['up', '--detach', '--directory', long, '--runtime', 'simulated']);
   expect([tooLong.code, tooLong.stderr.trim()]).toEqual([

@@ -1,5 +1,5 @@
-// Placement on a real nats-server with the command as users have it: simulated nodes in two zones, pods with rules, and
-// `troupe why` of those that wait and those that run.
+// Scheduling on a real nats-server with the CLI: simulated nodes in two zones, pods with placement rules, and `troupe
+// why` for pending and running pods.
 
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
 import { type SimulatedNode, startSimulatedNode } from '../../library/simulated-node.ts';
@@ -55,7 +55,7 @@ async function why(name: string): Promise<PlacementReport> {
   return JSON.parse(stdout) as PlacementReport;
 }
 
-test('pods that repel each other by zone: one a zone, and why the third waits', async () => {
+test("zone anti-affinity places one pod per zone, and why explains the pending third", async () => {
   const term = { topologyKey: ZONE, labelSelector: { matchLabels: { app: 'far' } } };
   const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } };
   await cluster.client.apply(['far-1', 'far-2'].map((name) => podOf(name, '100m', { affinity })));
@@ -81,7 +81,7 @@ test('pods that repel each other by zone: one a zone, and why the third waits', 
   ]);
 }, 60_000);
 
-test('a pod that is too large: why, as a table', async () => {
+test("why prints a table of reasons for a pod that is too large", async () => {
   await cluster.client.apply(podOf('large', '3'));
   await cluster.client
     .pod('large')
@@ -95,7 +95,7 @@ test('a pod that is too large: why, as a table', async () => {
   await cluster.client.delete('pods', 'large');
 }, 60_000);
 
-test('spread over the zones, and a running pod says what was decided', async () => {
+test("a spread constraint balances pods across zones, and why shows the decision for a running pod", async () => {
   const constraint = {
     maxSkew: 1,
     topologyKey: ZONE,
@@ -119,7 +119,7 @@ test('spread over the zones, and a running pod says what was decided', async () 
   );
 }, 60_000);
 
-test('a pod of higher rank has others leave, and says so', async () => {
+test("a higher-priority pod preempts another, which gets a Preempted Event", async () => {
   const manifest = (name: string, value: number) => ({
     apiVersion: 'scheduling.k8s.io/v1',
     kind: 'PriorityClass',
@@ -133,7 +133,7 @@ test('a pod of higher rank has others leave, and says so', async () => {
     'priorityclass.scheduling.k8s.io/low',
     '',
   ]);
-  // Two zones are enough to fill all three nodes, of two cores each.
+  // Fills all three nodes, which have two cores each.
   const filling = ['z0', 'z1', 'z2'].map((node) =>
     podOf(`filler-${node}`, '1500m', {
       priorityClassName: 'low',

@@ -1,5 +1,5 @@
-// Workloads on a real cluster, as a user has them. Three pods of a Deployment behind a Service go over to a new version and
-// back while they are asked all the time, are scaled, and go with what made them. Others are those of the guide.
+// Workloads on a real cluster. A Deployment of three pods behind a Service is updated and rolled back under constant
+// requests, then scaled and deleted with its pods. The other workloads come from the guide.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
@@ -15,7 +15,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-/** Pods that answer with this text. */
+/** A template for pods that serve this text. */
 function templateOf(text: string) {
   const server = `mkdir /www; echo ${text} > /www/index.html; trap 'exit 0' TERM; httpd -f -p 8080 -h /www & wait`;
   const { spec }: any = busybox('web', ['sh', '-c', server]);
@@ -30,13 +30,13 @@ const pageAt = (url: string): Promise<string> =>
     (error) => `no answer: ${error.cause ?? error}`,
   );
 
-/** The last line that it prints. */
+/** Runs the CLI, and returns the last line of stdout, or stderr if it fails. */
 async function said(...words: string[]) {
   const { code, stdout, stderr } = await cluster.troupe(...words);
   return code === 0 ? stdout.trim().split('\n').at(-1) : stderr;
 }
 
-test('a new version, back again, another size, and the end', async () => {
+test("a Deployment rolls out and back without a failed request, scales, and is deleted with its pods", async () => {
   const { client } = cluster;
   const rolled = 'deployment "web" successfully rolled out';
   const metadata = { name: 'web' };
@@ -70,7 +70,7 @@ test('a new version, back again, another size, and the end', async () => {
   expect(left.flatMap(({ items }) => items)).toEqual([]);
 }, 120_000);
 
-test('the manifests of the guide do what it says', async () => {
+test("the manifests of the workloads guide behave as described", async () => {
   const guide = readFileSync('docs/guides/workloads.md', 'utf8');
   const manifests = [...guide.matchAll(/^```yaml\n([\s\S]*?)^```$/gm)].map(([, text]) => text);
   const file = path.join(cluster.directory, 'guide.yaml');

@@ -1,4 +1,5 @@
-// Streams over a network that loses, doubles and reorders, on a clock that stands still; and with a hostile other side.
+// Byte streams on the manual clock, over a network that loses, duplicates and reorders messages, and with a misbehaving
+// peer.
 import fc from 'fast-check';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
@@ -60,7 +61,7 @@ async function all(source: AsyncIterable<Uint8Array>): Promise<string> {
   return whole;
 }
 
-test('a lost message ends the stream on both sides and says which one', async () => {
+test("a lost message breaks the stream on both sides, and the error names it", async () => {
   const { pair, fates, clock } = stage();
   const { near, far } = await pair();
   const out = all(near.read('out'));
@@ -71,7 +72,7 @@ test('a lost message ends the stream on both sides and says which one', async ()
   await expect(clock.until(far.done)).rejects.toMatchObject(broken);
 });
 
-test('a lost last message is found by the next sign of life', async () => {
+test("the next keep-alive detects a lost last message", async () => {
   const { pair, fates, clock } = stage();
   const { near, far } = await pair();
   fates(() => 'drop');
@@ -82,7 +83,7 @@ test('a lost last message is found by the next sign of life', async () => {
   await expect(far.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
-test('doubled messages change nothing', async () => {
+test("ignores duplicated messages", async () => {
   const { pair, fates, clock } = stage();
   const { near, far } = await pair();
   fates(() => ({ copies: 3, delayMs: 2 }));
@@ -95,7 +96,7 @@ test('doubled messages change nothing', async () => {
   expect(await clock.until(out)).toBe('onetwothree');
 });
 
-test('a reordered message ends the stream', async () => {
+test("a reordered message breaks the stream", async () => {
   const { pair, fates, clock } = stage();
   const { near, far } = await pair();
   fates((_subject, count) => (count === 1 ? { delayMs: 5 } : 'deliver'));
@@ -104,7 +105,7 @@ test('a reordered message ends the stream', async () => {
   await expect(near.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
-test('when nothing comes through any more each side gives up after fifteen seconds', async () => {
+test("both sides time out after 15 s without messages", async () => {
   const { pair, fates, clock } = stage();
   const { near, far } = await pair();
   fates(() => 'drop');
@@ -118,13 +119,13 @@ test('when nothing comes through any more each side gives up after fifteen secon
   expect(clock.armed).toBe(0);
 });
 
-test('an opening nobody answers is a TIMEOUT', async () => {
+test("an unanswered open request fails with TIMEOUT", async () => {
   const { node, client, clock } = stage();
   node.subscribe(TOPIC, () => {});
   await expect(clock.until(open(client, clock))).rejects.toMatchObject({ code: 'TIMEOUT' });
 });
 
-test('an opening that takes long is waited for while the other side lives', async () => {
+test("waits for a slow open while the peer sends keep-alives", async () => {
   const { node, client, clock } = stage();
   node.subscribe(TOPIC, (message) => {
     const end = accept(node, clock, message);
@@ -134,7 +135,7 @@ test('an opening that takes long is waited for while the other side lives', asyn
   expect(clock.monotonic()).toBe(60_000);
 });
 
-describe('a hostile other side', () => {
+describe("a misbehaving peer", () => {
   async function attacked(frames: readonly (readonly [Headers, string])[]) {
     const { node, client, clock } = stage();
     node.subscribe(TOPIC, (message) => {
@@ -173,11 +174,11 @@ describe('a hostile other side', () => {
     ['numbers in words', [[{ ...bytes(2), 'Troupe-Sequence': 'two' }, 'x']], /Troupe-Sequence/],
     ['says nothing understandable', [[{}, 'x']], /Troupe-Sequence/],
     ['ends in words', [[{ 'Troupe-Sequence': '2', 'Troupe-End': 'because' }, '']], /because/],
-  ] as const)('%s', async (_what, frames, message) => {
+  ] as const)("breaks the stream when it %s", async (_what, frames, message) => {
     await expect(attacked(frames)).rejects.toMatchObject({ message: expect.stringMatching(message) });
   });
 
-  test('credit that was never earned grants nothing', async () => {
+  test("cannot grant credit for bytes that were never sent", async () => {
     const { node, client, clock } = stage();
     let came = 0;
     node.subscribe(TOPIC, (message) => {
@@ -195,7 +196,7 @@ describe('a hostile other side', () => {
   });
 });
 
-test('messages are read as they were written', () => {
+test("frames round-trip through messages", () => {
   const whole = fc.nat();
   const channel = fc.constantFrom('stdin', 'stdout', 'resize');
   const frame = fc.oneof(
@@ -219,7 +220,7 @@ test('messages are read as they were written', () => {
   fc.assert(fc.property(frame, (given) => expect(toFrame(toMessage(given))).toEqual(given)));
 });
 
-test('a client that says it takes anything is sent no more than a window unread', async () => {
+test("caps the window of a client that advertises a huge one", async () => {
   const { client, node, clock } = stage();
   let far: ByteStream | undefined;
   node.subscribe(TOPIC, (message) => {

@@ -8,7 +8,7 @@ import { parseSource } from '../support/tidy/source.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
-/** Folders in the order in which they may import: each only what stands before it, and itself. */
+/** The layers in order. A folder may import only itself and earlier layers. */
 const LAYERS = [
   'schemas',
   'messaging',
@@ -38,13 +38,13 @@ const LAYERS = [
   'specs',
 ];
 const LONGEST_FILE = 350;
-/** Specs are tables of cases; texts that are expected stand on one line. */
+/** Specs contain tables of cases, and expected strings stay on one line. */
 const LONGEST_SPEC = 500;
 const LONGEST_SPEC_LINE = 150;
 const LONGEST_FUNCTION = 70;
 const LONGEST_LINE = 120;
 
-/** Adapters: the real side of a port, or its simulated twin. They may touch time, chance, sockets, files, processes. */
+/** Adapters implement a port, really or in simulation. They may use time, randomness, sockets, files and processes. */
 const ADAPTERS = [
   'messaging/system/',
   'messaging/nats/',
@@ -74,10 +74,10 @@ const ADAPTERS = [
   'specs/',
 ];
 
-/** Folders whose files speak gRPC. */
+/** Folders that may import gRPC. */
 const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/', 'examples/'];
 
-/** Folders whose files may print. */
+/** Folders that may print to the console. */
 const PRINTERS = ['examples/kinds/', 'cli/', 'bench/', 'specs/'];
 
 /** What the package exports, what is bundled or run as a program, and the examples that users start from. */

@@ -1,6 +1,7 @@
-// A node's agent reduced to its side of the conversation: it promises room, runs and stops containers, reports until it
-// is heard, and finds its containers again after a crash. It stands where the real agent stands, for seeds that are
-// about the kernel and the pods. What survives the agent — containers, fences, counters — is in the Machine.
+// A minimal model of a node's agent that implements only its protocol: it reserves resources, runs and stops
+// containers, retries reports until they are acknowledged, and recovers its containers after a crash. It replaces the
+// real agent in seeds that test the kernel and the Pod actor. The containers, fences and counters that survive a crash
+// are in the Machine.
 
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
@@ -21,7 +22,7 @@ export interface Running {
   state: 'starting' | 'running' | 'stopping';
 }
 
-/** What a machine remembers whether an agent lives or not. */
+/** The state of a machine that survives agent restarts. */
 export class Machine {
   readonly node: string;
   readonly cpuMillis: number;
@@ -42,9 +43,9 @@ export class Machine {
   }
 }
 
-/** What an agent tells those who watch the simulation. */
+/** Callbacks through which the invariants observe an agent. */
 export interface AgentWitness {
-  /** An order is about to be obeyed. */
+  /** Called when the agent accepts a request. */
   obeyed(
     node: string,
     verb: 'offer' | 'run' | 'stop',
@@ -63,7 +64,7 @@ export interface AgentOptions {
   readonly shards: number;
   readonly machine: Machine;
   readonly promiseMs: number;
-  /** Pods that run are said to be ready. */
+  /** Reports running pods as Ready. */
   readonly saysReady?: boolean;
   readonly witness: AgentWitness;
 }
@@ -72,7 +73,7 @@ const REPORT_AGAIN_MS = 2_000;
 const REGISTER_AGAIN_MS = 3_000;
 const BEAT_MS = 1_000;
 const START_MS = 300;
-/** Every pod is confirmed this often, since an order to stop may have been lost with the host that gave it. */
+/** Every pod is reported again this often, since a stop request may have been lost with the host that sent it. */
 const CONFIRM_EVERY_BEATS = 30;
 
 export class AgentModel {
@@ -200,7 +201,7 @@ export class AgentModel {
     return { accepted: true, gone: pod === undefined };
   }
 
-  /** What is promised and used, but not to this pod, is not free. */
+  /** The CPU that is neither used nor reserved for another pod. */
   private free(uid: string): number {
     const { machine, process } = this.options;
     let free = machine.cpuMillis - machine.usedMillis;
@@ -239,8 +240,8 @@ export class AgentModel {
   }
 
   /**
-   * Tells the Pod how things are, until it has heard; what changes meanwhile is told after. What is not news is told
-   * with the counter it had: it costs no write, and its answer tells whether the pod still belongs here.
+   * Reports the pod's status to its actor until it is acknowledged, then reports any changes made in the meantime. An
+   * unchanged status keeps its counter, so it causes no write, and the reply shows whether the pod is still bound here.
    */
   private report(pod: Running, isNews = true): void {
     if (isNews) this.options.machine.counter += 1;

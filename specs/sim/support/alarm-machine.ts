@@ -1,5 +1,5 @@
-// An Alarm rings a number of times by stored deadlines and tells a Counter each time, so that a lost deadline, one that
-// fires early or twice, or an effect before its commit shows. Made for being watched.
+// A test actor. An Alarm rings several times from stored deadlines and notifies a Counter each time. This exposes a
+// deadline that is lost or fires early or twice, and an effect that runs before its commit.
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 
@@ -43,7 +43,7 @@ export const alarmMachine = setup({
       },
       on: { 'object.deleted': 'gone' },
     },
-    // The last round has to be heard; the ones before need not.
+    // Only the last round must be acknowledged.
     telling: {
       entry: { type: 'tell', params: ({ context }) => ({ rings: context.rings }) },
       after: { again: { target: 'telling', reenter: true } },

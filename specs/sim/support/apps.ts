@@ -26,7 +26,7 @@ export function object(
   return { apiVersion, kind, metadata: { name }, spec };
 }
 
-/** The label `app` and the image are both the name. */
+/** A pod template whose `app` label and image are both `name`. */
 export function template(name: string, container: object = {}, pod: object = {}): object {
   return {
     metadata: { labels: { app: name } },

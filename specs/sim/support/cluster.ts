@@ -1,4 +1,5 @@
-// A simulated cluster for testing Troupe's kernel: the size, clients and faults of a swarm, and Troupe's own invariants.
+// A simulated cluster for testing Troupe's kernel, with the size, clients and faults of a swarm, and Troupe's own
+// invariants.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { SimCluster } from '../../../lab/sim/cluster.ts';
 import { SimHost } from '../../../lab/sim/host.ts';
@@ -19,12 +20,12 @@ import { SimClient } from './workload.ts';
 
 export { CLUSTER };
 
-/** Clocks of hosts may jump by so much, beside the skew. */
+/** The allowance for jumps of a host's clock, in addition to its skew. */
 const JUMPS_MS = 5_000;
 
 export interface SimOptions {
   readonly seed: number | string;
-  /** Puts something in front of every host's buckets: how a fault is planted. */
+  /** Wraps every host's buckets, to plant a bug. */
   readonly wrapBucket?: (bucket: Bucket) => Bucket;
   readonly swarm?: Partial<Swarm>;
 }

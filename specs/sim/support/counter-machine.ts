@@ -1,5 +1,5 @@
-// A Counter adds up what it is told and remembers each message it has counted, so that a lost or repeated update
-// shows in its record; and it hears Alarms, so that a deposed sender who is obeyed shows, too. Made for being watched.
+// A test actor. A Counter records the id of each addition, so that its record exposes a lost or repeated update. It
+// also records the rounds that Alarms report, which exposes an accepted message from a stale sender.
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 
@@ -7,7 +7,7 @@ export interface CounterContext {
   readonly object: KubeObject;
   /** Ids of the additions that were counted, in order. */
   readonly counted: readonly string[];
-  /** The last thing each alarm said: level-triggered, so a higher round may be followed by no lower one. */
+  /** The last round that each alarm reported. Reports are level-triggered, so a round must never decrease. */
   readonly rounds: Readonly<Record<string, number>>;
 }
 
@@ -49,7 +49,7 @@ export const counterMachine = setup({
         'object.deleted': 'gone',
       },
     },
-    // As `counting`, but with something to tell the world.
+    // Like `counting`, but requests an effect on entry.
     told: {
       tags: 'settled',
       entry: { type: 'witness', params: ({ context }) => ({ counted: context.counted.length }) },

@@ -1,5 +1,5 @@
-// What simulated clients want of Services beside those by which nodes are checked: a few names that race for fewer node
-// ports and addresses, come and go, and change their types and ports while they are there.
+// Random Service requests of simulated clients, separate from the Services that the node checks use. A few Services
+// compete for fewer node ports and cluster IPs, and are created, deleted and patched with new types and ports.
 import { poolConfig } from '../../../actors/service/load-balancer/config.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -12,10 +12,10 @@ const NODE_PORTS = [30_001, 30_002] as const;
 const ADDRESSES = ['10.96.0.11', '10.96.0.12'] as const;
 const TYPES = ['ClusterIP', 'NodePort', 'LoadBalancer', 'ExternalName'] as const;
 
-/** Fewer addresses outside than there may be Services that want one. */
+/** A load balancer pool with fewer addresses than the Services may need. */
 export const POOL: KubeObject = poolConfig('198.51.100.1-198.51.100.2');
 
-/** The next thing that a client wants of them. */
+/** Draws a client's next Service request. */
 export function serviceRequest(random: Random): Asked {
   const asked = { plural: 'services', name: `s${random.below(NAMES)}` };
   const draw = random.next();

@@ -1,4 +1,4 @@
-// Network rules for what only Troupe's own tests inject: random latency, and failures inside a NATS cluster.
+// Network rules for faults that only Troupe's own tests inject: random latency, and failures inside a NATS cluster.
 import type { NetworkFaults } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import type { Rates } from './swarm.ts';
@@ -35,7 +35,9 @@ export function storeRule(rates: Rates, random: Random): NetworkFaults {
   };
 }
 
-/** `parts` has the part of each site; `[0, 0, 1]` is 2|1. A part without a majority has no store. */
+/**
+ * `parts` gives the side of the partition for each site, so `[0, 0, 1]` is 2|1. A side without a majority has no store.
+ */
 export function splitRule(parts: readonly number[]): NetworkFaults {
   const hasLeader = (client: string) => parts.filter((part) => part === parts[siteOf(client)]).length >= 2;
   return {
@@ -46,7 +48,7 @@ export function splitRule(parts: readonly number[]): NetworkFaults {
   };
 }
 
-/** The leader at this site can store nothing. The watches that it serves break once, and are then late. */
+/** The leader at this site has a full disk. Writes fail, and the watches that it serves break once and then lag. */
 export function fullLeaderRule(site: number): NetworkFaults {
   const broken = new Set<string>();
   return {

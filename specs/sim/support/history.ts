@@ -1,4 +1,4 @@
-// The last lines of a simulation's log, for reading about a failure.
+// Keeps the last lines of a simulation's log, to diagnose a failure.
 import type { Timeline } from '../../../lab/sim/timeline.ts';
 
 const KEPT_LINES = Number(process.env.LINES ?? 400);

@@ -1,6 +1,6 @@
-// What must hold in every simulation, whatever was lost, late or killed. Some of it is checked at every
-// commit, some when an order is obeyed or a write is acknowledged, the rest when all has healed. A check
-// never throws into the code it watches: it ends the simulation.
+// The invariants that must hold in every simulation, under any fault. They are checked at every commit, when a node
+// accepts a request, when a write is acknowledged, or after all faults are healed. A failed check ends the simulation,
+// and never throws into the code under test.
 import { isOutcomeOnly } from '../../../actors/kernel/history/changes.ts';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
@@ -26,7 +26,7 @@ export interface Committed {
   readonly entry: Entry;
   /** Undefined for deletions. */
   readonly record: ActorRecord | undefined;
-  /** The revision this key had before; 0: none. */
+  /** The key's previous revision, or 0. */
   readonly former: number;
 }
 
@@ -49,17 +49,20 @@ export class Invariants implements NodeWitness {
   private readonly bucket: string;
   private readonly history: History;
   private readonly onBroken: (broken: Broken) => void;
-  /** How far apart clocks may be in this simulation. */
+  /** The maximum difference between clocks in this simulation. */
   private readonly clocksDifferMs: number;
   private readonly uids = new Map<string, string>();
   private readonly ended = new Set<string>();
   private readonly creations = new Map<string, string>();
   private readonly labels = new Map<string, Set<number>>();
   private readonly obeyedFences = new Map<string, { fence: number; arrival: number }[]>();
-  /** Effects performed, by the key and the revision that asked; only where nothing but hand-overs happens. */
+  /**
+   * The effects that have run, by key and requesting revision. Checked only in runs without faults other than
+   * handovers.
+   */
   private readonly performed = new Set<string>();
   private readonly isOrderly: boolean;
-  /** Nothing at all goes wrong, so that no wait comes to its bound. */
+  /** The run has no faults at all, so no wait reaches its timeout. */
   private readonly isCalm: boolean;
   private latest = 0;
   private arrivals = 0;
@@ -68,7 +71,7 @@ export class Invariants implements NodeWitness {
     bucket: string;
     history: History;
     clocksDifferMs: number;
-    /** True when hosts come and go in order and nothing else happens. */
+    /** True if the only faults are graceful host restarts. */
     isOrderly: boolean;
     isCalm: boolean;
     onBroken: (broken: Broken) => void;
@@ -81,7 +84,7 @@ export class Invariants implements NodeWitness {
     this.onBroken = options.onBroken;
   }
 
-  /** Every entry of the objects' bucket, in order, at the moment it is stored. */
+  /** Called for every entry of the objects bucket, in order, when it is stored. */
   committed(entry: Entry, record: ActorRecord | undefined): void {
     const former = this.newest.get(entry.key);
     const committed = { entry, record, former: former?.entry.revision ?? 0 };
@@ -217,8 +220,8 @@ export class Invariants implements NodeWitness {
   }
 
   /**
-   * Labels `seq-<client>` are written by one client in growing order. One that it gave up on may come true at
-   * any time; one that was acknowledged, and then followed by another, must not come back.
+   * Each client writes increasing values to its `seq-<client>` label. A write that the client gave up on may be applied
+   * at any time. An acknowledged value must not reappear after a later one.
    */
   private checkLabels(at: string, before: ActorRecord, after: ActorRecord): void {
     const { uid, labels = {} } = after.object.metadata;
@@ -232,13 +235,13 @@ export class Invariants implements NodeWitness {
     }
   }
 
-  /** A client was told that its patch is stored. */
+  /** Called when a client's patch is acknowledged. */
   patched(uid: string, label: string, value: number): void {
     const known = this.labels.get(`${uid}/${label}`) ?? new Set();
     this.labels.set(`${uid}/${label}`, known.add(value));
   }
 
-  /** A client was told that this object is stored at this revision. */
+  /** Called when a client receives a reply that this object is stored at this revision. */
   answered(key: string, uid: string | undefined, revision: number): void {
     const committed = this.log.get(revision);
     const stored = committed?.entry.key === key && committed.record?.object.metadata.uid === uid;
@@ -250,7 +253,7 @@ export class Invariants implements NodeWitness {
     );
   }
 
-  /** A host was told that its write is done. */
+  /** Called when a host's write is acknowledged. */
   acknowledged({ by, key, expected, revision }: Acknowledged): void {
     const [bucket, ...rest] = key.split('/');
     if (bucket !== this.bucket) return;
@@ -266,7 +269,7 @@ export class Invariants implements NodeWitness {
     );
   }
 
-  /** An effect of a lab kind runs with this fence. */
+  /** Called when an effect of a test kind runs with this fence. */
   witnessed(key: string, fence: number, asks: (context: Record<string, unknown>) => boolean): void {
     const once = !this.isOrderly || !this.performed.has(`${key}@${fence}`);
     this.check(once, 'an orderly hand-over does nothing twice', 'once', `again: ${key}@${fence}`);
@@ -281,7 +284,10 @@ export class Invariants implements NodeWitness {
     );
   }
 
-  /** A node obeys an order, which came as the `arrival`-th message: the answers may come in another order. */
+  /**
+   * Called when a node accepts a request. `arrival` is the request's position in arrival order, which may differ from
+   * the order of the replies.
+   */
   obeyed(
     node: string,
     verb: 'offer' | 'run' | 'stop',
@@ -294,7 +300,7 @@ export class Invariants implements NodeWitness {
     this.history.say(`  ${node} obeys ${verb} ${key} of ${fence}`);
     const committed = this.log.get(fence);
     const isHere = committed?.entry.key === key;
-    // A pod that is deleted without grace is gone with the very commit that has it stopped.
+    // A pod that is deleted without a grace period is removed by the same commit that requests the stop.
     const isForced = verb === 'stop' && isHere && committed.record === undefined;
     const record = isForced ? this.log.get(committed.former)?.record : isHere ? committed.record : undefined;
     const at = `${verb} ${key}@${fence} at ${node}`;
@@ -318,7 +324,7 @@ export class Invariants implements NodeWitness {
     this.obeyedFences.set(`${machine} ${uid}`, [...obeyed, { fence, arrival }]);
   }
 
-  /** An agent has died: it remembered the fences of deleted pods, of which nothing is here, only while it lived. */
+  /** Called when an agent crashes. It kept the fences of deleted pods only in memory, so they are lost. */
   forgot(machine: string): void {
     for (const of of this.obeyedFences.keys()) {
       const [where, uid = ''] = of.split(' ');

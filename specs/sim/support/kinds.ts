@@ -1,5 +1,4 @@
-// Two kinds of actors made for being watched, as the kernel wants them defined. What their effects do is reported to
-// whoever watches.
+// The definitions of the two test kinds, Counter and Alarm. Their effects report to an observer.
 import {
   type ActorDefinition,
   defineActor,
@@ -39,10 +38,10 @@ export const alarmKind = kind(
 export const counterId = (name: string) => ({ plural: 'counters', namespace: NAMESPACE, name });
 export const alarmId = (name: string) => ({ plural: 'alarms', namespace: NAMESPACE, name });
 
-/** Told of each effect at the moment it is performed. */
+/** Called when an effect is performed. */
 export type Witness = (scope: EffectScope, check: (context: Record<string, unknown>) => boolean) => void;
 
-/** The definitions of both kinds; what their effects do is reported to `witness`. */
+/** The definitions of both kinds. Their effects call `witness`. */
 export function labKinds(witness: Witness): ActorDefinition[] {
   const decodeEvent = (types: readonly string[]) => (value: unknown) => {
     const event = value as { type: string };

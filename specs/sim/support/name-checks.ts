@@ -1,5 +1,5 @@
-// What must hold of node names: each is one machine's at a time, by the node's record; a machine that never had it
-// starts nothing; and no two nodes have one range of pod addresses.
+// Invariants of node names: the Node's record grants its name to one machine at a time, a machine that never held the
+// name starts no pod, and no two nodes have the same pod CIDR.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { Held } from '../../../schemas/protocols/node-holder.ts';
 import type { Committed } from './invariants.ts';
@@ -10,7 +10,7 @@ type Check = (holds: boolean, invariant: string, expected: unknown, actual: unkn
 export class NameChecks {
   private readonly newest: ReadonlyMap<string, Committed>;
   private readonly check: Check;
-  /** `nodes._.n0 machine` of all that were granted a name. */
+  /** An entry such as `nodes._.n0 machine` for every machine that was ever granted a name. */
   private readonly granted = new Set<string>();
 
   constructor(newest: ReadonlyMap<string, Committed>, check: Check) {
@@ -18,7 +18,7 @@ export class NameChecks {
     this.check = check;
   }
 
-  /** A Node as it was stored. */
+  /** Called when a Node is stored. */
   learn(key: string, record: ActorRecord): void {
     const { holder, epoch = 0 } = record.actor.context as unknown as Held;
     if (holder) this.granted.add(`${key} ${holder.machine}`);
@@ -38,7 +38,7 @@ export class NameChecks {
     this.check(may, invariant, holder?.machine, `${uid} on ${node.machine}`);
   }
 
-  /** A node that nobody has claimed is whoever says so. */
+  /** If no machine holds the node's name, any machine that uses the name counts as its holder. */
   isHolder({ name, machine }: CheckedNode): boolean {
     const { holder } = this.heldOf(`nodes._.${name}`);
     return holder === undefined || holder.machine === machine;

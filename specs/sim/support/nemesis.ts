@@ -13,14 +13,14 @@ import type { SwarmCluster } from './cluster.ts';
 import { fullLeaderRule, SITES, splitRule, storeRule } from './faults.ts';
 import type { Blows } from './swarm.ts';
 
-/** How far a wrong clock is off. */
+/** The offset of the `wrongClock` fault. */
 export const WRONG_MS = 600_000;
 const ONE_ALONE = [0, 0, 1] as const;
-/** Which part each site is in. */
+/** The side of the partition for each site. */
 const SPLITS = [ONE_ALONE, [0, 1, 0], [1, 0, 0], [0, 1, 2]] as const;
-/** The longest that a process stays paused, partitioned or down: well beyond a lease. */
+/** The maximum time that a process stays paused, partitioned or down. It is much longer than a lease. */
 const LONGEST_MS = 15_000;
-/** Longer than an attempt of the router, so that retries meet their originals. */
+/** Longer than one attempt of the router, so that retries race with their originals. */
 const LONGEST_DELAY_MS = 8_000;
 
 const RATE_FAULTS = [

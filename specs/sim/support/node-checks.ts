@@ -1,5 +1,5 @@
-// What must hold on the machines at each start and stop of a container: where a pod runs, in which order, and on how
-// much of a machine. Asks the nodes themselves, not what the cluster believes of them.
+// Invariants that are checked on the machines whenever a container starts or stops: where a pod runs, the order of its
+// containers, and the node's capacity. They query the nodes directly, not the stored status.
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import { requestsOf } from '../../../actors/pod/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -21,19 +21,19 @@ export class NodeChecks {
 
   private readonly isHolder: (node: CheckedNode) => boolean;
 
-  /** `isHolder`: the machine is the node by its record; what another one runs runs without its word. */
+  /** `isHolder`: whether the Node's record grants its name to this machine. Pods on other machines are not checked. */
   constructor(nodes: readonly CheckedNode[], check: Check, isHolder: (node: CheckedNode) => boolean) {
     this.nodes = nodes;
     this.check = check;
     this.isHolder = isHolder;
   }
 
-  /** A pod as it was stored. */
+  /** Called when a pod is stored. */
   learn(uid: string, pod: KubeObject): void {
     this.pods.set(uid, { spec: pod.spec as PodSpec, cpuMillis: requestsOf(pod).cpuMillis });
   }
 
-  /** What runs elsewhere at this instant is asked of every node. */
+  /** Also queries every node for the pods that it runs at this instant. */
   started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     const spec = this.pods.get(uid)?.spec;
     const fault = spec && runs.length > 0 ? startFault(spec, container, runs) : undefined;

@@ -1,6 +1,5 @@
-// The nodes of a simulated cluster, in two makes: the model of an agent, which is quick and shows what the protocol
-// allows, and the real agent over the simulated container runtime. Both can be killed and started again over what
-// their machine still has.
+// The two kinds of node in a simulated cluster: the agent model, which is fast and exercises the protocol, and the real
+// agent on the simulated container runtime. Both can crash and restart with the state that their machine retains.
 import { DNS_LIMITS } from '../../../actors/node/drivers/dns/limits.ts';
 import { gatewayAddress } from '../../../actors/node/drivers/network/gateway.ts';
 import type { PodRoute } from '../../../actors/node/drivers/network/routes.ts';
@@ -20,33 +19,33 @@ import type { Led } from './service-checks.ts';
 import { IMAGE } from './shapes.ts';
 import type { StorageChecks } from './storage-checks.ts';
 
-/** A pod of which a machine has something. */
+/** A pod that exists on a machine. */
 export interface PodHere {
   readonly uid: string;
   readonly name: string;
   readonly isRunning: boolean;
-  /** Undefined when it has none, or when addresses are not acted. */
+  /** Undefined if the pod has no IP, or if the node does not simulate IPs. */
   readonly address?: string;
 }
 
 export interface CheckedNode extends Member {
   readonly name: string;
   readonly cpuMillis: number;
-  /** From now on what runs here is healthy. */
+  /** Makes all containers on this node healthy from now on. */
   heal(): void;
   pods(): Promise<PodHere[]>;
-  /** Its routes to other nodes' pods; undefined when it keeps none. */
+  /** The routes to other nodes' pods. Undefined if the node does not manage routes. */
   routes(): Promise<readonly PodRoute[]> | undefined;
-  /** Where it leads packets and names of Services; undefined when it leads none. */
+  /** The node's Service routing rules and DNS resolver. Undefined if it has none. */
   led(): Led | undefined;
   readonly address: string;
-  /** What the pod's main container reads in a file; undefined when nothing can be read here. */
+  /** Reads a file as the pod's main container sees it. Undefined if it cannot be read. */
   read(uid: string, path: string): Promise<string | undefined>;
 }
 
 export interface CheckedNodeOptions {
   readonly name: string;
-  /** Default: the name. */
+  /** Default: the node name. */
   readonly machine?: string;
   readonly address: string;
   readonly cluster: SimCluster;
@@ -59,11 +58,11 @@ export interface CheckedNodeOptions {
 
 export interface NodeWitness extends Pick<AgentWitness, 'obeyed'> {
   readonly storage: Pick<StorageChecks, 'provisioned' | 'unprovisioned'>;
-  /** The node's agent has died, and with it what it had not written down. */
+  /** Called when the node's agent crashes and loses its in-memory state. */
   forgot(node: string): void;
-  /** A container of this pod has started; `runs`: all runs in its sandbox. */
+  /** Called when a container has started. `runs` lists all container instances in its sandbox. */
   started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void;
-  /** A container of this pod is told to end in good order, within so many seconds. */
+  /** Called when a container is stopped with a grace period. */
   stopping(
     node: CheckedNode,
     uid: string,
@@ -190,7 +189,7 @@ export class RealNode extends SimNode implements CheckedNode {
     const running = new Set(containers.map(({ labels }) => labels[POD_UID]));
     return Promise.all(
       sandboxes.map(async ({ id, uid, name }) => {
-        // One that was removed since has none.
+        // A sandbox that was removed in the meantime has no IP.
         const address = await this.runtime.podSandboxStatus(id).then(
           ({ ip }) => ip || undefined,
           () => undefined,
@@ -213,7 +212,7 @@ export class RealNode extends SimNode implements CheckedNode {
     return { routes: this.packets.routes, resolve };
   }
 
-  /** An order was answered without an error: it is obeyed. */
+  /** Observes a reply of the agent. A reply without an error means that the request was accepted. */
   private overhear(subject: string, request: Uint8Array, headers: Headers, arrival: number): void {
     if (headers[HEADER.serviceErrorCode] !== undefined || !/\.node\.[^.]+\.[a-z]+$/.test(subject)) return;
     const verb = parseNodeVerb(subject);
@@ -251,7 +250,7 @@ export class RealNode extends SimNode implements CheckedNode {
   }
 }
 
-/** Fails once or twice, and ends well then. */
+/** An init container that may fail once or twice, and then succeeds. */
 function stepOf(attempt: number, lives: Random) {
   const exitCode = attempt < 2 && lives.next() < 0.2 ? 1 : 0;
   return { exitAfterMs: 100 + lives.below(3_000), exitCode };

@@ -1,11 +1,11 @@
-// In which order a pod's containers may start and stop, judged from what the runtime has of them. Pure.
+// Pure checks of the order in which a pod's containers start and stop, based on the runtime's container statuses.
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import type { Container } from '../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 
 const isSidecar = ({ restartPolicy }: Container) => restartPolicy === 'Always';
 
-/** What is wrong with this container's start; `runs`: all runs in its sandbox, its own included. */
+/** Describes why this container must not start now. `runs` lists all instances in its sandbox, including this one. */
 export function startFault(
   spec: PodSpec,
   name: string,
@@ -26,7 +26,7 @@ export function startFault(
   return isOnce && ended ? `${name} started again although it had ended well` : undefined;
 }
 
-/** What is wrong with telling this container to stop. */
+/** Describes why this container must not be stopped now. */
 export function stopFault(spec: PodSpec, name: string, runs: readonly ContainerStatus[]): string | undefined {
   const inits = spec.initContainers ?? [];
   const own = inits.find((container) => container.name === name);

@@ -1,5 +1,4 @@
-// Faults planted in what a node owes its cluster: its name, its pods, its routes, its range of addresses; and in what
-// Services owe each other.
+// Planted bugs in a node's name, pods, routes and pod CIDR, and in the allocation and routing of Services.
 
 import { Peers } from '../../../actors/node/agent/network/peers.ts';
 import { Drain } from '../../../actors/node/agent/network/proxy/drain.ts';
@@ -13,7 +12,7 @@ import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
 import { type Planted, replaced } from './planting.ts';
 import { CALM, type Swarm } from './swarm.ts';
 
-/** Real agents, a few of each; Services only where the fault is about them. */
+/** A small cluster with real agents. Services are enabled only for the bugs that concern them. */
 export const REAL: Partial<Swarm> = {
   realAgents: true,
   services: false,

@@ -1,5 +1,5 @@
-// Faults planted in what claims and volumes owe their users: one volume for a claim, one claim for a volume, one pod
-// where that is asked for, and data that is kept.
+// Planted bugs in the guarantees of claims and volumes: one volume per claim, one claim per volume, one pod per
+// ReadWriteOncePod volume, and retained data.
 
 import type { PerformEffect } from '../../../actors/kernel/registry/definition.ts';
 import { NodeTable } from '../../../actors/pod/node-table.ts';
@@ -8,7 +8,7 @@ import { volumeMachine } from '../../../actors/volume/persistent-volume/machine.
 import { type Planted, replaced } from './planting.ts';
 import { CALM, type Swarm } from './swarm.ts';
 
-/** Real agents, and clients that ask for storage as often as for anything else. */
+/** Real agents, and clients that send storage requests half of the time. */
 export const STORING: Partial<Swarm> = {
   realAgents: true,
   twins: false,
@@ -26,7 +26,7 @@ const claimEffects = PersistentVolumeClaim.effects as Record<'bind' | 'provision
 
 type Guards = Record<string, (...args: any[]) => boolean>;
 
-/** Guards of the volume's machine that say the same whatever is true. */
+/** Replaces guards of the volume's machine with constants. */
 function deaf(answers: Readonly<Record<string, boolean>>) {
   const guards = volumeMachine.implementations.guards as unknown as Guards;
   const originals = { ...guards };
@@ -39,7 +39,7 @@ export const PLANTED_IN_STORAGE: readonly Planted[] = [
     name: 'a claim takes the volume that it found without asking it',
     noticed: ['a volume is bound to one claim'],
     withinSeeds: 5,
-    // Two hosts, of which neither has seen yet what the other has stored.
+    // Several hosts with latency, so that each acts before it sees the others' writes.
     swarm: { ...CALM, ...STORING, hosts: 3, latencyMs: 40 },
     plant: () => {
       const { bind } = claimEffects;

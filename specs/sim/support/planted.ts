@@ -1,6 +1,6 @@
-// Faults planted on purpose: each takes one promise away from the kernel or the agent, and the simulation has to
-// notice within a stated number of seeds. None needs a hook in production code: a port is wrapped, or one method of
-// one class is replaced for as long as the plant lasts. A simulator that finds none of these would prove nothing.
+// Planted bugs, which prove that the simulation detects real ones. Each breaks one guarantee of the kernel or the
+// agent, and must be detected within a stated number of seeds. None needs a hook in production code: it wraps a port,
+// or temporarily replaces one method of a class.
 
 import { Activation } from '../../../actors/kernel/activation/activation.ts';
 import type { Decision } from '../../../actors/kernel/activation/decide.ts';
@@ -52,7 +52,7 @@ const LATE_MESSAGES: Partial<Swarm> = {
   rates: { ...CALM.rates, delayed: 0.4, doubled: 0.2, lost: 0.05 },
 };
 
-/** Hosts come and go in good order, and nothing else happens. */
+/** Graceful host restarts, and no other faults. */
 export const ROLLING: Partial<Swarm> = {
   ...CALM,
   hosts: 3,

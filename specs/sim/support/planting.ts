@@ -1,22 +1,22 @@
-// How a fault is planted: one method of one class is replaced for as long as the plant lasts.
+// Helpers that plant a bug by temporarily replacing one method of a class.
 import type { SimOptions } from './cluster.ts';
 import type { Swarm } from './swarm.ts';
 
 export interface Planted {
   readonly name: string;
-  /** The invariants that may notice; the first one that breaks ends the run. */
+  /** The invariants that may detect the bug. The first violation ends the run. */
   readonly noticed: readonly string[];
-  /** It is found within so many seeds, counted from 0. */
+  /** The bug must be detected within this many seeds, counted from 0. */
   readonly withinSeeds: number;
-  /** What the seeds are about, where a fault needs a particular misfortune to show. */
+  /** Swarm settings for a bug that needs particular faults to appear. */
   readonly swarm?: Partial<Swarm>;
-  /** Puts it in; returns the way to take it out again. */
+  /** Plants the bug, and returns a function that removes it. */
   readonly plant: () => { options?: Partial<SimOptions>; remove: () => void };
 }
 
 type Methods = Record<string, (this: any, ...args: any[]) => unknown>;
 
-/** Replaces one method of a class; `replacement` gets the original. */
+/** Replaces one method of a class. `replacement` receives the original method. */
 export function replaced(of: { prototype: object }, method: string, replacement: (original: any) => unknown) {
   const prototype = of.prototype as Methods;
   const original = prototype[method];
@@ -29,7 +29,7 @@ export function replaced(of: { prototype: object }, method: string, replacement:
   };
 }
 
-/** Several plants as one, for a fault against which there is more than one guard. */
+/** Combines several planted bugs, for a failure that more than one safeguard prevents. */
 export function together(...plants: readonly { readonly remove: () => void }[]) {
   return {
     remove: () => {

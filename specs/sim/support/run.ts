@@ -1,5 +1,5 @@
-// Runs one seed from beginning to end and says what came of it: a digest when all held, or which invariant broke, when,
-// and how to see it again.
+// Runs one seed to completion and returns its outcome: the trace digest, or the violated invariant with its time and
+// the command that replays it.
 import { routesWanted } from '../../../actors/node/drivers/network/routes.ts';
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -18,13 +18,13 @@ export interface Outcome {
   readonly steps: number;
   readonly messages: number;
   readonly commits: number;
-  /** Pods that clients have made and deleted again. */
+  /** The number of pods that clients created and then deleted. */
   readonly removedPods: number;
   readonly log: readonly string[];
   readonly broken: SimFailure | undefined;
 }
 
-/** An invariant that did not hold. */
+/** A violated invariant. */
 export class SimFailure extends Error {
   override readonly name = 'SimFailure';
   readonly broken: Broken;
@@ -44,17 +44,17 @@ export class SimFailure extends Error {
   }
 }
 
-/** Everything has to settle within so much virtual time after healing. */
+/** After healing, the cluster must settle within this much virtual time. */
 const SETTLE_WITHIN_MS = 180_000;
 const LOOK_EVERY_MS = 1_000;
-/** Clients that nobody answers remove nothing. */
+/** Bounds the wait for `removals`, since clients that get no replies delete nothing. */
 const REMOVED_WITHIN_MS = 1_800_000;
-/** Nodes have fallen silent and every idle actor has left memory after so long. */
+/** After this time, the nodes' heartbeats have expired and every idle actor has been deactivated. */
 const IDLE_MS = 130_000;
-/** Whatever a stopped process still waits for is over after so long. */
+/** After this time, all pending waits of a stopped process have finished. */
 const DRAIN_MS = 60_000;
 
-/** Runs one seed. Never rejects for a broken invariant; it is in the outcome. */
+/** Runs one seed. A violated invariant is part of the outcome and does not reject the promise. */
 export async function runSeed(options: SimOptions): Promise<Outcome> {
   let failure: SimFailure | undefined;
   const cluster = new SwarmCluster(options, (broken) => {
@@ -99,7 +99,7 @@ async function phases(cluster: SwarmCluster): Promise<void> {
   await cluster.nemesis.heal();
   for (const agent of cluster.agents) agent.heal();
   await settle(cluster);
-  // Agents would go on confirming their pods, which keeps those in memory.
+  // Agents would keep confirming their pods, which keeps the Pod actors in memory.
   for (const agent of cluster.agents) agent.crash();
   checkCounters(cluster);
   if (swarm.idles) await idle(cluster);
@@ -110,7 +110,7 @@ function removedPods({ clients }: SwarmCluster): number {
   return new Set(clients.flatMap(({ removed }) => [...removed])).size;
 }
 
-/** Liveness: after healing, everything comes to rest, or something says why not. */
+/** Liveness: after healing, the cluster must settle in time. */
 async function settle(cluster: SwarmCluster): Promise<void> {
   const { timeline, invariants } = cluster;
   const until = timeline.elapsedMs + SETTLE_WITHIN_MS;
@@ -123,7 +123,7 @@ async function settle(cluster: SwarmCluster): Promise<void> {
   await timeline.advance(0);
 }
 
-/** Why the cluster is not at rest; undefined when it is. */
+/** The reason why the cluster has not settled, or undefined if it has. */
 export async function unsettled(cluster: SwarmCluster): Promise<string | undefined> {
   const held = new Map<string, number>();
   for (const { machine: name, running } of cluster.hosts) {
@@ -158,14 +158,16 @@ export async function unsettled(cluster: SwarmCluster): Promise<string | undefin
     }
   }
   for (const [where, key] of bound) return `${key} does not run on ${where}`;
-  // A claim that is swept up may be what another Service waits for.
+  // Another Service may be waiting for a leaked allocation to be freed.
   const claim = misclaimed(cluster.invariants.newest);
   if (claim) return claim;
   if (!cluster.swarm.realAgents) return undefined;
   return (await astray(cluster)) ?? (await unlikeItsSpec(cluster)) ?? (await led(cluster));
 }
 
-/** Which node does not lead packets and names to the pods that are ready; a machine that is none is not asked. */
+/**
+ * Finds a node that does not route and resolve Services to the ready pods. Skips machines that do not hold a node name.
+ */
 function led({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
   const { newest } = invariants;
   const isNode = ({ name, address }: CheckedNode) => {
@@ -175,7 +177,7 @@ function led({ agents, invariants }: SwarmCluster): Promise<string | undefined> 
   return misled(newest, agents.filter(isNode));
 }
 
-/** Which machine does not reach the pods of all other nodes, or others than those. */
+/** Finds a machine whose routes differ from the pod CIDRs of the other nodes. */
 async function astray({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
   const nodes = [...invariants.newest].flatMap(([key, { record }]) =>
     record && key.startsWith('nodes.') ? [record.object as Node] : [],
@@ -184,7 +186,7 @@ async function astray({ agents, invariants }: SwarmCluster): Promise<string | un
     const { name: node, address } = agent;
     const routes = await agent.routes();
     const self = nodes.find(({ metadata }) => metadata.name === node);
-    // A machine whose name another one holds keeps the routes that it had.
+    // A machine whose node name is held by another machine keeps its old routes.
     if (!routes || !self?.status?.addresses?.some((one) => one.address === address)) continue;
     const wanted = routesWanted(nodes, { node, address, segments: ['192.0.2.0/24'] });
     const [is, should] = [routes, wanted].map((all) =>
@@ -196,7 +198,7 @@ async function astray({ agents, invariants }: SwarmCluster): Promise<string | un
   return undefined;
 }
 
-/** It wants files that nobody has made, or a volume that is not to be had: it is right to wait, without a sandbox. */
+/** Whether the pod is correctly Pending without a sandbox, because its ConfigMap or volume is unavailable. */
 function isWaiting(pod: KubeObject, { invariants }: SwarmCluster): boolean {
   const { metadata, status } = pod;
   const isThere = invariants.newest.get(`configmaps.${NAMESPACE}.${SETTINGS}`)?.record !== undefined;
@@ -206,7 +208,7 @@ function isWaiting(pod: KubeObject, { invariants }: SwarmCluster): boolean {
   return !isThere && metadata.labels?.[SHAPE_LABEL] === 'configured';
 }
 
-/** Why a pod on a real agent is not what it should be: not ready, or with old files. */
+/** Finds a pod on a real agent that is not ready or has an outdated ConfigMap volume. */
 async function unlikeItsSpec({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
   const settings = invariants.newest.get(`configmaps.${NAMESPACE}.${SETTINGS}`)?.record?.object;
   const version = (settings as { data?: { version: string } } | undefined)?.data?.version;
@@ -261,7 +263,7 @@ async function idle({ timeline, invariants, hosts }: SwarmCluster): Promise<void
   invariants.check(inMemory <= active, 'settled actors leave memory', `≤ ${active} activations`, inMemory);
 }
 
-/** After everything has stopped in good order nothing is left: no timer, no subscription. */
+/** Stops the hosts gracefully, and checks that they leak no timer or subscription. */
 async function stop(cluster: SwarmCluster): Promise<void> {
   const { timeline, invariants, hosts, clientProcesses } = cluster;
   const processes = hosts.map(({ process }) => process!);

@@ -1,4 +1,4 @@
-// A simulated world with two hosts, for specs that decide on each fault while they run.
+// A simulated world with two hosts, for specs that inject and heal each fault explicitly.
 import type { FaultTarget, WorldFault } from '../../../lab/engine/world.ts';
 import { parseScenario } from '../../../lab/index.ts';
 import { SimWorld } from '../../../lab/sim/world.ts';

@@ -18,7 +18,7 @@ import { Invariants } from './invariants.ts';
 import { watchChecks } from './watch-checks.ts';
 
 const COMPLETIONS = 3;
-/** Short, so that lost nodes cause evictions within a run. */
+/** A short toleration, so that lost nodes cause evictions within a run. */
 const IMPATIENT = {
   tolerations: [
     { key: 'node.kubernetes.io/unreachable', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 5 },
@@ -52,7 +52,7 @@ class CheckedWorld extends SimWorld {
   }
 }
 
-/** One or two workloads, each with what a user does to it. */
+/** Draws one or two workloads, each with its user steps. */
 function drawWorkloads(random: Random): { objects: KubeObject[]; steps: object[] }[] {
   const pick = <T>(...all: T[]) => all[random.below(all.length)]!;
   const changes = (name: string, image: string) => [

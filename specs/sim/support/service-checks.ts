@@ -1,6 +1,6 @@
-// What all nodes must agree on when everything has settled: the slices of a Service name the pods that are ready, its
-// packets go to those that the slices name, and so do its names. Asks the nodes themselves. And what must hold of each
-// Service as it is stored: its addresses and ports are its own.
+// Invariants of Services. After the cluster has settled, a Service's EndpointSlices list its ready pods, and every node
+// routes and resolves the Service to those endpoints. These checks query the nodes directly. In addition, no stored
+// Service shares an IP or node port with another.
 import { decode, encode } from 'dns-packet';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
@@ -19,14 +19,16 @@ import { LAB, SERVICES } from './shapes.ts';
 
 const CLAIMS: readonly string[] = Object.values(CLAIM_PLURALS);
 
-/** What is known of a node's packets and names. */
+/** A node's Service routing rules and DNS server. */
 export interface Led {
   readonly routes: PortRoutes;
-  /** Asks its name server. */
+  /** Sends a query to the node's DNS server. */
   resolve(question: Uint8Array): Promise<Uint8Array>;
 }
 
-/** Which node leads packets or names elsewhere than the slices say, or whose slices name others than the ready pods. */
+/**
+ * Finds EndpointSlices that differ from the ready pods, or a node whose routes or DNS answers differ from the slices.
+ */
 export async function misled(
   newest: ReadonlyMap<string, Committed>,
   nodes: readonly CheckedNode[],
@@ -55,8 +57,8 @@ export async function misled(
 }
 
 /**
- * Which node leads new packets to a pod that is told to end, although others stay; undefined when none does. Packets
- * that are to stay on a node go to its last pod, which waits for them to cease for as long as it may.
+ * Finds a node that routes new connections to a pod that is being stopped, although other endpoints remain. Node-local
+ * traffic still goes to the node's last pod, which must wait for it to drain for as long as it is allowed to.
  */
 export function leadingTo(
   told: { readonly uid: string; readonly graceSeconds: number },
@@ -87,13 +89,13 @@ export function leadingTo(
   return wrong && `${wrong.machine} leads packets to ${ending!.status?.podIP}`;
 }
 
-/** Since before that second. */
+/** Whether the pod has been Ready since before `at`. The condition's time has a resolution of one second. */
 function wasReady({ status }: Pod, at: number): boolean {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   return ready?.status === 'True' && Date.parse(ready.lastTransitionTime ?? '') < at;
 }
 
-/** A Service as it was stored has nothing that another one has, nor one port for two ends. */
+/** Checks that a stored Service shares no IP or node port with another Service, and uses none twice. */
 export function checkOwn(
   key: string,
   record: ActorRecord,
@@ -107,7 +109,7 @@ export function checkOwn(
   invariants.check(!shared, 'no two Services have one address or port', `${key} alone`, shared);
 }
 
-/** What is claimed for a Service that does not have it, or the other way round; undefined when nothing is. */
+/** Finds an allocation that its Service does not use, or an IP or node port that is used without an allocation. */
 export function misclaimed(newest: ReadonlyMap<string, Committed>): string | undefined {
   const owners = new Map<string, string>();
   for (const [key, { record }] of newest) {
@@ -124,13 +126,13 @@ export function misclaimed(newest: ReadonlyMap<string, Committed>): string | und
   return undefined;
 }
 
-/** The keys of all that is to be claimed for it: by what packets and load balancers find it. */
+/** The keys of the allocations that a Service needs: its cluster IP, load balancer IPs and node ports. */
 function ownOf({ object }: ActorRecord): string[] {
   const { spec = {}, status } = object as Service;
   if (spec.type === 'ExternalName') return [];
   const address = spec.clusterIP && spec.clusterIP !== 'None' ? [spec.clusterIP] : [];
   const outside = (status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip!);
-  // Ports of one number share theirs, each by its protocol.
+  // Ports with the same number and different protocols share one node port.
   const nodePorts = new Map(spec.ports?.map(({ port, nodePort }) => [`${port} ${nodePort}`, nodePort]));
   const ports = [...nodePorts.values(), spec.healthCheckNodePort];
   return [

@@ -1,28 +1,28 @@
-// The makes of pods that simulated clients ask for. What their images do is said where their nodes are made; which of
-// them a seed has is drawn with its swarm.
+// The shapes of the pods that simulated clients create. Each seed's swarm draws a subset. nodes.ts defines the behavior
+// of their images.
 import type { Random } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
 import { usedClaim } from './stores.ts';
 
 /**
- * The makes that seeds draw from. `prepared`: init containers; `accompanied`: a sidecar; `configured`: files of a
- * ConfigMap; `probed`: probes.
+ * The shapes that seeds draw from. `prepared` has init containers, `accompanied` a sidecar, `configured` a ConfigMap
+ * volume, and `probed` probes.
  */
 export const SHAPES = ['server', 'job', 'prepared', 'accompanied', 'configured', 'probed'] as const;
-/** `storing`: a volume that outlives it. */
+/** `storing` mounts a PersistentVolumeClaim. */
 export type Shape = (typeof SHAPES)[number] | 'storing';
 
 export const SHAPE_LABEL = 'lab.troupe.dev/shape';
-/** The ConfigMap that all configured pods mount, and the file in them that holds its newest version. */
+/** The ConfigMap that all `configured` pods mount, and the file that contains its version. */
 export const SETTINGS = 'settings';
 export const SETTINGS_FILE = '/etc/settings/version';
 
-/** What all of them bear as `app`, by which Services find them: one with an address, one that is names alone. */
+/** The `app` label of all these pods. Two Services select it: one with a cluster IP, and one headless. */
 export const LAB = 'lab';
 export const SERVICES = { packets: 'front', names: 'all' } as const;
 
-/** Ends well sooner or later; runs for ever; ends as it likes; answers probes now well and now not. */
+/** `step` eventually succeeds, `server` runs forever, `job` exits with a random code, and `web` fails some probes. */
 export const IMAGE = { step: 'step', server: 'nginx', job: 'job', web: 'web' } as const;
 
 export function podOf(shape: Shape, name: string, random: Random): KubeObject {
@@ -38,7 +38,9 @@ export function podOf(shape: Shape, name: string, random: Random): KubeObject {
   return { apiVersion: 'v1', kind: 'Pod', metadata, spec };
 }
 
-/** A Service over all pods of clients. Packets stay on their node, so that a node's last pod matters, too. */
+/**
+ * A Service that selects all pods of the clients. Its traffic is node-local, to test the draining of a node's last pod.
+ */
 export function serviceOf(name: string): KubeObject {
   const way = name === SERVICES.names ? { clusterIP: 'None' } : { internalTrafficPolicy: 'Local' };
   const spec = { selector: { app: LAB }, ports: [{ port: 80 }], ...way };

@@ -1,5 +1,6 @@
-// What must hold of volumes: each is one claim's, those of one pod are in one pod, for a claim there is one volume, and
-// what is to be kept is never removed. Looks at what is stored and at what machines make, remove and run.
+// Invariants of volumes: a volume is bound to one claim, a ReadWriteOncePod volume is used by one pod, a claim gets one
+// volume, and a retained volume is never deleted. They check the stored records and what the machines provision, delete
+// and run.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { VolumeContext } from '../../../actors/volume/persistent-volume/machine.ts';
 import { claimKey, claimsOf } from '../../../actors/volume/uses.ts';
@@ -13,18 +14,18 @@ type Check = (holds: boolean, invariant: string, expected: unknown, actual: unkn
 
 const CLAIMS = 'persistentvolumeclaims.';
 const VOLUMES = 'persistentvolumes.';
-/** States in which nothing is to be waited for. */
+/** The states in which a claim or volume has settled. */
 const AT_REST = new Set(['pending', 'bound', 'lost', 'available', 'released']);
 
 export class StorageChecks {
   private readonly newest: ReadonlyMap<string, Committed>;
   private readonly nodes: readonly CheckedNode[];
   private readonly check: Check;
-  /** On which machine each volume was made. */
+  /** The machine that provisioned each volume. */
   private readonly made = new Map<string, string>();
-  /** What became of each volume's data by its last record. */
+  /** The reclaim policy of each volume in its last record. */
   private readonly policies = new Map<string, string | undefined>();
-  /** Volumes that are one pod's alone, by the uid of the pod that has them. */
+  /** The ReadWriteOncePod volumes of each pod, by pod uid. */
   private readonly alone = new Map<string, readonly string[]>();
 
   constructor(newest: ReadonlyMap<string, Committed>, nodes: readonly CheckedNode[], check: Check) {
@@ -33,7 +34,7 @@ export class StorageChecks {
     this.check = check;
   }
 
-  /** A record as it was stored. */
+  /** Called when a record is stored. */
   learn(key: string, record: ActorRecord, before: ActorRecord | undefined): void {
     if (key.startsWith(CLAIMS)) this.learnClaim(key, record.object);
     if (key.startsWith(VOLUMES)) this.learnVolume(key, record, before);
@@ -49,7 +50,7 @@ export class StorageChecks {
     }
   }
 
-  /** The uid of the claim that has the volume of this one. */
+  /** The uid in the `claimRef` of this claim's volume. */
   private ownerOf({ spec }: VolumeClaim): string | undefined {
     const volume = this.newest.get(`${VOLUMES}_.${spec?.volumeName}`)?.record?.object;
     return (volume?.spec as VolumeSpec | undefined)?.claimRef?.uid;
@@ -68,14 +69,14 @@ export class StorageChecks {
     this.check(isAlone, 'a volume of one pod is in one pod', key, pods.join());
   }
 
-  /** A machine has made the volume, or is about to. */
+  /** Called when a machine accepts a request to provision the volume. */
   provisioned(machine: string, name: string): void {
     const maker = this.made.get(name) ?? machine;
     this.check(maker === machine, 'nothing is made twice for one claim', `${name} on ${maker}`, machine);
     this.made.set(name, maker);
   }
 
-  /** A machine has removed the volume with what was in it. */
+  /** Called when a machine has deleted the volume and its data. */
   unprovisioned(machine: string, name: string): void {
     const record = this.newest.get(`${VOLUMES}_.${name}`)?.record;
     const policy = this.policies.get(name);
@@ -85,7 +86,7 @@ export class StorageChecks {
     this.made.delete(name);
   }
 
-  /** A container of this pod has started. */
+  /** Called when a container of this pod has started. */
   started(uid: string): void {
     if (!this.alone.has(uid)) this.alone.set(uid, this.aloneIn(uid));
     const mine = this.alone.get(uid)!;
@@ -111,7 +112,7 @@ export class StorageChecks {
     }
   }
 
-  /** Why a claim or a volume is not at rest; undefined when it is. */
+  /** The reason why a claim or volume has not settled, or undefined if it has. */
   unsettled(key: string, { object, actor }: ActorRecord): string | undefined {
     const state = String(actor.value);
     if (key.startsWith(VOLUMES)) return AT_REST.has(state) ? undefined : `${key} is ${state}`;
@@ -122,7 +123,7 @@ export class StorageChecks {
     return state === 'terminating' && isUsed ? undefined : `${key} is ${state}`;
   }
 
-  /** The pod waits rightly: a claim of it is on its way out, or has no volume. */
+  /** Whether the pod is correctly waiting, because one of its claims is terminating or unbound. */
   isWaiting(pod: KubeObject): boolean {
     return claimsOf(pod).some(({ claim }) => {
       const { metadata, status } = (this.newest.get(claimKey(pod.metadata.namespace, claim))?.record

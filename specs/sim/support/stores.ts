@@ -1,13 +1,12 @@
-// What simulated clients store: classes, claims and volumes, and the pods that use them. Claims of classes have their
-// volumes made by nodes, and pods use them; the others race for volumes that clients make, and for those that come free
-// again.
+// Random storage requests of simulated clients. Pods use the claims that have a StorageClass, whose volumes the nodes
+// provision. The other claims compete for volumes that clients create or release.
 import type { Random } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
 
 export const PROVISIONER = 'troupe.dev/local-path';
 const MADE = 'made';
-/** Claims that pods use; of the last ones a volume is one pod's alone. */
+/** The claims that pods use. The `alone-` claims are ReadWriteOncePod. */
 const USED = ['data-0', 'data-1', 'alone-0', 'alone-1'] as const;
 const RACING = 4;
 const VOLUMES = 3;
@@ -41,7 +40,7 @@ export interface Asked {
   readonly body: object;
 }
 
-/** The next thing that a client wants of storage. */
+/** Draws a client's next storage request. */
 export function storeRequest(random: Random): Asked {
   const draw = random.next();
   const claims = 'persistentvolumeclaims';

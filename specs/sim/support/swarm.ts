@@ -1,11 +1,11 @@
-// What one seed is about: how large its cluster is and which faults are switched on, at which rates. Each seed draws a
-// subset, since faults that are always all on hide each other.
+// The parameters of one seed: the size of its cluster, the enabled faults and their rates. Each seed enables a random
+// subset of the faults (swarm testing), because faults that are always on mask each other.
 
 import type { Random } from '../../../messaging/ports.ts';
 import { PROMISE_MS } from '../../../schemas/protocols/node.ts';
 import { SHAPES, type Shape } from './shapes.ts';
 
-/** Rates are per message, write, read or watched entry, in [0, 1); 0 is off. */
+/** Probabilities per message, write, read or watch entry, in [0, 1). 0 disables the fault. */
 export interface Rates {
   readonly lost: number;
   readonly doubled: number;
@@ -14,13 +14,13 @@ export interface Rates {
   readonly lostReply: number;
   readonly lateWrite: number;
   readonly lostRead: number;
-  /** Answered by a leader that was deposed and has not heard of it. */
+  /** A read that is served by a deposed leader that does not know it yet. */
   readonly deposedRead: number;
   readonly brokenWatch: number;
   readonly lateWatch: number;
 }
 
-/** What the nemesis does to whole processes. */
+/** The faults that the nemesis injects into whole processes. */
 export interface Blows {
   readonly crashHost: boolean;
   readonly pauseHost: boolean;
@@ -28,67 +28,76 @@ export interface Blows {
   readonly cutOff: boolean;
   readonly restartServer: boolean;
   readonly jumpClock: boolean;
-  /** A host leaves in good order and comes back, so that shards are handed over. */
+  /** A host shuts down gracefully and restarts, so that its shards are handed over. */
   readonly rollHost: boolean;
-  /** One direction of a process is cut: it is heard and hears nothing, or the other way round. */
+  /** A one-way partition: a process can send but not receive, or the reverse. */
   readonly oneWay: boolean;
   readonly pauseAgent: boolean;
-  /** The cluster falls into two parts, 2|1, or into three, 1|1|1, in which nobody has a majority of the servers. */
+  /** The cluster splits 2|1, or 1|1|1, where no side has a majority of the servers. */
   readonly split: boolean;
-  /** All hosts, all agents and the servers at once. */
+  /** All hosts, agents and servers restart at once. */
   readonly restartAll: boolean;
   /** The clock of one machine is ten minutes off. */
   readonly wrongClock: boolean;
-  /** One site is alone, and afterwards a server leads that has not heard who has claimed which shard meanwhile. */
+  /**
+   * One site is isolated, and afterwards a server becomes leader that has missed the shard leases taken in the
+   * meantime.
+   */
   readonly oldClaims: boolean;
-  /** The server that leads the streams can store nothing until another leads them. */
+  /** The streams' leader has a full disk until another server takes over. */
   readonly fullDisk: boolean;
 }
 
 export interface Swarm {
   readonly hosts: number;
   readonly nodes: number;
-  /** Real agents over simulated runtimes, instead of models of agents. */
+  /** Uses real agents on simulated runtimes instead of the agent model. */
   readonly realAgents: boolean;
-  /** A second machine is given the name of the first; with real agents only. */
+  /** A second machine uses the node name of the first. Only with real agents. */
   readonly twins: boolean;
   readonly clients: number;
   readonly pods: number;
-  /** What clients make; each seed has servers and a drawn subset of the others. */
+  /** The pod shapes that clients create: `server` and a random subset of the others. */
   readonly shapes: readonly Shape[];
-  /** The share of requests that change the settings which configured pods mount. */
+  /** The share of requests that change the ConfigMap that `configured` pods mount. */
   readonly configures: number;
-  /** There are Services over all pods; with real agents only. */
+  /** Creates Services that select all pods. Only with real agents. */
   readonly services: boolean;
-  /** The share of requests about claims and volumes; without any, no pod uses them. */
+  /** The share of requests for claims and volumes. If it is 0, no pod uses them. */
   readonly stores: number;
   readonly counters: number;
   readonly alarms: number;
   readonly shards: number;
-  /** Timers of the same instant run in a drawn order. */
+  /** Timers of the same instant run in a random order. */
   readonly drawnTies: boolean;
-  /** A message takes up to this long; 0: none. */
+  /** The maximum message latency. 0 disables it. */
   readonly latencyMs: number;
-  /** Hosts' clocks differ by up to this. */
+  /** The maximum difference between the hosts' clocks. */
   readonly skewMs: number;
   readonly rates: Rates;
   readonly blows: Blows;
-  /** Modelled agents say of pods that run that they are ready. */
+  /** The agent model reports running pods as Ready. */
   readonly saysReady?: boolean;
-  /** How long a modelled agent keeps a promise; short ones make it refuse what it has granted. */
+  /** How long the agent model keeps a reservation. With a short time, it rejects pods whose offers it has granted. */
   readonly promiseMs: number;
-  /** Mean time between two blows. */
+  /** Mean time between two process faults. */
   readonly blowEveryMs: number;
   /** Mean time between two requests of one client. */
   readonly thinkMs: number;
   readonly safetyMs: number;
-  /** At the end, the cluster idles until settled actors must have left memory. That is slow, so few seeds do. */
+  /**
+   * At the end, the cluster idles until all settled actors must have been deactivated. This is slow, so few seeds do
+   * it.
+   */
   readonly idles: boolean;
-  /** Users and blows go on until so many pods have come and gone; absent: for `safetyMs`, however many there are. */
+  /**
+   * Clients and faults continue until this many pods have been created and deleted. Default: they stop after
+   * `safetyMs`.
+   */
   readonly removals?: number;
 }
 
-/** What happens to whole machines has seeds of its own (specs/sim/stories), one kind at a time. */
+/** Faults of whole machines are tested separately, one type at a time, in specs/sim/fault-scenarios.spec.ts. */
 const MACHINE_BLOWS = {
   pauseAgent: false,
   split: false,
@@ -98,7 +107,7 @@ const MACHINE_BLOWS = {
   fullDisk: false,
 };
 
-/** No faults at all, to switch on one of them. */
+/** No faults. A base for swarms that enable a single fault. */
 export const CALM: Pick<Swarm, 'rates' | 'blows'> = {
   rates: {
     lost: 0,
@@ -125,7 +134,7 @@ export const CALM: Pick<Swarm, 'rates' | 'blows'> = {
   },
 };
 
-/** True when hosts come and go in good order and nothing else goes wrong. */
+/** Whether graceful host restarts are the only enabled fault. */
 export function isOrderly({ rates, blows }: Swarm): boolean {
   const struck = Object.entries(blows).filter(([blow, on]) => on && blow !== 'rollHost');
   return struck.length === 0 && Object.values(rates).every((rate) => rate === 0);

@@ -1,4 +1,4 @@
-// A client that keeps a cache from a watch, as an informer does, and the invariants of what it receives.
+// A client that keeps a cache from a watch, as an informer does, and the invariants of the events that it receives.
 import { isDeepStrictEqual } from 'node:util';
 import { pathOf } from '../../../lab/engine/objects.ts';
 import { always, eventually, type Invariant } from '../../../lab/index.ts';
@@ -44,7 +44,7 @@ export function watchChecks(
     always(`${name} yields stored changes once and in order`, () => problem),
     eventually(`${name} catches up`, (cluster) => {
       const stored = cluster.list(plural, { selector });
-      // A commit that changes only the actor's state is no event, so revisions can differ.
+      // A commit that changes only the actor's state produces no event, so revisions can differ.
       const stale = stored.find(
         (object) => !isDeepStrictEqual(store.log.get(cache.get(pathOf(object))!)?.record?.object, object),
       );

@@ -1,6 +1,6 @@
-// The users of a simulated cluster: each client creates, patches, applies and deletes pods, and adds to counters, one
-// request at a time, and keeps account of what it was told. It asks again with the same id until it is answered or
-// gives up; what it gave up on may or may not have happened.
+// The clients of a simulated cluster. Each creates, patches, applies and deletes pods and adds to counters, one request
+// at a time, and records the acknowledgements. It retries with the same request id until it gets a reply or times out.
+// A request that timed out may or may not have been applied.
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
@@ -26,10 +26,10 @@ export interface ClientOptions {
   readonly invariants: Invariants;
 }
 
-/** A request is repeated this long. */
+/** A request is retried for this long. */
 const PATIENCE_MS = 20_000;
 const TRY_MS = 4_000;
-/** The share of requests about Services, where there are any. */
+/** The share of requests for Services, if the swarm has Services. */
 const EXPOSES = 0.2;
 const FURNISHED: Readonly<Record<string, string>> = {
   ConfigMap: 'configmaps',
@@ -41,11 +41,11 @@ export class SimClient {
   /** Additions that were acknowledged, by counter. */
   readonly added = new Map<string, string[]>();
   requests = 0;
-  /** Uids of pods that were there and whose deletion was acknowledged. */
+  /** The uids of the pods whose deletion was acknowledged. */
   readonly removed = new Set<string>();
   private readonly options: ClientOptions;
   private readonly router: Router;
-  /** What is wanted of Services is drawn apart; undefined where there are none. */
+  /** A separate random generator for Service requests. Undefined if the swarm has no Services. */
   private readonly exposures: Random | undefined;
   private stopped = false;
   private sequence = 0;
@@ -73,7 +73,7 @@ export class SimClient {
     }
   }
 
-  /** Makes the Services and their pool, classes, counters and alarms; client 0 alone does. */
+  /** Creates the Services and their pool, the StorageClasses, counters and alarms. Only client 0 does this. */
   private async furnish(): Promise<void> {
     const { index, random, swarm, process } = this.options;
     if (index !== 0) return;
@@ -81,7 +81,7 @@ export class SimClient {
     for (const body of [...services, ...(swarm.stores > 0 ? CLASSES : [])]) {
       const { name, namespace = '' } = body.metadata;
       const id = { plural: FURNISHED[body.kind]!, namespace, name };
-      // The first namespaces may be still to come.
+      // The initial namespaces may not exist yet.
       while (!this.stopped && !(await this.request('apply', id, body))) {
         await process.clock.sleep(swarm.thinkMs);
       }
@@ -142,7 +142,7 @@ export class SimClient {
     await this.request(random.next() < 0.5 ? 'create' : 'apply', podId(name), podOf(shape, name, random));
   }
 
-  /** Everybody writes the same settings; the last one wins. */
+  /** All clients write the same ConfigMap, and the last write wins. */
   private async configure(): Promise<void> {
     this.sequence += 1;
     const data = { version: `${this.options.index}.${this.sequence}` };
@@ -174,7 +174,7 @@ export class SimClient {
     if (gone?.metadata.uid) this.removed.add(gone.metadata.uid);
   }
 
-  /** One request through the public door; resolves to the object when it was acknowledged. */
+  /** Sends one request through the NATS API. Resolves to the object if the request was acknowledged. */
   private async request(verb: string, id: ActorId, body: object): Promise<KubeObject | undefined> {
     const { process, cluster, invariants, random } = this.options;
     const { bus, clock } = process.world;

@@ -1,5 +1,5 @@
-// What a node may say, by whom the subject says it is: its own Node and pods, what those refer to, and nothing else, in
-// Kubernetes' words.
+// Node authorization. A node, identified by the request's subject, can access only its own Node, its pods and the
+// objects that they reference. Errors use Kubernetes' messages.
 
 import { ANNOUNCED_BY_NODES, TOLD_BY_NODES } from '../../../actors/access/node-authorizer/rules.ts';
 import { FACT_MESSAGES } from '../../../actors/fact-messages.ts';
@@ -31,7 +31,7 @@ const uses = (name: string, nodeName: string) => ({
   ],
 });
 
-/** Two nodes, each with one pod and one secret of that pod. */
+/** Starts two nodes, each with one pod that references one Secret. */
 async function started() {
   const world = new KernelWorld();
   const { kernel } = await world.host('h1');
@@ -73,13 +73,13 @@ test.each([
   ['all Services', 'list', { plural: 'services', namespace: '', name: '' }, undefined, {}],
   ['all EndpointSlices', 'list', { plural: 'endpointslices', namespace: '', name: '' }, undefined, {}],
   ['the apply of its own Node', 'apply', nodeId('n1'), { metadata: { labels: { zone: 'a' } } }, {}],
-] as const)('a node may: %s', async (_what, verb, id, body, options) => {
+] as const)("a node is allowed: %s", async (_what, verb, id, body, options) => {
   const answer = await scene.asks('n1', verb, id, body && { ...object('Node', 'n1'), ...body }, options);
   expect(answer).not.toHaveProperty('status', 'Failure');
   expect(answer.kind).toMatch(/^(Node|Pod|PodList|Secret|ServiceList|EndpointSliceList)$/);
 });
 
-test('a node may read the Secrets for the driver of a volume that its pod uses, and those of no other volume', async () => {
+test("a node can read the CSI Secrets only of volumes that its pods use", async () => {
   const { world, client, asks } = scene;
   for (const [name, node] of [
     ['ours', 'n1'],
@@ -153,7 +153,7 @@ test.each([
     {},
     `namespaces is forbidden: ${user} list resource "namespaces" in API group "" at the cluster scope`,
   ],
-] as const)('a node may not: %s of %j', async (verb, id, options, message) => {
+] as const)("forbids a node to %s %j", async (verb, id, options, message) => {
   const answer = await scene.asks('n1', verb, id, undefined, options);
   expect(answer.message ?? answer).toBe(message);
   expect(answer).toMatchObject({ status: 'Failure', reason: 'Forbidden', code: 403 });
@@ -176,12 +176,12 @@ test.each([
     { spec: { taints: [{ key: 'a', effect: 'NoSchedule' }] } },
     'nodes "n1" is forbidden: node "n1" is not allowed to modify taints',
   ],
-] as const)('a node may not apply %j with %j', async (id, more, message) => {
+] as const)("forbids a node to apply %j with %j", async (id, more, message) => {
   const answer = await scene.asks('n1', 'apply', id, { ...object('Node', id.name), ...more });
   expect(answer.message).toBe(message);
 });
 
-/** One that is not there: whoever is its own is deleted. */
+/** An owner that does not exist, so the garbage collector would delete its dependents. */
 const OWNER = { apiVersion: 'v1', kind: 'Namespace', name: 'none', uid: 'none' };
 
 test.each([
@@ -191,7 +191,7 @@ test.each([
   [{ spec: { taints: [] } }, 'modify taints'],
   [{ metadata: { ownerReferences: [OWNER] } }, 'modify ownerReferences'],
   [{ metadata: { labels: null } }, 'set the following labels: node-restriction.kubernetes.io/zone'],
-] as const)('a node may not patch itself with %j', async (patch, what) => {
+] as const)("forbids a node to patch itself with %j", async (patch, what) => {
   const { asks, client, world } = scene;
   const labels = { 'node-restriction.kubernetes.io/zone': 'secure' };
   const taints = [{ key: 'a', effect: 'PreferNoSchedule' }];
@@ -205,7 +205,7 @@ test.each([
   });
 });
 
-test('nobody changes the range of a node', async () => {
+test("rejects a change of a node's podCIDR from any client", async () => {
   const { client, world } = scene;
   const changed = client.patch('nodes', 'n1', { spec: { podCIDR: '10.244.9.0/24' } });
   await expect(world.clock.until(changed)).rejects.toMatchObject({
@@ -214,7 +214,7 @@ test('nobody changes the range of a node', async () => {
   });
 });
 
-test('a report comes from the node that its subject names, whatever it says and whatever its headers say', async () => {
+test("takes the sender of a report from the subject, not from the body or headers", async () => {
   const { client, world, tells } = scene;
   const { metadata } = await world.clock.until(client.get('pods', 'theirs'));
   const lie = {
@@ -227,7 +227,7 @@ test('a report comes from the node that its subject names, whatever it says and 
   };
   const asOther = await tells('n1', pod('theirs'), lie, { [HEADER.from]: 'node/n2' });
   expect(asOther.message).toBe('pods "theirs" is forbidden: node "n1" is not allowed to act as node "n2"');
-  // As itself it is heard, and told that the pod is not its own.
+  // Under its own name the report is authorized, and the reply says that the pod is unknown.
   expect(await tells('n1', pod('theirs'), { ...lie, node: 'n1' })).toMatchObject({
     accepted: false,
     unknown: true,
@@ -242,12 +242,12 @@ test.each([
   [pod('mine'), { type: 'pod.granted', node: 'n1' }, 'node "n1" is not allowed to send "pod.granted"'],
   [pod('mine'), { type: 'object.delete', body: {} }, 'node "n1" is not allowed to send "object.delete"'],
   [secret('mine'), { type: 'object.patch', body: {} }, 'node "n1" is not allowed to send "object.patch"'],
-])('to %j a node may not say %j', async (id, event, message) => {
+])("forbids a node to send %j the message %j", async (id, event, message) => {
   const answer = await scene.tells('n1', id, event);
   expect(answer).toMatchObject({ code: 403, message: `${id.plural} "${id.name}" is forbidden: ${message}` });
 });
 
-test('an Event is told of its own source only, and never in the place of another', async () => {
+test("a node can create and update only Events whose source is that node", async () => {
   const { asks, kernel, world } = scene;
   const id = { plural: 'events', namespace: 'default', name: 'mine.1' };
   const event = (host: string, count: number) => ({
@@ -274,7 +274,7 @@ test('an Event is told of its own source only, and never in the place of another
   expect(await world.clock.until(world.client('c2').list('events'))).toMatchObject({ kind: 'EventList' });
 });
 
-test('news of a pod is passed on from the node that has it, and from no other', async () => {
+test("forwards a pod's facts only from the node that runs it", async () => {
   const { world } = scene;
   const facts = world.facts();
   const machine = world.network.bus('machine');
@@ -288,7 +288,7 @@ test('news of a pod is passed on from the node that has it, and from no other', 
   expect(facts).toEqual(['pods.default.mine.pulling']);
 });
 
-test('a node learns the shape of its cluster from any host', async () => {
+test("any host serves the cluster's name, shard count and networks to a node", async () => {
   expect(await scene.say(subjects.fromNode('n1').cluster('shape'))).toEqual({
     cluster: 'spec',
     shards: 64,
@@ -297,7 +297,7 @@ test('a node learns the shape of its cluster from any host', async () => {
   expect(await scene.say(subjects.fromNode('n1').cluster('guess'))).toMatchObject({ code: 405 });
 });
 
-test('what the table of messages says of agents is what the rules let them say', () => {
+test("the message table lists exactly the messages and facts that agents are authorized to send", () => {
   const said = MAIL_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject, body }) => {
     expect(subject).toMatch(/^troupe\.<cluster>\.from\.<node>\.mail\.<shard>\./);
     return `${subject.split('.')[6]} ${JSON.stringify(body)}`;

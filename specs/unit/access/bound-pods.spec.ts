@@ -1,5 +1,5 @@
-// Which node may read what for the sake of its pods, over the life of those pods; and every place in a pod where a
-// ConfigMap or a Secret can be named.
+// Which objects a node can read on behalf of its pods during their lifetime, and every pod field that can reference a
+// ConfigMap or Secret.
 
 import { BoundPods } from '../../../actors/access/node-authorizer/bound-pods.ts';
 import { referencedKeys } from '../../../actors/access/node-authorizer/references.ts';
@@ -43,17 +43,17 @@ test.each([
   ],
   ['a projected Secret', { volumes: [{ projected: { sources: [{ secret: { name: 'x' } }] } }] }, 'secrets'],
   ['a pull secret', { imagePullSecrets: [{ name: 'x' }] }, 'secrets'],
-])('%s is found', (_what, spec, plural) => {
+])("finds the reference in %s", (_what, spec, plural) => {
   expect([...referencedKeys(podOf(spec))]).toEqual([key(plural)]);
 });
 
-test('a pod that refers to nothing has no keys', () => {
+test("a pod without references has no keys", () => {
   expect(
     referencedKeys(podOf({ volumes: [{ emptyDir: {} }], containers: [{ env: [{ value: 'x' }] }] })).size,
   ).toBe(0);
 });
 
-/** A view that shows what it is told. */
+/** A fake view that emits the changes that the spec gives it. */
 function scene() {
   let tell: (change: object) => void = () => {};
   const view = {
@@ -70,7 +70,7 @@ function scene() {
 
 const spec = { imagePullSecrets: [{ name: 'x' }] };
 
-test('what a pod refers to may be read by its node from the binding to the deletion', () => {
+test("a node can read a pod's references from its binding until its deletion", () => {
   const { bound, show } = scene();
   const state = () => [bound.isBound('n1', 'pods.shop.web'), bound.isReferred('n1', key('secrets'))];
   expect(state()).toEqual([false, false]);
@@ -86,7 +86,7 @@ test('what a pod refers to may be read by its node from the binding to the delet
   expect(state()).toEqual([false, false]);
 });
 
-test('an object that two pods refer to may be read until both are gone', () => {
+test("an object that two pods reference stays readable until both are deleted", () => {
   const { bound, show } = scene();
   for (const name of ['a', 'b']) show(name, podOf({ ...spec, nodeName: 'n1' }, name));
   show('a');

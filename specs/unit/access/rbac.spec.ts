@@ -23,7 +23,7 @@ const grant = (user: string, rules: PolicyRule[], namespace?: string) =>
   api.cluster.apply(grantOf(user, rules, namespace));
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
 
-test('the default roles are stored at their first use, complete', async () => {
+test("stores each default role complete, in one write, at first use", async () => {
   const { metadata } = await api.cluster.create(configMap('first'));
   expect(await code('nobody', 'GET', '/apis')).toBe(200);
   for (const name of ['admin', 'edit', 'view', 'system:discovery']) {
@@ -34,7 +34,7 @@ test('the default roles are stored at their first use, complete', async () => {
   }
 });
 
-test('a denial has the wording of Kubernetes', async () => {
+test("a denial uses Kubernetes' message", async () => {
   const said = async (path: string) => (await as('a', 'GET', path)).value.message;
   expect(await said('/api/v1/nodes')).toBe(
     'nodes is forbidden: User "a" cannot list resource "nodes" in API group "" at the cluster scope',
@@ -161,7 +161,7 @@ describe('escalation', () => {
     expect(await patch({ metadata: { finalizers: ['example.dev/a'] } })).toBe(200);
   });
 
-  test('aggregation is no way around it', async () => {
+  test("role aggregation cannot be used to escalate", async () => {
     const patch = (name: string, body: object) =>
       code('eve', 'PATCH', `${RBAC}/clusterroles/${name}`, body, MERGE);
     expect(await patch('eve', { aggregationRule: { clusterRoleSelectors: [{}] } })).toBe(403);
@@ -179,7 +179,7 @@ describe('escalation', () => {
     expect(value.message).toContain('too many to check');
   });
 
-  test('escalate and bind allow it', async () => {
+  test("the escalate and bind verbs allow escalation", async () => {
     await grant(
       'lead',
       [manage, rule('escalate', 'roles', RBAC_GROUP), rule('bind', 'clusterroles', RBAC_GROUP, 'view')],

@@ -11,7 +11,7 @@ import { findKind } from '../../../schemas/kinds.ts';
 const textOf = ({ verb, group, resource, subresource, namespace, name, path }: Attributes) =>
   `${verb} ${path ?? [group, resource, subresource, namespace, name].join('|')}`;
 
-test('rules cover another exactly when they allow all that it allows', () => {
+test("a set of rules covers a rule exactly when it allows every request that the rule allows", () => {
   const random = seededRandom(1);
   const some = (...values: string[]) => values.filter(() => random.next() < 0.5);
   const draw = (): PolicyRule => ({

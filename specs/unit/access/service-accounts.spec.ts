@@ -18,7 +18,7 @@ let cluster: Cluster;
 /** A simulated machine whose agent mounts tokens, as a real one does. */
 let options: AgentOptions;
 let agent: Agent;
-/** Of each run of a container, by its name. */
+/** The mounts of each run of a container, by container name. */
 const runs = new Map<string, (readonly Mount[])[]>();
 const kernel = () => cluster.hosts[0]!.kernel;
 
@@ -95,7 +95,7 @@ describe('admission', () => {
     expect(file(name) !== undefined).toBe(count === 1);
   });
 
-  test("a pod without pull secrets gets the account's, and an update may omit all that was added", async () => {
+  test("a pod without pull secrets inherits the account's, and an update may omit the admitted fields", async () => {
     await cluster.create(object('ServiceAccount', 'puller', { imagePullSecrets: [{ name: 'shared' }] }));
     const own = await start('own', { serviceAccountName: 'puller', imagePullSecrets: [{ name: 'own' }] });
     expect(own.spec!.imagePullSecrets).toEqual([{ name: 'own' }]);
@@ -122,7 +122,7 @@ describe('admission', () => {
     },
   );
 
-  test('a stored pod that names no account can be patched, and gains nothing', async () => {
+  test("patching a stored pod that names no account adds no account or token volume", async () => {
     await start('model', { automountServiceAccountToken: false });
     const record = structuredClone(kernel().view.get('pods.default.model')!.record);
     const { serviceAccountName, serviceAccount, automountServiceAccountToken, ...spec } = record.object.spec!;
@@ -253,7 +253,7 @@ describe('token volumes', () => {
     await expect(verify(api)).rejects.toThrow('pods "web" was deleted');
   });
 
-  test('a pod whose account is missing runs with a warning, and gets a token if the later account allows', async () => {
+  test("a pod whose account is missing runs with a warning, and gets a token once an account with automount exists", async () => {
     for (const name of ['shy', 'early']) await start(name, { serviceAccountName: name });
     expect(file('early')).toBeUndefined();
     const { items } = await cluster.list('events', {

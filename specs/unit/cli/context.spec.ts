@@ -20,14 +20,14 @@ const dev = { cluster: 'dev', server: 'nats://127.0.0.1:4333', user: 'cli', pass
 const system = { user: 'sys', pass: 'other secret' };
 const modeOf = async (path: string) => ((await stat(path)).mode & 0o777).toString(8);
 
-test('its place follows XDG_STATE_HOME', () => {
+test("the context file's path follows XDG_STATE_HOME", () => {
   expect(contextPath('dev', {})).toBe('/var/lib/troupe/dev/context.json');
   expect(contextPath('lab', { XDG_STATE_HOME: '/home/a/.local/state' })).toBe(
     '/home/a/.local/state/troupe/lab/context.json',
   );
 });
 
-test('it is written privately, whole, and read again', async () => {
+test("the context file is written atomically with mode 600, and read back", async () => {
   const path = contextPath('dev', { XDG_STATE_HOME: root });
   await saveContext(path, { ...dev, pass: 'former' });
   await saveContext(path, { ...dev, system });
@@ -43,7 +43,7 @@ test('it is written privately, whole, and read again', async () => {
   await removeContext(path);
 });
 
-test('one that others can read is refused', async () => {
+test("rejects a context file that others can read", async () => {
   const path = join(root, 'context.json');
   await saveContext(path, dev);
   await chmod(path, 0o644);
@@ -54,7 +54,7 @@ test('one that others can read is refused', async () => {
 });
 
 test.each([['not json: secret'], ['[]'], ['{"server": 1, "cluster": "dev"}'], ['{"server": "nats://x"}']])(
-  'one that holds %s is refused without showing it',
+  "rejects a context file that contains %s without printing its content",
   async (text) => {
     const path = join(root, 'context.json');
     await writeFile(path, text, { mode: 0o600 });
@@ -65,21 +65,21 @@ test.each([['not json: secret'], ['[]'], ['{"server": 1, "cluster": "dev"}'], ['
   },
 );
 
-describe('the cluster a command is meant for', () => {
+describe("choosing the cluster for a command", () => {
   const save = (cluster: string) =>
     saveContext(contextPath(cluster, { XDG_STATE_HOME: root }), { ...dev, cluster });
   const env = (more: Record<string, string> = {}) => ({ XDG_STATE_HOME: root, ...more });
 
-  test('is the one that runs here', async () => {
+  test("defaults to the local cluster", async () => {
     await save('dev');
     expect(await chooseContext({}, env())).toEqual(dev);
   });
-  test('can be named by option or environment', async () => {
+  test("takes the cluster's name from an option or the environment", async () => {
     await save('lab');
     expect(await chooseContext({ cluster: 'lab' }, env())).toEqual({ ...dev, cluster: 'lab' });
     expect(await chooseContext({}, env({ TROUPE_CLUSTER: 'lab' }))).toEqual({ ...dev, cluster: 'lab' });
   });
-  test('can be reached without a file', async () => {
+  test("works without a context file when a server is given", async () => {
     const there = { cluster: 'dev', server: 'nats://far:4222' };
     expect(await chooseContext({ server: there.server }, env())).toEqual(there);
     expect(
@@ -95,7 +95,7 @@ describe('the cluster a command is meant for', () => {
     const chosen = await chooseContext({ server: 'nats://far:4222' }, env());
     expect(chosen.pass).toBeUndefined();
   });
-  test('is said to be down when there is no file', async () => {
+  test("reports that the cluster is down when there is no context file", async () => {
     await expect(chooseContext({}, env())).rejects.toMatchObject({
       code: 'UNAVAILABLE',
       message:

@@ -1,4 +1,4 @@
-// What `troupe cp` makes of its arguments, of local trees, and of archives that were made to do harm.
+// How `troupe cp` parses its arguments, packs local trees, and handles malicious archives.
 import {
   chmodSync,
   existsSync,
@@ -56,16 +56,16 @@ test.each([
   ['web:/tmp/x', { isRemote: true, namespace: undefined, pod: 'web', path: '/tmp/x' }],
   ['shop/web:x', { isRemote: true, namespace: 'shop', pod: 'web', path: 'x' }],
   ['web:a:b', { isRemote: true, namespace: undefined, pod: 'web', path: 'a:b' }],
-])('%s names a place', (text, expected) => {
+])("parses %s as a file location", (text, expected) => {
   expect(placeOf(text)).toEqual(expected);
 });
 
-test.each([':/x', 'a/b/c:/x', '/web:', 'shop/:x', 'web:', ''])('%j names none', (text) => {
+test.each([':/x', 'a/b/c:/x', '/web:', 'shop/:x', 'web:', ''])("does not parse %j as a location in a pod", (text) => {
   if (text === '/web:') expect(placeOf(text)).toEqual({ isRemote: false, path: '/web:' });
   else expect(() => placeOf(text)).toThrow(/filespec must match|filepath can not be empty/);
 });
 
-test('a tree arrives as it was: files, modes, empty files, directories, links', async () => {
+test("a round trip preserves files, modes, empty files, directories and symlinks", async () => {
   const source = join(place, 'source');
   mkdirSync(join(source, 'deep/er'), { recursive: true });
   writeFileSync(join(source, 'large'), Buffer.alloc(300_000, 'abc'));
@@ -83,7 +83,7 @@ test('a tree arrives as it was: files, modes, empty files, directories, links', 
   expect(skipped).toEqual([]);
 });
 
-test('a file gets the name that is asked for, in place of what had it', async () => {
+test("a file is written under the requested name and replaces an existing file", async () => {
   writeFileSync(join(place, 'out'), 'old and longer');
   await unpack(archiveOf([{ name: './top', body: 'new', mode: 0o4755 }]));
   expect(readFileSync(join(place, 'out'), 'utf8')).toBe('new');
@@ -101,12 +101,12 @@ test.each([
       { name: 'top/link/../../../evil', body: 'x' },
     ],
   ],
-])('a name that leads out is refused: %j', async (entries) => {
+])("rejects an entry that escapes the destination: %j", async (entries) => {
   await expect(unpack(archiveOf(entries))).rejects.toThrow(/rejected the archive from the container/);
   expect(existsSync(join(place, 'evil'))).toBe(false);
 });
 
-test('nothing is written through a link that came before', async () => {
+test("does not write through a symlink from earlier in the archive", async () => {
   mkdirSync(join(place, 'outside'));
   const entries = [
     { name: 'top/', type: 'directory' as const },
@@ -118,7 +118,7 @@ test('nothing is written through a link that came before', async () => {
   expect(skipped).toEqual(['top/door']);
 });
 
-test('nothing is written through a link that was there', async () => {
+test("does not write through an existing symlink", async () => {
   mkdirSync(join(place, 'outside'));
   mkdirSync(join(place, 'out'));
   symlinkSync(join(place, 'outside'), join(place, 'out/door'));
@@ -131,7 +131,7 @@ test('nothing is written through a link that was there', async () => {
   expect(readFileSync(join(place, 'out/file'), 'utf8')).toBe('ours');
 });
 
-test.each(['/etc/passwd', '../..', 'a/../../..'])('a link to %s is left out', async (linkname) => {
+test.each(['/etc/passwd', '../..', 'a/../../..'])("skips a symlink to %s", async (linkname) => {
   await unpack(
     archiveOf([
       { name: 'top/', type: 'directory' },
@@ -141,7 +141,7 @@ test.each(['/etc/passwd', '../..', 'a/../../..'])('a link to %s is left out', as
   expect([readdirSync(join(place, 'out')), skipped]).toEqual([[], ['top/link']]);
 });
 
-test('a second name of a file becomes a file, and one of a file outside is refused', async () => {
+test("unpacks a hard link as a file, and rejects a hard link to a path outside the archive", async () => {
   await unpack(
     archiveOf([
       { name: 'top/one', body: 'x' },
@@ -153,7 +153,7 @@ test('a second name of a file becomes a file, and one of a file outside is refus
   await expect(unpack(outside)).rejects.toThrow(/rejected/);
 });
 
-test('devices are left out', async () => {
+test("skips device files", async () => {
   await unpack(
     archiveOf([
       { name: 'top/', type: 'directory' },
@@ -163,7 +163,7 @@ test('devices are left out', async () => {
   expect(skipped).toEqual(['top/null']);
 });
 
-test('an archive that ends in the middle is an error', async () => {
+test("a truncated archive is an error", async () => {
   const whole: Uint8Array[] = [];
   for await (const piece of archiveOf([{ name: 'top', body: 'x'.repeat(5_000) }])) whole.push(piece);
   const half = (async function* () {

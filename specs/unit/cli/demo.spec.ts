@@ -1,4 +1,4 @@
-// Pure parts of the demo: what is compared before and after, and how a message is told.
+// The pure parts of the demo: the comparison of the machine before and after, and the formatting of messages.
 import { factWords } from '../../../cli/demo/act.ts';
 import { conversationLines, lineOf } from '../../../cli/demo/conversation.ts';
 import { differences, rulesOf } from '../../../cli/demo/machine-state.ts';
@@ -45,7 +45,7 @@ test.each<[Message, string]>([
     'node n1 → pod web: it is Pending, 10.0.0.2, ErrImagePull',
   ],
   [message('troupe.t.fact.pods.default.web.ready', {}), 'pod web → everybody: fact: ready'],
-])('message %#', (given, told) => {
+])("formats a message about the pod: %#", (given, told) => {
   const line = lineOf(given, pod)!;
   expect(`${line.from} → ${line.to}: ${line.words}`).toBe(told);
 });
@@ -55,11 +55,11 @@ test.each([
   message('troupe.t.api.get.pods.default.web', {}),
   message('troupe.t.node.n1.run', { pod: { metadata: { name: 'other' } } }),
   message('troupe.t.mail.3.pods.default.other', { type: 'node.reported' }),
-])('not about the pod: %#', (given) => {
+])("ignores a message that is not about the pod: %#", (given) => {
   expect(lineOf(given, pod)).toBeUndefined();
 });
 
-test('lines are aligned, times begin with the first, repetitions are counted', () => {
+test("aligns lines, shows times relative to the first, and counts repeats", () => {
   const line = (atMs: number, words: string) => ({ atMs, from: 'you', to: 'the API', words });
   expect(conversationLines([line(500, 'a'), line(510, 'a'), line(520, 'a'), line(1_512, 'b')])).toEqual([
     '    0.000 s  you → the API  a (3 times)',
@@ -67,7 +67,7 @@ test('lines are aligned, times begin with the first, repetitions are counted', (
   ]);
 });
 
-test('rules without counters and empty chains, by table and chain', () => {
+test("lists nftables rules by table and chain, without counters and empty chains", () => {
   const ruleset = `table ip nat {
 \tchain POSTROUTING {
 \t\ttype nat hook postrouting priority srcnat; policy accept;
@@ -80,7 +80,7 @@ test('rules without counters and empty chains, by table and chain', () => {
   expect(rulesOf(ruleset)).toEqual(['table ip nat chain POSTROUTING: ip saddr 10.0.0.0/24 masquerade']);
 });
 
-test('what is left and what is gone', () => {
+test("reports resources that were added or removed", () => {
   const before = { link: ['lo', 'eth0'], mount: ['/'] };
   expect(differences(before, { link: ['lo', 'cni0'], mount: ['/'] })).toEqual([
     { what: 'link', name: 'cni0', change: 'left' },
@@ -89,7 +89,7 @@ test('what is left and what is gone', () => {
   expect(differences(before, before)).toEqual([]);
 });
 
-test('a fact in words, a page’s title', () => {
+test("formats a fact, and extracts a page's title", () => {
   const data = { uid: 'u', revision: 4, state: 'bound', node: 'n1' };
   const fact = { type: 'dev.troupe.pod.scheduled', subject: 'pods.default.web', data };
   expect(factWords(fact as never)).toBe('pod default/web scheduled (node=n1)');

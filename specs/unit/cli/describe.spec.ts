@@ -5,8 +5,8 @@ import { Page } from '../../../cli/describe/page.ts';
 import { describePod } from '../../../cli/describe/pod.ts';
 import { NOW_MS, podEvents, richNode, richPod } from './objects.ts';
 
-// Printed by kubectl 1.32 for the same objects; but for the ages, for the names of ports (kubectl 1.34 shows
-// them), and for the lease of a node, which Troupe does not have.
+// The output of kubectl 1.32 for the same objects, except for ages, port names (which kubectl 1.34 shows) and the
+// node's Lease, which Troupe does not have.
 const POD = [
   'Name:             web',
   'Namespace:        default',
@@ -185,19 +185,19 @@ const NODE = [
 const page = () => new Page({ nowMs: NOW_MS, zoneMinutes: () => 0 });
 const lines = (given: Page) => given.toString().trimEnd().split('\n');
 
-test('a pod as kubectl describes it', () => {
+test("describes a pod like kubectl", () => {
   const given = page();
   describePod(given, richPod, podEvents);
   expect(lines(given)).toEqual(POD.split('\n'));
 });
 
-test('a node as kubectl describes it', () => {
+test("describes a node like kubectl", () => {
   const given = page();
   describeNode(given, richNode, [richPod], []);
   expect(lines(given)).toEqual(NODE.split('\n'));
 });
 
-test('a pod that ends', () => {
+test("describes a terminating pod", () => {
   const given = page();
   const metadata = {
     name: 'web',
@@ -223,7 +223,7 @@ test('a pod that ends', () => {
   expect(text.some((line) => line.startsWith('Events'))).toBe(false);
 });
 
-test('a kind without a description of its own', () => {
+test("describes a kind without its own describer generically", () => {
   const given = page();
   const object = {
     apiVersion: 'troupe.dev/v1',
@@ -254,7 +254,7 @@ test('a kind without a description of its own', () => {
   ]);
 });
 
-test('a namespace', () => {
+test("describes a namespace", () => {
   const given = page();
   describeNamespace(
     given,
@@ -272,7 +272,7 @@ test('a namespace', () => {
   );
 });
 
-test('a namespace with a quota and a limit range', () => {
+test("describes a namespace with a ResourceQuota and a LimitRange", () => {
   const given = page();
   const object = (kind: string) => ({ apiVersion: 'v1', kind, metadata: { name: 'lab' } });
   const quota = { ...object('ResourceQuota'), status: { hard: { pods: '5' }, used: { pods: '2' } } };

@@ -1,4 +1,4 @@
-// The order in which Events are shown: as they happened, also within one second.
+// Events are shown in the order in which they occurred, even within one second.
 import { byLastSeen } from '../../../schemas/columns/events.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
@@ -10,7 +10,7 @@ const event = (reason: string, lastTimestamp: string, resourceVersion: string): 
   lastTimestamp,
 });
 
-test('by time, and within one second by the order in which they were stored', () => {
+test("sorts Events by time, and by resourceVersion within one second", () => {
   const second = '2026-01-01T00:00:05Z';
   const events = [
     event('Created', second, '12'),

@@ -1,11 +1,11 @@
-// What `troupe doctor` says of a machine's own packet filter, from what nft 1.0.6 and iptables 1.8.9 print.
+// The firewall checks of `troupe doctor`, on output from nft 1.0.6 and iptables 1.8.9.
 import type { Probe } from '../../../daemon/checks/check.ts';
 import { firewallChecks } from '../../../daemon/checks/firewall-checks.ts';
 
 const PODS = '10.244.0.0/16';
 const FINE = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops pod traffic' }];
 
-/** Programs with what they print, by their command lines; what is not here is not installed. */
+/** A fake machine with the output of each command line. Any other command is not installed. */
 function machine(said: Readonly<Record<string, string>>, legacyTables?: string): Probe {
   return {
     read: async (path: string) => (path === '/proc/net/ip_tables_names' ? legacyTables : undefined),
@@ -26,7 +26,7 @@ function base(place: string, name: string, hook: string, policy: string): string
   return `{"chain": {${named}, "type": "filter", "hook": "${hook}", "prio": 0, "policy": "${policy}"}}`;
 }
 
-/** As iptables-nft writes them. */
+/** A rule in the form that iptables-nft creates. */
 function rule(chain: string, verdict: string, ...matches: string[]): string {
   const expr = [...matches, '{"counter": {"packets": 0, "bytes": 0}}', verdict].join(', ');
   return `{"rule": {"family": "ip", "table": "filter", "chain": "${chain}", "handle": 4, "expr": [${expr}]}}`;
@@ -38,7 +38,7 @@ const jump = (target: string) => `{"jump": {"target": "${target}"}}`;
 const at = (field: string, addr = '10.244.0.0', len = 16) =>
   `{"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "${field}"}}, "right": {"prefix": {"addr": "${addr}", "len": ${len}}}}}`;
 
-/** A machine whose table `ip filter` has these rules, and drops the rest of what it forwards. */
+/** A machine whose table `ip filter` has these rules and a drop policy on FORWARD. */
 function dropping(...rules: string[]): Probe {
   const chains = [
     base('ip filter', 'FORWARD', 'forward', 'drop'),
@@ -50,7 +50,7 @@ function dropping(...rules: string[]): Probe {
   });
 }
 
-test('Docker has it drop what is forwarded: the cure accepts pods, and is seen', async () => {
+test("warns about Docker's FORWARD drop policy, and passes once the suggested rules exist", async () => {
   const docker = [
     rule('FORWARD', jump('DOCKER-USER')),
     rule(
@@ -83,12 +83,12 @@ test.each([
   ['on one condition more', [rule('FORWARD', ACCEPT, at('saddr'), CONNTRACK)]],
   ['where packets do not come by', [rule('INPUT', ACCEPT, at('saddr'))]],
   ['nothing', [rule('FORWARD', '{"drop": null}', at('saddr'))]],
-])('a rule that accepts %s does not let pods through', async (_what, rules) => {
+])("still warns when the only source rule accepts: %s", async (_what, rules) => {
   const [check] = await firewallChecks(dropping(...rules, rule('FORWARD', ACCEPT, at('daddr'))));
   expect(check!.cure).toBe(`nft insert rule ip filter FORWARD ip saddr ${PODS} accept`);
 });
 
-test('ufw also drops what pods ask their node, and is told in its own words', async () => {
+test("suggests ufw commands for ufw's INPUT and FORWARD drop policies", async () => {
   const chains = [
     base('ip filter', 'INPUT', 'input', 'drop'),
     base('ip filter', 'FORWARD', 'forward', 'drop'),
@@ -118,7 +118,7 @@ test('ufw also drops what pods ask their node, and is told in its own words', as
   expect(await ufw(...allowed)).toEqual(FINE);
 });
 
-test('a table of the user’s own, and one for other packets than IPv4’s', async () => {
+test("checks a user's own inet table, and ignores IPv6 tables", async () => {
   const chains = [
     base('inet mine', 'forwarding', 'forward', 'drop'),
     base('ip6 filter', 'FORWARD', 'forward', 'drop'),
@@ -129,7 +129,7 @@ test('a table of the user’s own, and one for other packets than IPv4’s', asy
   ]);
 });
 
-test('nft does not show tables of iptables-legacy; they are asked for only where there are any', async () => {
+test("checks iptables-legacy, which nft does not show, only if its filter table exists", async () => {
   const policies = '-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n-N DOCKER-USER\n';
   const rules =
     '-A FORWARD -j DOCKER-USER\n-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n';
@@ -145,7 +145,7 @@ test('nft does not show tables of iptables-legacy; they are asked for only where
   expect(await firewallChecks(machine({ ...said, 'iptables-legacy -S': cured }, 'filter\n'))).toEqual(FINE);
 });
 
-test('nothing is said where nobody tells: no nft, no iptables, no rights', async () => {
+test("reports nothing without nft, iptables or permissions", async () => {
   expect(await firewallChecks(machine({}))).toEqual([]);
   expect(await firewallChecks(machine({}, 'filter\n'))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-// The ports and addresses of `troupe port-forward`, and a real local connection joined to a stream.
+// Port and address parsing of `troupe port-forward`, and forwarding of a real local connection to a stream.
 import { connect, type Socket } from 'node:net';
 import { forwardConnection } from '../../../cli/forward/connection.ts';
 import { listenAt } from '../../../cli/forward/listen.ts';
@@ -22,7 +22,7 @@ test.each([
   ['0:80', { local: 0, remote: 80 }],
   ['1:http', { local: 1, remote: 8080 }],
   ['http', { local: 8080, remote: 8080 }],
-])('%s', (spec, pair) => {
+])("parses the port specification %s", (spec, pair) => {
   expect(portPairs([spec], POD)).toEqual([pair]);
 });
 
@@ -33,15 +33,15 @@ test.each([
   ['x:80', /local port 'x'/],
   ['70000', /remote port '70000'/],
   ['80:grpc', "Pod 'web' does not have a named port 'grpc'"],
-])('%s is refused', (spec, message) => {
+])("rejects the port specification %s", (spec, message) => {
   expect(() => portPairs([spec], POD)).toThrow(message);
 });
 
-test('addresses', () => {
+test("expands localhost and removes duplicate addresses", () => {
   expect(addressesOf(['localhost,10.0.0.1', '127.0.0.1'])).toEqual(['127.0.0.1', '::1', '10.0.0.1']);
 });
 
-/** A listener whose connections lead to a stream that answers in upper case, or refuses. */
+/** A listener that forwards connections to a stream, which echoes in upper case or fails with the given error. */
 async function forwarded(refusal?: TroupeError) {
   const clock = systemClock({ background: true });
   const network = memoryNetwork({ clock, random: seededRandom(1), deliveriesPerTurn: 100 });
@@ -84,7 +84,7 @@ function talk(port: number, text: string): Promise<string> {
   });
 }
 
-test('many connections at once, each closed for writing before it is answered', async () => {
+test("forwards concurrent connections that half-close before the reply", async () => {
   const { listener, errors } = await forwarded();
   const large = 'abc'.repeat(700_000);
   const all = await Promise.all([
@@ -95,13 +95,13 @@ test('many connections at once, each closed for writing before it is answered', 
   await listener.close();
 });
 
-test('a refusal closes the connection and is told', async () => {
+test("a remote error closes the connection and is reported", async () => {
   const { listener, errors } = await forwarded(new TroupeError('RUNTIME', 'connection refused'));
   expect([await talk(listener.port, 'x'), errors]).toEqual(['', ['connection refused']]);
   await listener.close();
 });
 
-test('a port that is taken says so', async () => {
+test("reports a port that is in use and an invalid address", async () => {
   const first = await listenAt('127.0.0.1', 0, () => {});
   const text = `listen tcp4 127.0.0.1:${first.port}: bind: address already in use`;
   await expect(listenAt('127.0.0.1', first.port, () => {})).rejects.toThrow(text);

@@ -1,4 +1,4 @@
-// The Kubernetes API beside a host: opened when it can be, on the port that it had before, and closed with the host.
+// The Kubernetes API gateway of a host. It opens as soon as it can, reuses its previous port, and closes with the host.
 
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -40,7 +40,7 @@ const served = () => untilServed(place, clock, new AbortController().signal);
 const portNow = () =>
   Number(parse(readFileSync(place.kubeconfig, 'utf8')).clusters[0].cluster.server.split(':')[2]);
 
-test('its port stays, and while somebody else has that it waits and says so', async () => {
+test("keeps its port across restarts, and logs and waits while the port is in use", async () => {
   const first = open();
   expect(await served()).toBe(true);
   const port = portNow();
@@ -57,7 +57,7 @@ test('its port stays, and while somebody else has that it waits and says so', as
   await second.stop();
 });
 
-test('where the keys of the cluster are not, nothing is served', () => {
+test("is not started on a host without the cluster keys", () => {
   const joined = { cluster: 'dev', bridge: 'none', joined: { role: 'host', name: 'h' } };
   writeFileSync(place.plan, JSON.stringify(joined));
   expect(open()).toBeUndefined();
@@ -65,7 +65,7 @@ test('where the keys of the cluster are not, nothing is served', () => {
   expect(openGateway({ directory: undefined, cluster: 'dev', world, signal })).toBeUndefined();
 });
 
-test('it ends with a host that fails, and keeps no process alive', async () => {
+test("closes when its host fails, so that the process can exit", async () => {
   const ending = new AbortController();
   open(ending.signal);
   expect(await served()).toBe(true);

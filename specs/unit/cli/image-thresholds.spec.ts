@@ -1,4 +1,4 @@
-// Thresholds of image collection as flags of `up` and `node`.
+// The image garbage collection threshold flags of `up` and `node`.
 import { imageThresholdsOf } from '../../../cli/up/node-flags.ts';
 
 test.each([
@@ -8,7 +8,7 @@ test.each([
     { imageGcHighThreshold: '1', imageGcLowThreshold: '0' },
     { highPercent: 1, lowPercent: 0 },
   ],
-])('%j: %j', (flags, thresholds) => {
+])("parses the flags %j as %j", (flags, thresholds) => {
   expect(imageThresholdsOf(flags, 'up')).toEqual(thresholds);
 });
 
@@ -26,6 +26,6 @@ test.each([
     'invalid argument "" for "--image-gc-low-threshold" flag: must be in range [0-100]',
   ],
   [{ imageGcHighThreshold: '70' }, 'LowThresholdPercent 80 can not be higher than HighThresholdPercent 70'],
-])('%j is refused', (flags, message) => {
+])("rejects the flags %j", (flags, message) => {
   expect(() => imageThresholdsOf(flags, 'up')).toThrow(message);
 });

@@ -1,4 +1,4 @@
-// The way to a cluster for kubectl: what `troupe kubeconfig` prints, and what stands behind the Service `kubernetes`.
+// How kubectl reaches a cluster: the output of `troupe kubeconfig`, and the Endpoints of the `kubernetes` Service.
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test('it names the cluster, holds all that is needed, and its certificates fit', async () => {
+test("the kubeconfig names the cluster and embeds certificates that its CA verifies", async () => {
   const made = await certificatesFor('secret', 'dev', ['10.0.0.1'], NOW);
   const config = parse(kubeconfigText('dev', 'https://10.0.0.1:6443', made));
   expect([config['current-context'], config.contexts[0].context]).toEqual([
@@ -41,7 +41,7 @@ test('it names the cluster, holds all that is needed, and its certificates fit',
   }
 });
 
-test('what its authority follows from: the keys of the cluster, else a private secret of who began it', () => {
+test("the CA is derived from the cluster keys, or else from a private secret on the first machine", () => {
   const place = placeOf(directory);
   const plan = { cluster: 'dev' } as Plan;
   const joined = { ...plan, joined: { role: 'host', name: 'h' } } as Plan;
@@ -54,7 +54,7 @@ test('what its authority follows from: the keys of the cluster, else a private s
   expect([secretOf(place, plan), secretOf(place, joined)]).toEqual(['SO', 'SO']);
 });
 
-test('the command prints it or where it is, and says who writes it', async () => {
+test("troupe kubeconfig prints the file or its path, and explains a missing file", async () => {
   const rig = await Rig.start();
   const missing = await rig.run(`kubeconfig --directory ${directory}`);
   expect([missing.code, missing.err]).toEqual([
@@ -68,7 +68,7 @@ test('the command prints it or where it is, and says who writes it', async () =>
   await rig.stop();
 });
 
-test('gateways with the same port stand together in the Endpoints, and are found there again', () => {
+test("Endpoints group gateways by port, and the gateway addresses can be read back", () => {
   const places = [
     { ip: '10.0.0.1', port: 6443 },
     { ip: '10.0.0.2', port: 6444 },
@@ -83,10 +83,10 @@ test('gateways with the same port stand together in the Endpoints, and are found
   expect([placesIn(undefined), placesIn({})]).toEqual([[], []]);
 });
 
-test('a gateway enters itself, takes out those that do not answer, and leaves with its host', async () => {
+test("a gateway adds itself to the Endpoints, removes unreachable gateways, and removes itself on shutdown", async () => {
   await using cluster = await startCluster({ nodes: 0 });
   const [dead, other, own] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((ip) => ({ ip, port: 6443 }));
-  // What a host left that was killed, and one that lives.
+  // The entries of a killed host and of a live one.
   await cluster.create(endpointsOf([dead!, other!]));
   const { clock } = cluster;
   const isThere = async ({ ip }: Address) => ip === other!.ip;
@@ -107,7 +107,7 @@ test('a gateway enters itself, takes out those that do not answer, and leaves wi
   expect(placesIn((await cluster.get('endpoints', 'default/kubernetes')) as Endpoints)).toEqual([other]);
 });
 
-test('--api-listen takes an address that others can reach', () => {
+test("--api-listen requires an address that other machines can reach", () => {
   expect(apiListenOf({ apiListen: '10.0.0.1:7443' }, 'up')).toEqual({ address: '10.0.0.1', port: 7443 });
   expect(apiListenOf({}, 'up')).toBeUndefined();
   expect(() => apiListenOf({ apiListen: '0.0.0.0' }, 'host')).toThrow('invalid --api-listen "0.0.0.0"');

@@ -1,7 +1,7 @@
 import { labChecks } from '../../../cli/doctor/lab-checks.ts';
 import type { Probe } from '../../../daemon/checks/check.ts';
 
-/** A machine on which `ip` prints this. */
+/** A fake machine with the output of each `ip` command line. */
 function machine(answers: Readonly<Record<string, string>>): Probe {
   const run = async (program: string, args: readonly string[]) => {
     const stdout = answers[[program, ...args].join(' ')];
@@ -10,7 +10,7 @@ function machine(answers: Readonly<Record<string, string>>): Probe {
   return { run } as Probe;
 }
 
-test('a lab whose switch runs is up, one whose switch stands still was left behind', async () => {
+test("a lab is running if its switch has processes, and is a leftover otherwise", async () => {
   const list = ['troupe-lab-a-n1 (id: 3)', 'troupe-lab-a-sw (id: 2)', 'troupe-lab-b-c-sw', 'other-sw', ''];
   const probe = machine({
     'ip netns list': list.join('\n'),
@@ -28,7 +28,7 @@ test('a lab whose switch runs is up, one whose switch stands still was left behi
   ]);
 });
 
-test('without a lab, or without ip, nothing is said', async () => {
+test("reports nothing without a lab or without ip", async () => {
   expect(await labChecks(machine({ 'ip netns list': '' }))).toEqual([]);
   expect(await labChecks(machine({}))).toEqual([]);
 });

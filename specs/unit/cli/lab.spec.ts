@@ -1,4 +1,4 @@
-// The command line of `troupe lab`: what is refused before anything is made.
+// `troupe lab` rejects invalid command lines before it creates anything.
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { Rig } from './rig.ts';
 
@@ -31,7 +31,7 @@ test.each([
   ['lab status', 'error: there is no lab "lab" in '],
   ['lab cut n1', 'error: there is no lab "lab" in '],
   ['lab exec n1', 'error: there is no lab "lab" in '],
-])('%s is refused', async (line, text) => {
+])("rejects troupe %s", async (line, text) => {
   const { code, out, err } = await rig.run(`${line} --directory ${directory}`);
   expect({ code, out }).toEqual({ code: 1, out: '' });
   expect(err).toContain(text);

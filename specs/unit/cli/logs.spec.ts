@@ -1,4 +1,4 @@
-// `troupe logs` of several containers and pods, and what it refuses, in kubectl's words.
+// `troupe logs` for several containers and pods, and its errors, which match kubectl's.
 import { nodeLimitsOf } from '../../../cli/up/node-flags.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { Rig } from './rig.ts';
@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 afterAll(() => rig.stop());
 
-test('of all containers, in the order in which they run', async () => {
+test("--all-containers prints the logs in container start order", async () => {
   expect(await rig.run('logs one --all-containers')).toEqual({
     code: 0,
     out: 'first all\nunendeda all\nunendedb all\nunended',
@@ -36,7 +36,7 @@ test('of all containers, in the order in which they run', async () => {
   });
 });
 
-test('with a prefix every line says whose it is', async () => {
+test("--prefix labels each line with its pod and container", async () => {
   expect(await rig.run('logs one -c b --prefix')).toEqual({
     code: 0,
     out: '[pod/one/b] b all\n[pod/one/b] unended\n',
@@ -44,7 +44,7 @@ test('with a prefix every line says whose it is', async () => {
   });
 });
 
-test('of all pods with a label, the newest lines of each unless told otherwise', async () => {
+test("a selector prints the last 10 lines of each matching pod unless --tail is given", async () => {
   expect(await rig.run('logs -l app=web -c a --prefix')).toMatchObject({
     code: 0,
     out: '[pod/one/a] a 10\n[pod/one/a] unended\n[pod/two/a] a 10\n[pod/two/a] unended\n',
@@ -78,13 +78,13 @@ test.each([
     'you are attempting to follow 6 log streams, but maximum allowed concurrency is 5, ' +
       'use --max-log-requests to increase the limit',
   ],
-])('%s', async (line, problem) => {
+])("rejects troupe %s", async (line, problem) => {
   const { code, out, err } = await rig.run(line);
   expect([code, out]).toEqual([1, '']);
   expect(err).toContain(problem);
 });
 
-test('one that has no log stops the rest, unless errors are to be ignored', async () => {
+test("a container without a log stops the command, unless --ignore-errors is given", async () => {
   const { logs } = rig;
   rig.logs = ({ container, name, previous }) => {
     const why = `previous terminated container "${container}" in pod "${name}" not found`;
@@ -101,7 +101,7 @@ test('one that has no log stops the rest, unless errors are to be ignored', asyn
   rig.logs = logs;
 });
 
-test('the bounds of a node are named as kubelet names them', () => {
+test("parses the node's log and PID limits under the kubelet's flag names", () => {
   expect(
     nodeLimitsOf({ containerLogMaxSize: '1Mi', containerLogMaxFiles: '3', podMaxPids: '64' }, 'up'),
   ).toEqual({

@@ -1,4 +1,4 @@
-// The runtime and route checks of `doctor`, `up` and `node join`, on described machines.
+// The runtime and route checks of `doctor`, `up` and `node join`, on fake machines.
 import { routeMetric } from '../../../actors/node/drivers/network/real-routes.ts';
 import type { Check, Probe } from '../../../daemon/checks/check.ts';
 import { nodeChecks } from '../../../daemon/checks/preflight.ts';
@@ -29,7 +29,7 @@ test.each([
   ['/v2 2.1.9', undefined, '1.1.5', 'ok', 'containerd 2.1.9 with runc 1.1.5'],
   ['/v2 2.1.9', '1.8.1', undefined, 'missing', 'crun 1.8.1 is too old for containerd 2.1.9'],
   ['/v2 2.1.9', undefined, undefined, 'missing', 'crun or runc: not found on this machine'],
-])('containerd%s, crun %s, runc %s: %s', async (containerd, crun, runc, verdict, found) => {
+])("the runtime check rates containerd%s with crun %s and runc %s as %s", async (containerd, crun, runc, verdict, found) => {
   const programs = {
     containerd: `containerd github.com/containerd/containerd${containerd}`,
     crun: crun && `crun version ${crun}\nspec: 1.0.0`,
@@ -60,7 +60,7 @@ test.each([
     ],
     ['ok'],
   ],
-])('%s', async (_, routes, verdicts) => {
+])("the route check rates %s", async (_, routes, verdicts) => {
   expect((await checks('routes', { ip: JSON.stringify(routes) })).map(({ verdict }) => verdict)).toEqual(
     verdicts,
   );

@@ -1,4 +1,4 @@
-// What leads the packets of Services, as flags of `up`, `node` and `node join`.
+// The Service proxy flags of `up`, `node` and `node join`.
 
 import { proxyOf } from '../../../cli/up/proxy-flags.ts';
 import { settingsOf } from '../../../cli/up/settings.ts';
@@ -11,7 +11,7 @@ test.each([
     { mode: 'ipvs', scheduler: 'lc' },
   ],
   [{ ipvsScheduler: 'sh' }, { scheduler: 'sh' }],
-])('%j: %j', (flags, choice) => {
+])("parses the flags %j as %j", (flags, choice) => {
   expect(proxyOf(flags, 'up')).toEqual(choice);
 });
 
@@ -28,11 +28,11 @@ test.each([
     { proxyMode: 'nftables', ipvsScheduler: 'rr' },
     '--ipvs-scheduler applies only to ip_vs: omit --proxy-mode nftables',
   ],
-])('%j is refused', (flags, message) => {
+])("rejects the flags %j", (flags, message) => {
   expect(() => proxyOf(flags, 'up')).toThrow(message);
 });
 
-test('a machine that joins keeps all that is said of its node', () => {
+test("a joining machine saves all node flags in its settings", () => {
   const flags = { systemReserved: 'cpu=200m', evictionHard: 'memory.available<1Gi', ipvsScheduler: 'lc' };
   expect(settingsOf(flags, 'node', 'containerd')).toMatchObject({
     reserved: { cpuMillis: 200 },

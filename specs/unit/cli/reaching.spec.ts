@@ -1,4 +1,4 @@
-// exec, attach, cp and port-forward as a user types them, against a node that does what the spec wants.
+// The exec, attach, cp and port-forward commands, against a scripted node.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { Rig } from './rig.ts';
 
@@ -14,7 +14,7 @@ beforeEach(async () => {
 afterEach(() => rig.stop());
 
 describe('exec', () => {
-  test('passes on what is said, with the exit code, and everything behind the two dashes', async () => {
+  test("passes on the arguments after --, and returns the output and exit code", async () => {
     let command: string[] = [];
     rig.streams = async (_verb, asked, stream) => {
       command = asked.command;
@@ -35,7 +35,7 @@ describe('exec', () => {
     });
   });
 
-  test('passes on what is piped in; a terminal only to whoever has one', async () => {
+  test("forwards stdin, and requests a TTY only if the client has one", async () => {
     rig.streams = async (_verb, asked, stream) => {
       let input = '';
       for await (const piece of stream.read('stdin')) input += Buffer.from(piece).toString();
@@ -52,7 +52,7 @@ describe('exec', () => {
     });
   });
 
-  test('says what goes wrong on the node, and when it is gone', async () => {
+  test("reports errors from the node and a broken stream", async () => {
     rig.streams = async () => {
       throw new TroupeError('NOT_FOUND', 'container not found ("a")');
     };
@@ -69,7 +69,7 @@ describe('exec', () => {
     });
   });
 
-  test('the node cannot be asked for what the spec does not have', async () => {
+  test("rejects an unknown container, an unknown pod and the syntax without --", async () => {
     expect(await rig.run('exec web -c nope -- x')).toMatchObject({
       code: 1,
       err: 'error: container nope is not valid for pod web\n',
@@ -97,12 +97,12 @@ test.each([
   ['port-forward web', 'at least 1 PORT is required for port-forward'],
   ['port-forward web 1:2:3', "invalid port format '1:2:3'"],
   ['port-forward no/web 80', 'cannot forward ports of nodes: only pods'],
-])('%s: %s', async (line, message) => {
+])("troupe %s fails with: %s", async (line, message) => {
   const { code, err } = await rig.run(line);
   expect([code, err]).toEqual([1, expect.stringContaining(`error: ${message}`)]);
 });
 
-test('attach shows what the container says', async () => {
+test("attach prints the container's output", async () => {
   rig.streams = async (verb, asked, stream) => {
     await stream.write('stdout', Buffer.from(`${verb} ${asked.container}\n`));
     return { exitCode: 0 };
@@ -110,7 +110,7 @@ test('attach shows what the container says', async () => {
   expect(await rig.run('attach web -c c')).toEqual({ code: 0, out: 'attach c\n', err: '' });
 });
 
-test('port-forward says where it listens and ends with the pod', async () => {
+test("port-forward prints its local address, and exits when the pod is deleted", async () => {
   const running = rig.begin('port-forward web :80');
   expect(await running.printed(/Forwarding from 127\.0\.0\.1:\d+ -> 80\n/)).toMatch(/^Forwarding/);
   await rig.client.delete('pods', 'web', { gracePeriodSeconds: 0 });
@@ -120,7 +120,7 @@ test('port-forward says where it listens and ends with the pod', async () => {
   });
 });
 
-test('what has ended is neither run in nor attached to, in the words of kubectl', async () => {
+test("exec and attach reject a completed pod with kubectl's messages", async () => {
   await rig.agent.report(await rig.client.get('pods', 'web'), { phase: 'Succeeded' });
   const why = 'a container in a completed pod; current phase is Succeeded';
   expect((await rig.run('exec web -- ls')).err).toContain(`cannot exec into ${why}`);

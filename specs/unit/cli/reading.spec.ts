@@ -34,7 +34,7 @@ describe('get', () => {
     await Promise.all([running('web'), running('db')]);
   });
 
-  test('a table, a kind after the other', async () => {
+  test("prints one table per kind", async () => {
     const { out, code } = await rig.run('get po,no');
     expect(code).toBe(0);
     expect(out.replace(/\d+s/g, '9s')).toBe(
@@ -47,7 +47,7 @@ describe('get', () => {
     );
   });
 
-  test('by name, and what is missing', async () => {
+  test("gets objects by name, and reports missing ones", async () => {
     const { code, out, err } = await rig.run('get pods web nope --no-headers');
     expect(code).toBe(1);
     expect(out).toMatch(/^web {3}0\/1 {3}Running {3}0 {5}\d+s\n$/);
@@ -55,7 +55,7 @@ describe('get', () => {
     expect(await rig.run('get pod/nope --ignore-not-found')).toEqual({ code: 0, out: '', err: '' });
   });
 
-  test('selected by labels and fields', async () => {
+  test("filters by label and field selectors", async () => {
     expect(await rig.run('get pods -l app=web -o name')).toEqual({ code: 0, out: 'pod/web\n', err: '' });
     expect(await rig.run('get pods --field-selector=metadata.name!=web -o name')).toMatchObject({
       out: 'pod/db\n',
@@ -63,7 +63,7 @@ describe('get', () => {
     expect((await rig.run("get pods -l 'app in ('")).err).toMatch(/^Error from server \(BadRequest\): /);
   });
 
-  test('as documents', async () => {
+  test("prints JSON and YAML", async () => {
     const one = JSON.parse((await rig.run('get pod web -o json')).out);
     expect(one).toMatchObject({
       apiVersion: 'v1',
@@ -79,13 +79,13 @@ describe('get', () => {
     expect(JSON.parse((await rig.run('get pods -n empty -o json')).out).items).toEqual([]);
   });
 
-  test('all namespaces', async () => {
+  test("lists all namespaces with -A", async () => {
     const { out } = await rig.run('get pods -A --show-labels');
     expect(out.split('\n')[0]).toBe('NAMESPACE   NAME   READY   STATUS    RESTARTS   AGE   LABELS');
     expect(await rig.run('get pods -A -n x -l none=here')).toMatchObject({ err: 'No resources found\n' });
   });
 
-  test('rows as changes come', async () => {
+  test("-w prints a row for each change", async () => {
     const watch = rig.begin('get pods -w -o name');
     await watch.printed(/pod\/db\npod\/web\n/);
     await rig.client.patch('pods', 'web', { metadata: { labels: { app: 'new' } } });
@@ -94,7 +94,7 @@ describe('get', () => {
     expect(await watch.outcome).toMatchObject({ code: 0, err: '' });
   });
 
-  test('a claim, as it gets its volume', async () => {
+  test("-w shows a claim changing from Pending to Bound", async () => {
     const watch = rig.begin('get pvc -w');
     await rig.client.create(claim('data', '1Gi'));
     await watch.printed(/data +Pending/);
@@ -106,7 +106,7 @@ describe('get', () => {
     await watch.outcome;
   });
 
-  test('a watch of one that is not there', async () => {
+  test("-w fails for an object that does not exist", async () => {
     expect(await rig.run('get pods nope -w')).toEqual({
       code: 1,
       out: '',
@@ -114,14 +114,14 @@ describe('get', () => {
     });
   });
 
-  test('events', async () => {
+  test("lists Events", async () => {
     const { out } = await rig.run('events');
     expect(out).toMatch(/^LAST SEEN {3}TYPE {5}REASON {6}OBJECT {4}MESSAGE\n/);
     expect(out).toContain('Pod/web   Successfully assigned default/web to n1\n');
     expect((await rig.run('get events')).out).toContain('pod/web   Successfully assigned');
   });
 
-  test('events of one object, of one type, and what is asked for wrongly', async () => {
+  test("events filters by --for and --types, and rejects invalid values", async () => {
     const rows = async (words: string) =>
       (await rig.run(`events --no-headers ${words}`)).out.split('\n').filter(Boolean);
     const all = await rows('--for pod/web');
@@ -135,7 +135,7 @@ describe('get', () => {
   });
 });
 
-test('describe finds by the beginning of a name and ends with the events', async () => {
+test("describe matches a name prefix and prints Events last", async () => {
   await rig.run('apply -f pod.yaml', { files });
   await running('nginx-pod');
   const { code, out } = await rig.run('describe pod nginx');
@@ -155,7 +155,7 @@ test('describe finds by the beginning of a name and ends with the events', async
 });
 
 describe('logs', () => {
-  test('of the default container, and of one that is named', async () => {
+  test("reads the default container or a named one", async () => {
     rig.logs = (asked) => [`${asked.container} ${asked.tailLines ?? 'all'} `, 'done\n'];
     const two = {
       'two.yaml': named('two').replace('[{name: a, image: b}]', '[{name: a, image: b}, {name: c, image: d}]'),
@@ -181,7 +181,7 @@ describe('logs', () => {
 });
 
 describe('facts', () => {
-  test('one readable line a fact', async () => {
+  test("prints one readable line per fact", async () => {
     const facts = rig.begin('facts pods --count 2');
     await rig.run('apply -f pod.yaml', { files });
     const { code, out } = await facts.outcome;
@@ -191,7 +191,7 @@ describe('facts', () => {
       expect.stringMatching(/^\d\d:\d\d:\d\d\.\d{3} {2}pod default\/nginx-pod {2}scheduled .*#\d+$/),
     ]);
   });
-  test('as CloudEvents', async () => {
+  test("prints CloudEvents with -o json", async () => {
     const facts = rig.begin('facts pod/two -o json --count 1');
     await rig.run('apply -f all.yaml', { files: { 'all.yaml': `${named('one')}---\n${named('two')}` } });
     const fact = JSON.parse((await facts.outcome).out);
@@ -201,7 +201,7 @@ describe('facts', () => {
       subject: 'pods.default.two',
     });
   });
-  test('until it is stopped', async () => {
+  test("runs until it is interrupted", async () => {
     const facts = rig.begin('facts');
     await rig.run('apply -f pod.yaml', { files });
     await facts.printed(/created/);
@@ -210,7 +210,7 @@ describe('facts', () => {
   });
 });
 
-test('version asks the service', async () => {
+test("version prints the client and server versions", async () => {
   expect(await rig.run('version')).toEqual({
     code: 0,
     out: `Client Version: v9.9.9\nServer Version: v${VERSION}\n`,
@@ -219,7 +219,7 @@ test('version asks the service', async () => {
   expect(JSON.parse((await rig.run('version --client -o json')).out)).toEqual({ clientVersion: 'v9.9.9' });
 });
 
-test('api-resources', async () => {
+test("api-resources lists the kinds as a table, as names and as JSON", async () => {
   const { out } = await rig.run('api-resources');
   const rows = out.split('\n').map((line) => line.split(/ +/));
   expect(rows[0]).toEqual(['NAME', 'SHORTNAMES', 'APIVERSION', 'NAMESPACED', 'KIND']);

@@ -41,7 +41,7 @@ test('a plan without flags yields the same settings again', () => {
   expect(recovered).toMatchObject({ node: 'a', syncAlways: true, runtime: 'simulated' });
 });
 
-test.each(['0', '1.5', 'many'])('--max-cluster-pods %s is refused', (maxClusterPods) => {
+test.each(['0', '1.5', 'many'])("rejects --max-cluster-pods %s", (maxClusterPods) => {
   expect(() => settingsOf({ maxClusterPods }, 'up', 'simulated')).toThrow('must be a positive integer');
 });
 

@@ -1,5 +1,5 @@
-// A cluster in memory with a command line beside it: commands run in-process against a real host, and what
-// they print is kept.
+// A test harness for the CLI. Commands run in-process against a real host on the in-memory bus and store, and their
+// output is captured.
 import { type RunningHost, startHost } from '../../../actors/host.ts';
 import { UsageError } from '../../../cli/errors.ts';
 import type { Input, Io, SourceText } from '../../../cli/io.ts';
@@ -27,10 +27,10 @@ export interface Outcome {
   readonly err: string;
 }
 
-/** A command that runs on, until it is stopped. */
+/** A command that is still running. */
 export interface Running {
   readonly outcome: Promise<Outcome>;
-  /** Resolves when what was printed so far matches; with what was printed. */
+  /** Resolves to the output so far, once it matches the pattern. */
   readonly printed: (pattern: RegExp) => Promise<string>;
   readonly stop: () => void;
 }
@@ -40,11 +40,11 @@ export interface RigOptions {
   readonly env?: Record<string, string>;
   readonly tty?: boolean;
   readonly clock?: Clock;
-  /** What is piped in. */
+  /** The command's standard input. */
   readonly stdin?: string;
 }
 
-/** Bound on every wait of these specs; nothing waits for it when all is well. */
+/** Timeout for each wait for output. A passing spec never reaches it. */
 const PATIENCE_MS = 10_000;
 
 export class Rig {
@@ -54,9 +54,9 @@ export class Rig {
   agent!: FakeAgent;
   readonly client: Client;
   readonly contexts: Context[] = [];
-  /** What the node writes when it is asked for logs. */
+  /** Produces the node's reply to a logs request. */
   logs: (asked: LogsRequest) => string[] = () => [];
-  /** What the node does with its other streams, and what they end with. */
+  /** Handles the node's other streams, and resolves to the stream's result. */
   streams: (verb: string, asked: any, stream: ByteStream) => Promise<unknown> = async () => undefined;
   readonly #random = seededRandom('rig');
   #silent = false;
@@ -84,7 +84,7 @@ export class Rig {
     });
   }
 
-  /** From now on the node answers nothing. */
+  /** Makes the node ignore all further messages. */
   silence(): void {
     this.#silent = true;
   }
@@ -95,7 +95,7 @@ export class Rig {
     return undefined;
   }
 
-  /** The bus of the node: streams are answered here, since the fake agent has none. */
+  /** The node's bus. It serves streams itself, since the fake agent does not. */
   #nodeBus(): Bus {
     const bus = this.network.bus('n1');
     const subscribe: Bus['subscribe'] = (subject, onMessage, options) =>
@@ -130,7 +130,7 @@ export class Rig {
     await this.host.stop();
   }
 
-  /** Runs one command line to its end. */
+  /** Runs a command line until it exits. */
   async run(line: string, options: RigOptions = {}): Promise<Outcome> {
     return this.begin(line, options).outcome;
   }
@@ -229,7 +229,7 @@ function filesOf(path: string, files: Record<string, string>): { name: string; b
   return found.map(([name, text]) => ({ name: name.split('/').at(-1)!, bytes: Buffer.from(text, 'latin1') }));
 }
 
-/** Splits a command line at spaces; single quotes hold a word together. */
+/** Splits a command line at spaces, except inside single quotes. */
 export function words(line: string): string[] {
   return [...line.matchAll(/'([^']*)'|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain!);
 }

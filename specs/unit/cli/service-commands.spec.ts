@@ -1,5 +1,5 @@
-// Services as a user makes them on the command line, and what they are reached by: expose, create service, port-forward,
-// logs and exec of svc/NAME. The expected words and objects are those of kubectl 1.32 for the same commands.
+// Commands that create or reach Services: expose, create service, and port-forward, logs and exec with svc/NAME. The
+// expected messages and objects are those of kubectl 1.32 for the same commands.
 import { parse } from 'yaml';
 import { Rig } from './rig.ts';
 
@@ -27,7 +27,7 @@ beforeAll(async () => {
 });
 afterAll(() => rig.stop());
 
-/** The spec that the command would store. */
+/** The main fields of the Service that the command would create. */
 async function made(line: string): Promise<any> {
   const { out, err } = await rig.run(`${line} --dry-run=client -o yaml`);
   if (err !== '') throw new Error(err);
@@ -97,7 +97,7 @@ test.each<[string, object]>([
     'create service externalname web --external-name a.example',
     { type: 'ExternalName', externalName: 'a.example', ports: [] },
   ],
-])('%s', async (line, expected) => {
+])("troupe %s generates the same Service as kubectl", async (line, expected) => {
   expect(await made(line)).toMatchObject(expected);
 });
 
@@ -148,12 +148,12 @@ test.each([
     'exec svc/kubernetes -- ls',
     "error: cannot exec into a service: invalid service 'kubernetes': Service is defined without a selector",
   ],
-])('%s is refused', async (line, expected) => {
+])("rejects troupe %s", async (line, expected) => {
   const { code, out, err } = await rig.run(line);
   expect([code, out, err.split('\n')[0]]).toEqual([1, '', expected]);
 });
 
-test('what is stored is told, and what it exposes may come from a file', async () => {
+test("prints the result of creating a Service, and exposes an object from a file", async () => {
   expect(await rig.run('expose pod one --name=stored')).toEqual({
     code: 0,
     out: 'service/stored exposed\n',
@@ -170,7 +170,7 @@ test('what is stored is told, and what it exposes may come from a file', async (
   expect(await rig.run('create service nodeport made --tcp=80 --node-port=80')).toMatchObject({ code: 1 });
 });
 
-describe('a service leads to one of its pods', () => {
+describe("svc/NAME resolves to one of the Service's pods", () => {
   const ports = [{ name: 'http', containerPort: 8080 }];
   beforeAll(async () => {
     await rig.client.create(POD('front', ports, { app: 'front' }) as any);
@@ -189,7 +189,7 @@ describe('a service leads to one of its pods', () => {
   test.each([
     ['svc/front :80', /^Forwarding from 127.0.0.1:\d+ -> 8080$/m],
     ['service/front :web', /^Forwarding from 127.0.0.1:\d+ -> 8080$/m],
-  ])('port-forward %s', async (words, expected) => {
+  ])("port-forward %s forwards to the target port", async (words, expected) => {
     const forward = rig.begin(`port-forward --address=127.0.0.1 ${words}`);
     expect(await forward.printed(/-> /)).toMatch(expected);
     forward.stop();
@@ -202,11 +202,11 @@ describe('a service leads to one of its pods', () => {
     ['svc/front 9:53', 'UDP protocol is not supported for 53'],
     ['svc/front 9:lost', "Pod 'front' does not have a named port 'nope'"],
     ['svc/front 1:2:3', "invalid port format '1:2:3'"],
-  ])('port-forward %s is refused', async (words, expected) => {
+  ])("rejects port-forward %s", async (words, expected) => {
     expect(await rig.run(`port-forward ${words}`)).toEqual({ code: 1, out: '', err: `error: ${expected}\n` });
   });
 
-  test('logs and exec', async () => {
+  test("logs and exec use a pod of the Service", async () => {
     rig.logs = () => ['hello\n'];
     expect(await rig.run('logs svc/front')).toEqual({ code: 0, out: 'hello\n', err: '' });
     expect(await rig.run('logs svc/stored')).toMatchObject({
@@ -219,7 +219,7 @@ describe('a service leads to one of its pods', () => {
     expect(await rig.run('exec svc/front -- ls')).toMatchObject({ code: 0, out: 'in main' });
   });
 
-  test('one without pods is waited for, not for ever', async () => {
+  test("waits for a pod until --pod-running-timeout", async () => {
     const spec = { selector: { app: 'late' }, ports: [{ port: 80 }] };
     await rig.client.create({ apiVersion: 'v1', kind: 'Service', metadata: { name: 'late' }, spec } as any);
     expect(await rig.run('logs svc/late --pod-running-timeout=50ms')).toEqual({

@@ -1,4 +1,4 @@
-// Services and their endpoints as `get` and `describe` show them: what kubectl prints for the same objects.
+// `get` and `describe` for Services and their endpoints. The expected output is kubectl's for the same objects.
 
 import { Page } from '../../../cli/describe/page.ts';
 import { describeEndpoints, describeService, describeSlice } from '../../../cli/describe/service.ts';
@@ -59,7 +59,7 @@ test.each<[object, object, string[]]>([
     {},
     ['ExternalName', '<none>', 'a.example', '<none>'],
   ],
-])('get services (%#)', (spec, status, expected) => {
+])("get services prints the same columns as kubectl (case %#)", (spec, status, expected) => {
   expect(row('services', service(spec, status))).toEqual(expected);
 });
 
@@ -68,7 +68,7 @@ const subset = (...ips: string[]) => ({
   ports: [{ port: 80, name: 'http' }],
 });
 
-test('get endpoints, endpointslices, and the selector with -o wide', () => {
+test("get prints Endpoints and EndpointSlices, and a Service's selector with -o wide", () => {
   const endpoints = (subsets: object[]): any => ({ metadata, subsets });
   expect(row('endpoints', endpoints([]))).toEqual(['<none>']);
   const five = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4', '10.0.0.5'];
@@ -96,7 +96,7 @@ function described(write: (page: Page) => void): string[] {
   return page.toString().trimEnd().split('\n');
 }
 
-test('describe service', () => {
+test("describe service prints the same text as kubectl", () => {
   const object = service({
     type: 'NodePort',
     clusterIP: '10.96.0.9',
@@ -137,7 +137,7 @@ test('describe service', () => {
   ]);
 });
 
-test('describe endpoints and endpointslices', () => {
+test("describe prints Endpoints and EndpointSlices like kubectl", () => {
   const endpoints: any = {
     metadata,
     subsets: [{ ...subset('10.0.0.1'), notReadyAddresses: [{ ip: '10.0.0.2' }] }],

@@ -1,4 +1,4 @@
-// `troupe sim` and `troupe lab run` refuse bad input with exit code 2, before anything starts.
+// `troupe sim` and `troupe lab run` reject invalid input with exit code 2 before they start anything.
 import { readFileSync } from 'node:fs';
 import { Rig } from './rig.ts';
 
@@ -42,7 +42,7 @@ test.each([
     'lab run -f app.yaml --scenario subject.yaml',
     'subject.yaml:6: spec.faults[0].steps[0].subject: Forbidden',
   ],
-])('troupe %s', async (line, message) => {
+])("troupe %s fails with exit code 2", async (line, message) => {
   expect(await rig.run(line, { files })).toMatchObject({
     code: 2,
     out: '',

@@ -1,4 +1,4 @@
-// What `stop` and `down` remove from a state directory, and which directories `up` and `join` refuse.
+// Which files `stop` and `down` remove from a state directory, and which directories `up` and `join` reject.
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { run } from '../../../cli/run.ts';
@@ -41,7 +41,7 @@ const files = () =>
     .filter((name) => fs.statSync(join(directory, name)).isFile())
     .sort();
 
-/** With `typed`, the command runs on a terminal. */
+/** With `typed`, the command runs on a terminal and reads that input. */
 async function troupe(line: string, typed?: string): Promise<string> {
   const printed: string[] = [];
   const isTty = typed !== undefined;
@@ -55,7 +55,7 @@ async function troupe(line: string, typed?: string): Promise<string> {
   return `${printed.join('')}exit ${code}`;
 }
 
-test('nothing is left of a cluster without persistent volumes', async () => {
+test("down removes the whole directory of a cluster without persistent volumes", async () => {
   writePlan();
   write(...OWN);
   expect(await troupe('down')).toBe(
@@ -65,7 +65,7 @@ test('nothing is left of a cluster without persistent volumes', async () => {
   expect(await troupe('down')).toBe('cluster "dev" is not up\nexit 0');
 });
 
-test('persistent volumes stay until --volumes is given', async () => {
+test("down keeps persistent volumes unless --volumes is given", async () => {
   writePlan();
   write(...OWN, VOLUME);
   expect(await troupe('down')).toContain('kept 1 persistent volume in');
@@ -75,7 +75,7 @@ test('persistent volumes stay until --volumes is given', async () => {
   expect(fs.existsSync(directory)).toBe(false);
 });
 
-test("the user's files stay, also inside Troupe's folders", async () => {
+test("down keeps the user's files, even inside Troupe's directories", async () => {
   const mine = [
     '.git/HEAD',
     'app.log',
@@ -92,7 +92,7 @@ test("the user's files stay, also inside Troupe's folders", async () => {
   expect(files()).toEqual([...mine, 'up.log']);
 });
 
-test('a kubeconfig that was copied to a joined node stays', async () => {
+test("down keeps a kubeconfig that was copied to a joined node", async () => {
   writePlan({ joined: { role: 'node', name: 'n2' } });
   write('kubeconfig', 'node.creds', 'context.json');
   await troupe('down');
@@ -120,14 +120,14 @@ test.each([
   ['up', 'nats/nats-server.conf'],
   ['up', 'node/volumes/a'],
   ['node join', 'context.json'],
-])('%s refuses a directory with a foreign %s', async (line, name) => {
+])("%s rejects a directory with a %s that Troupe did not create", async (line, name) => {
   write(name);
   expect(await troupe(`${line} --runtime simulated`)).toContain('has files that Troupe would overwrite');
   await troupe('down --volumes');
   expect(files()).toEqual([name]);
 });
 
-test('a directory with other files stays readable, and is refused if everyone can write to it', () => {
+test("a directory with other files keeps its mode, and is rejected if it is world-writable", () => {
   write('index.html');
   fs.chmodSync(directory, 0o755);
   makePlace(directory);

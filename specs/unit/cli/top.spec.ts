@@ -1,4 +1,4 @@
-// `troupe top` against a cluster in memory: kubectl's columns and words, and nodes that do not answer.
+// `troupe top` on an in-memory cluster: kubectl's columns and messages, and nodes without valid metrics.
 import { Rig } from './rig.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -21,7 +21,7 @@ beforeEach(async () => {
 });
 afterEach(() => rig.stop());
 
-/** Two pods of which each container uses more than the one before it. */
+/** Creates two pods and sets their usage. Each container uses more CPU and less memory than the previous one. */
 async function used(): Promise<void> {
   await rig.client.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'other' } } as any);
   await rig.client.apply([pod('web', 'default', { app: 'web' }), pod('db', 'other', { app: 'db' })] as any);
@@ -44,7 +44,7 @@ async function used(): Promise<void> {
   rig.agent.usage = { at, windowMs: 1_000, cpuNanoCores: 1e9, memoryBytes: 2 * 1024 * MEBIBYTE, pods };
 }
 
-test('pods, their containers, sorted, of all namespaces, with labels, one alone', async () => {
+test("top pods supports --containers, --sort-by, -A, a selector and a name", async () => {
   await used();
   const top = async (line: string) => (await rig.run(`top ${line}`)).out;
   expect(await top('pods')).toBe('NAME   CPU(cores)   MEMORY(bytes)\nweb    5m           17Mi\n');
@@ -62,7 +62,7 @@ test('pods, their containers, sorted, of all namespaces, with labels, one alone'
   expect(await top('po -A -l app=db --no-headers')).toBe('other   db    11m   13Mi\n');
 });
 
-test('nodes with their shares, and as metrics.k8s.io lists', async () => {
+test("top nodes shows percentages, and -o json prints metrics.k8s.io lists", async () => {
   await used();
   expect((await rig.run('top nodes')).out).toBe(
     'NAME   CPU(cores)   CPU%   MEMORY(bytes)   MEMORY%\nn1     1000m        25%    2048Mi          25%\n',
@@ -96,7 +96,7 @@ test('nodes with their shares, and as metrics.k8s.io lists', async () => {
   });
 });
 
-test('a node that tells nonsense is named and left out', async () => {
+test("a node with an invalid usage response is reported and omitted", async () => {
   await used();
   rig.agent.usage = { at: 'yesterday' };
   expect(await rig.run('top nodes')).toEqual({
@@ -106,7 +106,7 @@ test('a node that tells nonsense is named and left out', async () => {
   });
 });
 
-test('nothing is there, or nothing is known yet', async () => {
+test("reports when there are no pods or no metrics yet", async () => {
   expect(await rig.run('top pods')).toEqual({
     code: 0,
     out: '',
@@ -125,7 +125,7 @@ test.each([
   ['top pods web -l app=web', 'only one of NAME or --selector can be provided'],
   ['top pods nope', 'Error from server (NotFound): pods "nope" not found'],
   ['top pods -o wide', 'unable to match a printer suitable for the output format "wide"'],
-])('%s', async (line, problem) => {
+])("rejects troupe %s", async (line, problem) => {
   const { code, out, err } = await rig.run(line);
   expect([code, out]).toEqual([1, '']);
   expect(err).toContain(problem);

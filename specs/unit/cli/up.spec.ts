@@ -1,4 +1,4 @@
-// Pure parts of up, down and doctor: command lines, mirrors, checks on a machine that only exists in the spec.
+// The pure parts of up, down and doctor: process command lines, registry mirrors, and checks on a fake machine.
 
 import { directoryOf, leftoverChecks } from '../../../cli/doctor/leftovers.ts';
 import { machineChecks, nodeCheck } from '../../../cli/doctor/machine-checks.ts';
@@ -13,13 +13,13 @@ test.each([
   [['node', MAIN, 'host', '--directory', '/a', '--name', 'h'], 'host'],
   [['/usr/bin/node', MAIN, 'node', '--directory', '/a'], 'node'],
   [['node', MAIN, 'up', '--directory', '/a', '--supervise'], 'up'],
-  // What a user typed only waits for the supervisor.
+  // The user's own `up` process only waits for the supervisor.
   [['node', MAIN, 'up', '--directory', '/a'], undefined],
   [['node', MAIN, 'host', '--directory', '/b'], undefined],
   [['vim', MAIN, 'host', '--directory', '/a'], undefined],
   [['node', '/x/other.js', 'host', '--directory', '/a'], undefined],
   [[], undefined],
-])('the role of %j', (words, role) => {
+])("finds the role of the command line %j", (words, role) => {
   expect(roleOf(words, '/a')).toBe(role);
 });
 
@@ -30,11 +30,11 @@ test.each([
   [['/usr/bin/containerd', '-c', '/a/node/containerd/config.toml'], '/a'],
   [['/usr/bin/containerd-shim-runc-v2', '-address', '/a/node/containerd/containerd.sock'], '/a'],
   [['/usr/bin/containerd', '-c', '/etc/containerd/config.toml'], undefined],
-])('the directory behind %j', (words, directory) => {
+])("finds the state directory of the command line %j", (words, directory) => {
   expect(directoryOf(words)).toBe(directory);
 });
 
-test('tables of a node whose directory is gone are told, all of them, and nobody else’s', async () => {
+test("reports all nftables tables of a node whose directory was deleted, and no other tables", async () => {
   const tables = ['troupe0123456ab', 'troupe0123456ab-services', 'troupe0123456ab-held', 'troupes', 'mine'];
   const probe = {
     read: async () => undefined,
@@ -50,7 +50,7 @@ test('tables of a node whose directory is gone are told, all of them, and nobody
   );
 });
 
-test('mirrors by name, and one for all', () => {
+test("parses per-registry mirrors and a default mirror", () => {
   expect(mirrorsOf(['docker.io=http://127.0.0.1:5000', 'https://mirror.example/a=b'])).toEqual({
     'docker.io': 'http://127.0.0.1:5000',
     _default: 'https://mirror.example/a=b',
@@ -59,13 +59,13 @@ test('mirrors by name, and one for all', () => {
   expect(() => mirrorsOf(['../x=http://a'])).toThrow('invalid --registry-mirror');
 });
 
-test('the program is called as the user calls it', () => {
+test("names the program the way the user invoked it", () => {
   expect(commandName(['node', '/usr/bin/troupe'], '/home')).toBe('troupe');
   expect(commandName(['node', '/home/me/t/dist/cli/main.js'], '/home/me/t')).toBe('node dist/cli/main.js');
   expect(commandName(['node', '/opt/t/dist/cli/main.js'], '/home/me')).toBe('node /opt/t/dist/cli/main.js');
 });
 
-test('versions of Node', () => {
+test("requires Node.js 20.11 or newer", () => {
   expect([nodeCheck('v20.11.0').verdict, nodeCheck('v22.0.0').verdict]).toEqual(['ok', 'ok']);
   expect(nodeCheck('v20.10.9')).toEqual({
     name: 'node',
@@ -75,7 +75,7 @@ test('versions of Node', () => {
   });
 });
 
-/** A machine with nothing on it but these files. */
+/** A fake machine that has only these files. */
 function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number): Probe {
   return {
     read: async (path) => files[path],
@@ -87,7 +87,7 @@ function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number)
   };
 }
 
-test('a bare machine: each thing that is missing has its cure', async () => {
+test("suggests a fix for each missing requirement on a bare machine", async () => {
   const files = {
     '/proc/self/status': 'CapEff:\t0000000000000000\n',
     '/proc/self/mounts': 'cgroup /sys/fs/cgroup/cpu cgroup rw 0 0\n',

@@ -1,4 +1,4 @@
-// What commands do with terminal escapes, passwords and empty arguments.
+// How commands handle terminal escapes, passwords and empty arguments.
 import { parse } from 'yaml';
 import { Rig } from './rig.ts';
 

@@ -1,4 +1,4 @@
-// Volumes, claims and classes as `get` and `describe` show them: what kubectl prints for the same objects.
+// `get` and `describe` for volumes, claims and classes. The expected output is kubectl's for the same objects.
 
 import { Page } from '../../../cli/describe/page.ts';
 import { describeClaim, describeClass, describePersistentVolume } from '../../../cli/describe/storage.ts';
@@ -49,7 +49,7 @@ const rowOf = (plural: string, object: object) =>
     columnsOf(findKind(plural)!, true).map(({ header, cell }) => [header, cell(object, NOW_MS)]),
   );
 
-test('columns', () => {
+test("get prints the columns of volumes, claims and StorageClasses", () => {
   expect(rowOf('persistentvolumes', pv)).toEqual({
     NAME: 'pv',
     CAPACITY: '8Gi',
@@ -86,7 +86,7 @@ test('columns', () => {
   });
 });
 
-test('columns of snapshots', () => {
+test("get prints the columns of snapshots, snapshot contents and snapshot classes", () => {
   const status = {
     boundVolumeSnapshotContentName: 'c',
     creationTime: new Date(NOW_MS - 60_000).toISOString(),
@@ -131,7 +131,7 @@ function textOf(describe: (page: Page) => void): string {
   return page.toString();
 }
 
-test('descriptions', () => {
+test("describe prints volumes, claims and StorageClasses like kubectl", () => {
   expect(textOf((page) => describePersistentVolume(page, pv, []))).toMatchInlineSnapshot(`
 "Name:              pv
 Labels:            name=pv

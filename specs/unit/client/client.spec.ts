@@ -6,7 +6,7 @@ const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { 
 const notFound = () => new TroupeError('NOT_FOUND', 'pods "web" not found');
 
 describe('verbs', () => {
-  test('become subjects, bodies and options', async () => {
+  test("map to subjects, bodies and options", async () => {
     const rig = new ScriptedDoor();
     rig.script = ({ answer, verb }) => answer(verb === 'list' ? { items: [] } : podOf('web', 1));
     const all = async () => {
@@ -52,7 +52,7 @@ describe('verbs', () => {
     expect(new Set(rig.asked.map(({ id }) => id)).size).toBe(rig.asked.length);
   });
 
-  test('apply takes text, an object or objects, and tells what became of each', async () => {
+  test("apply accepts text, an object or a list of objects, and returns a result for each", async () => {
     const rig = new ScriptedDoor();
     const results = ['created', 'configured', 'unchanged', 'created', 'created'];
     rig.script = ({ body, answer }) =>
@@ -80,7 +80,7 @@ describe('verbs', () => {
     ['an object of no kind', { metadata: { name: 'x' } }, 'BAD_REQUEST', /^Object 'Kind' is missing in /],
     ['a null name', { ...pod, metadata: { name: null } }, 'INVALID', /^metadata.name: Required value/],
     ['an object without a name', { ...pod, metadata: {} }, 'INVALID', /^metadata.name: Required value/],
-  ])('apply refuses %s without asking', async (_name, given, code, message) => {
+  ])("apply rejects %s without sending a request", async (_name, given, code, message) => {
     const rig = new ScriptedDoor();
     await expect(rig.client.apply(given as any)).rejects.toMatchObject({
       code,
@@ -89,7 +89,7 @@ describe('verbs', () => {
     expect(rig.asked).toEqual([]);
   });
 
-  test('a kind that discovery does not list is refused', async () => {
+  test("a kind that discovery does not list is rejected", async () => {
     const rig = new ScriptedDoor();
     rig.script = ({ answer }) => answer({ items: [] });
     await expect(rig.clock.until(rig.client.get('foo', 'x'))).rejects.toMatchObject({
@@ -104,15 +104,15 @@ describe('verbs', () => {
   });
 });
 
-describe('a request without an answer', () => {
-  test('is repeated with the same identity and growing pauses', async () => {
+describe("an unanswered request", () => {
+  test("is retried with the same request ID and exponential backoff", async () => {
     const rig = new ScriptedDoor();
     rig.script = ({ answer }) => {
       if (rig.asked.length === 10) answer(podOf('web', 1));
     };
     await rig.clock.until(rig.client.create(pod));
     expect(new Set(rig.asked.map(({ id }) => id)).size).toBe(1);
-    // Three times within 5 s each.
+    // Each 5 s attempt sends three copies.
     const attempts = rig.asked.filter((_, index) => index % 3 === 0);
     const pauses = attempts.slice(1).map(({ atMs }, index) => atMs - attempts[index]!.atMs - 5_000);
     expect(pauses).toHaveLength(3);
@@ -122,10 +122,10 @@ describe('a request without an answer', () => {
     }
   });
 
-  test('is given up when the bound has passed', async () => {
+  test("fails with TIMEOUT after the request timeout", async () => {
     const rig = new ScriptedDoor({ requestTimeoutMs: 12_000 });
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({ code: 'TIMEOUT' });
-    // Five times within 5 s, twice over, and three times in what is left.
+    // Five copies in each of two 5 s attempts, and three in the remaining time.
     expect(rig.asked.length).toBe(13);
     expect(rig.clock.monotonic()).toBeLessThanOrEqual(12_000);
   });
@@ -133,12 +133,12 @@ describe('a request without an answer', () => {
   test.each([
     ['a read', (client: Client) => client.get('pods', 'web'), 500],
     ['a write', (client: Client) => client.create(pod), 1_500],
-  ] as const)('%s is sent once more while the first may still be answered', async (_what, ask, againMs) => {
+  ] as const)("%s is resent while the first copy is still pending", async (_what, ask, againMs) => {
     const rig = new ScriptedDoor();
     let first: Asked | undefined;
     rig.script = (asked) => {
       if (rig.asked.length === 1) first = asked;
-      // The host that was asked first only was slow.
+      // The host that received the first copy was only slow.
       if (rig.asked.length === 3) first!.answer(podOf('web', 1), { 'Troupe-Result': 'created' });
     };
     expect(await rig.clock.until(ask(rig.client))).toMatchObject({ metadata: { name: 'web' } });
@@ -148,7 +148,7 @@ describe('a request without an answer', () => {
     expect(rig.asked).toHaveLength(3);
   });
 
-  test('finds a host that comes up meanwhile', async () => {
+  test("reaches a host that starts in the meantime", async () => {
     const rig = new ScriptedDoor({ absent: true });
     rig.script = ({ answer }) => answer(podOf('web', 1));
     rig.clock.after(3_000, () => rig.open());
@@ -156,21 +156,21 @@ describe('a request without an answer', () => {
     expect(rig.clock.monotonic()).toBeLessThan(6_000);
   });
 
-  test('is UNAVAILABLE when nobody ever listens', async () => {
+  test("fails with UNAVAILABLE if there are never any responders", async () => {
     const rig = new ScriptedDoor({ absent: true, requestTimeoutMs: 1_000 });
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({
       code: 'UNAVAILABLE',
     });
   });
 
-  test('a refusal is not repeated', async () => {
+  test("a rejected request is not retried", async () => {
     const rig = new ScriptedDoor();
     rig.script = ({ fail }) => fail(notFound());
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
     expect(rig.asked).toHaveLength(1);
   });
 
-  test('a refusal that is not final does not hide a copy without an answer', async () => {
+  test("a non-final rejection is reported as TIMEOUT while another copy is unanswered", async () => {
     const rig = new ScriptedDoor();
     rig.script = ({ fail }) => {
       if (rig.asked.length > 1) fail(notFound());
@@ -186,7 +186,7 @@ describe('a request without an answer', () => {
 });
 
 describe('logs', () => {
-  test('are bytes, of the default container', async () => {
+  test("stream the bytes of the default container", async () => {
     const rig = new ScriptedDoor();
     const annotations = { 'kubectl.kubernetes.io/default-container': 'b' };
     const two = podOf('web', 1, { spec: { containers: [{ name: 'a' }, { name: 'b' }] } });
@@ -212,7 +212,7 @@ describe('facts', () => {
       JSON.stringify({ specversion: '1.0', type: 'dev.troupe.pod.created', subject: `pods.default.${name}` }),
     );
 
-  test('come from the moment of the call, through the filter, without what is none', async () => {
+  test("are delivered from the time of the call, filtered by key, without invalid messages", async () => {
     const rig = new ScriptedDoor();
     const bus = rig.network.bus('host');
     const facts = rig.client.facts('pods.default.*');
@@ -226,7 +226,7 @@ describe('facts', () => {
     expect(await facts.next()).toEqual({ done: true, value: undefined });
   });
 
-  test('a reader that does not keep up is told so', async () => {
+  test("a slow reader gets TOO_MANY_REQUESTS", async () => {
     const rig = new ScriptedDoor();
     const bus = rig.network.bus('host');
     const facts = rig.client.facts();
@@ -243,7 +243,7 @@ describe('facts', () => {
   });
 });
 
-test('closing ends what is under way', async () => {
+test("closing the client ends its open watches and fact streams", async () => {
   const rig = new ScriptedDoor();
   const facts = rig.client.facts();
   const watch = rig.client.watch('pods')[Symbol.asyncIterator]();

@@ -1,10 +1,10 @@
-// Changes after a revision, as a gateway passes them on.
+// RawClient.changes: the changes after a revision, which a gateway forwards.
 import { bookmark, podOf, ScriptedDoor, take } from './scripted-door.ts';
 
-test('a watch whose host was lost goes on at the next one, however short a request may take', async () => {
+test("a watch resumes on another host after its host is lost, even with a short request timeout", async () => {
   const rig = new ScriptedDoor({ requestTimeoutMs: 10_000 });
   rig.script = ({ event }) => {
-    // The first host says one thing, and then nothing any more.
+    // The first host sends one event and then stalls.
     if (rig.asked.length === 1) event('BOOKMARK', bookmark(7, false));
     else event('ADDED', podOf('web', 8));
   };

@@ -4,7 +4,7 @@ import { bookmark, podOf, ScriptedDoor } from './scripted-door.ts';
 const isRunning = (pod: Pod) => pod.status?.phase === 'Running';
 const phase = (phase: string, more: object = {}) => ({ status: { phase, ...more } });
 
-test('until resolves with the pod, at once when it is true already', async () => {
+test("until resolves immediately with the pod if the condition already holds", async () => {
   const rig = new ScriptedDoor();
   rig.script = ({ event }) => event('ADDED', podOf('web', 3, phase('Running')));
   const pod = await rig.clock.until(rig.client.pod('web').until(isRunning));
@@ -15,7 +15,7 @@ test('until resolves with the pod, at once when it is true already', async () =>
   expect(rig.clock.armed).toBe(0);
 });
 
-test('until waits for a pod that does not exist yet, over a broken watch, without polling', async () => {
+test("until waits for a pod that does not exist yet, across a broken watch, without polling", async () => {
   const rig = new ScriptedDoor();
   rig.script = ({ event, end }) => {
     if (rig.asked.length === 1) {
@@ -32,7 +32,7 @@ test('until waits for a pod that does not exist yet, over a broken watch, withou
   expect(rig.asked.map(({ verb }) => verb)).toEqual(['watch', 'watch']);
 });
 
-test('a time-out tells phase, pod, what was expected and what was seen', async () => {
+test("a timeout reports the pod, its phase, the expected condition and the observed state", async () => {
   const rig = new ScriptedDoor();
   const waiting = { reason: 'ImagePullBackOff', message: 'Back-off pulling image "nginy"' };
   rig.script = ({ event }) => {
@@ -72,7 +72,7 @@ test('a time-out tells phase, pod, what was expected and what was seen', async (
   });
 });
 
-test('a time-out over a pod that is not there, in the words of the caller', async () => {
+test("a timeout for a missing pod uses the caller's description of the condition", async () => {
   const rig = new ScriptedDoor();
   rig.script = ({ event }) => event('BOOKMARK', bookmark(3));
   await expect(
@@ -82,7 +82,7 @@ test('a time-out over a pod that is not there, in the words of the caller', asyn
   );
 });
 
-test('untilGone is done when the pod is gone, was never there, or is another', async () => {
+test("untilGone resolves when the pod is deleted, never existed, or has another UID", async () => {
   const rig = new ScriptedDoor();
   rig.script = ({ event }) => event('BOOKMARK', bookmark(3));
   await rig.clock.until(rig.client.pod('web').untilGone());
@@ -97,7 +97,7 @@ test('untilGone is done when the pod is gone, was never there, or is another', a
   await rig.clock.until(rig.client.pod('web').untilGone({ uid: 'former' }));
 });
 
-test("a predicate that throws is the caller's own error", async () => {
+test("until rejects with the error that the predicate throws", async () => {
   const rig = new ScriptedDoor();
   rig.script = ({ event }) => event('ADDED', podOf('web', 3));
   const broken = rig.client.pod('web').until(() => {

@@ -1,5 +1,5 @@
-// A public door that answers as a spec says, to show a client what a sound cluster rarely shows it: lost
-// answers, broken streams, revisions no longer kept. A clock that the spec moves.
+// A scripted NATS API with a manual clock. It exposes a client to conditions that a healthy cluster rarely produces:
+// lost replies, broken streams and expired revisions.
 import { type Client, type ClientOptions, clientOf } from '../../../messaging/client/index.ts';
 import { decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
@@ -21,15 +21,15 @@ export interface Asked {
   readonly body: any;
   readonly options: any;
   readonly atMs: number;
-  /** Answers with a value. */
+  /** Replies with a value. */
   readonly answer: (value: unknown, headers?: Record<string, string>) => void;
-  /** Answers with an error, or ends the stream with it. */
+  /** Replies with an error, or ends the stream with it. */
   readonly fail: (error: TroupeError) => void;
-  /** Sends an event of a watch, as its `number`-th message when one is given, of the answer `id`. */
+  /** Sends a watch event. `number` is its sequence number, and `id` identifies the responder. */
   readonly event: (type: string, object: unknown, number?: number, id?: string) => void;
   readonly end: () => void;
   readonly cancelled: () => boolean;
-  /** Accepts it as a stream of this kind. */
+  /** Accepts the request as a stream of this kind. */
   stream(verb: StreamVerb): ByteStream;
 }
 
@@ -39,7 +39,7 @@ export class ScriptedDoor {
   readonly warnings: string[] = [];
   readonly client: Client;
   readonly asked: Asked[] = [];
-  /** Called for each request; what it does not answer stays without an answer. */
+  /** Called for each request. The request gets no reply unless the script sends one. */
   script: (asked: Asked) => void = () => {};
   readonly #bus = this.network.bus('door');
 
@@ -51,7 +51,7 @@ export class ScriptedDoor {
     if (!options.absent) this.open();
   }
 
-  /** Serves from now on. */
+  /** Starts serving requests. */
   open(): void {
     this.#bus.subscribe('troupe.dev.api.>', (message) => this.#receive(message));
   }
@@ -119,7 +119,7 @@ export function bookmark(revision: number, initial = true): KubeObject {
   };
 }
 
-/** The next `count` things of an iterator. */
+/** Reads the next `count` values of an iterator. */
 export async function take<T>(iterator: AsyncIterator<T>, count: number): Promise<T[]> {
   const taken: T[] = [];
   while (taken.length < count) {

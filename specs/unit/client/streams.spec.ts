@@ -1,4 +1,4 @@
-// Commands and connections as a user of the library has them, against a door that says what the spec wants.
+// The client's exec, attach and port-forward streams, against a scripted NATS API.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { podOf, ScriptedDoor } from './scripted-door.ts';
 
@@ -10,7 +10,7 @@ async function text(source: AsyncIterable<Uint8Array>): Promise<string> {
   return whole;
 }
 
-test('a command: what is asked, what goes in, what comes out', async () => {
+test("exec sends the command, forwards stdin, and returns stdout, stderr and the exit code", async () => {
   const rig = new ScriptedDoor();
   rig.script = (asked) => {
     if (asked.verb === 'get') return asked.answer(POD);
@@ -34,7 +34,7 @@ test('a command: what is asked, what goes in, what comes out', async () => {
   });
 });
 
-test('a size goes as JSON in a channel of its own; input that was not asked for is refused', async () => {
+test("attach sends terminal sizes as JSON on the resize channel, and rejects input without `stdin`", async () => {
   const rig = new ScriptedDoor();
   let size = '';
   rig.script = (asked) => {
@@ -52,7 +52,7 @@ test('a size goes as JSON in a channel of its own; input that was not asked for 
   await expect(remote.exit).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
-test('a connection, and one that is refused', async () => {
+test("portForward carries data in both directions, and reports a refused connection", async () => {
   const rig = new ScriptedDoor();
   rig.script = (asked) => {
     const stream = asked.stream('portforward');
@@ -71,7 +71,7 @@ test('a connection, and one that is refused', async () => {
   await expect(rig.clock.until(text(refused))).rejects.toMatchObject({ message: 'connection refused' });
 });
 
-test('an opening that reached nobody is made again, one that was heard is not', async () => {
+test("opening a stream is retried if there were no responders, but not if the request was delivered", async () => {
   const rig = new ScriptedDoor({ absent: true });
   const opening = rig.client.portForward('web', 80);
   await rig.clock.advance(500);
@@ -84,7 +84,7 @@ test('an opening that reached nobody is made again, one that was heard is not', 
   expect(rig.asked.length).toBe(heard + 1);
 });
 
-test('a refusal of the door is an error at once', async () => {
+test("exec fails immediately when the API rejects the request", async () => {
   const rig = new ScriptedDoor();
   rig.script = ({ fail }) => fail(new TroupeError('BAD_REQUEST', 'pod web does not have a host assigned'));
   await expect(rig.clock.until(rig.client.exec('web', ['x'], { container: 'a' }))).rejects.toMatchObject({
@@ -93,7 +93,7 @@ test('a refusal of the door is an error at once', async () => {
   });
 });
 
-test('streams end with their client', async () => {
+test("closing the client ends its streams", async () => {
   const rig = new ScriptedDoor();
   let isOver = false;
   rig.script = (asked) => {

@@ -6,7 +6,7 @@ const told = ({ type, object }: WatchEvent) =>
   `${type} ${object.metadata.name || '-'}@${object.metadata.resourceVersion}`;
 const stopping = () => new TroupeError('UNAVAILABLE', 'the host is stopping');
 
-/** A watch whose n-th opening is answered by the n-th script. */
+/** Starts a watch whose n-th request is handled by the n-th script. */
 function watched(...scripts: ((asked: Asked) => void)[]) {
   const rig = new ScriptedDoor();
   rig.script = (asked) => scripts[rig.asked.length - 1]?.(asked);
@@ -17,7 +17,7 @@ function watched(...scripts: ((asked: Asked) => void)[]) {
   return { rig, watch, next };
 }
 
-test('what is there, a bookmark, then changes', async () => {
+test("yields the existing objects, a bookmark, and then changes", async () => {
   const { rig, watch, next } = watched(({ event }) => {
     event('ADDED', podOf('a', 3));
     event('BOOKMARK', bookmark(5));
@@ -39,7 +39,7 @@ test.each<[string, (asked: Asked) => void]>([
   ['a host that stops', ({ fail }) => fail(stopping())],
   ['a stream that ends', ({ end }) => end()],
   ['a stream that falls silent', () => {}],
-])('goes on after %s, from the last revision seen', async (_name, breakIt) => {
+])("resumes from the last revision seen after %s", async (_name, breakIt) => {
   const { rig, next } = watched(
     (asked) => {
       asked.event('ADDED', podOf('a', 3));
@@ -53,14 +53,14 @@ test.each<[string, (asked: Asked) => void]>([
   expect(rig.asked.map(({ options }) => options.resourceVersion)).toEqual([undefined, '6']);
 });
 
-test('what was lost on the way is noticed by the next message, and asked for; what comes twice or late is not told', async () => {
+test("resumes after a sequence gap to fetch the lost event, and drops duplicate or late events", async () => {
   const { rig, next } = watched(
     ({ event }) => {
       event('BOOKMARK', bookmark(5), 1);
       event('ADDED', podOf('a', 6), 2);
       event('MODIFIED', podOf('a', 7), 3);
       event('ADDED', podOf('a', 6), 2);
-      // The fourth was lost: the pod is deleted.
+      // The fourth event, the deletion of the pod, was lost.
       event('BOOKMARK', bookmark(8), 5);
     },
     ({ event }) => event('DELETED', podOf('a', 8), 1),
@@ -69,7 +69,7 @@ test('what was lost on the way is noticed by the next message, and asked for; wh
   expect(rig.asked.map(({ options }) => options.resourceVersion)).toEqual([undefined, '7']);
 });
 
-test('a request that came twice is answered twice: the watch is opened anew, since their numbers are not the same', async () => {
+test("reopens the watch when two responders answer a duplicated request", async () => {
   const { rig, next } = watched(
     ({ event }) => {
       event('ADDED', podOf('a', 3), 1, 'one');
@@ -84,11 +84,11 @@ test('a request that came twice is answered twice: the watch is opened anew, sin
   expect(rig.asked).toHaveLength(2);
 });
 
-test('a watch whose beginning was lost is opened anew, and all that is there is told', async () => {
+test("reopens the watch and yields all existing objects when initial events were lost", async () => {
   const { rig, next } = watched(
     ({ event }) => {
       event('ADDED', podOf('b', 4));
-      // The end of what is there never came.
+      // The bookmark that ends the initial events was lost.
       event('BOOKMARK', bookmark(5, false));
     },
     ({ event }) => {
@@ -101,7 +101,7 @@ test('a watch whose beginning was lost is opened anew, and all that is there is 
   expect(rig.asked.map(({ options }) => options.resourceVersion)).toEqual([undefined, undefined]);
 });
 
-test('a watch that nobody answers, although somebody listens, is opened anew after one attempt', async () => {
+test("reopens the watch after one attempt timeout when a subscriber exists but does not reply", async () => {
   const { rig, next } = watched(
     () => {},
     ({ event }) => event('ADDED', podOf('a', 3)),
@@ -112,7 +112,7 @@ test('a watch that nobody answers, although somebody listens, is opened anew aft
   expect(second! - first!).toBeLessThan(CLIENT_LIMITS.attemptMs + CLIENT_LIMITS.longestPauseMs);
 });
 
-test('a stream that breaks before all was read begins again, and shows nothing twice', async () => {
+test("restarts a stream that breaks during the initial events, without duplicate events", async () => {
   const { rig, next } = watched(
     ({ event, fail }) => {
       event('ADDED', podOf('b', 9));
@@ -129,7 +129,7 @@ test('a stream that breaks before all was read begins again, and shows nothing t
   expect(rig.asked.map(({ options }) => options.resourceVersion)).toEqual([undefined, undefined]);
 });
 
-test('a revision no longer kept: the difference is made up', async () => {
+test("relists and yields the differences when the revision is no longer retained", async () => {
   const { rig, next } = watched(
     ({ event, fail }) => {
       for (const name of ['gone', 'same', 'changed', 'replaced']) event('ADDED', podOf(name, 2));
@@ -158,7 +158,7 @@ test('a revision no longer kept: the difference is made up', async () => {
   expect(rig.asked.map(({ options }) => options.resourceVersion)).toEqual([undefined, '5', undefined]);
 });
 
-test('what was seen in between two lives of an object is yielded once', async () => {
+test("yields an event only once when a reopened stream repeats it", async () => {
   const { next } = watched(
     ({ event, end }) => {
       event('BOOKMARK', bookmark(5));
@@ -173,12 +173,12 @@ test('what was seen in between two lives of an object is yielded once', async ()
   expect(await next(3)).toEqual(['BOOKMARK -@5', 'ADDED a@6', 'MODIFIED a@7']);
 });
 
-test('an error that cannot be mended is thrown', async () => {
+test("throws an unrecoverable error", async () => {
   const { next } = watched(({ fail }) => fail(new TroupeError('BAD_REQUEST', 'unable to parse selector')));
   await expect(next(1)).rejects.toMatchObject({ code: 'BAD_REQUEST', message: 'unable to parse selector' });
 });
 
-test('a cluster without hosts is told after the bound', async () => {
+test("fails with UNAVAILABLE after the request timeout if the cluster has no hosts", async () => {
   const rig = new ScriptedDoor({ absent: true, requestTimeoutMs: 4_000 });
   const watch = rig.client.watch('pods')[Symbol.asyncIterator]();
   await expect(rig.clock.until(watch.next())).rejects.toMatchObject({ code: 'UNAVAILABLE' });

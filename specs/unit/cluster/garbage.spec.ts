@@ -1,4 +1,4 @@
-// What becomes of objects whose owners are gone, or only seem to be.
+// Garbage collection of objects whose owners are deleted, or only appear to be.
 import type { WatchFate } from '../../../messaging/memory/faults.ts';
 import type { OwnerReference } from '../../../schemas/object.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
@@ -8,7 +8,7 @@ async function scene() {
   await world.host('h1');
   const api = world.client();
   const until = <T>(work: Promise<T>) => world.clock.until(work);
-  /** Makes a ConfigMap; resolves to the reference by which others name it as their owner. */
+  /** Creates a ConfigMap and resolves to an owner reference to it. */
   const make = async (name: string, metadata: object = {}): Promise<OwnerReference> => {
     const made = await until(
       api.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, ...metadata } }),
@@ -19,7 +19,7 @@ async function scene() {
     const { items } = await until(api.list('configmaps', { namespace: 'default' }));
     return items.map(({ metadata }) => metadata.name).sort();
   };
-  /** What becomes of the entries that the host is shown next, and of all after them. */
+  /** Sets the watch faults for the host's next entries, and the fault for all later ones. */
   const show = (fates: WatchFate[], rest: WatchFate = 'ok') => {
     world.network.faults = {
       onWatch: (_client, bucket) => (bucket === 'troupe_spec' ? (fates.shift() ?? rest) : 'ok'),
@@ -28,9 +28,9 @@ async function scene() {
   return { world, api, until, make, names, show };
 }
 
-test('an owner that changes often, and is seen only after those it owns, keeps them', async () => {
+test("keeps dependents whose frequently updated owner reaches the view after them", async () => {
   const { world, api, until, make, names, show } = await scene();
-  // The watch stands still, and goes on when the first revisions of the owner are kept no more.
+  // The watch stalls, and resumes after the owner's first revisions have been compacted.
   show([{ delayMs: 1_000 }, 'break'], { delayMs: 10 });
   await make('first');
   const owner = await make('owner');
@@ -45,7 +45,7 @@ test('an owner that changes often, and is seen only after those it owns, keeps t
   expect(await names()).toEqual(['first']);
 });
 
-test('Foreground: what another owner has, too, stays with that one', async () => {
+test("foreground deletion keeps a dependent that has another owner", async () => {
   const { world, api, until, make, names } = await scene();
   const [a, b] = [await make('a'), await make('b')];
   await make('shared', { ownerReferences: [a, b] });
@@ -56,7 +56,7 @@ test('Foreground: what another owner has, too, stays with that one', async () =>
   expect((await until(api.get('configmaps', 'shared'))).metadata.ownerReferences).toEqual([b]);
 });
 
-test('Foreground: a finalizer that is taken off meanwhile does not come back', async () => {
+test("foreground deletion does not restore a finalizer that was removed concurrently", async () => {
   const { world, api, until, make, names, show } = await scene();
   await make('held', { finalizers: ['a.io/b'] });
   await world.clock.advance(100);
@@ -73,7 +73,7 @@ test('Foreground: a finalizer that is taken off meanwhile does not come back', a
   expect([await names(), after.filter((text) => text.includes('a.io/b'))]).toEqual([[], []]);
 });
 
-test('an owner in a namespace cannot be found for what is in none, which stays', async () => {
+test("keeps a cluster-scoped object that references a namespaced owner", async () => {
   const { world, api, until, make } = await scene();
   const owner = await make('owner');
   const metadata = { name: 'fast', ownerReferences: [owner] };
@@ -84,7 +84,7 @@ test('an owner in a namespace cannot be found for what is in none, which stays',
   expect((await until(api.get('storageclasses', 'fast'))).metadata.name).toBe('fast');
 });
 
-test('Foreground: two that own each other do not wait for each other', async () => {
+test("foreground deletion does not deadlock on an ownership cycle", async () => {
   const { world, api, until, make, names } = await scene();
   const a = await make('a');
   const b = await make('b', { ownerReferences: [a] });

@@ -1,11 +1,11 @@
-// The story of a node that is lost: what is said of it, when its pods have to leave, and what brings them back to rest.
+// Node loss: the node's conditions and taints, taint-based eviction of its pods, and recovery.
 import { BeatingWorld, conditionOf } from '../../support/beating-world.ts';
 
 const FIVE_MINUTES = 300;
-/** Silence, and the time within which nodes that fall silent together are seen to do so. */
+/** The heartbeat timeout plus the time allowed for detecting nodes that fail together. */
 const LOST = 48;
 
-test('a silent node is Unknown in all it would report, and no pod is placed there', async () => {
+test("a node without heartbeats gets Unknown conditions and the unreachable taints", async () => {
   const world = await BeatingWorld.start(3);
   world.lose('n1');
   await world.pass(42);
@@ -23,7 +23,7 @@ test('a silent node is Unknown in all it would report, and no pod is placed ther
   expect(await world.look('n2')).toEqual({ ready: 'True', taints: [] });
 });
 
-test('its pods are not ready at once, and leave after the five minutes that they bear it', async () => {
+test("a lost node's pods become unready immediately, and are evicted after the default five-minute toleration", async () => {
   const world = await BeatingWorld.start(3);
   const facts = world.facts();
   const before = await world.runs('web', 'n1');
@@ -53,7 +53,7 @@ test('its pods are not ready at once, and leave after the five minutes that they
   expect(await world.events('TaintManagerEviction')).toEqual(['Marking for deletion Pod default/web']);
   expect(facts).toEqual(expect.arrayContaining(['pods.default.web.evicted', 'pods.default.web.deleting']));
   expect(conditionOf(await world.pod('other'), 'Ready')).toMatchObject({ status: 'True' });
-  // Nobody has confirmed that it has ended: it stays until its node comes back and does.
+  // The pod stays Terminating until its node returns and confirms that it has stopped.
   await world.pass(120);
   expect(await world.exists('web')).toBe(true);
   world.find('n1');
@@ -62,7 +62,7 @@ test('its pods are not ready at once, and leave after the five minutes that they
   expect((await world.look('n1')).taints).toEqual([]);
 });
 
-test('a node that is heard again in time keeps its pods', async () => {
+test("a node that recovers within the toleration keeps its pods", async () => {
   const world = await BeatingWorld.start(3);
   await world.runs('web', 'n1');
   world.lose('n1');
@@ -76,7 +76,7 @@ test('a node that is heard again in time keeps its pods', async () => {
   expect(await world.events('TaintManagerEviction')).toEqual(['Cancelling deletion of Pod default/web']);
 });
 
-test('the time that is left stands in the record: it outlives the host that wrote it down', async () => {
+test("the eviction deadline is stored in the record and survives a host failover", async () => {
   const world = await BeatingWorld.start(3, { hosts: 2 });
   await world.runs('web', 'n1');
   world.lose('n1');
@@ -92,7 +92,7 @@ test('the time that is left stands in the record: it outlives the host that wrot
   first.crash();
 });
 
-test('pods may bear a lost node for ever, or not at all', async () => {
+test("pods can tolerate a lost node forever or for zero seconds", async () => {
   const world = await BeatingWorld.start(3);
   await world.runs('ever', 'n1', { tolerations: [{ operator: 'Exists' }] });
   const key = 'node.kubernetes.io/unreachable';
@@ -106,7 +106,7 @@ test('pods may bear a lost node for ever, or not at all', async () => {
   expect((await world.pod('ever')).metadata.deletionTimestamp).toBeUndefined();
 });
 
-test('a NoExecute taint of a user drives away who does not bear it, until it is taken away', async () => {
+test("a user's NoExecute taint evicts pods after their tolerationSeconds, and removing it cancels evictions", async () => {
   const world = await BeatingWorld.start(2);
   await world.runs('web', 'n1');
   const bears = (tolerationSeconds: number) => [
@@ -126,7 +126,7 @@ test('a NoExecute taint of a user drives away who does not bear it, until it is 
   expect((await world.pod('patient')).metadata.deletionTimestamp).toBeUndefined();
 });
 
-test('on a dedicated node, whose taint they bear for ever, pods bear its loss as long as elsewhere', async () => {
+test("tolerating another taint forever does not change when a pod is evicted from a lost node", async () => {
   const world = await BeatingWorld.start(3);
   const taints = [{ key: 'dedicated', effect: 'NoExecute' }];
   await world.clock.until(world.api.patch('nodes', 'n1', { spec: { taints } }));
@@ -139,7 +139,7 @@ test('on a dedicated node, whose taint they bear for ever, pods bear its loss as
   expect((await world.pod('web')).metadata.deletionTimestamp).toBeDefined();
 });
 
-test('a pod that bears a taint for ever, and then for a while, has that while', async () => {
+test("adding tolerationSeconds to an unlimited toleration starts the countdown from then", async () => {
   const world = await BeatingWorld.start(2);
   const taints = [{ key: 'upkeep', effect: 'NoExecute' }];
   await world.clock.until(world.api.patch('nodes', 'n1', { spec: { taints } }));
@@ -158,7 +158,7 @@ test('a pod that bears a taint for ever, and then for a while, has that while', 
   expect(await world.exists('web')).toBe(false);
 });
 
-test('with its Node object the pods of a lost node go, too, unless it is made again soon', async () => {
+test("deletes a lost node's pods shortly after its Node is deleted", async () => {
   const world = await BeatingWorld.start(3);
   await world.runs('web', 'n1');
   world.lose('n1');
@@ -170,7 +170,7 @@ test('with its Node object the pods of a lost node go, too, unless it is made ag
   expect(await world.exists('web')).toBe(false);
 });
 
-test('a pod that comes to a node which is tainted already is driven away by what it does not bear long', async () => {
+test("a pod that is bound to an already tainted node is evicted after its tolerationSeconds", async () => {
   const world = await BeatingWorld.start(2);
   await world.clock.until(
     world.api.patch('nodes', 'n1', { spec: { taints: [{ key: 'upkeep', effect: 'NoExecute' }] } }),

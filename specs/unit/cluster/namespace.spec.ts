@@ -1,4 +1,4 @@
-// A namespace that is deleted: what is in it ends, nothing new comes in, and it goes last.
+// Namespace deletion: its contents are deleted, new objects are refused, and the namespace is removed last.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
@@ -25,7 +25,7 @@ async function scene(hosts = 1) {
   return { world, agent, api, inTeam, outcome };
 }
 
-test('it always has a label with its name, also if it was stored without one', async () => {
+test("a namespace always has the metadata.name label, even if it was stored without it", async () => {
   const { world, api } = await scene();
   const label = 'kubernetes.io/metadata.name';
   const selected = async () =>
@@ -42,7 +42,7 @@ test('it always has a label with its name, also if it was stored without one', a
   expect((await world.clock.until(api.get('namespaces', 'old'))).metadata.labels).toEqual({ [label]: 'old' });
 });
 
-test.each([1, 3])('all that is in it ends, and then it is gone (%i hosts)', async (hosts) => {
+test.each([1, 3])("deletes a namespace's contents, then the namespace (%i hosts)", async (hosts) => {
   const { world, api, inTeam, outcome } = await scene(hosts);
   for (let index = 0; index < 5; index += 1) await world.clock.until(api.create(inTeam(`web-${index}`)));
   const settings = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c', namespace: 'team' } };
@@ -60,7 +60,7 @@ test.each([1, 3])('all that is in it ends, and then it is gone (%i hosts)', asyn
   expect(facts.filter((fact) => /^pods\.team\..*\.deleted$/.test(fact))).toHaveLength(5);
 });
 
-test('it stays while something is still ending, takes nothing new, and lets what is there be changed', async () => {
+test("a Terminating namespace waits for its pods, refuses new objects and allows updates", async () => {
   const { world, api, agent, inTeam, outcome } = await scene();
   await world.clock.until(api.create(inTeam('slow')));
   await world.clock.advance(2_000);

@@ -123,7 +123,7 @@ describe('the map', () => {
   });
 });
 
-test('a route survives its link, and any fragment is a route', () => {
+test("a route round-trips through its link, and any fragment parses as a route", () => {
   const text = fc.string({ minLength: 1, unit: 'grapheme' });
   const fields = { view: fc.constantFrom(...VIEWS), selector: text, object: text, at: fc.integer() };
   fc.assert(

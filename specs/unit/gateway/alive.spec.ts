@@ -1,4 +1,4 @@
-// A client that says nothing any more, on a clock that stands still.
+// Keep-alive pings for stream clients, on the manual clock.
 import { EventEmitter } from 'node:events';
 import { keepAlive } from '../../../gateway/streams/alive.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
@@ -25,7 +25,7 @@ function kept(answer: (socket: FakeSocket) => void) {
   return { clock, socket, pings: () => pings };
 }
 
-test('who answers is kept, who does not is let go after half a minute', async () => {
+test("keeps a responsive client, and disconnects an unresponsive one after 30 s", async () => {
   const lively = kept((socket) => {
     socket.bytesRead += 2;
   });
@@ -38,7 +38,7 @@ test('who answers is kept, who does not is let go after half a minute', async ()
   expect(silent.socket.destroyed).toBe(true);
 });
 
-test('who is not listened to is asked and not judged; nobody is asked after the end', async () => {
+test("pings a paused socket without timing it out, and stops pinging after it closes", async () => {
   const { clock, socket, pings } = kept(() => {});
   socket.isListening = false;
   await clock.advance(60_000);

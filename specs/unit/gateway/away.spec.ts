@@ -1,10 +1,10 @@
-// A gateway whose cluster is away: it says so, and soon.
+// A gateway fails fast when no host is reachable.
 import { clientOf } from '../../../messaging/client/index.ts';
 import { memoryNetwork } from '../../../messaging/memory/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
 import { gatewayOf } from '../../support/gateway.ts';
 
-test('nobody serves: reads and writes are answered by 503, and watches end with it', async () => {
+test("without a host, reads and writes return 503 and watches end with a 503 error", async () => {
   const ports = { clock: systemClock(), random: systemRandom() };
   const bus = memoryNetwork({ ...ports, trace: silentTrace }).bus('gateway');
   await using client = clientOf({ ...ports, bus, cluster: 'dev', requestTimeoutMs: 200 });

@@ -1,4 +1,4 @@
-// Discovery in the forms that clients of several ages read.
+// API discovery in the aggregated and legacy formats.
 
 import { groupDocument, groupsAnswer, resourcesDocument } from '../../../gateway/discovery/documents.ts';
 import { resourcesFor } from '../../../gateway/discovery/resources.ts';
@@ -8,7 +8,7 @@ const RESOURCES = resourcesFor(KINDS);
 const AGGREGATED = (version: string) =>
   `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`;
 
-test('the newest form that a client reads is given, and named as it asked for it', () => {
+test("serves the newest aggregated discovery version that the client accepts, with its content type", () => {
   const accept = `${AGGREGATED('v2')},${AGGREGATED('v2beta1')},application/json`;
   const { type, value } = groupsAnswer(RESOURCES, false, accept) as { type: string; value: any };
   expect([type, value.apiVersion]).toEqual([AGGREGATED('v2'), 'apidiscovery.k8s.io/v2']);
@@ -30,7 +30,7 @@ test('the newest form that a client reads is given, and named as it asked for it
   );
 });
 
-test('older clients get lists; drain finds evictions there', () => {
+test("serves legacy discovery to older clients, including pods/eviction for drain", () => {
   expect((groupsAnswer(RESOURCES, true, 'application/json') as any).value).toMatchObject({
     kind: 'APIVersions',
     versions: ['v1'],
@@ -50,7 +50,7 @@ test('older clients get lists; drain finds evictions there', () => {
   ]);
 });
 
-test('no resource is named twice', () => {
+test("lists no resource twice", () => {
   for (const resources of RESOURCES.values()) {
     const names = resources.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);

@@ -1,4 +1,4 @@
-// What must not get through, and what must not bring the gateway down.
+// Unauthorized and malformed requests, which must be rejected without affecting the gateway.
 import { once } from 'node:events';
 import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
@@ -19,7 +19,7 @@ beforeAll(async () => {
   gateway = await startSpecGateway();
 });
 afterAll(async () => {
-  // Whatever happened before, it still serves.
+  // The gateway must still serve after all of the above.
   expect((await gateway.ask('GET', PODS)).status).toBe(200);
   await gateway.close();
 });
@@ -56,7 +56,7 @@ test('a user without roles can only review itself, and health checks are public'
   expect((await ask('POST', access, { as: user, body })).value.status.allowed).toBe(false);
 });
 
-test('who asks as somebody else may what that one may, and only administrators do', async () => {
+test("impersonation uses the impersonated user's permissions, and requires permission to impersonate", async () => {
   const as = (headers: Record<string, string>, more = {}) => ask('GET', PODS, { headers, ...more });
   expect((await as({ 'Impersonate-User': 'ann' })).status).toBe(403);
   expect((await as({ 'Impersonate-User': 'ann', 'Impersonate-Group': 'system:masters' })).status).toBe(200);
@@ -69,7 +69,7 @@ test('who asks as somebody else may what that one may, and only administrators d
   expect((await ask('POST', path, other)).value.message).toContain('User "ann" cannot impersonate');
 });
 
-test('the certificate of a server is no administrator, whatever it is called', async () => {
+test("a server certificate grants no admin rights, whatever its name", async () => {
   const server = await newServerCertificate(gateway.authority, ['system:masters'], now, HOUR_MS);
   expect((await ask('GET', PODS, { as: server })).status).toBe(403);
 });
@@ -88,17 +88,17 @@ test.each([
   ['GET', `${PODS}?labelSelector=((`, 400],
   ['GET', `${PODS}?watch=true&resourceVersion=x`, 400],
   ['DELETE', `${PODS}/web?dryRun=Some`, 422],
-] as const)('%s %s is answered by %i', async (method, path, status) => {
+] as const)("%s %s returns %i", async (method, path, status) => {
   const answer = await ask(method, path);
   expect([answer.status, answer.value.kind]).toEqual([status, status === 200 ? 'PodList' : 'Status']);
 });
 
-test('a name of any length is no name', async () => {
+test("an overlong name returns 404, and an overlong URL returns 431", async () => {
   expect((await ask('GET', `${PODS}/${'a'.repeat(5_000)}`)).status).toBe(404);
   expect((await ask('GET', `${PODS}/${'a'.repeat(100_000)}`)).status).toBe(431);
 });
 
-test('bodies that are none are refused in words', async () => {
+test("rejects malformed, unsupported and oversized bodies", async () => {
   const refused = async (body: unknown, type?: string) => (await ask('POST', PODS, { body, type })).status;
   expect(await refused('{"kind":')).toBe(400);
   expect(await refused('[]')).toBe(400);
@@ -112,7 +112,7 @@ test('bodies that are none are refused in words', async () => {
   expect(await refused(`a:\n${'- b\n'.repeat(50_000)}`, 'application/yaml')).toBe(413);
 });
 
-test('who says half a request, or none, is hung up on', async () => {
+test("closes connections that send an incomplete request or none", async () => {
   const strict = await startSpecGateway({ limits: { headersMs: 1_000, requestMs: 2_000 } });
   try {
     const { authority, admin } = strict;
@@ -132,7 +132,7 @@ test('who says half a request, or none, is hung up on', async () => {
   }
 }, 40_000);
 
-test('a client that goes while it is answered harms nobody', async () => {
+test("keeps serving after clients disconnect in the middle of a response", async () => {
   const left = Array.from({ length: 20 }, async () => {
     const response = await gateway.open('GET', `${PODS}?watch=true`);
     response.on('error', () => {});

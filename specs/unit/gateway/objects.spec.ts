@@ -1,4 +1,4 @@
-// Objects over HTTPS as kubectl asks for them: what comes back, and what is stored.
+// Object requests over HTTPS, as kubectl sends them: the responses and the stored result.
 
 import { gunzipSync } from 'node:zlib';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
@@ -17,7 +17,7 @@ const map = (name: string, more: object = {}) => ({
 });
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
-test('200 concurrent patches of every type all get through, each with its own result', async () => {
+test("200 concurrent patches of all types succeed, each with its own result", async () => {
   await ask('POST', MAPS, { body: { ...map('busy'), data: { by: '' } } });
   const types = ['json-patch', 'strategic-merge-patch', 'merge-patch'];
   const patch = (by: string, n: number) =>
@@ -30,7 +30,7 @@ test('200 concurrent patches of every type all get through, each with its own re
   await ask('DELETE', `${MAPS}/busy`);
 });
 
-test('an object is created, read, replaced and deleted', async () => {
+test("creates, reads, replaces and deletes an object", async () => {
   const created = await ask('POST', MAPS, { body: { ...map('a'), data: { x: '1' } } });
   expect([created.status, created.value.data, created.value.metadata.namespace]).toEqual([
     201,
@@ -64,7 +64,7 @@ test('an object is created, read, replaced and deleted', async () => {
   ]);
 });
 
-test('a list comes in pages of one revision; selectors count on each', async () => {
+test("paginates a list at one revision, and applies selectors to every page", async () => {
   const labels = { page: 'yes' };
   for (const name of ['p1', 'p2', 'p3', 'p4']) {
     await ask('POST', MAPS, { body: map(name, { labels: name === 'p2' ? {} : labels }) });
@@ -84,7 +84,7 @@ test('a list comes in pages of one revision; selectors count on each', async () 
   expect(names((await ask('GET', MAPS)).value)).toEqual(['p2']);
 });
 
-test('a trial stores nothing, and a name is made up', async () => {
+test("a dry run stores nothing, and generateName generates a name", async () => {
   const trial = await ask('POST', `${MAPS}?dryRun=All`, { body: map('trial') });
   expect([trial.status, (await ask('GET', `${MAPS}/trial`)).status]).toEqual([201, 404]);
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { generateName: 'made-' } };
@@ -94,7 +94,7 @@ test('a trial stores nothing, and a name is made up', async () => {
   expect((await ask('GET', `${MAPS}/${made}`)).status).toBe(200);
 });
 
-test('unknown fields are refused, warned of or taken, as asked', async () => {
+test("rejects, warns about or ignores unknown fields according to fieldValidation", async () => {
   const body = { ...map('odd'), dat: {} };
   const strict = await ask('POST', `${MAPS}?fieldValidation=Strict`, { body });
   expect([strict.status, strict.value.message]).toEqual([
@@ -108,14 +108,14 @@ test('unknown fields are refused, warned of or taken, as asked', async () => {
   ).toBeUndefined();
 });
 
-test('patches of each kind change what is there; one that others overtake is worked out anew', async () => {
+test("applies every patch type, and concurrent patches do not overwrite each other", async () => {
   await ask('POST', MAPS, { body: { ...map('patched'), data: { n: '0', gone: 'x' } } });
   const patch = (type: string, body: unknown) => {
     return ask('PATCH', `${MAPS}/patched`, { body, type: `application/${type}-patch+json` });
   };
   await patch('merge', { data: { gone: null } });
   await patch('json', [{ op: 'add', path: '/data/json', value: '1' }]);
-  // Each would undo the others if it were not bound to what it was made from.
+  // Each patch would undo the others if it were applied to a stale version.
   const all = ['a', 'b', 'c', 'd'].map((key) => patch('strategic-merge', { data: { [key]: '1' } }));
   expect((await Promise.all(all)).map(({ status }) => status)).toEqual([200, 200, 200, 200]);
   const { data, metadata } = (await ask('GET', `${MAPS}/patched`)).value;
@@ -130,7 +130,7 @@ test('patches of each kind change what is there; one that others overtake is wor
   expect(fresh.status).toBe(201);
 });
 
-test('what has replicas is scaled, read and written as a Scale', async () => {
+test("reads, patches and replaces the scale subresource", async () => {
   const container = { name: 'a', image: 'nginx' };
   const template = { metadata: { labels: { app: 'a' } }, spec: { containers: [container] } };
   const spec = { replicas: 1, selector: { matchLabels: { app: 'a' } }, template };
@@ -147,7 +147,7 @@ test('what has replicas is scaled, read and written as a Scale', async () => {
   expect((await ask('GET', `${deployments}/a`)).value.spec.replicas).toBe(0);
 });
 
-test('metadata alone, when that is all that is asked for', async () => {
+test("returns PartialObjectMetadataList on request", async () => {
   const headers = {
     accept: 'application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json',
   };
@@ -158,7 +158,7 @@ test('metadata alone, when that is all that is asked for', async () => {
   ]);
 });
 
-test('a long list is compressed for who reads that', async () => {
+test("compresses a large response for a client that accepts gzip", async () => {
   const data = { text: 'x'.repeat(200_000) };
   await ask('POST', MAPS, { body: { ...map('long'), data } });
   const response = await gateway.open('GET', `${MAPS}/long`, { headers: { 'accept-encoding': 'gzip' } });

@@ -28,7 +28,7 @@ function outcome(patch: unknown, type: string, current = pod): any {
 
 const specAfter = (patch: unknown, type: string) => outcome(patch, type).spec;
 
-test('a merge patch takes lists as a whole, and null removes', () => {
+test("a merge patch replaces whole lists, and null removes a field", () => {
   const patch = { spec: { containers: [{ name: 'e' }], unschedulable: null } };
   expect(specAfter(patch, MERGE)).toEqual({ containers: [{ name: 'e' }] });
 });
@@ -37,19 +37,19 @@ test.each([
   ['of no known type', {}, 'text/plain', /^UNSUPPORTED_MEDIA .*application\/merge-patch\+json/],
   ['that is no object', [], MERGE, /^BAD_REQUEST/],
   ['that takes the metadata away', { metadata: null }, MERGE, /^INVALID/],
-])('a patch %s is refused', (_about, patch, type, expected) => {
+])("rejects a patch %s", (_about, patch, type, expected) => {
   expect(outcome(patch, type)).toMatch(expected);
 });
 
 describe('strategic merge patch', () => {
-  test('lists whose items have a key are merged, null removes', () => {
+  test("merges lists by their merge key, and null removes a field", () => {
     const patch = { spec: { containers: [{ name: 'd', image: 'd:1' }, { name: 'e' }], unschedulable: null } };
     expect(specAfter(patch, STRATEGIC)).toEqual({
       containers: [{ name: 'c', image: 'c:1' }, { name: 'd', image: 'd:1' }, { name: 'e' }],
     });
   });
 
-  test('objects are replaced, emptied and merged by $patch', () => {
+  test("$patch replaces, deletes or merges an object", () => {
     const labels = (change: object) => outcome({ metadata: { labels: change } }, STRATEGIC).metadata.labels;
     expect(labels({ $patch: 'replace', c: 'y' })).toEqual({ c: 'y' });
     expect(labels({ $patch: 'delete' })).toEqual({});
@@ -69,12 +69,12 @@ describe('strategic merge patch', () => {
       /containers needs a list as the value of \$setElementOrder/,
       { spec: { '$setElementOrder/containers': {} } },
     ],
-  ])('%s', (expected, patch) => {
+  ])("fails with %s", (expected, patch) => {
     expect(outcome(patch, STRATEGIC)).toMatch(/^BAD_REQUEST /);
     expect(outcome(patch, STRATEGIC)).toMatch(expected);
   });
 
-  test('items that the patch names come in its order, the others stay between them', () => {
+  test("orders the listed items as the patch specifies, and keeps the other items between them", () => {
     const names = fc.uniqueArray(fc.constantFrom(...'abcdefgh'), { maxLength: 8 });
     fc.assert(
       fc.property(names, names, (old, wanted) => {
@@ -94,7 +94,7 @@ describe('strategic merge patch', () => {
 });
 
 describe('JSON patch', () => {
-  test('its operations are done one after the other', () => {
+  test("applies operations in order", () => {
     const patch = [
       { op: 'test', path: '/metadata/labels/a~1b', value: 'x' },
       { op: 'replace', path: '/metadata/labels/a~1b', value: 'y' },
@@ -131,11 +131,11 @@ describe('JSON patch', () => {
     [/^INVALID .*does not match the tested value/, [{ op: 'test', path: '/metadata/name', value: 'x' }]],
     [/^INVALID .*inside the value being moved/, [{ op: 'move', from: '/spec', path: '/spec/x' }]],
     [/^INVALID the result of the patch is not an object/, [{ op: 'remove', path: '' }]],
-  ])('%s', (expected, patch) => {
+  ])("fails with %s", (expected, patch) => {
     expect(outcome(patch, JSON_PATCH)).toMatch(expected);
   });
 
-  test('it cannot grow without end', () => {
+  test("limits the growth from copy operations", () => {
     const doubling = Array.from({ length: 40 }, (_, at) => ({
       op: 'copy',
       from: '/spec',

@@ -1,4 +1,4 @@
-// Server-side apply over HTTPS. What is expected was seen from kube-apiserver 1.34, given the same requests.
+// Server-side apply over HTTPS. The expected results were observed on kube-apiserver 1.34 with the same requests.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 
@@ -36,7 +36,7 @@ const ownersOf = ({ metadata }: KubeObject) =>
     ]),
   );
 
-test('each owns what he applies, and what he leaves out goes', async () => {
+test("each manager owns the fields that it applies, and omitted fields are removed", async () => {
   const ports = [{ containerPort: 80 }];
   const first = await apply('one', whole('web', [{ name: 'a', image: 'a:1', ports }], { replicas: 2 }));
   expect(first.status).toBe(201);
@@ -81,7 +81,7 @@ test('each owns what he applies, and what he leaves out goes', async () => {
   expect(same.value.metadata).toMatchObject({ generation, managedFields });
 });
 
-test('who would change what another has set is told, and may insist', async () => {
+test("reports conflicts with other managers, and force takes ownership", async () => {
   await apply('one', whole('shop', [{ name: 'a', image: 'a:1' }], { replicas: 2 }));
   await gateway.ask('PATCH', `${PATH}shop?fieldManager=hand`, {
     type: 'application/merge-patch+json',
@@ -117,7 +117,7 @@ test('who would change what another has set is told, and may insist', async () =
   expect(Object.keys(ownersOf(forced.value))).toEqual(['one Apply', 'two Apply']);
 });
 
-test('a create owns its fields and their defaults, under the name of its client', async () => {
+test("a create owns its fields and their defaults, with a manager name from the User-Agent", async () => {
   const made = await gateway.ask('POST', PATH.slice(0, -1), {
     headers: { 'User-Agent': 'shop/1.2 (linux)' },
     body: whole('old', [{ name: 'a', image: 'a:1' }]),
@@ -130,7 +130,7 @@ test('a create owns its fields and their defaults, under the name of its client'
   expect((await apply('two', document('old', { minReadySeconds: 4 }))).status).toBe(200);
 });
 
-test('without a name, or with owners in the document, nothing is applied', async () => {
+test("rejects an apply without fieldManager or with managedFields", async () => {
   expect((await apply('', whole('no', []))).value).toMatchObject({
     code: 422,
     message: expect.stringContaining('fieldManager: Required value'),

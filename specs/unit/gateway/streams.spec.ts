@@ -1,5 +1,5 @@
-// Logs, commands and connections through the gateway, over real HTTPS, in each of the protocols that clients speak; and
-// clients that go, do not read, or talk rubbish.
+// Logs, exec and port-forward through the gateway over real HTTPS, in every protocol that clients use. Includes clients
+// that disconnect, do not read, or send invalid frames.
 import { createHash } from 'node:crypto';
 import { openFrame } from '../../../messaging/spdy/frames.ts';
 import { HeaderWriter } from '../../../messaging/spdy/headers.ts';
@@ -31,7 +31,7 @@ const EXIT_7 = {
   details: { causes: [{ reason: 'ExitCode', message: '7' }] },
 };
 
-test('a log, and a part of it', async () => {
+test("returns a whole log, and applies tailLines, limitBytes and timestamps", async () => {
   const whole = await gateway.ask('GET', `${POD}/log`);
   expect([whole.status, whole.headers['content-type'], whole.text]).toEqual([
     200,
@@ -44,7 +44,7 @@ test('a log, and a part of it', async () => {
   );
 });
 
-test('the answer to who follows a log begins although nothing more is said, and ends with its reader', async () => {
+test("sends the response headers for a followed log before any new line is written", async () => {
   const following = await gateway.open('GET', `${POD}/log?follow=true&tailLines=0`);
   expect(following.statusCode).toBe(200);
   following.destroy();
@@ -56,7 +56,7 @@ test.each([
   ['log?container=no', 400, 'container no is not valid for pod web'],
   ['log?previous=true', 400, 'previous terminated container "main" in pod "web" not found'],
   ['exec?command=ls', 400, 'Upgrade request required'],
-])('%s is refused', async (path, status, message) => {
+])("rejects %s", async (path, status, message) => {
   expect((await gateway.ask('GET', `${POD}/${path}`)).value).toMatchObject({
     kind: 'Status',
     code: status,
@@ -65,7 +65,7 @@ test.each([
 });
 
 test.each(['v5.channel.k8s.io', 'v4.channel.k8s.io'])(
-  'a command over %s tells its exit code',
+  "exec over %s returns the exit code",
   async (protocol) => {
     const command = new SocketCommand(gateway, SEVEN, protocol);
     expect(await command.ended()).toEqual(['out\n', 'err\n', expect.objectContaining(EXIT_7)]);
@@ -73,7 +73,7 @@ test.each(['v5.channel.k8s.io', 'v4.channel.k8s.io'])(
   },
 );
 
-test('the end of the input is told, and the size of the terminal', async () => {
+test("forwards the end of stdin and the terminal size", async () => {
   const count = new SocketCommand(gateway, `${commandOf('wc', '-c')}&stdin=true`);
   await count.send(0, 'abc\n');
   await count.send(255, Buffer.of(0));
@@ -84,14 +84,14 @@ test('the end of the input is told, and the size of the terminal', async () => {
   expect((await size.ended())[0]).toBe('41 101');
 });
 
-test('attached, what is typed comes back', async () => {
+test("attach forwards stdin and stdout", async () => {
   const attached = new SocketCommand(gateway, `attach?${OUT}&stdin=true`);
   await attached.send(0, 'hello');
   await until('it comes back', () => attached.channels[1] === 'hello' || undefined);
   attached.socket.terminate();
 });
 
-test('a command over SPDY', async () => {
+test("exec over SPDY transfers a large input and output", async () => {
   const connection = await spdy(
     gateway,
     `${commandOf('cat')}&stdin=true`,
@@ -109,7 +109,7 @@ test('a command over SPDY', async () => {
   connection.close();
 });
 
-test.each(['websocket', 'spdy'])('a command ends when its client over %s has gone', async (carrier) => {
+test.each(['websocket', 'spdy'])("kills a command when its %s client disconnects", async (carrier) => {
   const path = commandOf('sleep', carrier);
   if (carrier === 'spdy') {
     const connection = await spdy(gateway, path, 'v4.channel.k8s.io');
@@ -124,7 +124,7 @@ test.each(['websocket', 'spdy'])('a command ends when its client over %s has gon
   await until('it has ended', () => !gateway.living.has(`sleep ${carrier}`) || undefined);
 });
 
-test('who does not read holds up the command, and little waits for him', async () => {
+test("a client that does not read blocks the command, with bounded buffering", async () => {
   const command = new SocketCommand(gateway, commandOf('yes'));
   await new Promise((resolve) => command.socket.once('message', resolve));
   command.socket.pause();
@@ -135,7 +135,7 @@ test('who does not read holds up the command, and little waits for him', async (
     before = gateway.saidBytes();
     return stillFor === 5 || undefined;
   });
-  // A window, and what the sockets of this machine hold.
+  // One flow control window plus the kernel's socket buffers.
   expect(before).toBeLessThan(16 * 1024 * 1024);
   command.socket.terminate();
 });
@@ -173,7 +173,7 @@ test.each([
     'Missing or invalid Sec-WebSocket-Key header',
   ],
   ['what has no streams', 'status', V5, 404, 'the server could not find the requested resource'],
-])('an upgrade with %s is refused in HTTP', async (_, path, headers, status, message) => {
+])("rejects an upgrade with %s as an HTTP error", async (_, path, headers, status, message) => {
   const { answer, text } = await upgrade(gateway, path, headers);
   expect([answer.statusCode, JSON.parse(text).message]).toEqual([status, message]);
 });
@@ -181,7 +181,7 @@ test.each([
 const pairOf = (port: string, requestid: string) =>
   ['error', 'data'].map((streamtype) => ({ streamtype, port, requestid }));
 
-test('many connections to a port at once; one that nobody takes is told why and harms no other', async () => {
+test("forwards many concurrent connections, and a refused one gets an error without affecting the others", async () => {
   const connection = await spdy(gateway, 'portforward', 'portforward.k8s.io');
   const open = (port: string, id: string) => pairOf(port, id).map((headers) => connection.open(headers));
   const [, lasting] = open('80', 'lasting');
@@ -202,10 +202,10 @@ test('many connections to a port at once; one that nobody takes is told why and 
   connection.close();
 });
 
-/** A message of a client whose mask changes nothing. */
+/** Builds a client WebSocket frame with an all-zero mask. */
 const message = (bytes: Buffer) => Buffer.concat([Buffer.of(0x82, 0x80 | bytes.length, 0, 0, 0, 0), bytes]);
 
-test('SPDY comes through a WebSocket, cut anywhere', async () => {
+test("tunnels SPDY through a WebSocket with arbitrary message boundaries", async () => {
   const protocol = 'SPDY/3.1+portforward.k8s.io';
   const { answer, socket } = await upgrade(gateway, 'portforward', {
     ...WEB_SOCKET,
@@ -217,12 +217,12 @@ test('SPDY comes through a WebSocket, cut anywhere', async () => {
   const [reply] = (await new Promise<Buffer[]>((resolve) =>
     socket!.once('data', (...data) => resolve(data)),
   )) as [Buffer];
-  // A message with a frame of SPDY that takes stream 1.
+  // A WebSocket message with the SPDY reply that accepts stream 1.
   expect([reply[0], reply.readUInt32BE(2), reply.readUInt32BE(10)]).toEqual([0x82, 0x80030002, 1]);
   socket!.destroy();
 });
 
-test('rubbish ends the connection it came on, and nothing else', async () => {
+test("invalid frames close only their own connection", async () => {
   const rubbish = Buffer.alloc(5_000, 0xff);
   const upgrades = [
     ['portforward', { Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': 'portforward.k8s.io' }],
@@ -241,7 +241,7 @@ test('rubbish ends the connection it came on, and nothing else', async () => {
   expect((await gateway.ask('GET', `${POD}/log`)).status).toBe(200);
 });
 
-test('a gateway that ends says so to whoever runs a command', async () => {
+test("a gateway shutdown ends running commands with ServiceUnavailable", async () => {
   const other = await gatewayOf(gateway.cluster);
   const command = new SocketCommand(other, commandOf('sleep', 'other'));
   await until('it runs', () => gateway.living.has('sleep other') || undefined);

@@ -12,7 +12,7 @@ const web = {
   status: { readyReplicas: 2, updatedReplicas: 3, availableReplicas: 1 },
 } as unknown as KubeObject;
 
-test('columns are named as Kubernetes names them, those for -o wide have priority 1', () => {
+test("columns have Kubernetes' names, and those for -o wide have priority 1", () => {
   const { columnDefinitions, rows } = tableOf(deploymentKind, [web], { nowMs: NOW_MS });
   const shown = columnDefinitions.map((column: any) => `${column.name} ${column.priority}`);
   const wide = ['Containers 1', 'Images 1', 'Selector 1'];
@@ -20,7 +20,7 @@ test('columns are named as Kubernetes names them, those for -o wide have priorit
   expect(rows[0]!.cells).toEqual(['web', '2/3', '3', '1', '2m5s', '', '', 'app=web']);
 });
 
-test('a row has the metadata, the object or nothing beside its cells', () => {
+test("a row includes the metadata, the object or nothing, according to includeObject", () => {
   const objectOf = (includeObject?: 'None' | 'Object') =>
     tableOf(deploymentKind, [web], { nowMs: NOW_MS, includeObject }).rows[0]!.object;
   expect(objectOf()).toEqual({
@@ -32,7 +32,7 @@ test('a row has the metadata, the object or nothing beside its cells', () => {
   expect(objectOf('None')).toBeUndefined();
 });
 
-test('an event says by whom it was reported, in either of the two ways', () => {
+test("an Event's source column uses either source or reportingComponent", () => {
   const sourceOf = (of: object) => {
     const event = {
       apiVersion: 'v1',

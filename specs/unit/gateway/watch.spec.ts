@@ -1,4 +1,4 @@
-// Watches over HTTPS: each change once and in order, from where the client says, until its time is over.
+// Watches over HTTPS: every change once and in order, from the requested resourceVersion until the timeout.
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { GATEWAY_LIMITS } from '../../../gateway/limits.ts';
@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => gateway.close());
 
-/** Events as they come. */
+/** Yields watch events as they arrive. */
 async function* eventsOf(response: IncomingMessage): AsyncGenerator<any> {
   let rest = '';
   for await (const chunk of response.setEncoding('utf8')) {
@@ -38,7 +38,7 @@ const take = async (events: AsyncGenerator<any>, count: number) => {
   return taken.map(({ type, object }) => [type, object.metadata?.name ?? object.reason]);
 };
 
-test('after the revision of a list: what changes, and nothing that was there', async () => {
+test("a watch from a list's resourceVersion gets only later changes", async () => {
   await gateway.cluster.create(map('old') as never);
   const { value } = await gateway.ask('GET', MAPS);
   const { resourceVersion } = value.metadata;
@@ -56,7 +56,7 @@ test('after the revision of a list: what changes, and nothing that was there', a
   response.destroy();
 });
 
-test('sendInitialEvents: what is there, its end marked by a bookmark, and then what changes', async () => {
+test("sendInitialEvents sends existing objects, then a bookmark, then changes", async () => {
   const query = 'watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true';
   const response = await gateway.open('GET', `${MAPS}?${query}&labelSelector=a=b`);
   const events = eventsOf(response);
@@ -77,7 +77,7 @@ test('sendInitialEvents: what is there, its end marked by a bookmark, and then w
   expect([without.status, without.value.reason]).toEqual([422, 'Invalid']);
 });
 
-test('without a revision what is there comes first; it ends when its time is over', async () => {
+test("a watch without a resourceVersion starts with existing objects, and ends at timeoutSeconds", async () => {
   const { text, status } = await gateway.ask(
     'GET',
     `${MAPS}?watch=true&timeoutSeconds=1&fieldSelector=metadata.name=old`,
@@ -92,7 +92,7 @@ test('without a revision what is there comes first; it ends when its time is ove
   ]);
 });
 
-test('a revision that is no longer kept is told as Expired, so that clients list anew', async () => {
+test("a compacted resourceVersion gets an Expired error, so that clients relist", async () => {
   const changes = () => {
     throw new TroupeError('GONE', 'too old resource version: 1 (5)');
   };
@@ -108,14 +108,14 @@ test('a revision that is no longer kept is told as Expired, so that clients list
   expect(said).toMatchObject([{ type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } }]);
 });
 
-test('a watcher that does not read is let go, and holds no more than it may', async () => {
+test("disconnects a watcher that does not read once its buffer limit is reached", async () => {
   const small = await startSpecGateway({ limits: { unreadBytes: 100_000 } });
   try {
     const response = await small.open('GET', `${MAPS}?watch=true`);
     response.on('error', () => {}).pause();
     const closed = new Promise((resolve) => response.once('close', resolve));
     const big = 'x'.repeat(200_000);
-    // More than the sockets of both sides hold.
+    // More than the socket buffers on both sides can hold.
     for (let index = 0; index < 60 && !response.destroyed; index += 1) {
       await small.cluster.create(map(`big-${index}`, { big }) as never);
     }
@@ -127,7 +127,7 @@ test('a watcher that does not read is let go, and holds no more than it may', as
   }
 });
 
-test('a gateway that ends ends its watches', async () => {
+test("a gateway shutdown ends its watches cleanly", async () => {
   const other = await startSpecGateway();
   try {
     const response = await other.open('GET', `${MAPS}?watch=true`);

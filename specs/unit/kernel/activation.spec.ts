@@ -1,5 +1,5 @@
-// The heart of the kernel under trouble: lost replies, stale owners, floods, machines that throw. One host (or two that
-// both believe to own), a counting actor, a clock that moves only when told.
+// Activations under faults: lost replies, stale owners, full mailboxes and machines that throw. The specs use a counter
+// actor and a manual clock.
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
 import { asTroupeError, decode, encode, HEADER } from '../../../messaging/envelope.ts';
@@ -32,7 +32,7 @@ async function started(onWork?: Parameters<typeof counterKind>[0]) {
   return { world, host, send, stored, definitions, bus };
 }
 
-test('an event that means nothing is answered and nothing is written', async () => {
+test("replies to an unhandled event without writing", async () => {
   const { send, stored, world } = await started();
   const bucket = await world.network.store('reader').bucket('troupe_spec');
   const before = await world.clock.until(bucket.lastRevision());
@@ -41,7 +41,7 @@ test('an event that means nothing is answered and nothing is written', async () 
   expect((await stored()).object.status).toEqual({ state: 'resting', count: 0, fired: 0 });
 });
 
-test('what a deposed leader read is read again: the host has seen newer', async () => {
+test("repeats a stale read from a former leader when the view has a newer revision", async () => {
   const { world, host, send, definitions } = await started();
   await send('add');
   await world.clock.until(host.stop());
@@ -61,7 +61,7 @@ test('what a deposed leader read is read again: the host has seen newer', async 
   expect(isOld).toBe(false);
 });
 
-test('an object that was gone before its deletion could be acknowledged was deleted', async () => {
+test("acknowledges a delete whose reply was lost even if the object has been removed since", async () => {
   const { world, send } = await started();
   await send('object.patch', {}, { metadata: { finalizers: ['example.com/kept'] } });
   const rival = await world.network.store('rival').bucket('troupe_spec');
@@ -80,7 +80,7 @@ test('an object that was gone before its deletion could be acknowledged was dele
   expect(await send('object.delete')).toMatchObject({ metadata: { deletionTimestamp: expect.any(String) } });
 });
 
-test('a deletion that is sent again after the object has gone is recognised', async () => {
+test("returns the original reply to a delete that is retried after the object is removed", async () => {
   const { send } = await started();
   const remove = (id: string) => send('object.delete', { [HEADER.id]: id, [HEADER.from]: 'api' });
   await send('object.patch', {}, { metadata: { finalizers: ['example.com/kept'] } });
@@ -95,7 +95,7 @@ test('a deletion that is sent again after the object has gone is recognised', as
   });
 });
 
-test('a deletion between hosts succeeds although its first reply is lost', async () => {
+test("completes a routed delete whose first reply is lost", async () => {
   const { world, bus } = await started();
   const router = new Router({ bus, clock: world.clock, subjects, limits: KERNEL_LIMITS, newId: () => 'm' });
   let replies = 0;
@@ -108,7 +108,7 @@ test('a deletion between hosts succeeds although its first reply is lost', async
   expect(await remove()).toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('a leader that refuses all after a write that it cannot complete makes no conflict: it is to be asked again', async () => {
+test("returns Timeout, not Conflict, when the leader rejects every retry of an unacknowledged write", async () => {
   const { world, send } = await started();
   const bucket = await world.network.store('host').bucket('troupe_spec');
   const { update } = Object.getPrototypeOf(bucket);
@@ -129,14 +129,14 @@ test('a leader that refuses all after a write that it cannot complete makes no c
   expect(writes).toBe(5);
 });
 
-test('a message that comes twice with one id is counted once', async () => {
+test("applies a duplicate message with the same ID once", async () => {
   const { send, stored } = await started();
   expect(await send('add', { [HEADER.id]: 'm1' })).toEqual({ accepted: true });
   expect(await send('add', { [HEADER.id]: 'm1' })).toEqual({ accepted: true });
   expect((await stored()).object.status.count).toBe(1);
 });
 
-test('the reply to a write is lost: the change is made once and acknowledged', async () => {
+test("applies and acknowledges a write once when the store's reply is lost", async () => {
   const { world, send, stored } = await started();
   let lose = 1;
   world.network.faults = {
@@ -150,7 +150,7 @@ test('the reply to a write is lost: the change is made once and acknowledged', a
   expect((await stored()).object.status.count).toBe(1);
 });
 
-test('the reply to a write is lost: its fact is still announced, once', async () => {
+test("publishes the fact of a write once when the store's reply is lost", async () => {
   const { world, send, bus } = await started();
   const facts: string[] = [];
   bus.subscribe(subjects.facts('counters'), ({ subject }) => facts.push(subject.split('.').at(-1)!));
@@ -161,7 +161,7 @@ test('the reply to a write is lost: its fact is still announced, once', async ()
   expect(facts).toEqual(['changed']);
 });
 
-test('the write itself is lost: it is made again', async () => {
+test("retries a write that was lost on its way to the store", async () => {
   const { world, send, stored } = await started();
   let lose = 1;
   world.network.faults = {
@@ -175,14 +175,14 @@ test('the write itself is lost: it is made again', async () => {
   expect((await stored()).object.status.count).toBe(1);
 });
 
-test('somebody else has written the record: the loser forgets, loads and loses no update', async () => {
+test("reloads the record after a concurrent write and loses no update", async () => {
   const { world, send, stored } = await started();
   await send('add');
   const bucket = await world.network.store('rival').bucket('troupe_spec');
   const entry = (await world.clock.until(bucket.get(keyOf(id))))!;
   const record = decode(entry.value) as any;
   record.actor.context.count = 10;
-  // Written in the same instant as the next message is sent, so that no news of it has arrived.
+  // Written at the same instant as the next message, so that the host's view does not show it yet.
   const rival = bucket.update(keyOf(id), encode(record), entry.revision);
   const answer = await send('add');
   await world.clock.until(rival);
@@ -190,7 +190,7 @@ test('somebody else has written the record: the loser forgets, loads and loses n
   expect((await stored()).object.status.count).toBe(11);
 });
 
-test('an effect is performed after its commit and carries that commit as its fence', async () => {
+test("runs an effect after its commit, with that revision as its fence", async () => {
   const seen: { fence: number; stored: unknown }[] = [];
   const world = new KernelWorld();
   const bucketOf = () => world.network.store('reader').bucket('troupe_spec');
@@ -209,7 +209,7 @@ test('an effect is performed after its commit and carries that commit as its fen
   expect(seen[0]!.fence).toBe(seen[0]!.stored);
 });
 
-test('a sender that speaks from an older revision than it did before is refused', async () => {
+test("rejects a message with a lower fence than its sender has used before", async () => {
   const { send, stored } = await started();
   await send('add', { [HEADER.from]: 'pods.default.a', [HEADER.fence]: '7' });
   const refused = await send('add', { [HEADER.from]: 'pods.default.a', [HEADER.fence]: '6' });
@@ -217,7 +217,7 @@ test('a sender that speaks from an older revision than it did before is refused'
   expect((await stored()).object.status.count).toBe(1);
 });
 
-test('a full mailbox refuses, and every message is answered', async () => {
+test("rejects messages with 429 when the mailbox is full, and replies to every message", async () => {
   const { bus, world, stored } = await started();
   const subject = subjects.mail(shardOf(id, 64), id);
   const all = Array.from({ length: 12 }, () =>
@@ -231,7 +231,7 @@ test('a full mailbox refuses, and every message is answered', async () => {
   expect(accepted).toBeGreaterThanOrEqual(4);
 });
 
-test('a machine that throws keeps its state, is tried again, and then is held; the others go on', async () => {
+test("retries and then quarantines a throwing actor, keeps its state and leaves other actors running", async () => {
   const { world, send, stored, bus } = await started();
   await send('add');
   const dead: string[] = [];
@@ -257,7 +257,7 @@ test('a machine that throws keeps its state, is tried again, and then is held; t
   expect(decode((await world.clock.until(made)).data)).toMatchObject({ metadata: { name: 'd' } });
 });
 
-test('a held actor is released by a change of its object, and can always be deleted', async () => {
+test("releases a quarantined actor when its object changes, and allows deleting it", async () => {
   const { send, stored } = await started();
   await send('throw');
   const labelled = { ...counter, metadata: { name: 'c', labels: { a: 'b' } } };
@@ -269,7 +269,7 @@ test('a held actor is released by a change of its object, and can always be dele
   expect(await stored()).toBeUndefined();
 });
 
-test('an actor that is released goes on with what its state wants, and with its deadlines', async () => {
+test("resumes the effects and deadlines of an actor that leaves quarantine", async () => {
   let works = 0;
   const { world, send, stored } = await started(async () => {
     works += 1;
@@ -290,12 +290,12 @@ test('an actor that is released goes on with what its state wants, and with its 
   expect((await stored()).object.status).toMatchObject({ state: 'resting' });
 });
 
-test('what a refused creation took for granted is not believed by the next message', async () => {
+test("loads the record for the next message after a rejected create presumed it absent", async () => {
   const { world, bus, stored } = await started();
   const other = { ...id, name: 'd' };
   const { object, actor } = await stored();
   const bucket = await world.network.store('rival').bucket('troupe_spec');
-  // The host hears late of what another owner has just written.
+  // The host's watch delivers another owner's write late.
   world.network.faults = { onWatch: (client) => (client === 'h1' ? { delayMs: 60_000 } : 'ok') };
   const record = { object: { ...object, metadata: { ...object.metadata, name: 'd' } }, actor };
   await world.clock.until(bucket.update(keyOf(other), encode(record), 0));
@@ -310,7 +310,7 @@ test('what a refused creation took for granted is not believed by the next messa
   expect(await say({ type: 'add' })).toEqual({ accepted: true });
 });
 
-test('what an effect found for a former object of this name is not told to the present one', async () => {
+test("ignores the effect result of a deleted object with the same name", async () => {
   const ends: (() => void)[] = [];
   const { world, send, stored } = await started(() => new Promise((resolve) => ends.push(resolve)));
   await send('work');
@@ -326,7 +326,7 @@ test('what an effect found for a former object of this name is not told to the p
   expect((await stored()).object.status.state).toBe('resting');
 });
 
-test('a held actor with a finalizer is deleted when that is taken away, and not before', async () => {
+test("deletes a quarantined object only after its finalizer is removed", async () => {
   const { send, stored } = await started();
   await send('object.patch', {}, { metadata: { finalizers: ['spec.dev/hold'] } });
   await send('throw');
@@ -338,7 +338,7 @@ test('a held actor with a finalizer is deleted when that is taken away, and not 
   expect(await stored()).toBeUndefined();
 });
 
-test('a deadline fires once, although every host is down when it falls due', async () => {
+test("fires a deadline once even if all hosts are down when it is due", async () => {
   const { world, host, send, stored, definitions } = await started();
   await send('arm');
   host.crash();
@@ -354,7 +354,7 @@ test('a deadline fires once, although every host is down when it falls due', asy
   expect((await stored()).object.status.fired).toBe(1);
 });
 
-test('an idle actor leaves memory and comes back as it was', async () => {
+test("deactivates an idle actor and reloads it with the same state", async () => {
   const { world, host, send, stored } = await started();
   await send('add');
   const before = host.kernel.activationCount;
@@ -364,7 +364,7 @@ test('an idle actor leaves memory and comes back as it was', async () => {
   expect((await stored()).object.status.count).toBe(2);
 });
 
-test('a finalizer keeps a deleted object until it is taken away', async () => {
+test("keeps a deleted object until its finalizer is removed", async () => {
   const { send, stored } = await started();
   await send('object.patch', {}, { metadata: { finalizers: ['spec.dev/hold'] } });
   const deleted = await send('object.delete');
@@ -374,12 +374,12 @@ test('a finalizer keeps a deleted object until it is taken away', async () => {
   expect(await stored()).toBeUndefined();
 });
 
-test('nothing thrown by the kernel is without a code', () => {
+test("maps an error without a code to INTERNAL", () => {
   expect(asTroupeError(new Error('x')).code).toBe('INTERNAL');
 });
 
 test.each(['effect.failed', 'kernel.deadline', 'record.loaded'])(
-  '"%s" is refused from outside',
+  "rejects the internal event \"%s\" from the bus",
   async (type) => {
     const { send } = await started();
     expect(await send(type)).toMatchObject({ kind: 'Status', details: { troupeCode: 'BAD_REQUEST' } });

@@ -1,4 +1,4 @@
-// Bad input through the library's own door: Kubernetes' words with the path, and nothing stored.
+// Invalid input through the client: errors have Kubernetes' wording and the field path, and nothing is stored.
 import { isFailure } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
@@ -44,13 +44,13 @@ test.each([
     'INVALID',
     /spec\.containers\[1\]\.name: Duplicate value: "main"/,
   ],
-])('%s: said with its path, and nothing is stored', async (_what, object, code, message) => {
+])("%s: reports the field path and stores nothing", async (_what, object, code, message) => {
   const { create, stored } = await started();
   await expect(create(object)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
   expect(await stored()).toEqual([]);
 });
 
-test('an unknown field is refused when strict, and warned of otherwise', async () => {
+test("rejects an unknown field in strict mode, and warns about it otherwise", async () => {
   const { create, stored, world } = await started();
   const object = podNamed('web', { contaniers: [] });
   await expect(create(object, { fieldValidation: 'Strict' })).rejects.toMatchObject({
@@ -63,7 +63,7 @@ test('an unknown field is refused when strict, and warned of otherwise', async (
   expect(await stored()).toEqual(['web']);
 });
 
-test('a name that is taken is refused, and the first keeps its place', async () => {
+test("rejects a duplicate name and keeps the first object", async () => {
   const { create, stored } = await started();
   const first = await create(podNamed('web'));
   await expect(create(podNamed('web'))).rejects.toMatchObject({
@@ -74,7 +74,7 @@ test('a name that is taken is refused, and the first keeps its place', async () 
   expect(await stored()).toEqual(['web']);
 });
 
-test('of two documents with one bad, the error names the bad one and its line, and the good one stays', async () => {
+test("reports the invalid one of two documents and keeps the valid one", async () => {
   const { client, world, stored } = await started();
   const text = [
     'apiVersion: v1',
@@ -94,7 +94,7 @@ test('of two documents with one bad, the error names the bad one and its line, a
   expect(await stored()).toEqual(['good']);
 });
 
-test('a manifest of 2 MB is refused, and the cluster goes on', async () => {
+test("rejects a 2 MB manifest and keeps serving", async () => {
   const { create, stored } = await started();
   const big = podNamed('big', { containers: [{ ...container, args: ['x'.repeat(2 * 1024 * 1024)] }] });
   await expect(create(big)).rejects.toMatchObject({ code: 'TOO_LARGE' });
@@ -102,9 +102,9 @@ test('a manifest of 2 MB is refused, and the cluster goes on', async () => {
   expect(await stored()).toEqual(['web']);
 });
 
-test('an object that outgrows the limit only once it is stored is refused as a whole', async () => {
+test("rejects an object that exceeds the size limit only with its last-applied annotation", async () => {
   const { client, world, stored } = await started();
-  // Fits a message, but not together with the note of the last applied document.
+  // Fits in a message, but not together with the last-applied annotation.
   const big = podNamed('big', { containers: [{ ...container, args: ['x'.repeat(600 * 1024)] }] });
   await expect(world.clock.until(client.apply(big))).rejects.toMatchObject({
     code: expect.stringMatching(/TOO_LARGE|INVALID/),
@@ -112,7 +112,7 @@ test('an object that outgrows the limit only once it is stored is refused as a w
   expect(await stored()).toEqual([]);
 });
 
-test('what is not JSON is answered with an error', async () => {
+test("replies with BadRequest to a body that is not JSON", async () => {
   const { world } = await started();
   const bus = world.network.bus('rude');
   const subject = 'troupe.spec.api.create.pods.default.web';

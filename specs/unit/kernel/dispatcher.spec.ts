@@ -74,13 +74,13 @@ test.each([
   ['names', () => ({ name: 'for-a' })],
   ['selects', () => ({ name: 'x', labels: { reader: 'a' } })],
 ])(
-  'only the actor that %s an object gets messages, and only for changes that matter',
+  "reconciles only the actor that %s an object, and only for relevant changes",
   async (_how, metadataFor) => {
     const { api, settle, messages, reader, put } = await scene();
     const metadata = metadataFor(await reader('a'));
     await settle(put(metadata, '1'));
     expect((await reader('a')).status.read).toEqual([`${metadata.name}=1`]);
-    // The second follows the actor's own commit, and writes nothing.
+    // The second reconcile follows the actor's own commit, and writes nothing.
     expect(messages.splice(0)).toEqual(['a', 'a']);
     await settle(put({ ...metadata, annotations: { other: 'change' } }, '1'));
     await settle(put({ name: 'for-a', labels: { reader: 'a' }, namespace: 'kube-system' }, '1'));
@@ -90,7 +90,7 @@ test.each([
   },
 );
 
-test('an object that moves between selectors reaches both actors', async () => {
+test("reconciles both actors when an object moves between their selectors", async () => {
   const { settle, reader, put } = await scene();
   await settle(put({ name: 'x', labels: { reader: 'a' } }, '1'));
   await settle(put({ name: 'x', labels: { reader: 'b' } }, '1'));
@@ -114,7 +114,7 @@ test('changes made while the owning host is down reach the actors after the take
   for (const name of names) expect((await reader(name)).status.read).toEqual([`for-${name}=1`]);
 });
 
-test('an actor whose observe throws is quarantined alone, and is then left in peace', async () => {
+test("quarantines only the actor whose observe throws, and stops reconciling it", async () => {
   const { world, settle, messages, reader, put } = await scene();
   await settle(Promise.all([put({ name: 'for-a' }, 'poison'), put({ name: 'for-b' }, '1')]));
   expect((await reader('a')).status.conditions).toMatchObject([

@@ -1,5 +1,5 @@
-// What the public door promises about single requests: once however often they arrive, nothing stored when nothing is
-// to be stored, and never one object in the place of another.
+// Guarantees of the NATS API for single requests: a duplicate is applied once, a dry run stores nothing, and a write
+// never reaches a different object with the same name.
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -31,7 +31,7 @@ function generated(prefix: string): KubeObject {
   return { ...podNamed(''), metadata: { generateName: prefix } } as unknown as KubeObject;
 }
 
-test('a creation with a generated name that comes twice makes one object', async () => {
+test("creates one object for a duplicate create with generateName", async () => {
   const { send, names } = await started();
   const headers = { [HEADER.id]: 'r1' };
   const first = await send('create', { ...web, name: '' }, generated('web-'), headers);
@@ -50,7 +50,7 @@ test.each([true, 'All', ['All']])('dryRun %j stores nothing', async (dryRun) => 
 });
 
 test.each(['true', 1, 'Some', {}])(
-  'dryRun %j is refused, since it may have meant to store nothing',
+  "rejects the invalid dryRun value %j and stores nothing",
   async (dryRun) => {
     const { send, names } = await started();
     const headers = { [HEADER.options]: JSON.stringify({ dryRun }) };
@@ -59,7 +59,7 @@ test.each(['true', 1, 'Some', {}])(
   },
 );
 
-test('no patch gives an object another name', async () => {
+test("rejects a patch that changes the name", async () => {
   const { world, client, send } = await started();
   const id = { plural: 'namespaces', namespace: '', name: 'kube-public' };
   const refused = await send('patch', id, { metadata: { name: 'other' } });
@@ -68,7 +68,7 @@ test('no patch gives an object another name', async () => {
   expect(kept.metadata.name).toBe('kube-public');
 });
 
-test('a change meant for an object that was here before under this name is refused', async () => {
+test("rejects a write with the uid of an earlier object of the same name", async () => {
   const { client, world, send } = await started();
   const { metadata } = await world.clock.until(client.create(podNamed('web')));
   const uid = 'of-a-former-one';
@@ -81,7 +81,7 @@ test('a change meant for an object that was here before under this name is refus
   expect((await send('patch', web, patch)).value.metadata.labels).toEqual({ a: 'b' });
 });
 
-test('warnings are as many as an answer carries', async () => {
+test("truncates the warnings to fit in a reply", async () => {
   const { send } = await started();
   const spec = { ...podNamed('web').spec } as Record<string, unknown>;
   for (let field = 0; field < 2_000; field += 1) spec[`unknown${'x'.repeat(300)}${field}`] = 1;
@@ -92,14 +92,14 @@ test('warnings are as many as an answer carries', async () => {
   expect(warnings.at(-1)).toMatch(/^and \d+ more$/);
 });
 
-test('ids and senders too long to be kept are refused', async () => {
+test("rejects a request ID that is too long", async () => {
   const { send } = await started();
   for (const headers of [{ [HEADER.id]: 'x'.repeat(257) }]) {
     expect(codeOf((await send('create', web, podNamed('web'), headers)).value)).toBe('BAD_REQUEST');
   }
 });
 
-test('a list with a limit says that there is more, and goes on from there', async () => {
+test("pages a list with limit and continue", async () => {
   const { send } = await started();
   for (const name of ['c', 'a', 'e', 'b', 'd']) await send('create', { ...web, name }, podNamed(name));
   const pages: string[][] = [];
@@ -115,7 +115,7 @@ test('a list with a limit says that there is more, and goes on from there', asyn
 });
 
 test.each([{ limit: -1 }, { limit: 'x' }, { continue: '%%' }])(
-  'a list with %j is refused',
+  "rejects a list with %j",
   async (options) => {
     const { send } = await started();
     const headers = { [HEADER.options]: JSON.stringify(options) };
@@ -123,7 +123,7 @@ test.each([{ limit: -1 }, { limit: 'x' }, { continue: '%%' }])(
   },
 );
 
-test('what is asked for by a field that its objects cannot be selected by is refused, not answered with nothing', async () => {
+test("rejects an unsupported field selector instead of returning an empty result", async () => {
   const { world, client, send } = await started();
   const criteria = { fieldSelector: 'spec.color=red' };
   const message = '"spec.color" is not a known field selector: field label not supported';
@@ -135,7 +135,7 @@ test('what is asked for by a field that its objects cannot be selected by is ref
   expect((await send('usage', { ...web, name: '' }, {}, headers)).value).toMatchObject({ message });
 });
 
-test('a list that does not fit into one message comes in pages, and the client joins them', async () => {
+test("pages a list that exceeds one message, and the client joins the pages", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();

@@ -1,4 +1,4 @@
-// One request, one outcome: copies of a write that are lost, late or repeated, on hosts that crash.
+// Each request has exactly one outcome, even if its attempts are lost, delayed or duplicated, or hosts crash.
 import * as t from 'io-ts';
 import { assign, createMachine } from 'xstate';
 import { MAX_KEYS, OUTCOME_WINDOW_MS } from '../../../actors/kernel/store/outcomes.ts';
@@ -22,7 +22,7 @@ async function started() {
   const host = await world.host('h1');
   const [client, other] = [world.client(), world.client('other')];
   const run = <T>(work: Promise<T>) => world.clock.until(work);
-  /** Holds back the client's first copy of each write; `release` delivers them and returns the replies. */
+  /** Holds back the client's first attempt of each write; `release` delivers them and returns the replies. */
   const holdFirstCopies = () => {
     const held = new Map<string, Message>();
     world.network.faults = {
@@ -47,7 +47,7 @@ async function started() {
     let left = count;
     world.network.faults = { onMessage: (_from, to) => (to === 'client' && left-- > 0 ? 'drop' : 'deliver') };
   };
-  /** A new host knows only what is stored. */
+  /** Replaces the host with one that has only the stored state. */
   const replaceHost = async () => {
     await run(host.stop());
     await world.host('h2');
@@ -55,8 +55,8 @@ async function started() {
   return { world, client, other, run, holdFirstCopies, dropReplies, replaceHost };
 }
 
-describe('a late copy', () => {
-  test('of a deletion does not delete the next object of that name', async () => {
+describe("a delayed duplicate", () => {
+  test("of a delete does not delete a new object with the same name", async () => {
     const { client, other, run, holdFirstCopies, replaceHost } = await started();
     await run(times(200, (n) => other.create(map(`m${n}`))));
     const release = holdFirstCopies();
@@ -68,7 +68,7 @@ describe('a late copy', () => {
     expect(items.filter((one: any) => one.data?.new)).toHaveLength(200);
   });
 
-  test('of a creation does not create the deleted object again', async () => {
+  test("of a create does not recreate the deleted object", async () => {
     const { client, other, run, holdFirstCopies } = await started();
     const release = holdFirstCopies();
     const created = await run(client.create(map('m')));
@@ -80,7 +80,7 @@ describe('a late copy', () => {
   test.each([
     ['a failed test', 'INVALID', { state: 'a' }, [{ op: 'test', path: '/data/state', value: 'b' }]],
     ['a missing object', 'NOT_FOUND', undefined, []],
-  ])('of a request refused for %s is not applied once it would pass', async (_why, code, data, tests) => {
+  ])("of a request rejected for %s is not applied when it would later pass", async (_why, code, data, tests) => {
     const { client, other, run, holdFirstCopies, replaceHost } = await started();
     if (data) await run(other.apply(map('m', data)));
     const release = holdFirstCopies();
@@ -94,7 +94,7 @@ describe('a late copy', () => {
     expect(changes.map(({ type }) => type)).toEqual(data ? ['ADDED', 'MODIFIED'] : ['ADDED']);
   });
 
-  test('of a creation refused for a missing namespace is not applied once that exists', async () => {
+  test("of a create rejected for a missing namespace is not applied after the namespace is created", async () => {
     const { client, other, run, holdFirstCopies } = await started();
     const release = holdFirstCopies();
     expect(await run(codeOf(client.create(map('m', {}, 'later'))))).toBe('NOT_FOUND');
@@ -103,7 +103,7 @@ describe('a late copy', () => {
     expect(await run(codeOf(other.get('configmaps', 'later/m')))).toBe('NOT_FOUND');
   });
 
-  test('of a patch that changed nothing does not undo a later write', async () => {
+  test("of a no-op patch does not undo a later write", async () => {
     const { client, other, run, holdFirstCopies } = await started();
     const created = await run(other.create(map('m', { v: '1' })));
     const release = holdFirstCopies();
@@ -113,7 +113,7 @@ describe('a late copy', () => {
     expect(await run(other.get('configmaps', 'm'))).toMatchObject({ data: { v: '2' } });
   });
 
-  test('of a scale or an eviction does not reach what came after it', async () => {
+  test("of a scale or an eviction does not affect a later scale or a new pod", async () => {
     const { world, client, other, run, holdFirstCopies } = await started();
     const containers = [{ name: 'c', image: 'i' }];
     const template = { metadata: { labels: { a: 'b' } }, spec: { containers } };
@@ -131,7 +131,7 @@ describe('a late copy', () => {
     expect((await run(other.get('pods', 'p'))).metadata.deletionTimestamp).toBeUndefined();
   });
 
-  test('is refused after its session has been forgotten, while a new client is served', async () => {
+  test("is rejected after its session has expired, while a new client is served", async () => {
     const { world, client, other, run, holdFirstCopies } = await started();
     await run(other.create(map('m')));
     const release = holdFirstCopies();
@@ -145,7 +145,7 @@ describe('a late copy', () => {
 });
 
 describe('a lost reply', () => {
-  test('is replaced by the result of that request, not by the newest version', async () => {
+  test("is rebuilt from the result of that request, not from the newest version", async () => {
     const { client, run, dropReplies } = await started();
     await run(client.create(map('m')));
     dropReplies(100);
@@ -165,7 +165,7 @@ describe('a lost reply', () => {
     expect(await world.clock.until(created)).toBe('TIMEOUT');
   });
 
-  test('to the write of an Event leads to TIMEOUT, since Events are sent once', async () => {
+  test("to an Event write leads to TIMEOUT, since Event writes are not retried", async () => {
     const { client, run, dropReplies } = await started();
     dropReplies(1);
     const event = {
@@ -179,7 +179,7 @@ describe('a lost reply', () => {
   });
 });
 
-test('a write that is stored after its timeout is acknowledged, not decided again', async () => {
+test("acknowledges a write that is stored after its timeout without deciding it again", async () => {
   const { world, client, run } = await started();
   await run(client.create(map('m', { v: 'a' })));
   let writes = 0;
@@ -233,7 +233,7 @@ test('200 concurrent JSON and strategic patches each take one request', async ()
   expect(Object.keys(((await run(client.get('configmaps', 'm'))) as any).data)).toHaveLength(201);
 });
 
-test('a record holds one entry for a client, and drops it when the client is idle', async () => {
+test("a record keeps one outcome entry per client, and drops it when the client is idle", async () => {
   const { world, client, other, run } = await started();
   await run(client.create(map('m')));
   await run(times(200, (n) => client.patch('configmaps', 'm', { data: { by: `${n}` } })));
@@ -249,7 +249,7 @@ test('a record holds one entry for a client, and drops it when the client is idl
   expect(await table(other)).toEqual([1]);
 });
 
-describe("a caller's own request ID", () => {
+describe("a caller-supplied request ID", () => {
   test('returns the first outcome to another client for two minutes, also after a deletion', async () => {
     const { world, client, other, run, replaceHost } = await started();
     const created = await run(client.create(map('m'), { requestId: 'create-1' }));
@@ -269,7 +269,7 @@ describe("a caller's own request ID", () => {
     expect(again.metadata.uid).not.toBe(created.metadata.uid);
   });
 
-  test('is not used up by a dry run, and is refused when it is no plain text', async () => {
+  test("is not consumed by a dry run, and is rejected if it has control characters", async () => {
     const { client, run } = await started();
     await run(client.create(map('m'), { requestId: 'k', dryRun: true }));
     expect((await run(client.create(map('m'), { requestId: 'k' }))).metadata.resourceVersion).toMatch(
@@ -278,7 +278,7 @@ describe("a caller's own request ID", () => {
     expect(await run(codeOf(client.create(map('n'), { requestId: 'a\r\nb' })))).toBe('BAD_REQUEST');
   });
 
-  test('gets 429 from a full table, which evicts nothing and does not block a deletion', async () => {
+  test("gets 429 from a full outcome table, which evicts nothing and does not block a delete", async () => {
     const { world, client, run } = await started();
     await run(client.create(map('m')));
     const bus = world.network.bus('raw');

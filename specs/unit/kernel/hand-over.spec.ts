@@ -1,5 +1,5 @@
-// A host that ends in order, or gives a part of its shards to one that joined: what is in its mailboxes and under way
-// comes to its end first, nothing is lost, and the next holder does nothing a second time.
+// Shard handover, when a host stops gracefully or a new host joins. Queued messages and effects in flight finish first,
+// nothing is lost, and the next owner repeats nothing.
 
 import type { EffectScope } from '../../../actors/kernel/registry/definition.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
@@ -22,7 +22,7 @@ function asker(world: KernelWorld, shards = 64) {
 
 const counter = (name: string) => ({ apiVersion: 'spec/v1', kind: 'Counter', metadata: { name } });
 
-/** An effect that takes as long as the spec likes, and then does `last`. */
+/** An effect that blocks until the spec calls `end`, and then runs `last`. */
 function slowWork(last: (scope: EffectScope) => Promise<void> = async () => {}) {
   const begun: string[] = [];
   let end = () => {};
@@ -38,7 +38,7 @@ function slowWork(last: (scope: EffectScope) => Promise<void> = async () => {}) 
   return { begun, end, kind };
 }
 
-test('what is under way when a host ends in order comes to its end there, and is not begun again elsewhere', async () => {
+test("finishes in-flight effects during a graceful stop, and the next owner does not repeat them", async () => {
   const world = new KernelWorld();
   const work = slowWork();
   const first = await world.host('h1', { definitions: [work.kind()] });
@@ -65,7 +65,7 @@ test('what is under way when a host ends in order comes to its end there, and is
 test.each([
   ['one shard', 1],
   ['two shards that are handed over', 64],
-])('actors of %s that ask each other come to their end there', async (_, shards) => {
+])("finishes requests between actors of %s during a graceful stop", async (_, shards) => {
   const world = new KernelWorld();
   const work = slowWork(async ({ self, ask }) => {
     await ask(idOf(self.name === 'a' ? 'b' : 'a'), { type: 'add' });
@@ -93,7 +93,7 @@ test.each([
   }
 });
 
-test('what does not come to its end in time is asked for again by the next holder', async () => {
+test("the next owner resumes an effect that does not finish before the handover timeout", async () => {
   const world = new KernelWorld();
   const work = slowWork();
   const first = await world.host('h1', { definitions: [work.kind()] });
@@ -111,7 +111,7 @@ test('what does not come to its end in time is asked for again by the next holde
 });
 
 test.each(['object.create', 'object.apply'])(
-  'a repeated %s gets its first reply and does not create the deleted object again, on any host',
+  "a retried %s gets its first reply and does not recreate the deleted object, on any host",
   async (verb) => {
     const world = new KernelWorld();
     const ask = asker(world);
@@ -131,7 +131,7 @@ test.each(['object.create', 'object.apply'])(
   },
 );
 
-test('mail that waits when a host ends in order is carried out there and answered', async () => {
+test("processes and answers queued messages during a graceful stop", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1', { definitions: [counterKind()] });
   await world.host('h2', { definitions: [counterKind()] });
@@ -141,7 +141,7 @@ test('mail that waits when a host ends in order is carried out there and answere
   await world.clock.until(
     Promise.all(names.map((name) => ask(name, 'object.create', `n-${name}`, counter(name)))),
   );
-  // Slow writes, so that mail waits in every mailbox.
+  // Slow writes, so that messages queue in every mailbox.
   world.network.faults = {
     onWrite: (_client, bucket) => (bucket === 'troupe_spec' ? { delayMs: 100, replyDelayMs: 100 } : 'ok'),
   };
@@ -160,7 +160,7 @@ test('mail that waits when a host ends in order is carried out there and answere
   }
 });
 
-test('pods made while hosts come and go in order are each offered and run once', async () => {
+test("offers and runs each pod once during a rolling restart of hosts", async () => {
   const world = new KernelWorld();
   let host = await world.host('h0');
   const agent = await world.agent('n1');
@@ -190,12 +190,12 @@ test('pods made while hosts come and go in order are each offered and run once',
   expect([...runs.values()]).toEqual(Array(100).fill(1));
 });
 
-test('a host that was paused can neither commit nor be obeyed when it goes on', async () => {
+test("a host that was paused past its lease does not commit when it resumes", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1', { definitions: [counterKind()] });
   const ask = asker(world);
   await world.clock.until(ask('a', 'object.create', 'm0', counter('a')));
-  // As a paused process: it hears nothing, sends nothing, and its reading is answered when it goes on.
+  // Simulates a paused process: it receives and sends nothing, and its read returns when it resumes.
   let goOn = () => {};
   const going = new Promise<void>((resolve) => {
     goOn = resolve;

@@ -1,4 +1,4 @@
-// Reads of the past against recorded lists, at the edge of the retention window, and with bad options.
+// Historical reads: compared with recorded lists, at the edge of the retention window, and with invalid options.
 
 import { diffOf } from '../../../actors/kernel/history/diff.ts';
 import { startCluster } from '../../../index.ts';
@@ -13,7 +13,7 @@ async function start(maxAgeMs = 30_000) {
   return { clock: world.clock, client: world.client() };
 }
 
-test.each([1, 2])('a past list equals the list of that moment, or has expired (seed %d)', async (seed) => {
+test.each([1, 2])("a list with asOf equals the list recorded at that time, or has expired (seed %d)", async (seed) => {
   const { clock, client } = await start();
   const random = seededRandom(seed);
   const recorded: { atMs: number; list: ObjectList }[] = [];
@@ -38,7 +38,7 @@ test.each([1, 2])('a past list equals the list of that moment, or has expired (s
   }
 });
 
-test('an idle cluster keeps its window when the entry at the mark is removed', async () => {
+test("an idle cluster keeps its retention window when the entry at the compaction mark is removed", async () => {
   const { clock, client } = await start();
   await clock.advance(5_000);
   await clock.until(client.create(configMapOf('a', '1')));
@@ -58,7 +58,7 @@ test('large objects are paged, and their diffs truncated', async () => {
   expect(truncated).toBe(true);
 });
 
-test('a timer and a controller are named as causes', async () => {
+test("history reports a timer and a controller as causes", async () => {
   const { clock, client } = await start(600_000);
   const pod = '{spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}';
   const spec = `{schedule: "* * * * *", jobTemplate: {spec: {template: ${pod}}}}`;
@@ -73,7 +73,7 @@ test('a timer and a controller are named as causes', async () => {
   expect(cause).toMatchObject({ type: 'create', from: 'cronjobs.default.c' });
 });
 
-test('an invalid or future point is refused', async () => {
+test("rejects an invalid or future asOf", async () => {
   const { clock, client } = await start();
   const times = ['2020-02-30T00:00:00Z', '2020-01-01', '2999-01-01T00:00:00Z', new Date(Number.NaN)];
   for (const asOf of ['', 0, -1, 1.5, 99_999, Number.NaN, ...times])

@@ -1,7 +1,7 @@
-// One host, a talkative fake agent, a client: the conversation of a pod from its creation to its end.
+// One host with a fake agent and a client: the lifecycle of a pod from creation to deletion.
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
-test('a pod is created, placed, run, reported and deleted; each step is announced', async () => {
+test("creates, schedules, runs and deletes a pod, and publishes a fact for each step", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const agent = await world.agent('n1');
@@ -27,7 +27,7 @@ test('a pod is created, placed, run, reported and deleted; each step is announce
   );
 });
 
-test('orders carry the revision of the commit that asked for them, each higher than the last', async () => {
+test("requests to a node carry the revision of their commit as an increasing fence", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const agent = await world.agent('n1');
@@ -42,7 +42,7 @@ test('orders carry the revision of the commit that asked for them, each higher t
   expect(new Set(fences).size).toBe(3);
 });
 
-test('refused everywhere, a pod waits with the reason, and runs when a node gives way', async () => {
+test("keeps a pod Pending with a reason while all nodes reject it, and runs it when one accepts", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const agent = await world.agent('n1');
@@ -70,7 +70,7 @@ test('refused everywhere, a pod waits with the reason, and runs when a node give
   expect(running.status).toMatchObject({ phase: 'Running' });
 });
 
-test('without nodes the reason says so', async () => {
+test("reports \"no nodes available\" for a pod when there are no nodes", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();
@@ -80,7 +80,7 @@ test('without nodes the reason says so', async () => {
   expect(waiting.status).toMatchObject({ conditions: [{ message: 'no nodes available to schedule pods' }] });
 });
 
-test('the host restarts in the middle of a start: the order to run goes out again', async () => {
+test("sends the run request again after the host restarts during a pod start", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const agent = await world.agent('n1', false);
@@ -105,7 +105,7 @@ test('a host that starts while the store has no leader waits for one', async () 
   expect(hasLeader()).toBe(true);
 });
 
-test('a node whose heartbeat stops turns Unknown, and Ready when it is heard again', async () => {
+test("a node becomes Unknown when its heartbeat stops, and Ready when it resumes", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await world.agent('n1');
@@ -126,7 +126,7 @@ test('a node whose heartbeat stops turns Unknown, and Ready when it is heard aga
   expect(await readiness()).toBe('True');
 });
 
-test('each node gets a range of pod addresses of its own, none that its machine already routes', async () => {
+test("allocates a distinct pod CIDR to each node", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await Promise.all([world.agent('n1'), world.agent('n2'), world.agent('n3')]);
@@ -135,7 +135,7 @@ test('each node gets a range of pod addresses of its own, none that its machine 
   expect([...ranges].sort()).toEqual(['10.244.0.0/24', '10.244.1.0/24', '10.244.2.0/24']);
 });
 
-test('a hundred nodes that come at once get their ranges without asking for all those of the others', async () => {
+test("allocates pod CIDRs to 100 concurrent nodes without a quadratic number of writes", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   let writes = 0;
@@ -155,7 +155,7 @@ test('a hundred nodes that come at once get their ranges without asking for all 
   expect(writes).toBeLessThan(1_000);
 });
 
-test('a namespace that does not exist takes nothing', async () => {
+test("rejects a create in a namespace that does not exist", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();

@@ -1,16 +1,16 @@
-// Two processes that are told the same name: one of them is the host, and the other one ends.
+// Two processes with the same host name: one serves, and the other stops.
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
 const SHARDS = 64;
 const TAKEN = { code: 'SETUP', message: 'host "h1" is already running: choose another --name' };
 
-/** Starts another process that calls itself h1. */
+/** Starts another host process named h1. */
 function namesake(world: KernelWorld, process: string) {
   return world.host('h1', { world: world.of(process) });
 }
 
-/** How many claims are made while nothing happens. */
+/** Counts the lease writes during an idle period. */
 async function claimsIn(world: KernelWorld, ms: number): Promise<number> {
   const leases = await world.clock.until(world.of('spec').store.bucket(bucketsOf(world.cluster).leases));
   const before = await world.clock.until(leases.lastRevision());
@@ -18,7 +18,7 @@ async function claimsIn(world: KernelWorld, ms: number): Promise<number> {
   return (await world.clock.until(leases.lastRevision())) - before;
 }
 
-test('a second host of the same name does not start, and the first keeps its shards', async () => {
+test("a second host with the same name fails to start, and the first keeps its shards", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   await expect(namesake(world, 'other')).rejects.toMatchObject(TAKEN);
@@ -26,7 +26,7 @@ test('a second host of the same name does not start, and the first keeps its sha
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test('a host that was killed has its name back at once, one that still ends when it has ended', async () => {
+test("a host name is free at once after a crash, and after the handover during a graceful stop", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   world.network.crash('h1');
@@ -39,7 +39,7 @@ test('a host that was killed has its name back at once, one that still ends when
   expect((await third).kernel.shardCount).toBe(SHARDS);
 });
 
-test('a host that was paused when another took its name ends when it goes on', async () => {
+test("a paused host whose name was taken by a new process stops when it resumes", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   world.network.faults = { onMessage: (from, to) => ([from, to].includes('h1') ? 'drop' : 'deliver') };
@@ -53,7 +53,7 @@ test('a host that was paused when another took its name ends when it goes on', a
   expect([first.kernel.shardCount, second.kernel.shardCount]).toEqual([0, SHARDS]);
 });
 
-test('of two that begin at the same moment one stays', async () => {
+test("only one of two hosts that start simultaneously with the same name keeps running", async () => {
   const world = new KernelWorld();
   const both = await Promise.allSettled([namesake(world, 'one'), namesake(world, 'two')]);
   await world.clock.advance(3_000);

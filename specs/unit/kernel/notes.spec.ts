@@ -11,7 +11,7 @@ async function scene() {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom('notes') });
   const bucket = await clock.until(network.store('n1').bucket('events', { history: 1, storage: 'memory' }));
-  /** Each is as after a restart of the process. */
+  /** Each recorder starts empty, as after a process restart. */
   const newNotes = (instance = 'n1', inFlight = 100) =>
     new Notes({ bucket, clock, trace: silentTrace, component: 'kubelet', instance, inFlight });
   const stored = async () => {
@@ -30,7 +30,7 @@ async function scene() {
   return { clock, newNotes, stored };
 }
 
-test('what happens again is counted, from the first time to the last, and says who told it', async () => {
+test("counts a repeated Event, with its first and last timestamps and its source", async () => {
   const { clock, newNotes, stored } = await scene();
   const notes = newNotes();
   const fieldPath = 'spec.containers{main}';
@@ -61,7 +61,7 @@ test('what happens again is counted, from the first time to the last, and says w
   ]);
 });
 
-test('names sort in the order of the Events, within a millisecond and across processes', async () => {
+test("Event names sort in the order of recording, within a millisecond and across processes", async () => {
   const { clock, newNotes, stored } = await scene();
   const reasons = ['Pulling', 'Pulled', 'Created', 'Started'];
   for (const notes of [newNotes(), newNotes('n2'), newNotes()]) {
@@ -72,7 +72,7 @@ test('names sort in the order of the Events, within a millisecond and across pro
   expect(sorted.map(({ reason }) => reason)).toEqual([...reasons, ...reasons, ...reasons]);
 });
 
-test('those that differ in their words only become one from the tenth on, until ten minutes of quiet', async () => {
+test("combines Events that differ only in their message from the tenth on, and resets after ten idle minutes", async () => {
   const { clock, newNotes, stored } = await scene();
   const notes = newNotes();
   const tell = async (text: string) => {
@@ -91,7 +91,7 @@ test('those that differ in their words only become one from the tenth on, until 
   expect((await combined())[0]!.count).toBe(3);
 });
 
-test('one object is written about 25 times, then once in five minutes, with the true count; others as ever', async () => {
+test("limits each object to 25 Event writes and then one per five minutes, and keeps the true count", async () => {
   const { clock, newNotes, stored } = await scene();
   const notes = newNotes();
   const tell = (name = 'web') => notes.note({ ...pod, name }, { ...failed, message: 'again' });
@@ -117,7 +117,7 @@ test('one object is written about 25 times, then once in five minutes, with the 
   ]);
 });
 
-test('under load they are dropped rather than kept waiting', async () => {
+test("drops Events instead of queueing them when too many writes are in flight", async () => {
   const { clock, newNotes, stored } = await scene();
   const notes = newNotes('n1', 2);
   for (const name of ['a', 'b', 'c']) notes.note({ ...pod, name }, { ...failed, message: 'x' });

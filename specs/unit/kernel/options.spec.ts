@@ -1,4 +1,4 @@
-// Every option of every verb is honoured or refused.
+// Every option of every verb is either honoured or rejected.
 import { HEADER_OPTIONS } from '../../../messaging/verb-options.ts';
 import { apiWorld, configMap } from '../../support/api-world.ts';
 import { podNamed } from '../../support/kernel-world.ts';
@@ -17,7 +17,7 @@ async function expectUntouched(): Promise<void> {
 }
 
 test.each([[true], ['All'], [['All']]])(
-  'dryRun %j deletes and evicts nothing, wherever it is given',
+  "dryRun %j prevents a delete and an eviction, in the header or in the body",
   async (value) => {
     const options = { dryRun: value as boolean };
     await api.ask('delete', 'configmaps/a', {}, options);
@@ -38,14 +38,14 @@ test.each([
   { dryRun: ['', 'All'] },
   { preconditions: { UID: 'x' } },
   'All',
-])('the DeleteOptions %j are refused', async (body) => {
+])("rejects the invalid DeleteOptions %j", async (body) => {
   await expect(api.ask('delete', 'configmaps/a', {}, body)).rejects.toMatchObject(refused);
   await expect(api.ask('evict', 'pods/a', {}, { deleteOptions: body })).rejects.toMatchObject(refused);
   await expect(api.ask('evict', 'pods/a', {}, body)).rejects.toMatchObject(refused);
   await expectUntouched();
 });
 
-test('preconditions count in the header and in the body', async () => {
+test("checks preconditions in the header and in the body", async () => {
   const stale = { resourceVersion: '1' };
   const conflict = { code: 'CONFLICT' };
   for (const verb of ['delete', 'evict']) {
@@ -74,7 +74,7 @@ test('a dry run of scale changes nothing', async () => {
   expect((await api.ask('get', 'deployments/a')).spec.replicas).toBe(0);
 });
 
-test('every verb and client method names an option that it does not know', async () => {
+test("every verb and client method rejects an unknown option by name", async () => {
   const { client } = api;
   const typo = { typo: true } as never;
   for (const verb of [...Object.keys(HEADER_OPTIONS), 'why'].filter((verb) => verb !== 'watch')) {

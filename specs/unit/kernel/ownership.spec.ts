@@ -1,4 +1,4 @@
-// Server-side apply, as kube-apiserver 1.34 did it when it was given the same.
+// Server-side apply. The expected results are those of kube-apiserver 1.34 for the same input.
 import { applyAsOwner } from '../../../actors/kernel/api/ownership/apply.ts';
 import { withManagedFields } from '../../../actors/kernel/api/ownership/managed-fields.ts';
 import { managedAfterUpdate } from '../../../actors/kernel/api/ownership/update.ts';
@@ -23,13 +23,13 @@ test.each([
   ['ab', 'xa', 'xab'],
   ['abcd', 'xdya', 'bcxdya'],
   ['abcde', 'ebz', 'acdebz'],
-])('containers %s, and %s of another, stand as %s', (live, applied, together) => {
+])("merges live containers %s with containers %s of another manager in the order %s", (live, applied, together) => {
   const named = (names: string) => pod({ containers: [...names].map((name) => ({ name })) });
   const { spec } = apply(apply(undefined, named(live), 'one'), named(applied), 'two');
   expect((spec!.containers as { name: string }[]).map(({ name }) => name).join('')).toBe(together);
 });
 
-test('what two want stays until neither does', () => {
+test("keeps a field that two managers own until both stop applying it", () => {
   const wish = (spec: object) => pod({ priority: 1, ...spec });
   const first = apply(undefined, wish({ hostname: 'a', subdomain: 'b' }), 'one');
   const still = apply(apply(first, wish({ hostname: 'a' }), 'two'), wish({}), 'one');
@@ -39,7 +39,7 @@ test('what two want stays until neither does', () => {
   expect(ownersOf(none)).toEqual(['one {"f:spec":{"f:priority":{}}}', 'two {"f:spec":{"f:priority":{}}}']);
 });
 
-test('selectors and references are one value: half of one is no selector', () => {
+test("treats nodeSelector as atomic, so different keys conflict", () => {
   const first = apply(undefined, pod({ nodeSelector: { zone: 'a' } }), 'one');
   expect(() => apply(first, pod({ nodeSelector: { disk: 'ssd' } }), 'two')).toThrow(
     'Apply failed with 1 conflict: conflict with "one": .spec.nodeSelector',
@@ -59,7 +59,7 @@ test('an update takes over the fields that it changes', () => {
   expect(update(changed, changed)).toEqual(changed);
 });
 
-test('owners can be given up, and what nobody can read owns nothing', () => {
+test("clears managedFields with [{}], and ignores malformed entries", () => {
   const applied = apply(undefined, pod({ hostname: 'a' }), 'one');
   const withFields = (managedFields: object[]) =>
     ({ ...applied, metadata: { ...applied.metadata, managedFields } }) as KubeObject;

@@ -1,4 +1,4 @@
-// Lists are one snapshot and cost linear time; lists and watches honour resource versions.
+// A paged list is one snapshot and takes linear time. Lists and watches honour resource versions.
 import { ViewEntry } from '../../../actors/kernel/store/view-entry.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
@@ -40,7 +40,7 @@ test('a paged list with a selector reads each object twice, however many pages i
   expect(count).toBe(200);
 });
 
-test('an expired snapshot is 410', async () => {
+test("a list or watch from an expired snapshot gets 410", async () => {
   const { client, until, ask, watch } = await apiWorld({ watchBacklog: 2 });
   await until(client.apply([configMap('a'), configMap('b')]));
   const { metadata } = await ask('list', 'configmaps', { limit: 1 });
@@ -88,7 +88,7 @@ test('a deleted Secret cannot be read from the backlog after ten seconds', async
   ).rejects.toMatchObject(gone);
 });
 
-test('Events: a watch from before a NATS restart is 410, and lost or expired ones leave the list', async () => {
+test("Events: a watch from before a NATS restart gets 410, and lists omit lost or expired Events", async () => {
   const { world, ask, watch } = await apiWorld({ eventTtlMs: 30_000 });
   const bucket = await world.network.store('writer').bucket(bucketsOf('spec').events);
   const write = (name: string) =>

@@ -1,4 +1,4 @@
-// What the compactor removes and keeps, and how the policy is set.
+// Which entries the compactor removes and keeps, and how the retention policy is set.
 import type { StartHostOptions } from '../../../actors/host.ts';
 import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
 import { advanceMark, readMark } from '../../../actors/kernel/store/compaction-mark.ts';
@@ -19,7 +19,7 @@ async function start(options: Partial<StartHostOptions> = {}, world = new Kernel
   return { world, clock: world.clock, host, client, bucket, kept };
 }
 
-test('history leaves an hour after it was superseded, tombstones later, and current objects never', async () => {
+test("removes old values after an hour and tombstones later, and never removes current objects", async () => {
   const { clock, client, bucket, kept } = await start();
   const both = async () => [await kept('configmaps.default.a'), await kept('configmaps.default.b')];
   for (const name of ['a', 'b']) await clock.until(client.create(configMapOf(name, '1')));
@@ -65,7 +65,7 @@ test('a name can be used again at once after its tombstone is removed', async ()
   expect(clock.now() - before).toBeLessThan(25);
 });
 
-test('an existing store keeps all but old Secret values until a retention is set, which then stays', async () => {
+test("a store without a retention policy removes only old Secret values, and a policy persists once set", async () => {
   const world = new KernelWorld();
   const old = {
     apiVersion: 'troupe.dev/v1',
@@ -96,7 +96,7 @@ test('an existing store keeps all but old Secret values until a retention is set
 test.each([
   [{ compactedRevision: 2 }, 'current'],
   [{ tombstoneRevision: 2 }, 'GONE'],
-])('a load that is overtaken by %j ends with %s', async (mark, expected) => {
+])("a load that races with compaction to %j ends with %s", async (mark, expected) => {
   const bucket = await new KernelWorld().of('a').store.bucket('b');
   await bucket.put('a', new Uint8Array(1));
   const watch = new CompactedLog(bucket).watch();
@@ -110,7 +110,7 @@ test.each([
   expect(await finish().catch((error) => error.code)).toBe(expected);
 });
 
-test('flags and options are checked', async () => {
+test("validates the retention flags and options", async () => {
   expect(retentionOf({}, 'up')).toBeUndefined();
   expect(retentionOf({ historyRetention: '2h' }, 'up')).toStrictEqual({ maxAgeMs: 120 * MINUTE });
   expect(retentionOf({ historyMaxBytes: '1Gi' }, 'up')).toStrictEqual({ maxBytes: 2 ** 30 });

@@ -1,4 +1,4 @@
-// How long a question is asked: measured by what has passed, whatever the wall clock is set to meanwhile.
+// The router's retries and timeouts. They use elapsed time, so changes to the wall clock do not affect them.
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
@@ -6,7 +6,7 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 
 test.each([-3_600_000, 3_600_000])(
-  'a wall clock set by %d ms does not change the patience',
+  "a wall clock step of %d ms does not change the request timeout",
   async (stepMs) => {
     const still = new ManualClock();
     let offsetMs = 0;
@@ -39,7 +39,7 @@ test.each([-3_600_000, 3_600_000])(
   },
 );
 
-test('who may not ask any more, as after a pause, does not ask again', async () => {
+test("stops retrying once the sender has moved to another host", async () => {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom(1) });
   const subjects = subjectsOf('spec');
@@ -68,7 +68,7 @@ test('who may not ask any more, as after a pause, does not ask again', async () 
   expect(asked).toBe(1);
 });
 
-test('what is told of the patience is the time that is left, since clocks of machines differ', async () => {
+test("sends the remaining time in the timeout header, since the clocks of machines differ", async () => {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom(1) });
   const subjects = subjectsOf('spec');

@@ -1,5 +1,5 @@
-// Whatever anybody sends on whatever subject ends in an answer: the host lives on, no promise is rejected where nobody
-// looks (the runner fails a test for that), and no actor is held for what a stranger said to it.
+// Malformed input on any subject gets a reply. The host keeps running, no promise rejection goes unhandled (the runner
+// fails a test for that), and no actor is quarantined because of the input.
 import fc from 'fast-check';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../../messaging/identity.ts';
@@ -34,7 +34,7 @@ async function busy() {
 
 type Busy = Awaited<ReturnType<typeof busy>>;
 
-/** The host still does all it should: it reads, writes, places and announces. */
+/** Checks that the host still reads, writes and schedules pods. */
 async function expectWell({ world, client }: Busy, name: string): Promise<void> {
   const pod = await world.clock.until(client.get('pods', 'default/web'));
   expect(pod.status).toMatchObject({ phase: 'Running' });
@@ -50,7 +50,7 @@ async function expectWell({ world, client }: Busy, name: string): Promise<void> 
 
 const codeOf = ({ value }: { value: any }) => value?.details?.troupeCode ?? 'answered';
 
-test('a refusal that quotes half a megabyte twice is an answer, not the end of the host', async () => {
+test("rejects oversized invalid input with an error reply and keeps serving", async () => {
   const stage = await busy();
   const name = 'X'.repeat(700_000);
   const body = encode({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: {} });
@@ -71,7 +71,7 @@ test.each([
   ['metadata that is text', encode({ metadata: 'text' })],
   ['a hundred thousand levels', deep(100_000)],
   ['a key named __proto__', new TextEncoder().encode('{"metadata":{"__proto__":{"a":1}}}')],
-])('a patch of %s is refused, and holds nobody', async (_what, body) => {
+])("rejects a patch of %s without quarantining the pod", async (_what, body) => {
   const stage = await busy();
   expect(['BAD_REQUEST', 'INVALID']).toContain(codeOf(await stage.send(subjects.api('patch', web), body)));
   await expectWell(stage, 'after');
@@ -81,13 +81,13 @@ test.each([
   ['create', { ...web, name: 'other' }],
   ['apply', web],
   ['replace', web],
-] as const)('%s of a document a hundred thousand levels deep is refused', async (verb, id) => {
+] as const)("rejects %s of a document that is nested 100,000 levels deep", async (verb, id) => {
   const stage = await busy();
   expect(codeOf(await stage.send(subjects.api(verb, id), deep(100_000)))).toBe('BAD_REQUEST');
   await expectWell(stage, 'after');
 });
 
-test('a grace period beyond the calendar is refused', async () => {
+test("rejects an invalid or out-of-range grace period", async () => {
   const stage = await busy();
   for (const gracePeriodSeconds of [1e15, -1, 1.5, '5', {}]) {
     const refused = await stage.send(subjects.api('delete', web), encode({ gracePeriodSeconds }));
@@ -96,7 +96,7 @@ test('a grace period beyond the calendar is refused', async () => {
   await expectWell(stage, 'after');
 });
 
-test.each(['not json', 'null', '5', '[]', '"text"'])('options that are %s are refused', async (options) => {
+test.each(['not json', 'null', '5', '[]', '"text"'])("rejects an options header of %s", async (options) => {
   const stage = await busy();
   const headers = { [HEADER.options]: options };
   for (const verb of ['get', 'list', 'create', 'patch', 'delete']) {
@@ -107,7 +107,7 @@ test.each(['not json', 'null', '5', '[]', '"text"'])('options that are %s are re
   await expectWell(stage, 'after');
 });
 
-test('a name that is no text is refused', async () => {
+test("rejects a name that is not a string", async () => {
   const stage = await busy();
   for (const name of [5, {}, [], true]) {
     const body = encode({ ...podNamed('x'), metadata: { name } });
@@ -118,14 +118,14 @@ test('a name that is no text is refused', async () => {
   await expectWell(stage, 'after');
 });
 
-test('no pod is made outside of all namespaces', async () => {
+test("rejects creating a pod without a namespace", async () => {
   const stage = await busy();
   const nowhere = { ...web, namespace: '' };
   const answer = await stage.send(mailOf(nowhere), encode({ type: 'object.create', body: podNamed('web') }));
   expect(codeOf(answer)).toBe('BAD_REQUEST');
 });
 
-test('a deadline is nothing that can be sent, whatever its name', async () => {
+test("rejects a deadline event from the bus, whatever its name", async () => {
   const stage = await busy();
   for (const deadline of ['toString', '__proto__', 'constructor', 5, null]) {
     const answer = await stage.send(mailOf(web), encode({ type: 'kernel.deadline', deadline }));
@@ -140,7 +140,7 @@ test.each([
   { containerStatuses: 'x' },
   { containerStatuses: [null] },
   { phase: { a: 1 } },
-])('a report with the status %j does not hold the pod', async (status) => {
+])("rejects a node's report with the status %j without quarantining the pod", async (status) => {
   const stage = await busy();
   const pod = await stage.world.clock.until(stage.client.get('pods', 'default/web'));
   const report = { type: 'node.reported', node: 'n1', uid: pod.metadata.uid, counter: 99, gone: false };
@@ -154,7 +154,7 @@ test.each([
   { conditions: [null] },
   { allocatable: { cpu: 'rubbish', memory: {} } },
   { allocatable: 'x' },
-])('a node described as %j does not end the placing of pods', async (status) => {
+])("keeps scheduling pods after a node reports the status %j", async (status) => {
   const stage = await busy();
   const n2 = { ...n1, name: 'n2' };
   const body = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n2' } };
@@ -163,7 +163,7 @@ test.each([
   await expectWell(stage, 'after');
 });
 
-test('a heartbeat of random bytes does no harm', async () => {
+test("ignores malformed heartbeats", async () => {
   const stage = await busy();
   for (const text of ['', 'x', 'null', '5', '{"node":5}', '{"node":{}}']) {
     stage.bus.publish(subjects.beat('n1'), new TextEncoder().encode(text));
@@ -172,7 +172,7 @@ test('a heartbeat of random bytes does no harm', async () => {
   await expectWell(stage, 'after');
 });
 
-test('strangers in the bucket of objects are stepped over, also by a host that starts', async () => {
+test("ignores invalid entries in the objects bucket, also when a host starts", async () => {
   const stage = await busy();
   const { world, client } = stage;
   const bucket = await world.network.store('stranger').bucket('troupe_spec');
@@ -194,7 +194,7 @@ test('strangers in the bucket of objects are stepped over, also by a host that s
   expect(items.map(({ metadata }) => metadata.name)).toEqual(['web']);
 });
 
-test('strangers in the bucket of leases do not keep a host from its shards', async () => {
+test("a host acquires its shards despite invalid entries in the leases bucket", async () => {
   const stage = await busy();
   const { world } = stage;
   const bucket = await world.network.store('stranger').bucket('troupe_spec_leases');
@@ -301,11 +301,11 @@ async function fuzz(bus: Bus, world: KernelWorld, to: string, data: Uint8Array, 
   if (to.includes('.beat.')) return bus.publish(to, data, given);
   const answer = bus.request(to, data, { timeoutMs: 60_000, headers: given }).catch((error) => error);
   const outcome = (await world.clock.until(answer)) as { code?: string };
-  // Nobody listens there, or there is nobody to write the logs: never a silence.
+  // A subject may have no responders, but a request must never time out.
   expect(outcome.code === 'TIMEOUT').toBe(false);
 }
 
-test('random messages on all subjects, with random headers', async () => {
+test("survives random messages with random headers on all subjects", async () => {
   const stage = await busy();
   const { world, bus } = stage;
   const uid = (await world.clock.until(stage.client.get('pods', 'default/web'))).metadata.uid;

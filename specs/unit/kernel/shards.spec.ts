@@ -1,11 +1,11 @@
-// Several hosts on one cluster: who holds what, and what happens when one joins, leaves, dies or cannot be heard.
+// Shard ownership with several hosts: when a host joins, leaves, crashes or is partitioned.
 import { preferred } from '../../../actors/kernel/sharding/shards.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 const SHARDS = 64;
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-test('rendezvous hashing spreads the shards, and moves only those of the host that is gone', () => {
+test("rendezvous hashing spreads the shards, and moves only those of a removed host", () => {
   const three = Array.from({ length: SHARDS }, (_, shard) => preferred(shard, ['h1', 'h2', 'h3']));
   for (const host of ['h1', 'h2', 'h3']) {
     const share = three.filter((holder) => holder === host).length;
@@ -16,7 +16,7 @@ test('rendezvous hashing spreads the shards, and moves only those of the host th
   expect(moved).toEqual([]);
 });
 
-test('a second host takes its share, and gives it back when it stops', async () => {
+test("a second host acquires its share of shards, and releases them when it stops", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   expect(first.kernel.shardCount).toBe(SHARDS);
@@ -29,7 +29,7 @@ test('a second host takes its share, and gives it back when it stops', async () 
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test('a crashed host loses its shards after the lease, and its actors go on elsewhere', async () => {
+test("a crashed host loses its shards, and its actors continue on another host", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -47,7 +47,7 @@ test('a crashed host loses its shards after the lease, and its actors go on else
   expect(items.map(({ status }) => (status as { phase: string }).phase)).toEqual(Array(20).fill('Running'));
 });
 
-test('a host whose connection is gone is not waited for: its shards move before its lease is over', async () => {
+test("the shards of a host whose connection closed move before its lease expires", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -59,7 +59,7 @@ test('a host whose connection is gone is not waited for: its shards move before 
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test('a host that is only not heard keeps its shards until its lease is over', async () => {
+test("a connected host whose heartbeats are lost keeps its shards until its lease expires", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -72,7 +72,7 @@ test('a host that is only not heard keeps its shards until its lease is over', a
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test('a host cut off for longer than a heartbeat begins with nothing when it is back', async () => {
+test("a host that was disconnected drops all shards when it reconnects, and then reacquires them", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const second = await world.host('h2');
@@ -88,7 +88,7 @@ test('a host cut off for longer than a heartbeat begins with nothing when it is 
   expect(second.kernel.shardCount).toBeGreaterThan(8);
 });
 
-test('a host that cannot reach the store lets go of everything before others take over', async () => {
+test("a host that cannot reach the store drops all shards before others take over", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -106,7 +106,7 @@ test('a host that cannot reach the store lets go of everything before others tak
   expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
 });
 
-test('the server restarts and forgets the leases: they are taken again', async () => {
+test("reacquires the leases after a NATS restart loses them", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   await world.agent('n1');
@@ -121,7 +121,7 @@ test('the server restarts and forgets the leases: they are taken again', async (
   });
 });
 
-test('leases that somebody removed by hand are taken again when their shards move', async () => {
+test("rebalances shards after their leases were deleted manually", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const bucket = await world.network.store('stranger').bucket('troupe_spec_leases');
@@ -135,7 +135,7 @@ test('leases that somebody removed by hand are taken again when their shards mov
   expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
 });
 
-test('a claim of which its host was never told is taken over, and what the store has counts', async () => {
+test("takes over a shard whose lease names a host that never saw that lease", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -145,7 +145,7 @@ test('a claim of which its host was never told is taken over, and what the store
     Array.from({ length: SHARDS }, (_, shard) => world.clock.until(bucket.get(`shards.${shard}`))),
   );
   const of = (host: string) => entries.find((entry) => text(entry!.value).includes(`"${host}"`))!;
-  // The server that h1 listens to has something else stored than the one that leads.
+  // The server that h1 watches has a different value than the leader.
   world.network.faults = { onWatch: (client) => (client === 'h1' ? { delayMs: 600_000 } : 'ok') };
   const { key, revision } = of('h2');
   await world.clock.until(bucket.update(key, of('h1').value, revision));
@@ -155,7 +155,7 @@ test('a claim of which its host was never told is taken over, and what the store
   expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
 });
 
-test('a host that ends while it claims shards gives them back as it found them', async () => {
+test("a host that stops while acquiring shards releases them with their finished flag unchanged", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const claims = new Map<string, string[]>();
@@ -180,7 +180,7 @@ test('a host that ends while it claims shards gives them back as it found them',
   for (const claim of after) expect(claim).toMatchObject({ host: '', finished: true });
 });
 
-test('claims that the store has lost, with older ones in their place, are made anew', async () => {
+test("reacquires leases after the store reverts to older ones", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const store = world.network.store('stranger');
@@ -192,7 +192,7 @@ test('claims that the store has lost, with older ones in their place, are made a
   await world.clock.advance(6_000);
   const share = second.kernel.shardCount;
   expect(share).toBeGreaterThan(8);
-  // The server that leads now was away when h2 came, and those that were told keep the watches.
+  // The new leader missed the writes made when h2 joined, and the watches stay on the servers that have them.
   world.network.buckets.delete(bucket.name);
   await store.bucket(bucket.name, { history: 1, storage: 'memory' });
   for (const entry of entries) await world.clock.until(bucket.put(entry!.key, entry!.value));
@@ -206,7 +206,7 @@ test('claims that the store has lost, with older ones in their place, are made a
   expect([first.kernel.shardCount, second.kernel.shardCount]).toEqual([SHARDS - share, share]);
 });
 
-test('two hosts that do not hear each other do not take shards from each other without end', async () => {
+test("two partitioned hosts take shards from each other at most once per heartbeat", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await world.host('h2');
@@ -218,6 +218,6 @@ test('two hosts that do not hear each other do not take shards from each other w
   const leases = await world.clock.until(world.of('spec').store.bucket('troupe_spec_leases'));
   const before = await world.clock.until(leases.lastRevision());
   await world.clock.advance(10_000);
-  // Each takes back what it has lost at most once in a heartbeat.
+  // Each host reacquires a lost shard at most once per heartbeat.
   expect((await world.clock.until(leases.lastRevision())) - before).toBeLessThanOrEqual(2 * SHARDS * 11);
 });

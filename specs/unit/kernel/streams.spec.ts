@@ -1,4 +1,4 @@
-// What the door makes of a request for a stream, before any node hears of it.
+// How the NATS API resolves and validates a stream request before it forwards it to a node.
 import { streamOrder } from '../../../actors/kernel/api/streams.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
@@ -24,11 +24,11 @@ test.each([
   [pod(['a', 'b'], {}, marked), {}, { ...target, container: 'b' }],
   [pod(['a'], { initContainers: [{ name: 'i' }] }), { container: 'i' }, { ...target, container: 'i' }],
   [pod(['a']), { container: '', uid: 'another', namespace: 'x', name: 'y' }, { ...target, container: 'a' }],
-])('goes to the node of the pod, for the container meant: %#', (object, asked, body) => {
+])("routes to the pod's node and selects the container: %#", (object, asked, body) => {
   expect(streamOrder('exec', object, asked)).toEqual({ node: 'n1', body });
 });
 
-test('a port is of the pod, not of a container', () => {
+test("port-forward targets the pod without selecting a container", () => {
   const order = streamOrder('portforward', pod(['a', 'b']), { port: 80 });
   expect(order).toEqual({ node: 'n1', body: { ...target, port: 80 } });
 });
@@ -39,6 +39,6 @@ test.each([
   [pod(['a', 'b']), {}, 'a container name must be specified for pod web, choose one of: [a b]'],
   [pod(['a']), 'text', 'the body of the request must be an object'],
   [pod(['a']), [], 'the body of the request must be an object'],
-])('is refused: %#', (object, asked, message) => {
+])("rejects an invalid stream request: %#", (object, asked, message) => {
   expect(() => streamOrder('exec', object, asked)).toThrow(message);
 });

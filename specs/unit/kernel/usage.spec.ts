@@ -1,4 +1,4 @@
-// The door's `usage`: nodes are asked side by side within one bound, and a silent one is named and left out.
+// The `usage` verb queries nodes concurrently within one timeout, and omits an unresponsive node with a warning.
 import { clientOf } from '../../../messaging/client/index.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
@@ -21,14 +21,14 @@ async function started() {
   return { world, agents, client, warnings };
 }
 
-test('a node that does not answer is named within the bound, and the others are shown', async () => {
+test("warns about an unresponsive node within the timeout, and returns the other nodes", async () => {
   const { world, agents, client, warnings } = await started();
   for (const agent of agents) agent.usage = use([]);
   const both = await world.clock.until(client.usage('nodes'));
   expect(both.items.map(({ metadata }) => metadata.name)).toEqual(['n1', 'n2']);
   expect(warnings).toEqual([]);
 
-  // An agent that hears and says nothing.
+  // An agent that receives the request but never replies.
   const { cluster, network } = world;
   const nodes = { plural: 'nodes', namespace: '', name: 'n3' };
   await world.clock.until(
@@ -42,7 +42,7 @@ test('a node that does not answer is named within the bound, and the others are 
   expect(world.clock.monotonic() - before).toBeLessThanOrEqual(4_000);
 });
 
-test('only nodes that hold the pods asked for are asked, and only what runs is shown', async () => {
+test("queries only the nodes of the requested pods, and returns only measured pods", async () => {
   const { world, agents, client } = await started();
   await world.clock.until(client.create(podNamed('web', { nodeName: 'n1' })));
   await world.clock.until(client.create(podNamed('db', { nodeName: 'n2' })));

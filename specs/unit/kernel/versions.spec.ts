@@ -1,5 +1,5 @@
-// A rolling upgrade: hosts that know two versions of a kind's records side by side. The newer writes what the older can
-// read until all can read more; what was written in the newer version the older one leaves alone.
+// A rolling upgrade, with hosts of two record versions side by side. The newer host writes the old version until all
+// hosts can read the new one. The older host never touches a record of the new version.
 import { assign, setup } from 'xstate';
 import type { ActorDefinition } from '../../../actors/kernel/registry/definition.ts';
 import { downgraded, upgraded, versionOf } from '../../../actors/kernel/registry/versions.ts';
@@ -14,7 +14,7 @@ import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 const id = { plural: 'counters', namespace: 'default', name: 'c' };
 const counter = { apiVersion: 'spec/v1', kind: 'Counter', metadata: { name: 'c' } };
 
-/** Version 2 counts under another name and remembers the last step, which version 1 cannot say. */
+/** Version 2 renames the counter field and records the last step, which version 1 cannot represent. */
 const machine = setup({
   types: {
     context: {} as { object: KubeObject; total: number; fired: number; last?: string },
@@ -74,7 +74,7 @@ async function started() {
   return { world, ask, stored };
 }
 
-test('a record of the former version is read, upgraded and written as all hosts can read it', async () => {
+test("upgrades an old record, and writes the new version once all hosts can read it", async () => {
   const { world, ask, stored } = await started();
   const first = await world.host('h1', { definitions: [older] });
   await ask('object.create', counter);
@@ -91,7 +91,7 @@ test('a record of the former version is read, upgraded and written as all hosts 
   expect(record.object.status).toEqual({ state: 'idle', count: 2 });
 });
 
-test('while an older host lives, the newer writes what the older can read, and loses nothing of it', async () => {
+test("writes the old version without losing data while an older host is running", async () => {
   const { world, ask, stored } = await started();
   const newest = await world.host('h2', { definitions: [newer] });
   const old = await world.host('h1', { definitions: [older] });
@@ -99,7 +99,7 @@ test('while an older host lives, the newer writes what the older can read, and l
   await ask('object.create', counter);
   for (let index = 0; index < 3; index += 1) await ask('add');
   expect(versionOf(await stored())).toBe(1);
-  // Whichever of them held it: after a change of hands the other goes on where it was.
+  // Whichever host owned the actor, the other continues from its state after the handover.
   const holder = newest.kernel.owns(id) ? newest : old;
   const other = holder === newest ? old : newest;
   await world.clock.until(holder.stop());
@@ -110,7 +110,7 @@ test('while an older host lives, the newer writes what the older can read, and l
   expect(actor.context.count ?? actor.context.total).toBe(4);
 });
 
-test('what a newer host has stored an older one leaves to it', async () => {
+test("an older host acquires no shards once a newer host has stored a newer version", async () => {
   const { world, ask, stored } = await started();
   const newest = await world.host('h2', { definitions: [newer] });
   await world.clock.advance(8_000);
@@ -125,7 +125,7 @@ test('what a newer host has stored an older one leaves to it', async () => {
   expect((await stored()).actor).toMatchObject({ version: 2, context: { total: 2 } });
 });
 
-test('an older host that is alone with a newer record refuses it and does not touch it', async () => {
+test("an older host that is alone rejects requests for a newer record and leaves it unchanged", async () => {
   const { world, ask, stored } = await started();
   const newest = await world.host('h2', { definitions: [newer] });
   await world.clock.advance(8_000);
@@ -143,7 +143,7 @@ test('an older host that is alone with a newer record refuses it and does not to
   expect(await stored()).toEqual(before);
 });
 
-test('a client is told why nobody does what it asks, not only that its time is over', async () => {
+test("a client gets the version error instead of a timeout when no host can read a record", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await world.host('h2');
@@ -165,7 +165,7 @@ test('a client is told why nobody does what it asks, not only that its time is o
   }
 });
 
-test('an upgrade and back means the same', () => {
+test("a record survives an upgrade and a downgrade unchanged", () => {
   const actor = { value: 'resting', context: { count: 3, fired: 0 }, deadlines: {}, settled: true };
   const record = {
     object: counter,

@@ -1,4 +1,4 @@
-// A host that was cut off while the store removed entries: its watches end with 410, and its lists stay snapshots.
+// A host whose view lags while the store removes entries: its watches end with 410, and its lists stay consistent.
 
 import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
 import { keptRecord } from '../../../actors/kernel/store/kept.ts';
@@ -8,7 +8,7 @@ import { seededRandom } from '../../../messaging/memory/index.ts';
 import { apiWorld, configMap, secret } from '../../support/api-world.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
-/** Runs `write` while the host's watches of the store stand still, and then has them resume from the store. */
+/** Runs `write` while the host's watches of the store are stalled, and then makes them resume from the store. */
 async function whileLagging(world: KernelWorld, write: () => Promise<unknown>): Promise<void> {
   let isFirst = true;
   const resumesAt = world.clock.monotonic() + 4_000;
@@ -70,7 +70,7 @@ test('a watch of Events ends with 410 when one was replaced before the host read
 });
 
 test.each([1, 2, 3, 4, 5])(
-  'seed %i: a whole view is the store at its revision, and reports gaps',
+  "seed %i: a synced view equals the store at its revision, and reports gaps",
   async (seed) => {
     const world = new KernelWorld();
     const random = seededRandom(seed);

@@ -1,7 +1,7 @@
 import { EventBatch } from '../../../actors/kernel/api/watch-events.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
-/** What the first watcher receives of three changes, 10 ms apart. */
+/** The batches that the first watcher receives for three changes, 10 ms apart. */
 async function batchesWith(watchers: number) {
   const clock = new ManualClock();
   const sent: unknown[] = [];

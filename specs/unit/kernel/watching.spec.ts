@@ -1,4 +1,4 @@
-// A watch leaves nothing out: where it cannot be sure that its client has heard, it ends, and the client resumes.
+// A watch never skips an event: if one may have been lost, the watch fails and the client resumes.
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
@@ -27,7 +27,7 @@ async function watched(options: object = {}) {
   return { world, host, heard, outcome };
 }
 
-test('an event that a host could not send, being cut off, is not left out in silence', async () => {
+test("fails a watch with UNAVAILABLE when a disconnected host could not send an event", async () => {
   const { world, heard, outcome } = await watched();
   const client = world.client();
   world.network.faults = { onWatch: (name) => (name === 'h1' ? { delayMs: 1_000 } : 'ok') };
@@ -42,18 +42,18 @@ test('an event that a host could not send, being cut off, is not left out in sil
   expect(await world.clock.until(outcome)).toBe('UNAVAILABLE');
 });
 
-test('a watch tells when its host stops', async () => {
+test("fails a watch with UNAVAILABLE when its host stops", async () => {
   const { world, host, outcome } = await watched();
   await world.clock.until(host.stop());
   expect(await world.clock.until(outcome)).toBe('UNAVAILABLE');
 });
 
-test.each(['x', -1, 1.5, {}])('a watch from the resourceVersion %j is refused', async (resourceVersion) => {
+test.each(['x', -1, 1.5, {}])("rejects a watch from the resourceVersion %j", async (resourceVersion) => {
   const { outcome } = await watched({ resourceVersion });
   expect(await outcome).toBe('BAD_REQUEST');
 });
 
-test('from "0" a watch begins with all there is', async () => {
+test("a watch from resourceVersion \"0\" starts with the current state", async () => {
   const { heard } = await watched({ resourceVersion: '0' });
   expect(heard).toEqual(['BOOKMARK ']);
 });

@@ -1,4 +1,4 @@
-// Hosts whose time of day is ten minutes off, and is put right: no actor waits for a clock.
+// Hosts whose wall clock is wrong by ten minutes and is then corrected: deadlines still fire on time.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -7,7 +7,7 @@ import { KernelWorld } from '../../support/kernel-world.ts';
 import { SetClock } from '../../support/set-clock.ts';
 
 const TEN_MINUTES_MS = 600_000;
-/** The counter is armed for 10 s; that a clock has been put back shows only when the time is over once. */
+/** The deadline is 10 s. A clock that was set back is detected only when the alarm fires, so it can take twice that. */
 const TWICE_MS = 20_000 + 1_000;
 
 const id: ActorId = { plural: 'counters', namespace: 'default', name: 'c' };
@@ -32,7 +32,7 @@ async function started() {
   return { world, host, clock, definitions, send, fired };
 }
 
-test('what was begun while the clock was ahead comes in time when it has been put right', async () => {
+test("a deadline set while the clock was ahead fires on time after the clock is corrected", async () => {
   const { world, clock, send, fired } = await started();
   clock.offsetMs = TEN_MINUTES_MS;
   await send('arm');
@@ -45,7 +45,7 @@ test('what was begun while the clock was ahead comes in time when it has been pu
   expect(await fired()).toBe(1);
 });
 
-test('what was begun before the clock fell behind comes in time', async () => {
+test("a deadline set before the clock was set back fires on time", async () => {
   const { world, clock, send, fired } = await started();
   await send('arm');
   clock.offsetMs = -TEN_MINUTES_MS;
@@ -55,7 +55,7 @@ test('what was begun before the clock fell behind comes in time', async () => {
   expect(await fired()).toBe(1);
 });
 
-test('a host that takes over from one whose clock was ahead does not wait for that clock', async () => {
+test("a deadline fires on time after a takeover from a host whose clock was ahead", async () => {
   const { world, host, clock, definitions, send, fired } = await started();
   clock.offsetMs = TEN_MINUTES_MS;
   await send('arm');
@@ -64,14 +64,14 @@ test('a host that takes over from one whose clock was ahead does not wait for th
   await world.host('h2', { definitions });
   await world.clock.advance(1_000);
   expect(await fired()).toBe(0);
-  // Its leases have to run out first.
+  // The crashed host's leases must expire first.
   await world.clock.advance(10_000 + TWICE_MS);
   expect(await fired()).toBe(1);
   await world.clock.advance(2 * TEN_MINUTES_MS);
   expect(await fired()).toBe(1);
 });
 
-test('a change by the host that took over keeps what is waited for in its time', async () => {
+test("a commit by the new owner converts a deadline from a clock that was ahead", async () => {
   const { world, host, clock, definitions, send, fired } = await started();
   clock.offsetMs = TEN_MINUTES_MS;
   await send('arm');

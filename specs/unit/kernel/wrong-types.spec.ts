@@ -1,5 +1,5 @@
-// Each field of a Pod, given a value of the wrong type, through the public door: the answer names the field by its path
-// in Kubernetes' words, and nothing is stored.
+// Sends each Pod field with a value of the wrong type to the NATS API. The error names the field's path with
+// Kubernetes' wording, and nothing is stored.
 import { type Description, describe as describeCodec } from '../../../schemas/meta.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
@@ -7,7 +7,7 @@ import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 type Step = string | 0;
 
-/** A value that no field of this type takes, and what is expected instead; undefined when the field takes anything. */
+/** A value of the wrong type for the field, and the expected message; undefined if the field accepts anything. */
 function wrongFor({ type, format }: Description): readonly [unknown, string] | undefined {
   if (type === 'any' || type === 'union') return undefined;
   if (type === 'object') return ['x', 'must be an object'];
@@ -44,7 +44,7 @@ function pathOf(described: Description, steps: readonly Step[]): string {
   return path;
 }
 
-/** The pod with `value` at that place; what is missing on the way is made. */
+/** A copy of the pod with `value` at the path. Missing parents are created. */
 function withAt(pod: KubeObject, steps: readonly Step[], value: unknown): KubeObject {
   const copy = structuredClone(pod) as Record<string, any>;
   let at: any = copy;
@@ -55,7 +55,7 @@ function withAt(pod: KubeObject, steps: readonly Step[], value: unknown): KubeOb
   return copy as KubeObject;
 }
 
-test('every field of a Pod, of the wrong type', async () => {
+test("rejects a wrong type in every field of a Pod spec, and names the field's path", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();

@@ -1,4 +1,4 @@
-// Invalid options are refused before anything starts, and the error names the option.
+// Invalid options are rejected before anything starts, and the error names the option.
 import { readFileSync } from 'node:fs';
 import {
   Client,
@@ -46,14 +46,14 @@ test.each<[unknown, string]>([
   [{ ...REAL, images: {} }, 'options.images: requires runtime: "simulated"'],
   [{ ...REAL, registryMirrors: { _default: 'mirror:5000' } }, 'must be an http or https URL'],
   [{ registryMirrors: {} }, 'options.registryMirrors: requires runtime: "containerd"'],
-])('%j is refused', async (options, message) => {
+])("rejects the options %j", async (options, message) => {
   await expect(startCluster(options as never)).rejects.toMatchObject({
     code: 'BAD_REQUEST',
     message: expect.stringContaining(message),
   });
 });
 
-test('a feature that was not enabled names its option', async () => {
+test("using a feature that is not enabled throws an error that names its option", async () => {
   await using cluster = await startCluster({ nodes: 0, api: undefined });
   expect(() => cluster.kubeconfigPath).toThrow('api: true');
   await expect(cluster.advance('1s')).rejects.toThrow('time: "virtual"');

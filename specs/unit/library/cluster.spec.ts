@@ -1,4 +1,4 @@
-// The library's door: a whole cluster in this process, as an embedding program sees it.
+// The library's entry point: a complete cluster in this process, as an embedding program uses it.
 import { startCluster } from '../../../index.ts';
 
 const WEB = `
@@ -8,7 +8,7 @@ metadata: { name: web, labels: { app: web } }
 spec: { containers: [{ name: main, image: nginx }] }
 `;
 
-test('a cluster in memory takes a pod, runs it, tells its facts, and ends', async () => {
+test("an in-memory cluster runs and deletes a pod, and publishes its facts", async () => {
   await using cluster = await startCluster({ nodes: 2, hosts: 2 });
   const heard: string[] = [];
   const facts = cluster.facts('pods.default.web');
@@ -35,7 +35,7 @@ test('a cluster in memory takes a pod, runs it, tells its facts, and ends', asyn
   expect((await cluster.list('pods')).items).toEqual([]);
 });
 
-test('two clusters in one process know nothing of each other', async () => {
+test("two clusters in one process are isolated from each other", async () => {
   await using one = await startCluster();
   await using two = await startCluster();
   await one.apply(WEB);
@@ -43,6 +43,6 @@ test('two clusters in one process know nothing of each other', async () => {
   await expect(two.pod('default/web').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('an embedded server without a directory is refused', async () => {
+test("rejects an embedded server without a directory", async () => {
   await expect(startCluster({ nats: 'embedded' })).rejects.toThrow('nats: "embedded" needs a directory');
 });

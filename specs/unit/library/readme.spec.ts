@@ -1,4 +1,4 @@
-// The programs in the documentation are compiled and run as they stand there.
+// Compiles and runs the programs in the documentation, unmodified.
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -73,7 +73,7 @@ test.each([
   ['docs/guides/volumes.md', ['web has data-8gi: {"storage":"8Gi"}']],
   ['docs/guides/pods.md', ['listening', 'uname ran', 'exit code 3']],
 ])(
-  'the program in %s compiles, runs and prints what is expected',
+  "the program in %s compiles, runs and prints the expected output",
   async (document, expected) => {
     const programs = programsOf(document);
     // All are compiled. The later programs of the embedding guide run in system/embedded-api.spec.ts.

@@ -1,11 +1,11 @@
-// When a watch is current: not before what the stream's leader has is here, however little the consumer's server knows.
+// A watch is current only once it has the stream leader's newest entry, even if the consumer's server lags.
 import { headers as newHeaders } from '@nats-io/transport-node';
 import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
 import { Attachment } from '../../../messaging/nats/attachment.ts';
 import type { WatchEvent } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
-/** A server whose consumer says what the spec lets it say, and a leader that has `newest`. */
+/** A consumer on a scripted server, and a stream leader whose newest entry is `newest`. */
 function scene(newest: { seq: number | undefined; fails?: number }, waiting = 0, isClustered = true) {
   const clock = new ManualClock();
   let deliver: (error: null, message: unknown) => void = () => {};
@@ -59,7 +59,7 @@ function scene(newest: { seq: number | undefined; fails?: number }, waiting = 0,
     void read();
     await clock.advance(0);
   };
-  /** As a server does while it has nothing to send. */
+  /** Sends idle heartbeats, as a server does while it has no entries. */
   const idle = async (ms: number) => {
     for (let at = 0; at < ms; at += 750) {
       heartbeat();
@@ -73,7 +73,7 @@ function nameOf(event: WatchEvent): string {
   return event.type === 'current' ? `current@${event.revision}` : `put@${event.entry.revision}`;
 }
 
-test('a server that is behind is waited for', async () => {
+test("waits for a lagging server before reporting current", async () => {
   const { open, heartbeat, send, heard, settle } = scene({ seq: 9 });
   await open(9);
   heartbeat();
@@ -84,7 +84,7 @@ test('a server that is behind is waited for', async () => {
   expect(heard).toEqual(['put@7', 'put@9', 'current@9']);
 });
 
-test('what was removed is not waited for', async () => {
+test("does not wait for entries that were removed", async () => {
   const { open, send, heard, settle } = scene({ seq: 7 }, 1);
   await open(9);
   send(7);
@@ -95,7 +95,7 @@ test('what was removed is not waited for', async () => {
   expect(empty.heard).toEqual(['current@9']);
 });
 
-test('while nobody leads it is asked again with each heartbeat', async () => {
+test("queries the leader again on each heartbeat while there is no leader", async () => {
   const { open, heartbeat, heard, settle, asked } = scene({ seq: undefined, fails: 2 });
   await open(9);
   expect([asked(), heard]).toEqual([1, []]);
@@ -107,13 +107,13 @@ test('while nobody leads it is asked again with each heartbeat', async () => {
   expect([asked(), heard]).toEqual([3, ['current@9']]);
 });
 
-test('an empty bucket is current at once, and nobody is asked', async () => {
+test("reports an empty bucket as current immediately, without querying the leader", async () => {
   const { open, heard, asked } = scene({ seq: undefined });
   await open(0);
   expect([asked(), heard]).toEqual([0, ['current@0']]);
 });
 
-test('a server that does not catch up is left, before the watch is current and afterwards', async () => {
+test("ends the consumer if its server does not catch up, both before and after the watch is current", async () => {
   const never = scene({ seq: 9 });
   await never.open(9);
   await never.idle(2_000);
@@ -131,7 +131,7 @@ test('a server that does not catch up is left, before the watch is current and a
   expect(later.heard).toEqual(['put@9', 'current@9', 'end']);
 });
 
-test('a server that is alone is not asked what it has sent already', async () => {
+test("does not query a standalone server for entries that it has already sent", async () => {
   const { open, send, idle, asked, heard } = scene({ seq: 9 }, 1, false);
   await open(9);
   send(9);

@@ -1,4 +1,4 @@
-// A bus before its connection is as one that has lost it, and afterwards that very bus.
+// An AwaitedBus behaves as a disconnected bus until its connection exists, and then delegates to it.
 import { AwaitedBus } from '../../../messaging/awaited-bus.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Bus } from '../../../messaging/ports.ts';
@@ -26,7 +26,7 @@ beforeEach(() => {
   };
 });
 
-test('before, nothing is sent, and it is said at once', async () => {
+test("fails requests immediately with UNAVAILABLE before it is connected", async () => {
   expect(bus.status).toBe('disconnected');
   bus.publish('x', text('lost'));
   const options = { timeoutMs: 1_000 };
@@ -38,7 +38,7 @@ test('before, nothing is sent, and it is said at once', async () => {
   expect(await codeOf(bus.flush())).toBe('UNAVAILABLE');
 });
 
-test('what was subscribed to before is heard from then on, unless it was given up', async () => {
+test("activates earlier subscriptions on connect, except those that were unsubscribed", async () => {
   const heard: string[] = [];
   const statuses: string[] = [];
   bus.onStatus((status) => statuses.push(status));
@@ -56,7 +56,7 @@ test('what was subscribed to before is heard from then on, unless it was given u
   expect(read(answer.data)).toBe('yes');
 });
 
-test('closed before it came, it is closed when it comes', async () => {
+test("closes a connection that arrives after it was closed", async () => {
   await bus.close();
   await arrive();
   expect(bus.status).toBe('closed');

@@ -1,4 +1,4 @@
-// Certificates made here are certificates to others: node's own reader takes them for what they were meant to be.
+// The generated certificates are valid X.509: Node's own parser reads the intended fields from them.
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,14 +23,14 @@ beforeAll(async () => {
   server = await newServerCertificate(authority, names, NOW, 90 * DAY_MS);
 });
 
-test('an authority signs itself and may sign others', () => {
+test("a CA certificate is self-signed and may sign other certificates", () => {
   const read = new X509Certificate(authority.certificate);
   expect([read.ca, read.subject, read.issuer]).toEqual([true, 'CN=troupe dev', 'CN=troupe dev']);
   expect(read.verify(read.publicKey)).toBe(true);
   expect(Date.parse(read.validTo) - NOW).toBe(3_650 * DAY_MS);
 });
 
-test('a server’s certificate names its addresses, is signed by the authority, and is no authority', async () => {
+test("a server certificate lists its addresses, is signed by the CA, and is not a CA", async () => {
   const read = new X509Certificate(server.certificate);
   const above = new X509Certificate(authority.certificate);
   expect(read.subjectAltName).toBe('IP Address:10.1.2.3, IP Address:FD00:0:0:0:0:0:0:7, DNS:n1.example');
@@ -41,12 +41,12 @@ test('a server’s certificate names its addresses, is signed by the authority, 
   );
 });
 
-test('dates beyond 2049 are written as they must be', async () => {
+test("dates after 2049 are encoded correctly", async () => {
   const late = await newAuthority('late', Date.UTC(2060, 5, 1), DAY_MS);
   expect(Date.parse(new X509Certificate(late.certificate).validTo)).toBe(Date.UTC(2060, 5, 2));
 });
 
-test('a certificate is good for its names, by its authority, until it ends soon', async () => {
+test("a certificate is accepted only for its names and its CA, and not when it is close to expiry", async () => {
   const good = (change: Partial<{ names: string[]; now: number; by: typeof authority }>) =>
     isGood(server.certificate, change.by ?? authority, change.names ?? names, change.now ?? NOW, 30 * DAY_MS);
   expect(good({})).toBe(true);
@@ -59,7 +59,7 @@ test('a certificate is good for its names, by its authority, until it ends soon'
   expect(isGood('rubbish', authority, names, NOW, 0)).toBe(false);
 });
 
-test('what is issued to a server elsewhere lasts as long as the authority, since nobody there can renew it', async () => {
+test("a certificate for a remote server lasts as long as the CA, because it cannot be renewed there", async () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-issued-'));
   try {
     const [keys, server] = [join(directory, 'keys'), join(directory, 'server')];
@@ -74,16 +74,16 @@ test('what is issued to a server elsewhere lasts as long as the authority, since
   }
 });
 
-test('who asks is told by name and groups, and may do nothing but ask', async () => {
+test("a client certificate contains the user's name and groups, and allows only client authentication", async () => {
   const admin = { name: 'admin', groups: ['system:masters', 'dev'] };
   const read = new X509Certificate((await newClientCertificate(authority, admin, NOW, DAY_MS)).certificate);
   expect(read.subject).toBe('O=system:masters\nO=dev\nCN=admin');
-  // Of clients alone: it cannot stand for a server.
+  // The only extended key usage is clientAuth, so it cannot be used as a server certificate.
   expect([read.ca, read.subjectAltName, read.keyUsage]).toEqual([false, undefined, ['1.3.6.1.5.5.7.3.2']]);
   expect(read.checkIssued(new X509Certificate(authority.certificate))).toBe(true);
 });
 
-test('whoever has the secret makes the same authority again, and nobody else does', async () => {
+test("the same secret and name derive the same CA, and others derive a different one", async () => {
   const first = await derivedAuthority('secret', 'api', NOW, DAY_MS);
   const later = new X509Certificate(
     (await derivedAuthority('secret', 'api', NOW + DAY_MS, DAY_MS)).certificate,

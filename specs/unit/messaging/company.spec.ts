@@ -1,4 +1,4 @@
-// When a client leaves a server that has lost the others.
+// A client disconnects from a NATS server that has lost its peers.
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { Company } from '../../../messaging/nats/company.ts';
 
@@ -9,7 +9,7 @@ function scene() {
   return { clock, company, left };
 }
 
-test('a server that has lost most of the others is left, one that has lost a few is not', async () => {
+test("disconnects from a server that has lost most of its peers, but not from one that has lost a minority", async () => {
   const { clock, company, left } = scene();
   company.told(3);
   company.told(2);
@@ -20,7 +20,7 @@ test('a server that has lost most of the others is left, one that has lost a few
   expect(left).toHaveLength(1);
 });
 
-test('servers that lose each other for a moment, or are just starting, are not left', async () => {
+test("does not disconnect from servers that are starting or briefly lose contact", async () => {
   const { clock, company, left } = scene();
   company.told(1);
   company.told(3);
@@ -31,7 +31,7 @@ test('servers that lose each other for a moment, or are just starting, are not l
   expect(left).toEqual([]);
 });
 
-test('where each is alone the client goes round ever more slowly', async () => {
+test("backs off exponentially when every server is isolated", async () => {
   const { clock, company, left } = scene();
   company.told(3);
   const since = clock.monotonic();

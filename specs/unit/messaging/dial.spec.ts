@@ -1,4 +1,4 @@
-// Attempts to reach a NATS server that accepts connections and says nothing, as one that is paused does.
+// Connection attempts to a NATS server that accepts connections but never responds, like a paused server.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { connectNats } from '../../../messaging/nats/index.ts';
@@ -17,7 +17,7 @@ afterEach(() => server.close());
 
 const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
 
-test('an attempt that is given up leaves no connection open', async () => {
+test("a connection attempt that times out closes its socket", async () => {
   const accepted = once(server, 'connection') as Promise<[Socket]>;
   const connecting = connectNats({ servers, name: 'spec', connectTimeoutMs: 100, ...ports });
   await expect(connecting).rejects.toMatchObject({ code: 'UNAVAILABLE' });
@@ -26,7 +26,7 @@ test('an attempt that is given up leaves no connection open', async () => {
   await once(socket, 'close');
 });
 
-test('nor does one that is under way when the client is closed', async () => {
+test("closing the client closes the socket of a reconnect attempt in progress", async () => {
   server.once('connection', greet);
   const nats = await connectNats({ servers, name: 'spec', ...ports });
   const again = once(server, 'connection') as Promise<[Socket]>;
@@ -40,7 +40,7 @@ test('nor does one that is under way when the client is closed', async () => {
 
 let greeted: Socket | undefined;
 
-/** As much of a NATS server as a client needs to be connected. */
+/** The minimal NATS server that a client needs in order to connect. */
 function greet(socket: Socket): void {
   greeted = socket;
   socket.write(`INFO ${JSON.stringify({ server_id: 'S', version: '2.11.0', max_payload: 1_048_576 })}\r\n`);

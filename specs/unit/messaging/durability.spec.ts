@@ -1,5 +1,5 @@
-// What is made of the servers' answers about durability: nothing is taken for granted that a server does not tell, and
-// servers that differ are told apart.
+// The durability report built from the servers' replies. It assumes nothing that a server does not report, and lists
+// servers with different settings separately.
 import { durabilityCure } from '../../../daemon/checks/durability-cure.ts';
 import { durabilityOf } from '../../../messaging/nats/durability.ts';
 import { durabilityLine, serverLine } from '../../../messaging/nats/index.ts';
@@ -15,11 +15,11 @@ test.each([
   ['2.10 that syncs more often', answerOf('2.10.27', { sync_interval: 5e9 }), false, 5_000],
   ['2.10 that does not tell', answerOf('2.10.27'), undefined],
   ['2.9, which does not know the setting', answerOf('2.9.10', { max_memory: 1, store_dir: '/x' }), false],
-])('a server tells how it syncs: %s', (_name, answer, syncAlways, syncEveryMs = undefined) => {
+])("parses the sync setting of a server: %s", (_name, answer, syncAlways, syncEveryMs = undefined) => {
   expect(factsIn(answer)).toEqual({ name: 'n1', version: answer.server.ver, syncAlways, syncEveryMs });
 });
 
-test.each([[{ error: { code: 403 } }], [undefined], [{ server: {} }]])('%j tells nothing', (answer) => {
+test.each([[{ error: { code: 403 } }], [undefined], [{ server: {} }]])("ignores the invalid reply %j", (answer) => {
   expect(factsIn(answer)).toBeUndefined();
 });
 
@@ -52,7 +52,7 @@ const told = (
 
 const LATE = 'Writes reach the disk up to 2 minutes late: a power cut loses them.';
 
-test('three alike that sync each write leave nothing to warn of', () => {
+test("three identical servers that sync every write produce no warnings", () => {
   const servers = ['a', 'b', 'c'].map((name) => server(name, '2.12.1', true));
   const durability = told(servers, { objects: stream(3, 'file'), leases: stream(3, 'memory') });
   expect(durability).toMatchObject({ replicas: 3, away: [], syncAlways: true, warnings: [] });
@@ -66,13 +66,13 @@ test.each([
   ['missing', 3, ['No system user is configured: NATS leader failover takes 4 to 9 s.']],
   ['missing', 1, []],
   ['away', 3, []],
-] as const)('a system user that is %s, with %i servers', (system, count, expected) => {
+] as const)("warns as needed when the system user is %s, with %i servers", (system, count, expected) => {
   const servers = ['a', 'b', 'c'].slice(0, count).map((name) => server(name, '2.12.1', true));
   const { warnings } = told(servers, { objects: stream(3, 'file') }, undefined, system);
   expect(warnings).toEqual(expected);
 });
 
-test('what to do about a missing system user is told beside it', () => {
+test("the warning about a missing system user has a suggested fix", () => {
   const [warning] = told(
     [server('a', '2.12.1', true), server('b', '2.12.1', true)],
     {},
@@ -85,7 +85,7 @@ test('what to do about a missing system user is told beside it', () => {
   );
 });
 
-test('of servers that differ each is told, and the weakest counts', () => {
+test("reports each server when their settings differ, and uses the weakest guarantee", () => {
   const servers = [server('a', '2.9.10', false), server('b', '2.12.1', true), server('c', '2.12.1')];
   const durability = told(servers, { objects: stream(3, 'file', ['c']), leases: stream(1, 'memory') });
   expect(durability).toMatchObject({ replicas: 3, away: ['c'], syncAlways: false });
@@ -99,7 +99,7 @@ test('of servers that differ each is told, and the weakest counts', () => {
   ]);
 });
 
-test('one server: what its owner wrote into its configuration counts only where it does not tell itself', () => {
+test("uses the configured sync setting only if the server does not report its own", () => {
   const objects = { objects: stream(1, 'file') };
   const alone = 'Each write is stored on one server only: losing its disk loses the cluster.';
   expect(told([server('a', '2.12.1')], objects).warnings).toEqual([
@@ -110,7 +110,7 @@ test('one server: what its owner wrote into its configuration counts only where 
   expect(told([server('a', '2.12.1', false)], objects, true).warnings).toEqual([alone, LATE]);
 });
 
-test('is told in one sentence, and each server in one', () => {
+test("summarizes the durability and each server in one sentence", () => {
   const servers = [server('a', '2.10.27'), server('b', '2.12.1')];
   const durability = { servers, buckets: [], replicas: 3, away: ['n2'], syncAlways: true, warnings: [] };
   expect(durabilityLine(durability)).toBe(

@@ -1,4 +1,4 @@
-// The faults of the memory network: what a simulation can do to messages, writes, watches and whole processes.
+// Fault injection in the memory network: messages, writes, watches and process crashes.
 import {
   ManualClock,
   type MemoryNetwork,
@@ -27,7 +27,7 @@ beforeEach(() => {
 });
 
 describe('messages', () => {
-  test('are dropped, delayed and doubled as asked, with sender, receiver and subject known', async () => {
+  test("are dropped, delayed or duplicated by a hook that receives the sender, receiver and subject", async () => {
     const asked: string[] = [];
     network.faults = {
       onMessage(from, to, subject) {
@@ -41,7 +41,7 @@ describe('messages', () => {
     expect(got).toEqual(['thrice@0', 'plain@0', 'thrice@5', 'thrice@10', 'late@20']);
   });
 
-  test('a lost answer is a TIMEOUT although the request was carried out', async () => {
+  test("a lost reply is a TIMEOUT although the request was handled", async () => {
     network.faults = {
       onMessage: (_from, _to, subject) => (subject.startsWith('_INBOX.') ? 'drop' : 'deliver'),
     };
@@ -52,7 +52,7 @@ describe('messages', () => {
     expect(await answer).toBe('TIMEOUT');
   });
 
-  test('a client without a connection hears nothing and says so', async () => {
+  test("a disconnected client receives nothing and reports its status", async () => {
     network.faults = { connected: (client) => client !== 'b' };
     const seen: string[] = [];
     b.onStatus((status) => seen.push(status));
@@ -66,14 +66,14 @@ describe('messages', () => {
     expect(seen).toEqual(['disconnected', 'connected']);
   });
 
-  test('a delivery under way to a client that loses its connection is lost', async () => {
+  test("a message in flight to a client that disconnects is lost", async () => {
     a.publish('x', text('1'));
     network.faults = { connected: (client) => client !== 'b' };
     await clock.advance(0);
     expect(got).toEqual([]);
   });
 
-  test('the same program runs the same way twice', async () => {
+  test("the same program is deterministic across runs", async () => {
     const run = async () => {
       const ticks = new ManualClock();
       const twin = memoryNetwork({ clock: ticks, random: seededRandom('same') });
@@ -100,7 +100,7 @@ describe('messages', () => {
     expect(await run()).toEqual(first);
   });
 
-  test('a busy program leaves room for the clock when asked to', async () => {
+  test("deliveriesPerTurn makes a busy program yield to the clock", async () => {
     const fair = memoryNetwork({ clock, random: seededRandom(1), deliveriesPerTurn: 10 });
     const bus = fair.bus('a');
     bus.subscribe('loop', (message) => bus.publish('loop', message.data));
@@ -125,7 +125,7 @@ describe('writes', () => {
     bucket = await network.store('a').bucket('t');
   });
 
-  test('lost on the way there or back look the same to the writer', async () => {
+  test("are UNSURE whether the request or the reply was lost", async () => {
     const fates = ['loseRequest', 'loseReply'] as const;
     let index = 0;
     network.faults = { onWrite: () => fates[index++] ?? 'ok' };
@@ -139,7 +139,7 @@ describe('writes', () => {
     expect((await bucket.get('stored'))?.revision).toBe(1);
   });
 
-  test('that are late enough are stored after their writer has given up, unless somebody was quicker', async () => {
+  test("that are delayed are stored after their writer times out, unless another write came first", async () => {
     network.faults = { onWrite: (client) => (client === 'a' ? { delayMs: 3_000 } : 'ok') };
     const late = codeOf(bucket.update('k', text('late'), 0));
     const beaten = codeOf(bucket.update('other', text('late'), 0));
@@ -152,7 +152,7 @@ describe('writes', () => {
     expect((await bucket.history('other')).length).toBe(1);
   });
 
-  test('are unsure at once when the connection goes while they are under way', async () => {
+  test("are UNSURE immediately if the connection is lost while they are in flight", async () => {
     network.faults = { onWrite: () => ({ delayMs: 10, replyDelayMs: 10 }) };
     const write = codeOf(bucket.update('k', text('1'), 0));
     await clock.advance(15);
@@ -161,7 +161,7 @@ describe('writes', () => {
     expect(await write).toBe('UNSURE');
   });
 
-  test('reads can be lost and late', async () => {
+  test("reads can be lost or delayed", async () => {
     network.faults = { onRead: (_client, _bucket, key) => (key === 'lost' ? 'lose' : { delayMs: 50 }) };
     const lost = codeOf(bucket.get('lost'));
     const late = bucket.get('late');
@@ -181,7 +181,7 @@ describe('watches', () => {
     return { seen, done };
   };
 
-  test('that break or lose their connection go on without a gap', async () => {
+  test("resume without a gap after a break or a lost connection", async () => {
     const bucket = await network.store('a').bucket('t');
     const writer = await network.store('w').bucket('t');
     let breaks = 0;
@@ -203,7 +203,7 @@ describe('watches', () => {
     expect(seen.slice(3)).toEqual(['put k@3 +10', 'put k@4 +10']);
   });
 
-  test('delayed entries hold back those behind them', async () => {
+  test("deliver entries in order when one is delayed", async () => {
     const bucket = await network.store('a').bucket('t');
     network.faults = { onWatch: (_client, _bucket, key) => (key === 'slow' ? { delayMs: 30 } : 'ok') };
     const { seen } = watching(bucket);
@@ -214,7 +214,7 @@ describe('watches', () => {
     expect(seen).toEqual(['current@0 +0', 'put slow@1 +30', 'put fast@2 +30']);
   });
 
-  test('cut off for longer than the history reaches say GONE', async () => {
+  test("fail with GONE after a disconnect that outlasts the history", async () => {
     const bucket = await network.store('a').bucket('t', { history: 2 });
     const writer = await network.store('w').bucket('t');
     const { seen, done } = watching(bucket);
@@ -231,7 +231,7 @@ describe('watches', () => {
   });
 });
 
-test('a process that crashes never runs again; one of the same name starts afresh', async () => {
+test("a crashed process never runs again, and a new one with the same name starts clean", async () => {
   const store = network.store('b');
   const bucket = await store.bucket('t');
   const settled: string[] = [];
@@ -253,14 +253,14 @@ test('a process that crashes never runs again; one of the same name starts afres
   expect(got).toEqual([]);
   network.faults = {};
   const again = await network.store('b').bucket('t');
-  // What was on its way arrived although its sender is dead.
+  // The write in flight was stored although its sender crashed.
   expect((await again.get('k'))?.revision).toBe(1);
   const bus = network.bus('b');
   bus.subscribe('y', (message) => message.respond(text('alive')));
   expect((await a.request('y', text(''), { timeoutMs: 50 })).data).toEqual(text('alive'));
 });
 
-test('a receiver that throws fails loudly, or is told to the trace, and harms no other', async () => {
+test("a handler that throws is logged to the trace and does not affect other handlers", async () => {
   const lines: unknown[] = [];
   const trace = { log: (...line: unknown[]) => lines.push(line), with: () => trace };
   const traced = memoryNetwork({ clock, random: seededRandom(1), trace });

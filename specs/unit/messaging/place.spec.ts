@@ -1,4 +1,4 @@
-// Where a watch goes on after its consumer was lost, and what it passes on of what the next one delivers.
+// The revision from which a watch resumes after it loses its consumer, and the events that it yields from the next one.
 
 import { Place } from '../../../messaging/nats/place.ts';
 import type { WatchEvent } from '../../../messaging/ports.ts';
@@ -13,17 +13,17 @@ const entry = (revision: number) =>
 const current = (revision: number): WatchEvent => ({ type: 'current', revision });
 const placeOf = (fromRevision?: number) => new Place({ name: 'b', options: { fromRevision } });
 
-test('what a server catches up with after it had nothing more is passed on', () => {
+test("yields the entries that a lagging server delivers after the watch became current", () => {
   const place = placeOf();
   expect(place.resume(stream(1, 9))).toEqual({ fromRevision: undefined });
   expect(place.pass(entry(5))).toBeDefined();
-  // The leader has 9; the server of the consumer has 5, and nothing more as far as it knows.
+  // The leader is at revision 9. The consumer's server is at 5, and knows of no later entries.
   expect(place.pass(current(9))).toBeDefined();
   for (const revision of [6, 9]) expect(place.pass(entry(revision))).toBeDefined();
   expect(place.resume(stream(1, 9))).toEqual({ fromRevision: 10 });
 });
 
-test('it goes on behind what was passed on, not behind what the bucket was said to have', () => {
+test("resumes after the last yielded revision, not after the bucket's last revision", () => {
   const place = placeOf(6);
   expect(place.resume(stream(1, 9))).toEqual({ fromRevision: 6 });
   expect(place.pass(current(9))).toBeDefined();
@@ -31,7 +31,7 @@ test('it goes on behind what was passed on, not behind what the bucket was said 
   expect([place.pass(entry(6)), place.pass(entry(6))]).toEqual([entry(6), undefined]);
 });
 
-test('a place that is kept no longer, or is of another bucket, is gone', () => {
+test("fails to resume if the revision is no longer retained or the bucket was re-created", () => {
   const place = placeOf(3);
   expect(() => place.resume(stream(5, 9))).toThrow('revision 3 of bucket "b" is no longer retained');
   const other = placeOf();

@@ -19,23 +19,23 @@ test.each([
   ['a leader is there', ['FOLLOWER', 'LEADER'], [true, false]],
   ['most are there, and none leads', ['FOLLOWER', 'FOLLOWER'], [false, true]],
   ['an election that nobody has won yet', ['FOLLOWER', 'CANDIDATE'], [false, true]],
-] as const)('%s', (_, states, expected) => {
+] as const)("detects a leader or the need for an election: %s", (_, states, expected) => {
   const members = states.map((state) => member(state));
   expect([isLed(members), isLeaderless(members)]).toEqual(expected);
 });
 
-test('servers that have nothing yet are left to elect their first leader', () => {
+test("a group with empty logs is left to elect its first leader", () => {
   const empty = member('FOLLOWER', { pindex: 0, pterm: 0 });
   expect(isLeaderless([empty, empty, empty])).toBe(false);
   expect(isLeaderless([empty, member('FOLLOWER')])).toBe(true);
 });
 
-test('one that was elected in an earlier term leads nobody', () => {
+test("a leader of an earlier term does not count as the leader", () => {
   const members = [member('LEADER', { term: 6 }), member('FOLLOWER')];
   expect([isLed(members), isLeaderless(members)]).toEqual([false, true]);
 });
 
-test('an election is left alone once it is under way, unless he who stands cannot win', () => {
+test("an election in progress is not restarted, unless its candidate cannot win", () => {
   const waiting = member('FOLLOWER', { leader: 'S3cccccc' });
   const asked = member('FOLLOWER');
   expect(isStuck([waiting, waiting])).toBe(true);
@@ -55,20 +55,20 @@ test.each([
   ['1.01s', false],
   ['1m2s', false],
   [undefined, false],
-])('a leader that another one has heard %s ago lives: %s', (ago, expected) => {
+])("a leader whose last contact was %s ago is active: %s", (ago, expected) => {
   const peers = { S3cccccc: { last_seen: ago }, S2bbbbbb: { last_seen: '1ms' } };
   expect(isHeard([member('FOLLOWER', { leader: 'S3cccccc', peers })])).toBe(expected);
   expect(isHeard([member('FOLLOWER', { peers })])).toBe(false);
 });
 
-test('the answer of a server holds what it is in the group that was asked about', () => {
+test("parses a server's state in the queried group from its RAFTZ reply", () => {
   const answer = { server: { name: 's1' }, data: { ACCOUNT: { 'S-R3F-x': member('FOLLOWER') } } };
   expect(membersIn(answer)).toEqual([{ ...member('FOLLOWER'), server: answer.server }]);
   expect(membersIn({ data: {} })).toEqual([]);
   expect(membersIn(undefined)).toEqual([]);
 });
 
-test('the call is in the name of who knows most, for the term that follows, and lacks its last entry', () => {
+test("the vote request names the most up-to-date member and the next term, and omits the last entry", () => {
   const ahead = member('FOLLOWER', { id: 'S2bbbbbb', pterm: 6, pindex: 9 });
   const newest = member('FOLLOWER', { id: 'S3cccccc', pterm: 7, pindex: 8 });
   const inTerm = member('CANDIDATE', { term: 2 ** 40, pterm: 7, pindex: 7 });

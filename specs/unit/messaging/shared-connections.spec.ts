@@ -1,4 +1,4 @@
-// Connections that several share for a short time: none may stay open when they are closed.
+// A short-lived pool of shared connections. None may stay open after the pool is closed.
 import { SharedConnections } from '../../../messaging/nats/shared-connections.ts';
 
 function scene() {
@@ -14,7 +14,7 @@ function scene() {
   return { asked, closed, shared };
 }
 
-test('a place is connected to once for all, and anew when that failed or is closed', async () => {
+test("shares one connection per address, and reconnects after a failure or a close", async () => {
   const { asked, closed, shared } = scene();
   const both = [shared.get('a'), shared.get('a')];
   asked[0]!.done(false);
@@ -29,7 +29,7 @@ test('a place is connected to once for all, and anew when that failed or is clos
   expect(asked).toHaveLength(3);
 });
 
-test('one that opens after all were closed is closed, too', async () => {
+test("closes a connection that opens after the pool was closed", async () => {
   const { asked, closed, shared } = scene();
   const late = shared.get('a');
   shared.close();
@@ -38,7 +38,7 @@ test('one that opens after all were closed is closed, too', async () => {
   expect(closed).toEqual(['a 1']);
 });
 
-test('one that fails after all were closed does not have its successor forgotten', async () => {
+test("a connection that fails after the pool was closed does not evict its replacement", async () => {
   const { asked, closed, shared } = scene();
   const late = shared.get('a');
   shared.close();

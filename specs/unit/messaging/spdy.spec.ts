@@ -1,4 +1,4 @@
-// SPDY as both sides read and write it: whatever comes, wherever it is cut.
+// SPDY framing, headers and streams on both sides of a connection, with invalid and arbitrarily split input.
 
 import { Duplex, PassThrough } from 'node:stream';
 import { constants, createDeflate, type Deflate } from 'node:zlib';
@@ -22,7 +22,7 @@ const reply = (stream: number) => {
   return controlFrame(CONTROL.synReply, body);
 };
 
-/** Both ends of a socket in memory. */
+/** An in-memory socket and the two streams behind it. */
 function sockets() {
   const [up, down] = [new PassThrough(), new PassThrough()];
   const near = Duplex.from({ readable: down, writable: up });
@@ -35,7 +35,7 @@ async function all(source: AsyncIterable<Uint8Array>): Promise<string> {
   return Buffer.concat(pieces).toString();
 }
 
-test('frames are found wherever the bytes are cut', () => {
+test("parses frames that are split at any byte", () => {
   const bytes = Buffer.concat([
     reply(1),
     dataFrame(1, Buffer.from('hello'), false),
@@ -53,7 +53,7 @@ test('frames are found wherever the bytes are cut', () => {
   }
 });
 
-test('headers go as a stored block that any inflater reads', () => {
+test("encodes headers as a stored deflate block that any inflater can read", () => {
   const frame = openFrame(1, new HeaderWriter().block({ streamtype: 'error' }));
   // SPDY's well-known first six bytes, then a stored block of 27 bytes.
   expect(frame.subarray(18, 29).toString('hex')).toBe('78bbe3c6a7c2001b00e4ff');
@@ -61,7 +61,7 @@ test('headers go as a stored block that any inflater reads', () => {
   expect(frame.subarray(56).toString('hex')).toBe('000000ffff');
 });
 
-test('rubbish is an error and nothing else', () => {
+test("random bytes cause no error other than SpdyError", () => {
   const rubbish = fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 });
   fc.assert(
     fc.property(rubbish, (pieces) => {
@@ -75,7 +75,7 @@ test('rubbish is an error and nothing else', () => {
   );
 });
 
-test('rubbish ends the connection with its streams', async () => {
+test("invalid data closes the connection and its streams", async () => {
   const { near, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const stream = connection.open({ streamtype: 'stdout' });
@@ -85,12 +85,12 @@ test('rubbish ends the connection with its streams', async () => {
   await stream.write(Buffer.from('nobody takes this'));
 });
 
-test('a control frame that claims to be huge is not waited for', () => {
+test("rejects an oversized control frame without waiting for its body", () => {
   const head = Buffer.from([0x80, 3, 0, 2, 0, 0xff, 0xff, 0xff]);
   expect(() => new FrameReader().take(head)).toThrow(SpdyError);
 });
 
-test('nothing is written before the other side has taken the stream', async () => {
+test("sends no data before the peer has accepted the stream", async () => {
   const { near, up, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const sent: Buffer[] = [];
@@ -109,7 +109,7 @@ test('nothing is written before the other side has taken the stream', async () =
   connection.close();
 });
 
-test('a ping comes back', async () => {
+test("echoes a ping", async () => {
   const { near, up, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const answered = new Promise((resolve) => up.once('data', resolve));
@@ -119,7 +119,7 @@ test('a ping comes back', async () => {
   connection.close();
 });
 
-test('what is not read stops the socket, and reading lets it go on', async () => {
+test("pauses the socket while data is unread, and resumes it when the data is read", async () => {
   const { near, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const stream = connection.open({ streamtype: 'stdout' });
@@ -131,7 +131,7 @@ test('what is not read stops the socket, and reading lets it go on', async () =>
   connection.close();
 });
 
-/** Headers as other clients send them: compressed, in one stream. */
+/** Compresses header blocks in one deflate stream, as other clients do. */
 class Compressor {
   private readonly deflate: Deflate = createDeflate({ dictionary: DICTIONARY });
   private out: Buffer[] = [];
@@ -140,7 +140,7 @@ class Compressor {
     this.deflate.on('data', (piece: Buffer) => this.out.push(piece));
   }
 
-  /** Without zlib's head, that of the stored block, and the flush. */
+  /** Strips the zlib header, the stored block's header and the flush marker before compressing. */
   block(headers: SpdyHeaders): Promise<Buffer> {
     return this.compress(new HeaderWriter().block(headers).subarray(6 + 5, -5));
   }
@@ -152,7 +152,7 @@ class Compressor {
   }
 }
 
-test('compressed headers are read, each with what came before it as its dictionary', async () => {
+test("decodes compressed header blocks, using the earlier blocks as the dictionary", async () => {
   const compressor = new Compressor();
   const reader = new HeaderReader();
   for (let round = 0; round < 1_000; round += 1) {
@@ -163,13 +163,13 @@ test('compressed headers are read, each with what came before it as its dictiona
   }
 });
 
-test('headers that inflate to very much are not inflated', async () => {
+test("rejects a header block that inflates beyond the size limit", async () => {
   const bomb = await new Compressor().compress(Buffer.alloc(10_000_000));
   expect(bomb.length).toBeLessThan(20_000);
   expect(() => new HeaderReader().read(bomb)).toThrow(SpdyError);
 });
 
-test('rubbish for headers is an error and nothing else', () => {
+test("random header bytes cause no error other than SpdyError", () => {
   const head = new HeaderWriter().block({}).subarray(0, 6);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, isBegun) => {
@@ -182,7 +182,7 @@ test('rubbish for headers is an error and nothing else', () => {
   );
 });
 
-/** Both sides of a connection, and what the server's has taken. */
+/** A connected client and server, and the streams that the server has accepted. */
 function pair() {
   const [up, down] = [new PassThrough(), new PassThrough()];
   const taken: { stream: SpdyStream; headers: SpdyHeaders }[] = [];
@@ -194,7 +194,7 @@ function pair() {
   return { client, server, taken, up };
 }
 
-test('a client and a server talk in as many streams as they like, and each may end one', async () => {
+test("a client and a server exchange data on several streams, which end or reset independently", async () => {
   const { client, server, taken } = pair();
   const streams = ['a', 'b'].map((streamtype) => client.open({ streamtype }));
   await Promise.all(streams.map((stream) => stream.write(Buffer.from(`to ${stream.id}`))));
@@ -219,13 +219,13 @@ test.each([
   ['an even number', openFrame(2, new HeaderWriter().block({}))],
   ['no headers', openFrame(1, Buffer.alloc(0))],
   ['a number that was used', Buffer.concat([1, 1].map((id) => openFrame(id, new HeaderWriter().block({}))))],
-])('a stream with %s ends the connection', async (_, bytes) => {
+])("a stream with %s closes the connection", async (_, bytes) => {
   const { server, up } = pair();
   up.write(bytes);
   expect(await server.closed).toBeInstanceOf(SpdyError);
 });
 
-test('a server answers the pings of its client, not those that come back to it', async () => {
+test("a server echoes its client's pings, but not the replies to its own", async () => {
   const { near, up, down } = sockets();
   const server = new SpdyConnection(near, Buffer.alloc(0), () => {});
   const sent: Buffer[] = [];

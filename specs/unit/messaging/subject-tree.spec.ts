@@ -7,7 +7,7 @@ const pattern = fc
   .tuple(fc.array(fc.oneof(token, fc.constant('*')), { minLength: 1, maxLength: 4 }), fc.boolean())
   .map(([tokens, open]) => [...tokens, ...(open ? ['>'] : [])].join('.'));
 
-/** The rule in other words: a regular expression. */
+/** A reference implementation of subject matching, as a regular expression. */
 function matches(wanted: string, given: string): boolean {
   const source = wanted.replace(/\./g, '\\.').replace(/\*/g, '[^.]+').replace(/>$/, '.+');
   return new RegExp(`^${source}$`).test(given);
@@ -38,7 +38,7 @@ describe('subject tree', () => {
     );
   });
 
-  test('covers says the same of one pattern', () => {
+  test("matching a single pattern agrees with the reference implementation", () => {
     fc.assert(
       fc.property(pattern, subject, (wanted, given) => {
         expect(covers(wanted, given)).toBe(matches(wanted, given));

@@ -1,8 +1,8 @@
-// The machine's own time where it must not keep the process alive.
+// The system clock in background mode, in which its timers must not keep the process alive.
 import { performance } from 'node:perf_hooks';
 import { systemClock } from '../../../messaging/system/index.ts';
 
-test('in the background what is due at once does not wait until something else happens', async () => {
+test("a background timer with no delay fires without waiting for another event", async () => {
   const clock = systemClock({ background: true });
   // This timer is the only other event that could wake the event loop.
   const other = setTimeout(() => {}, 2_000);
@@ -10,6 +10,6 @@ test('in the background what is due at once does not wait until something else h
   const before = performance.eventLoopUtilization();
   await new Promise<void>((resolve) => clock.after(0, resolve));
   clearTimeout(other);
-  // Counts only the time that the loop slept, which a busy machine does not stretch as it does elapsed time.
+  // Measures only the loop's idle time, which, unlike elapsed time, does not grow on a busy machine.
   expect(performance.eventLoopUtilization(before).idle).toBeLessThan(400);
 });

@@ -2,7 +2,7 @@ import { createUser, fromPublic } from '@nats-io/jwt';
 import { newUser } from '../../../messaging/nats/trust.ts';
 import { isPair, privateKeyOf, signedText } from '../../../messaging/nats/user-key.ts';
 
-test('what is signed is what NATS checks, and no other key passes for it', () => {
+test("a signature verifies with the NKeys library, and only the matching public key pairs with the key", () => {
   const { publicKey, seed } = newUser();
   const key = privateKeyOf(seed);
   expect([isPair(key, publicKey), isPair(key, createUser().getPublicKey())]).toEqual([true, false]);
@@ -11,6 +11,6 @@ test('what is signed is what NATS checks, and no other key passes for it', () =>
   expect(fromPublic(publicKey).verify(Buffer.from('other'), signature)).toBe(false);
 });
 
-test.each(['', 'SU', 'no seed at all'])('%j is no seed', (text) => {
+test.each(['', 'SU', 'no seed at all'])("rejects the invalid seed %j", (text) => {
   expect(() => privateKeyOf(text)).toThrow();
 });

@@ -1,4 +1,4 @@
-// The brake at work: many nodes that vanish at once are a fault of the network rather than so many dead machines.
+// The eviction rate limiter. When many nodes fail at once, the likely cause is the network and not the machines.
 import { BeatingWorld } from '../../support/beating-world.ts';
 
 const LOST = 48;
@@ -6,7 +6,7 @@ const names = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, index) => `n${from + index}`);
 
 test.each([1, 2])(
-  'pods are let go of one node every ten seconds, however many hosts there are (%i)',
+  "evicts one node every ten seconds, regardless of the number of hosts (%i)",
   async (hosts) => {
     const world = await BeatingWorld.start(8, { hosts });
     world.lose('n1', 'n2', 'n3');
@@ -21,7 +21,7 @@ test.each([1, 2])(
   },
 );
 
-test('most of a small zone is not believed to be dead, and what was begun before goes on', async () => {
+test("starts no new evictions when most of a small zone is unhealthy, but continues earlier ones", async () => {
   const world = await BeatingWorld.start(8);
   world.lose('n1');
   await world.pass(LOST);
@@ -34,7 +34,7 @@ test('most of a small zone is not believed to be dead, and what was begun before
   }
 });
 
-test('when all nodes are silent it is the hosts that are deaf: nobody has to leave', async () => {
+test("stops all evictions when every node is unreachable, since the hosts are probably partitioned", async () => {
   const world = await BeatingWorld.start(4);
   await world.runs('web', 'n1');
   world.lose('n1');
@@ -47,7 +47,7 @@ test('when all nodes are silent it is the hosts that are deaf: nobody has to lea
   expect((await world.pod('web')).metadata.deletionTimestamp).toBeUndefined();
 });
 
-test('nodes that come back all together are given time to do so', async () => {
+test("evicts no node while the nodes recover one by one from a full outage", async () => {
   const world = await BeatingWorld.start(4);
   world.lose(...names(1, 4));
   await world.pass(LOST);
@@ -58,7 +58,7 @@ test('nodes that come back all together are given time to do so', async () => {
   }
 });
 
-test('a zone that is dark beside one that is well is believed, at the usual pace', async () => {
+test("evicts a fully unhealthy zone at the normal rate if another zone is healthy", async () => {
   const labels = (index: number) => ({ 'topology.kubernetes.io/zone': index <= 3 ? 'a' : 'b' });
   const world = await BeatingWorld.start(6, { labels });
   world.lose(...names(1, 3));

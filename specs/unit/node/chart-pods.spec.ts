@@ -1,4 +1,4 @@
-// What the pods of public charts expect of a simulated node.
+// Pod features that public Helm charts need from a simulated node.
 import { startCluster } from '../../../library/cluster.ts';
 
 test('a non-root pod with a pinned image and the machine ID runs as scripted', async () => {

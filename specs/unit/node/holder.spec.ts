@@ -1,5 +1,5 @@
-// Who holds a node's name: the first machine, until it is not heard any more; what users are told of it; and that an
-// epoch only grows.
+// Which machine holds a node name: the first one, until its heartbeats stop. Also covers the resulting Events and that
+// the epoch only increases.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { nodeActor } from '../../../actors/node/actor.ts';
 import { CONTEST_MS, isContested } from '../../../actors/node/holder.ts';
@@ -39,7 +39,7 @@ const notes = (step: Step) =>
   step.effects.filter(({ type }) => type === 'note').map(({ params }) => params as any);
 const answer = (step: Step, event: object) => Node.answer!(event as never, {} as never, step.context);
 
-test('the first machine that asks is the node, and nothing is to be told of that', () => {
+test("grants the name to the first machine, without an Event", () => {
   const first = walk([claim('1', 1_000)]);
   expect(held(first)).toMatchObject({
     holder: { machine: '1', boot: 'b1', address: '10.0.0.1' },
@@ -50,14 +50,14 @@ test('the first machine that asks is the node, and nothing is to be told of that
   expect(walk([claim('1', 9_000)], first).changed).toBe(false);
 });
 
-test('two that ask at once do not take the name from each other: the first has ten seconds to be ready', () => {
+test("gives the first machine ten seconds to become ready before another can take the name", () => {
   const first = walk([claim('1', 1_000)]);
   expect(answer(walk([claim('2', 11_000)], first), claim('2', 11_000))).toMatchObject({ granted: false });
   const idle = walk([claim('2', 11_001)], first);
   expect(answer(idle, claim('2', 11_001))).toEqual({ granted: true, epoch: 11_001 });
 });
 
-test('who is granted the name is told so with the very claim', async () => {
+test("returns the grant in the reply to the first claim", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } };
@@ -70,7 +70,7 @@ test('who is granted the name is told so with the very claim', async () => {
   expect(decode(data)).toEqual({ granted: true, epoch: expect.any(Number) });
 });
 
-test('another machine is refused while the node is heard, and that is told once', () => {
+test("refuses another machine while the holder sends heartbeats, and records one Event", () => {
   const asked = walk([claim('2', 5_000)], ready());
   expect(held(asked)).toMatchObject({ holder: { machine: '1' }, epoch: 1_000, contested: { machine: '2' } });
   expect(answer(asked, claim('2', 5_000))).toEqual({ granted: false, holder: '10.0.0.1' });
@@ -89,7 +89,7 @@ test('another machine is refused while the node is heard, and that is told once'
   expect(isContested(held(asked), 5_001 + CONTEST_MS)).toBe(false);
 });
 
-test('when the former is silent another machine gets the name, with a higher epoch', () => {
+test("grants the name to another machine with a higher epoch after the holder's heartbeats stop", () => {
   const taken = walk([claim('2', 70_000)], silent());
   expect(held(taken)).toMatchObject({ holder: { machine: '2' }, epoch: 70_000 });
   expect(taken.value).toBe('silent');
@@ -99,11 +99,11 @@ test('when the former is silent another machine gets the name, with a higher epo
       'Node n1 was replaced by another machine at 10.0.0.2; the previous one at 10.0.0.1 stopped sending heartbeats',
   });
   expect(answer(taken, claim('1', 70_000))).toEqual({ granted: false, holder: '10.0.0.2' });
-  // A host whose clock is behind does not make it smaller.
+  // A host with a slow clock does not lower the epoch.
   expect(held(walk([claim('3', 500)], taken)).epoch).toBe(70_001);
 });
 
-test('the same machine after it has booted is another holder, and is told as rebooted', () => {
+test("treats a rebooted machine as a new holder, and records a Rebooted Event", () => {
   expect(answer(ready(), claim('1', 5_000, 'b2'))).toEqual({ granted: false, holder: '10.0.0.1' });
   const booted = walk([claim('1', 70_000, 'b2')], silent());
   expect(held(booted)).toMatchObject({ holder: { machine: '1', boot: 'b2' }, epoch: 70_000 });
@@ -114,7 +114,7 @@ test('the same machine after it has booted is another holder, and is told as reb
   });
 });
 
-test('a node that no machine has claimed yet is the first one’s, ready or not', () => {
+test("grants an unclaimed node to the first machine, even if the node is already ready", () => {
   const old = walk([described, cidr]);
   expect(old.value).toBe('ready');
   expect(held(walk([claim('1', 5_000)], old))).toMatchObject({ holder: { machine: '1' }, epoch: 5_000 });

@@ -1,4 +1,5 @@
-// Silence of a node, as its host hears it: only silence that was listened to counts, and only a heartbeat ends it.
+// Heartbeat monitoring on a host. Only the time during which the host was listening counts towards the timeout, and
+// only a heartbeat resets it.
 import { encode } from '../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
@@ -31,7 +32,7 @@ async function started() {
   return { world, host, beatFor, ready, told };
 }
 
-test('a node that falls silent is unknown after 40 s, and ready again with its next heartbeat', async () => {
+test("a node becomes Unknown after 40 s without heartbeats, and Ready with the next one", async () => {
   const { world, beatFor, ready } = await started();
   await beatFor(50_000);
   expect(await ready()).toBe('True');
@@ -41,7 +42,7 @@ test('a node that falls silent is unknown after 40 s, and ready again with its n
   expect(await ready()).toBe('True');
 });
 
-test('Events of the node tell when it is not ready, and when it is again', async () => {
+test("records NodeNotReady and NodeReady Events", async () => {
   const { world, beatFor, told } = await started();
   const event = (reason: string, count: number) => ({
     type: 'Normal',
@@ -59,7 +60,7 @@ test('Events of the node tell when it is not ready, and when it is again', async
   expect(await told()).toEqual([event('NodeNotReady', 2), event('NodeReady', 3)]);
 });
 
-test('a silent node is not taken for alive by a host that has just begun to listen', async () => {
+test("a restarted host does not mark a node without heartbeats as Ready", async () => {
   const { world, host, ready } = await started();
   await world.clock.advance(45_000);
   expect(await ready()).toBe('Unknown');
@@ -69,7 +70,7 @@ test('a silent node is not taken for alive by a host that has just begun to list
   expect(await ready()).toBe('Unknown');
 });
 
-test('a host that was cut off does not take its own deafness for the silence of the nodes', async () => {
+test("a host does not count its own partition as missed heartbeats", async () => {
   const { world, beatFor, ready } = await started();
   await beatFor(5_000);
   world.network.faults = { connected: (client) => client !== 'h1' };
@@ -83,7 +84,7 @@ test('a host that was cut off does not take its own deafness for the silence of 
   expect(await ready()).toBe('Unknown');
 });
 
-test('a heartbeat is of the node that its subject names, whatever it carries', async () => {
+test("attributes a heartbeat to the node in its subject, not in its body", async () => {
   const { world, ready } = await started();
   const bus = world.network.bus('stranger');
   for (let passed = 0; passed < 45; passed += 1) {

@@ -1,5 +1,5 @@
-// The Node's chart as a graph: every state can be reached and deleted; and what each event makes of conditions, taints
-// and the brake.
+// The Node state machine as a graph: every state is reachable and deletable. Also covers how events change conditions,
+// taints and evictions.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { type NodeContext, nodeMachine } from '../../../actors/node/machine.ts';
 import { nodeStatus } from '../../../actors/node/status.ts';
@@ -43,7 +43,7 @@ const taints = (step: Step) =>
     ({ key, effect }) => `${key.replace('node.kubernetes.io/', '')}:${effect}`,
   );
 
-test('a node is labelled with where its CSI drivers say that it is, if it may be and is not already', () => {
+test("adds valid, permitted CSI topology labels without overwriting existing labels", () => {
   const labels = { 'example.com/rack': '1' };
   const created = { ...object, metadata: { ...object.metadata, labels } };
   const topology = {
@@ -64,12 +64,12 @@ test('a node is labelled with where its CSI drivers say that it is, if it may be
   });
 });
 
-test('the ways name every state of the chart', () => {
+test("the test paths cover every state of the machine", () => {
   expect(Object.keys(WAYS).sort()).toEqual(Object.keys(nodeMachine.states).sort());
 });
 
 test.each(Object.entries(WAYS))(
-  '%s can be reached, and comes to its end when it is deleted',
+  "%s is reachable and can be deleted",
   (state, events) => {
     const there = walk(events);
     expect(there.value).toBe(state);
@@ -77,14 +77,14 @@ test.each(Object.entries(WAYS))(
   },
 );
 
-test('a new node is not ready before its agent says so', () => {
+test("a new node has the not-ready taint until its agent reports Ready and it has a pod CIDR", () => {
   expect(taints(walk([{ type: 'object.created', at: 1 }]))).toEqual(['not-ready:NoSchedule']);
   expect(taints(walk([described('True')]))).toEqual(['not-ready:NoSchedule']);
   expect(taints(walk(WAYS.ready!))).toEqual([]);
   expect(taints(walk([described('False'), cidr]))).toEqual(['not-ready:NoSchedule']);
 });
 
-test('silence makes unknown what only the agent could say', () => {
+test("sets the agent's conditions to Unknown when heartbeats stop", () => {
   const status = nodeStatus(walk(WAYS.silent!)) as { conditions: any[] };
   expect(status.conditions.map(({ type, status: value }) => `${type}:${value}`)).toEqual([
     'MemoryPressure:Unknown',
@@ -95,7 +95,7 @@ test('silence makes unknown what only the agent could say', () => {
   expect(status.conditions[3]).toMatchObject({ lastTransitionTime: '1970-01-01T00:01:00Z' });
 });
 
-test('the brake is let go of and taken back; what has come back is not let go of', () => {
+test("node.evict adds NoExecute, node.spare removes it, and a recovered node is not evicted", () => {
   const lost = walk([...WAYS.silent!, evict]);
   expect(taints(lost)).toEqual(['unreachable:NoSchedule', 'unreachable:NoExecute']);
   expect((lost.context as NodeContext).evictedAt).toBe(70_000);
@@ -111,7 +111,7 @@ test('the brake is let go of and taken back; what has come back is not let go of
   expect(stepper.step(walk(WAYS.ready!), evict as never).changed).toBe(false);
 });
 
-test('a node that is heard and not ready can be let go of as well, and one lost meanwhile is so under another name', () => {
+test("evicts a NotReady node too, and switches its taints to unreachable when heartbeats stop", () => {
   const unready = walk([...WAYS.ready!, described('False', 5_000), evict]);
   expect(taints(unready)).toEqual(['not-ready:NoSchedule', 'not-ready:NoExecute']);
   expect(taints(stepper.step(unready, silent as never))).toEqual([
@@ -121,7 +121,7 @@ test('a node that is heard and not ready can be let go of as well, and one lost 
   expect(taints(stepper.step(unready, described('True', 9_000) as never))).toEqual([]);
 });
 
-test('what users do to taints does not touch those that the conditions ask for', () => {
+test("restores condition taints after a user replaces the taints", () => {
   const lost = walk(WAYS.silent!);
   const mine = { key: 'mine', effect: 'NoSchedule' };
   const edited = {

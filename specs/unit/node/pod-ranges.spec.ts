@@ -1,10 +1,10 @@
-// Whose a range of pod addresses is when Node objects are deleted: no address is used twice, by whatever still runs.
+// Pod CIDR allocation when Nodes are deleted. A CIDR is not reused while pods may still have addresses in it.
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { MachineOf } from '../../support/machines.ts';
 
-/** Where pods of the agents here say that they are. */
+/** The CIDR that contains the pod IP that fake agents report. */
 const FIRST = '10.244.0.0/24';
-/** All others. */
+/** The rest of the pod network. */
 const OTHERS = [1, 2, 4, 8, 16, 32, 64, 128].map((part) => `10.244.${part}.0/${24 - Math.log2(part)}`);
 
 async function started() {
@@ -17,7 +17,7 @@ async function started() {
   return { world, client, until, rangeOf };
 }
 
-test('a node that joins does not get the range of one that was just deleted', async () => {
+test("a joining node does not get the CIDR of a just-deleted node", async () => {
   const { world, client, until, rangeOf } = await started();
   for (const name of ['n1', 'n2']) await world.agent(name);
   expect(await rangeOf('n1')).toBe(FIRST);
@@ -26,7 +26,7 @@ test('a node that joins does not get the range of one that was just deleted', as
   expect(await rangeOf('n3')).toBe('10.244.2.0/24');
 });
 
-test('where no other is left it gets it as soon as the pods there are gone', async () => {
+test("reuses a deleted node's CIDR, if no other is free, once its pods are deleted", async () => {
   const { world, client, until, rangeOf } = await started();
   await world.agent('n1');
   await until(client.create(podNamed('web', { nodeName: 'n1' })));
@@ -40,7 +40,7 @@ test('where no other is left it gets it as soon as the pods there are gone', asy
   expect(await rangeOf('n2')).toBe(FIRST);
 });
 
-test('a machine whose Node object was deleted comes back with the range that it had', async () => {
+test("a machine whose Node was deleted registers again with the same CIDR", async () => {
   const { world, client, until, rangeOf } = await started();
   await world.agent('n0');
   const machine = new MachineOf(world, 'a');
@@ -54,7 +54,7 @@ test('a machine whose Node object was deleted comes back with the range that it 
   await machine.agent!.stop({ leavePods: false });
 });
 
-test('nodes that join together on a slow store get one range each, with one write each', async () => {
+test("nodes that join together on a slow store get one CIDR each, with one write each", async () => {
   const { world, rangeOf } = await started();
   let writes = 0;
   world.network.faults = {

@@ -1,4 +1,4 @@
-// The taints that follow a node's conditions, beside those that users have put there.
+// The taints that are derived from a node's conditions, next to user-defined taints.
 import { withTaints } from '../../../actors/node/taints.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
@@ -13,7 +13,7 @@ const node = (spec: object = {}): KubeObject => ({
 const ready = (status: string) => [{ type: 'Ready', status }];
 const taintsOf = (object: KubeObject) => (object.spec as { taints?: object[] }).taints;
 
-test('a node that is well has no taints of ours, and is not touched', () => {
+test("leaves a healthy node unchanged", () => {
   const well = node({ taints: [{ key: 'mine', effect: 'NoExecute' }] });
   expect(withTaints(well, ready('True'), false, AT)).toBe(well);
   expect(taintsOf(withTaints(node(), ready('True'), false, AT))).toBeUndefined();
@@ -22,7 +22,7 @@ test('a node that is well has no taints of ours, and is not touched', () => {
 test.each([
   ['False', 'node.kubernetes.io/not-ready'],
   ['Unknown', 'node.kubernetes.io/unreachable'],
-])('Ready %s: %s, and NoExecute when its pods are let go', (status, key) => {
+])("Ready=%s adds %s as NoSchedule, and as NoExecute once eviction starts", (status, key) => {
   const held = withTaints(node(), ready(status), false, AT);
   expect(taintsOf(held)).toEqual([{ key, effect: 'NoSchedule', timeAdded }]);
   const later = withTaints(held, ready(status), true, AT + 60_000);
@@ -33,7 +33,7 @@ test.each([
   expect(taintsOf(withTaints(later, ready('True'), false, AT))).toBeUndefined();
 });
 
-test('a node of which nothing is known is not ready', () => {
+test("a node without conditions gets the not-ready taint", () => {
   expect(taintsOf(withTaints(node(), [], false, AT))).toEqual([
     { key: 'node.kubernetes.io/not-ready', effect: 'NoSchedule', timeAdded },
   ]);
@@ -44,7 +44,7 @@ test.each([
   ['DiskPressure', 'disk-pressure'],
   ['PIDPressure', 'pid-pressure'],
   ['NetworkUnavailable', 'network-unavailable'],
-])('%s keeps pods away while it is True', (type, name) => {
+])("%s adds a NoSchedule taint while it is True", (type, name) => {
   const conditions = (status: string) => [...ready('True'), { type, status }];
   const pressed = withTaints(node(), conditions('True'), false, AT);
   expect(taintsOf(pressed)).toEqual([{ key: `node.kubernetes.io/${name}`, effect: 'NoSchedule', timeAdded }]);
@@ -53,7 +53,7 @@ test.each([
   }
 });
 
-test('a cordoned node says so by a taint, and what users have put there stays in its place', () => {
+test("taints a cordoned node as unschedulable, and keeps user-defined taints", () => {
   const mine = { key: 'gpu', value: 'yes', effect: 'NoSchedule' };
   const cordoned = withTaints(node({ unschedulable: true, taints: [mine] }), ready('True'), false, AT);
   expect(taintsOf(cordoned)).toEqual([

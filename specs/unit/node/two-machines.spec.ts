@@ -1,5 +1,5 @@
-// Two live machines that are given one node name, on one host and the manual clock: which of them is the node, whom the
-// actors listen to, and what the other does with its pods.
+// Two running machines with the same node name, on one host and the manual clock: which one holds the name, whose
+// messages the actors accept, and what the other does with its pods.
 import { encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -33,7 +33,7 @@ async function started() {
   return { world, client, first, second, cut, reasons };
 }
 
-test('the later one is refused while the first is heard: it runs nothing, says nothing, and users are told', async () => {
+test("refuses a second machine while the first sends heartbeats, and records NodeNameConflict", async () => {
   const { world, client, first, second, reasons } = await started();
   await second.start('n1');
   await world.clock.advance(120_000);
@@ -48,13 +48,13 @@ test('the later one is refused while the first is heard: it runs nothing, says n
   expect(await second.running()).toEqual([]);
 });
 
-test('the later one is the node once the first is cut off; that one ends its pods when it is back', async () => {
+test("the second machine takes over during a partition, and the first stops its pods after reconnecting", async () => {
   const { world, client, first, second, cut, reasons } = await started();
   cut(first.client);
   await second.start('n1');
   await world.clock.until(second.agent!.ready);
   await world.clock.advance(10_000);
-  // Cut off, the first one cannot know.
+  // The partitioned machine cannot know that it was replaced.
   expect(await first.running()).toEqual(['web']);
   expect(await second.running()).toEqual(['web']);
   expect(await reasons()).toContain('NodeReplaced');
@@ -67,13 +67,13 @@ test('the later one is the node once the first is cut off; that one ends its pod
   expect(status).toMatchObject({ addresses: [{ address: '192.0.2.2' }] });
   const pod = await world.clock.until(client.get('pods', 'web'));
   expect(pod.status).toMatchObject({ phase: 'Running', hostIP: '192.0.2.2' });
-  // It goes on asking, and is the node again when the other is gone.
+  // The first machine keeps claiming the name, and gets it back when the second stops.
   await second.agent!.stop({ leavePods: true });
   await world.clock.advance(60_000);
   expect(await first.running()).toEqual(['web']);
 });
 
-test('its agent started again is the same machine at once, and nothing of its pods is touched', async () => {
+test("a restarted agent reclaims the name immediately and keeps its containers", async () => {
   const { world, first, reasons } = await started();
   const [before] = await first.runtime.listContainers();
   await first.agent!.stop({ leavePods: true });
@@ -84,7 +84,7 @@ test('its agent started again is the same machine at once, and nothing of its po
   expect(await reasons()).not.toContain('NodeNameConflict');
 });
 
-test('the machine after a boot waits no longer than for the silence of a name that is asked for', async () => {
+test("a rebooted machine reclaims its name after the shorter timeout for contested names", async () => {
   const { world, first, reasons } = await started();
   await first.agent!.stop({ leavePods: true });
   await first.start('n1', { identity: { boot: 'second' } });
@@ -95,7 +95,7 @@ test('the machine after a boot waits no longer than for the silence of a name th
 test.each([
   ['says a lower epoch', { [HEADER.epoch]: '1' }],
   ['says none', {}],
-])('who %s is not listened to, whatever it says of a pod', async (_, headers) => {
+])("rejects a pod report from a sender that %s", async (_, headers) => {
   const { world, client } = await started();
   const { metadata } = await world.clock.until(client.get('pods', 'web'));
   const id = { plural: 'pods', namespace: 'default', name: 'web' };
@@ -119,7 +119,7 @@ test.each([
   expect((await world.clock.until(client.get('pods', 'web'))).status).toMatchObject({ phase: 'Running' });
 });
 
-test('a Node that is deleted under its agent comes back as a new one, without the pods of the old', async () => {
+test("a Node that is deleted while its agent runs is recreated without its old pods", async () => {
   const { world, client, first } = await started();
   const before = await world.clock.until(client.get('nodes', 'n1'));
   await world.clock.until(client.delete('nodes', 'n1'));
@@ -136,7 +136,7 @@ test('a Node that is deleted under its agent comes back as a new one, without th
   expect(await first.running()).toEqual(['next']);
 });
 
-test('one without pods comes back at once, with a range that pods get their addresses of', async () => {
+test("a deleted Node without pods is recreated immediately, and new pods get IPs from its CIDR", async () => {
   const { world, client, first } = await started();
   await world.clock.until(client.delete('pods', 'web'));
   await world.clock.advance(60_000);

@@ -1,4 +1,4 @@
-// The brake's rules as a table: how much of a zone may be unhealthy before fewer pods, or none, are driven away.
+// The rules of the eviction rate limiter: how much of a zone can be unhealthy before evictions slow down or stop.
 import {
   BRAKE,
   type Health,
@@ -28,18 +28,18 @@ test.each([
   ['most of a zone of fifty', 20, 30, 'disturbed', undefined],
   ['most of a large zone', 20, 40, 'disturbed', 100_000],
   ['all of a zone', 0, 5, 'dark', 10_000],
-] as const)('%s', (_what, ready, unready, state, paceMs) => {
+] as const)("zone state and eviction rate when nodes are unready: %s", (_what, ready, unready, state, paceMs) => {
   const zone = zonesOf(nodes('a', ready, unready), BRAKE).get('a')!;
   expect([zone.state, paceOf(zone, BRAKE)]).toEqual([state, paceMs]);
 });
 
-test('a dark zone beside one that is well is believed, and all dark together are not', () => {
+test("detects a full disruption only when every zone is fully unhealthy", () => {
   const one = zonesOf([...nodes('a', 0, 3), ...nodes('b', 3, 0)], BRAKE);
   expect(isAllDark(one)).toBe(false);
   expect(isAllDark(zonesOf([...nodes('a', 0, 3), ...nodes('b', 0, 1)], BRAKE))).toBe(true);
 });
 
-test('the longest unready goes first, whatever the order in which nodes are seen', () => {
+test("evicts the node that has been unready longest first, regardless of input order", () => {
   const [first, second, third] = nodes('a', 0, 3);
   const late = { ...first!, since: '2026-01-01T00:00:09Z' };
   const zone = (all: Health[]) => zonesOf(all, BRAKE).get('a')!;
@@ -48,7 +48,7 @@ test('the longest unready goes first, whatever the order in which nodes are seen
   expect(nextOf(zone(nodes('a', 3, 0)))).toBeUndefined();
 });
 
-test('a zone is a region and a zone in it', () => {
+test("a zone key combines the region and zone labels", () => {
   const labels = { 'topology.kubernetes.io/region': 'r', 'topology.kubernetes.io/zone': 'z' };
   expect(zoneOf({ metadata: { name: 'n', labels } })).toBe('r:z');
   expect(zoneOf({ metadata: { name: 'n' } })).toBe(':');

@@ -1,4 +1,4 @@
-// What the Pod actor tells a node that reports.
+// The Pod actor's reply to a node's status report.
 
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { Pod } from '../../../actors/pod/actor.ts';
@@ -22,6 +22,6 @@ test.each([
   ['from another node', { ...report, node: 'n2' }, { accepted: false, unknown: true }],
   ['about a former pod of this name', { ...report, uid: 'v' }, { accepted: false, unknown: true }],
   ['from a clock set back', { ...report, counter: 3 }, { accepted: false, unknown: false, counter: 10 }],
-])('%s', (_what, event, answer) => {
+])("replies to a report that is %s", (_what, event, answer) => {
   expect(Pod.answer!(event, record, {})).toEqual(answer);
 });

@@ -1,4 +1,4 @@
-// How long pods bear the taints of their node, as Kubernetes' taint manager reckons it.
+// How long pods tolerate their node's NoExecute taints, as Kubernetes' taint manager computes it.
 import { bearsMs, leavesAt, type NodeSeen, readyOn, seenOf } from '../../../actors/pod/disruption.ts';
 import type { Taint, Toleration } from '../../../schemas/pod/affinity.ts';
 
@@ -21,11 +21,11 @@ test.each([
   ['the first toleration that matches counts', [taint('a')], [bears('a', 7), bears('a')], 7_000],
   ['everything is borne', [taint('a')], [{ operator: 'Exists' } as Toleration], undefined],
   ['another value is another taint', [taint('a', 'x')], [{ key: 'a', value: 'y' } as Toleration], 0],
-] as const)('%s', (_what, taints, tolerations, ms) => {
+] as const)("toleration time: %s", (_what, taints, tolerations, ms) => {
   expect(bearsMs(taints, tolerations)).toBe(ms);
 });
 
-test('the time runs from when the pod first has to leave, and starts anew when it did not have to in between', () => {
+test("counts from the first taint that requires eviction, and restarts after that taint was cleared", () => {
   const unwell = (...keys: string[]) => ({
     exists: true,
     ready: false,
@@ -46,7 +46,7 @@ test('the time runs from when the pod first has to leave, and starts anew when i
   expect(leavesAt(again, tolerations)).toBe(30_000);
 });
 
-test('a pod is not ready on a node that is not', () => {
+test("a pod on a NotReady node is not ready", () => {
   const ready = { type: 'Ready', status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z' };
   expect(readyOn(undefined, ready)).toBe(ready);
   expect(readyOn({ exists: true, ready: true, taints: [] }, ready)).toBe(ready);

@@ -1,4 +1,4 @@
-// Readiness gates: conditions that users write into a pod's status, and what they make of its readiness.
+// Readiness gates: conditions that clients write to a pod's status, and their effect on its readiness.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
@@ -6,10 +6,10 @@ const GATE = 'example.com/traffic';
 const ready = { type: 'Ready', status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z' };
 const RUNNING = { phase: 'Running', conditions: [ready, { ...ready, type: 'ContainersReady' }] };
 
-/** A pod with a gate on a node that has reported its containers as ready. */
+/** Creates a pod with a readiness gate, whose node has reported its containers as ready. */
 async function gated(more: object = { readinessGates: [{ conditionType: GATE }] }) {
   const world = new KernelWorld();
-  // Nothing beats here: its silence is no news.
+  // The fake agent sends no heartbeats, so use a long timeout.
   await world.host('h1', { liveness: { silentMs: 3_600_000 } });
   const agent = await world.agent('n1', false);
   const client = world.client();
@@ -27,7 +27,7 @@ async function gated(more: object = { readinessGates: [{ conditionType: GATE }] 
 
 const named = (list: any[], type: string) => list.find((one) => one.type === type);
 
-test('a pod is not ready before its gates are, although its containers are; and says which', async () => {
+test("a pod with ready containers is not Ready until its gates are True, and the message names the gate", async () => {
   const { conditions, set, facts, now, world } = await gated();
   expect(named(await conditions(), 'ContainersReady').status).toBe('True');
   expect(named(await conditions(), 'Ready')).toMatchObject({
@@ -54,7 +54,7 @@ test('a pod is not ready before its gates are, although its containers are; and 
   ]);
 });
 
-test('what a user has set stays through reports, and containers that are not ready win over gates', async () => {
+test("gate conditions survive node reports, and unready containers override the gates", async () => {
   const { agent, pod, conditions, set } = await gated();
   await set('True');
   const unready = { ...ready, status: 'False', reason: 'ContainersNotReady' };
@@ -65,7 +65,7 @@ test('what a user has set stays through reports, and containers that are not rea
   expect(named(await conditions(), 'Ready').status).toBe('True');
 });
 
-test('a condition that has not turned keeps its time, whatever a restarted agent says', async () => {
+test("an unchanged condition keeps its lastTransitionTime after an agent restart", async () => {
   const { agent, pod, conditions } = await gated({});
   const later = { ...ready, lastTransitionTime: '2026-05-05T00:00:00Z' };
   await agent.report(pod, { ...RUNNING, conditions: [later, { ...later, type: 'ContainersReady' }] });
@@ -96,7 +96,7 @@ test.each([
     { conditions: [{ type: 'a', status: 'Maybe' }] },
     /status\.conditions\[0\]\.status: /,
   ],
-])('%s cannot be written', async (_what, status, message) => {
+])("rejects a status write of %s", async (_what, status, message) => {
   const { write, now } = await gated();
   const before = await now();
   await expect(write(status)).rejects.toMatchObject({
@@ -108,7 +108,7 @@ test.each([
   expect(await now()).toEqual(before);
 });
 
-test('other kinds say that they have none, and a patch of nothing changes nothing', async () => {
+test("rejects status writes to other kinds, and an empty patch changes nothing", async () => {
   const { write, now, client, world } = await gated();
   await expect(write({ phase: 'Active' }, 'default', 'namespaces')).rejects.toMatchObject({
     code: 'UNSUPPORTED',

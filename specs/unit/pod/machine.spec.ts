@@ -1,5 +1,4 @@
-// The Pod's chart as a graph: every state can be reached, every state can be deleted, and no rest is without
-// a way on.
+// The Pod state machine as a graph: every state is reachable, can be deleted, and cannot get stuck.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { podMachine } from '../../../actors/pod/machine.ts';
 
@@ -40,17 +39,17 @@ function walk(events: object[]): Step {
   return state;
 }
 
-test('the ways name every state of the chart', () => {
-  // `forced` is passed through on the way to `gone`; its own test follows.
+test("the test paths cover every state of the machine", () => {
+  // `forced` is normally transient on the way to `gone`, and has its own test below.
   const resting = Object.keys(podMachine.states).filter((state) => state !== 'forced');
   expect(Object.keys(WAYS).sort()).toEqual(resting.sort());
 });
 
-test.each(Object.entries(WAYS))('%s can be reached', (state, events) => {
+test.each(Object.entries(WAYS))("%s is reachable", (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(WAYS))('from %s a deleted pod comes to its end', (state) => {
+test.each(Object.keys(WAYS))("deleting a pod in %s leads to gone", (state) => {
   let now = stepper.step(walk(WAYS[state]!), { type: 'object.deleted', at: 2 } as never);
   if (!now.done) {
     expect(now.effects).toEqual([{ type: 'stop', params: { node: 'n1' } }]);
@@ -59,12 +58,12 @@ test.each(Object.keys(WAYS))('from %s a deleted pod comes to its end', (state) =
   expect(now.value).toBe('gone');
 });
 
-test.each(Object.keys(WAYS))('%s is settled, or a deadline will wake it', (state) => {
+test.each(Object.keys(WAYS))("%s is settled or has a pending deadline", (state) => {
   const { settled, arm, value } = { ...stepper.resume(walk(WAYS[state]!)), value: state };
   expect([value, settled || arm.size > 0]).toEqual([state, true]);
 });
 
-test('reports from another node, about another uid, or not newer, are not taken in', () => {
+test("ignores reports from another node, for another UID, or with an old counter", () => {
   const running = walk(WAYS.running!);
   for (const strange of [{ node: 'n2' }, { uid: 'v' }, { counter: 1 }]) {
     const step = stepper.step(running, { ...report('Failed', 2), ...strange } as never);
@@ -73,17 +72,17 @@ test('reports from another node, about another uid, or not newer, are not taken 
   expect(stepper.step(running, report('Failed', 2) as never).value).toBe('ended');
 });
 
-test('a pod its node has lost is ordered again', () => {
+test("resends the run request when the node reports the pod as lost", () => {
   const step = stepper.step(walk(WAYS.running!), report('Running', 2, true) as never);
   expect(step).toMatchObject({ value: 'bound', effects: [{ type: 'run', params: { node: 'n1' } }] });
 });
 
-test('a node that was away while its pod was deleted is told as soon as it speaks of the pod', () => {
+test("resends the stop request when a node that missed it reports the pod", () => {
   const stop = [{ type: 'stop', params: { node: 'n1' } }];
   const stopping = walk([...WAYS.running!, { type: 'object.deleted', at: 2 }]);
   const says = (counter: number, more: object) =>
     stepper.step(stopping, { ...report('Running', counter), ...more } as never);
-  // News, and what it said before, when it has come back.
+  // Both a new report and a repeated one, as a node sends after it reconnects.
   expect(says(2, { ending: false })).toMatchObject({ value: 'stopping', effects: stop });
   expect(says(1, { ending: false })).toMatchObject({ value: 'stopping', effects: stop });
   for (const more of [{ ending: true }, { ending: false, node: 'n2' }, {}]) {
@@ -91,17 +90,17 @@ test('a node that was away while its pod was deleted is told as soon as it speak
   }
 });
 
-test('how a pod ended is known also when its node tells it together with its going', () => {
+test("keeps the final status from a report that also marks the pod as gone", () => {
   const stopping = walk([...WAYS.running!, { type: 'object.deleted', at: 2 }]);
   const last = (change: object) =>
     stepper.step(stopping, { ...report('Failed', 2, true), ...change } as never);
   expect(last({})).toMatchObject({ value: 'gone', context: { counter: 2, reported: { phase: 'Failed' } } });
-  // Of what it has forgotten it only says that nothing is left.
+  // For a pod that it has forgotten, the node sends an empty status.
   const { value, context } = last({ status: {} });
   expect([value, context.counter, context.reported]).toEqual(['gone', 2, stopping.context.reported]);
 });
 
-test('without grace the pod is gone at once, and its node is told', () => {
+test("a zero grace period removes the pod immediately and sends stop to its node", () => {
   const running = walk(WAYS.running!);
   const metadata = { ...object.metadata, deletionGracePeriodSeconds: 0 };
   const forced = {
@@ -112,7 +111,7 @@ test('without grace the pod is gone at once, and its node is told', () => {
   expect(step).toMatchObject({ done: true, effects: [{ type: 'stop', params: { node: 'n1' } }] });
 });
 
-test('without grace, but held by a finalizer, it shows how it ends until it is let go', () => {
+test("with a zero grace period and a finalizer, keeps taking status reports until the finalizer is removed", () => {
   const running = walk(WAYS.running!);
   const held = (finalizers: readonly string[]) => {
     const metadata = { ...object.metadata, deletionGracePeriodSeconds: 0, finalizers };
@@ -126,12 +125,12 @@ test('without grace, but held by a finalizer, it shows how it ends until it is l
   expect(again).toMatchObject({ value: 'forced', effects: stop });
   const ended = stepper.step(again, report('Failed', 2, true) as never);
   expect(ended).toMatchObject({ value: 'gone', context: { reported: { phase: 'Failed' } } });
-  // A node that is silent holds nobody up.
+  // An unresponsive node does not block the removal.
   const free = { ...forced, context: { ...forced.context, ...held([]) } };
   expect(stepper.step(free, { type: 'object.changed', at: 3 } as never).done).toBe(true);
 });
 
-test('a pod that gives way leaves its node before it looks for another', () => {
+test("a yielding pod is stopped on its node before it is rescheduled", () => {
   const yielding = walk(WAYS.yielding!);
   const effects = [
     { type: 'announce', params: { fact: 'unscheduled', node: 'n1', message: 'too near' } },
@@ -144,7 +143,7 @@ test('a pod that gives way leaves its node before it looks for another', () => {
   expect(specOf(placing)).toEqual({});
 });
 
-test('only the newest order gives way', () => {
+test("ignores a yield result from an earlier run request", () => {
   const again = stepper.step(walk(WAYS.bound!), { type: 'xstate.after.reorder.pod.bound', at: 2 } as never);
   expect(again.value).toBe('bound');
   expect(
@@ -155,7 +154,7 @@ test('only the newest order gives way', () => {
 const refused = { type: 'pod.refused', message: 'the promise has lapsed', order: '1/0', at: 2 };
 const specOf = (step: Step) => (step.context.object as { spec: { nodeName?: string } }).spec;
 
-test('a node that a user has named stays the only one, although it refuses the order', () => {
+test("keeps a user-specified nodeName when that node refuses the run request", () => {
   const named = { ...object, spec: { nodeName: 'n1' } };
   let state: Step = stepper.start({ object: named } as never);
   for (const event of [...WAYS.bound!, refused]) state = stepper.step(state, event as never);
@@ -164,7 +163,7 @@ test('a node that a user has named stays the only one, although it refuses the o
   expect(specOf(stepper.step(walk(WAYS.bound!), refused as never))).toEqual({});
 });
 
-test('a pod that moves to another node hears that node from its first report on', () => {
+test("accepts the first report from a new node after rescheduling", () => {
   const lost = walk([...WAYS.running!, report('Running', 7, true), refused]);
   expect((lost.context as { reported?: unknown }).reported).toBeUndefined();
   let state = stepper.step({ ...lost, value: 'placing' }, {
@@ -176,7 +175,7 @@ test('a pod that moves to another node hears that node from its first report on'
   expect(state.value).toBe('running');
 });
 
-test('a pod that comes back to a node does not take in what that node said before', () => {
+test("ignores a node's old reports when the pod is bound to it again", () => {
   const lost = walk([...WAYS.running!, report('Running', 7, true), refused]);
   let state = stepper.step({ ...lost, value: 'placing' }, {
     type: 'pod.granted',
@@ -187,7 +186,7 @@ test('a pod that comes back to a node does not take in what that node said befor
   expect(state.value).toBe('bound');
 });
 
-test('an ended pod keeps its end, whatever its node says later', () => {
+test("a finished pod keeps its final status despite later reports", () => {
   const ended = walk(WAYS.ended!);
   for (const late of [report('Running', 2), { ...report('Succeeded', 2, true), status: {} }]) {
     const step = stepper.step(ended, late as never);

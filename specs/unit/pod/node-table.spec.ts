@@ -1,4 +1,4 @@
-// What a host believes its nodes hold, over the life of pods that come, go, and go while they are being placed.
+// A host's record of node usage as pods are assumed, bound and deleted, including during scheduling.
 import { wantedOf } from '../../../actors/pod/scheduling/wanted.ts';
 import { nodeObject, podObject, SpecScene } from '../../support/scene.ts';
 
@@ -9,7 +9,7 @@ function used(scene: SpecScene): number[][] {
   return [...scene.table.nodes].map((node) => [node.used.cpuMillis, node.used.pods]);
 }
 
-test('a promise counts until the view shows the binding, and is not counted twice', () => {
+test("an assumed pod counts until the view shows its binding, and is not counted twice", () => {
   const scene = new SpecScene(nodeObject('n1'), web);
   scene.table.expect(id, wantedOf(web), 'n1', scene.revision);
   expect(used(scene)).toEqual([[500, 1]]);
@@ -19,7 +19,7 @@ test('a promise counts until the view shows the binding, and is not counted twic
   expect(used(scene)).toEqual([[0, 0]]);
 });
 
-test('what a node has refused is taken back, but not what has become of it since', () => {
+test("undoing an assumption frees its resources, unless the pod has been bound since", () => {
   const scene = new SpecScene(nodeObject('n1'), web);
   scene.table.expect(id, wantedOf(web), 'n1', scene.revision)();
   expect(used(scene)).toEqual([[0, 0]]);
@@ -29,7 +29,7 @@ test('what a node has refused is taken back, but not what has become of it since
   expect(used(scene)).toEqual([[500, 1]]);
 });
 
-test('a promise to a pod that went while it was placed counts for nothing', () => {
+test("does not count an assumed pod that was deleted or replaced during scheduling", () => {
   const scene = new SpecScene(nodeObject('n1'), web);
   scene.remove(web);
   scene.table.expect(id, wantedOf(web), 'n1', scene.revision);
@@ -39,19 +39,19 @@ test('a promise to a pod that went while it was placed counts for nothing', () =
   expect(used(scene)).toEqual([[0, 0]]);
 });
 
-test('the record that is being placed does not take its promise back when it is shown late', () => {
+test("keeps an assumption when the record being scheduled reaches the view late", () => {
   const scene = new SpecScene(nodeObject('n1'));
-  // The record is stored as the next revision; its host acts before its view shows it.
+  // The record is stored as the next revision, and the host acts before its view has it.
   scene.table.expect(id, wantedOf(web), 'n1', scene.revision + 1);
   expect(used(scene)).toEqual([[500, 1]]);
   scene.show(web);
   expect(used(scene)).toEqual([[500, 1]]);
-  // A later record that is not bound: it was not granted.
+  // A later unbound record means that the offer was not granted.
   scene.show(web);
   expect(used(scene)).toEqual([[0, 0]]);
 });
 
-test('what may help a pod that waits is told, and nothing else', () => {
+test("emits requeue triggers only for changes that can help a pending pod", () => {
   const scene = new SpecScene(nodeObject('n1'), web);
   const stirs: object[] = [];
   const off = scene.table.onStir((stir) => stirs.push(stir));
@@ -60,7 +60,7 @@ test('what may help a pod that waits is told, and nothing else', () => {
     return stirs.splice(0);
   };
   expect(after(() => scene.show(nodeObject('n2')))).toEqual([{ help: 'node', node: 'n2' }]);
-  // A heartbeat, or an image.
+  // Heartbeat and image changes trigger nothing.
   const images = [{ names: ['docker.io/library/nginx:latest'], sizeBytes: 1 }];
   const heard = { conditions: [{ type: 'Ready', status: 'True', lastHeartbeatTime: 'later' }] };
   expect(after(() => scene.show(nodeObject('n2', { status: { images, ...heard } })))).toEqual([]);
@@ -73,7 +73,7 @@ test('what may help a pod that waits is told, and nothing else', () => {
   expect(after(() => scene.show(nodeObject('n3')))).toEqual([]);
 });
 
-test('a node that is described anew keeps what it holds; one that is deleted is no candidate', () => {
+test("an updated node keeps its usage, and a deleted node is not a candidate", () => {
   const scene = new SpecScene(nodeObject('n1'));
   scene.bind(web, 'n1');
   scene.show(nodeObject('n1', { allocatable: { cpu: '8' } }));

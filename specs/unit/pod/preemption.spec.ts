@@ -1,4 +1,4 @@
-// A pod of higher rank on a full cluster, in conversation: others are asked to leave, it waits for their room, and has it.
+// Preemption end to end: a high-priority pod on a full cluster evicts victims, waits for their resources, and is bound.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
@@ -32,7 +32,7 @@ async function full(policy = 'PreemptLowerPriority') {
 const statusOf = ({ status }: KubeObject) =>
   status as { phase?: string; nominatedNodeName?: string; conditions?: Record<string, string>[] };
 
-test('the victim is told why, leaves with its grace, and the room goes to the pod', async () => {
+test("terminates the victim gracefully with a Preempted Event, then binds the pod", async () => {
   const { world, host, agent, client, until } = await full();
   const facts = world.facts();
   const [low] = (await until(client.list('pods'))).items;
@@ -60,7 +60,7 @@ test('the victim is told why, leaves with its grace, and the room goes to the po
   await until(host.stop());
 });
 
-test('while the victim takes its time it shows its condition, and the pod its node', async () => {
+test("while the victim terminates, it has DisruptionTarget and the pod has nominatedNodeName", async () => {
   const { world, host, agent, client, until } = await full();
   agent.lingering = true;
   await until(client.create(podNamed('high', asking('3', 'high'))));
@@ -76,7 +76,7 @@ test('while the victim takes its time it shows its condition, and the pod its no
     }),
   );
   expect(statusOf(await until(client.get('pods', 'high')))).toMatchObject({ nominatedNodeName: 'n1' });
-  // Room that is being made is nobody else's.
+  // The freed resources are reserved for the nominated pod.
   await until(client.create(podNamed('other', asking('1'))));
   await world.clock.advance(10_000);
   expect(statusOf(await until(client.get('pods', 'other'))).conditions).toContainEqual(
@@ -86,7 +86,7 @@ test('while the victim takes its time it shows its condition, and the pod its no
   await until(host.stop());
 });
 
-test('a pod that may not preempt waits', async () => {
+test("a pod with preemptionPolicy Never stays pending", async () => {
   const { world, host, agent, client, until } = await full('Never');
   await until(client.create(podNamed('high', asking('3', 'high'))));
   await world.clock.advance(10_000);
@@ -98,7 +98,7 @@ test('a pod that may not preempt waits', async () => {
   await until(host.stop());
 });
 
-test('why tells whose leaving would be enough', async () => {
+test("`why` lists the victims whose preemption would make the pod fit", async () => {
   const { world, host, client, until } = await full('Never');
   await until(client.create(podNamed('high', asking('3', 'high'))));
   await world.clock.advance(1_000);
@@ -108,7 +108,7 @@ test('why tells whose leaving would be enough', async () => {
   await until(host.stop());
 });
 
-test('the nomination outlasts a node that is slow to release the room', async () => {
+test("keeps the nomination while the node is slow to release the resources", async () => {
   const { world, host, agent, client, until } = await full();
   agent.refuse = 'Insufficient cpu';
   await until(client.create(podNamed('high', asking('3', 'high'))));

@@ -1,5 +1,5 @@
-// A node's refusal unbinds a pod, but only as the answer to the newest order: one that comes late would take a pod away
-// from a node that runs it already, and have it run twice.
+// A node's refusal unbinds a pod only if it answers the latest run request. A late refusal could unbind a pod that is
+// already running, and make it run twice.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { podMachine } from '../../../actors/pod/machine.ts';
 
@@ -19,20 +19,20 @@ function then(state: Step, event: object): Step {
 
 const refused = (order: string) => ({ type: 'pod.refused', message: 'full', order, at: 9 });
 
-test('the refusal of the newest order unbinds', () => {
+test("a refusal of the latest run request unbinds the pod", () => {
   const bound = then(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
   const after = then(bound, refused(orderOf(bound)));
   expect([after.value, after.context.object.spec]).toEqual(['unschedulable', {}]);
 });
 
-test('the late refusal of an order that was given again changes nothing', () => {
+test("ignores a late refusal of a run request that was resent", () => {
   const first = then(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
   const again = then(first, { type: REORDER, at: 2 });
   expect(again.value).toBe('bound');
   expect(then(again, refused(orderOf(first))).changed).toBe(false);
 });
 
-test('the late refusal of a former node does not take the pod from the next', () => {
+test("ignores a late refusal from the previous node", () => {
   const first = then(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
   const unbound = then(first, refused(orderOf(first)));
   const placing = then(unbound, { type: REPLACE, at: 3 });

@@ -1,5 +1,5 @@
-// Pods that no node takes, in conversation: a change that may help wakes them at once, those of the highest rank and age
-// first, and a change that cannot help wakes nobody.
+// The scheduling queue end to end. A change that can help requeues unschedulable pods immediately, by priority and then
+// age. Other changes requeue nothing.
 import type { RunningHost } from '../../../actors/host.ts';
 import { WAKER } from '../../../actors/pod/scheduling/queue/waker.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -20,7 +20,7 @@ const required = (way: 'podAffinity' | 'podAntiAffinity', more: object = {}) => 
 async function world(hosts = 1) {
   const kernel = new KernelWorld();
   const running: RunningHost[] = [];
-  // Its agents do not beat.
+  // The fake agents send no heartbeats.
   const liveness = { silentMs: Number.POSITIVE_INFINITY };
   for (let n = 1; n <= hosts; n += 1) running.push(await kernel.host(`h${n}`, { liveness }));
   const client = kernel.client();
@@ -38,12 +38,12 @@ async function world(hosts = 1) {
   return { kernel, clock: kernel.clock, running, client, until, create, named, nodeOf, stop };
 }
 
-/** Long enough for its own next try to be minutes away. */
+/** Long enough for a pod's own next retry to be minutes away. */
 const LONG_MS = 300_000;
-/** A woken pod has its node within this: the gathering, and a few messages. */
+/** A requeued pod is bound within this time, which covers batching and a few messages. */
 const SOON_MS = 500;
 
-test('a node that comes is had at once, however long the pod has waited', async () => {
+test("schedules a pod as soon as a node joins, however long it has been pending", async () => {
   const { kernel, clock, create, nodeOf, stop } = await world();
   await create(podNamed('web', asking('1')));
   await clock.advance(LONG_MS);
@@ -79,7 +79,7 @@ test.each<[string, object, (client: any) => Promise<unknown>]>([
     ),
     (client) => client.patch('namespaces', 'default', { metadata: { labels: { team: 'a' } } }),
   ],
-])('%s wakes who waits for it', async (_what, spec, change) => {
+])("requeues a pod that waits for %s", async (_what, spec, change) => {
   const { kernel, clock, client, until, create, named, nodeOf, stop } = await world();
   await kernel.agent('n1');
   await named('n1');
@@ -95,7 +95,7 @@ test.each<[string, object, (client: any) => Promise<unknown>]>([
   await stop();
 });
 
-test('an uncordoned node, and one that has lost its taint', async () => {
+test("requeues pods when a node is uncordoned or untainted", async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world();
   await kernel.agent('n1');
   const cordon = (unschedulable: boolean | null) =>
@@ -117,7 +117,7 @@ test('an uncordoned node, and one that has lost its taint', async () => {
   await stop();
 });
 
-test('room goes to the highest rank, then to the oldest, whoever holds them', async () => {
+test("schedules by priority and then by age, across hosts", async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world(2);
   await kernel.agent('n1');
   const classes = { low: -5, high: 5 };
@@ -156,7 +156,7 @@ test('room goes to the highest rank, then to the oldest, whoever holds them', as
   await stop();
 });
 
-test('what cannot help writes nothing', async () => {
+test("an irrelevant change causes no writes", async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world();
   await kernel.agent('n1');
   await create(podNamed('first', asking('4')));
@@ -170,7 +170,7 @@ test('what cannot help writes nothing', async () => {
   await until(client.patch('namespaces', 'default', { metadata: { labels: { team: 'a' } } }));
   await clock.advance(SOON_MS);
   expect(await versions()).toEqual(before);
-  // Room for two of the fifty: nobody else is written.
+  // Two of the fifty pods fit now, and only those two are written.
   await until(client.delete('pods', 'first'));
   await clock.advance(3_000);
   const after = await versions();
@@ -179,7 +179,7 @@ test('what cannot help writes nothing', async () => {
   await stop();
 });
 
-test('of many that may go somewhere only so many are tried at a time', async () => {
+test("limits the number of concurrent scheduling attempts", async () => {
   const { kernel, clock, create, running, stop } = await world();
   for (let n = 0; n < 60; n += 1) await create(podNamed(`w${n}`, asking('10m')));
   await clock.advance(LONG_MS);
@@ -201,12 +201,12 @@ test('of many that may go somewhere only so many are tried at a time', async () 
   await stop();
 });
 
-test('a host that takes over looks at those that wait, even when nothing changes any more', async () => {
+test("a host that takes over shards requeues their pending pods without a further change", async () => {
   const { kernel, clock, running, create, nodeOf, client, until } = await world(2);
   for (let n = 0; n < 10; n += 1) await create(podNamed(`w${n}`, asking('10m')));
   await clock.advance(LONG_MS);
   await kernel.agent('n1');
-  // The first dies before it has woken anybody.
+  // The first host crashes before it requeues any pod.
   running[0]!.crash();
   await clock.advance(20_000);
   const pods = (await until(client.list('pods'))).items;
@@ -215,7 +215,7 @@ test('a host that takes over looks at those that wait, even when nothing changes
   await until(running[1]!.stop());
 });
 
-test('a pod that nobody wakes asks again by itself, later each time, and nodes that refused sooner', async () => {
+test("retries a pod that a node refused with back-off, without a requeue trigger", async () => {
   const { kernel, clock, create, stop } = await world();
   const agent = await kernel.agent('n1');
   agent.refuse = 'Insufficient cpu';

@@ -1,4 +1,4 @@
-// `why`, asked of a host over the bus: of a pod that waits, of one that runs, of one that is not there.
+// The `why` request over NATS, for a pending pod, a running pod and a missing pod.
 import type { Client } from '../../../messaging/client/index.ts';
 import { answerOf } from '../../../messaging/envelope.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
@@ -16,7 +16,7 @@ const asking = (cpu: string) => ({
   containers: [{ name: 'main', image: 'nginx', resources: { requests: { cpu } } }],
 });
 
-test('a pod that waits: each node with its reason, and what those said that seemed to have room', async () => {
+test("for a pending pod, lists each node's reasons and the refusals of nodes that seemed to fit", async () => {
   const { world, host, agents, client, until } = await cluster('n1', 'n2');
   agents[0]!.refuse = 'Insufficient memory';
   await until(client.patch('nodes', 'n2', { spec: { unschedulable: true } }));
@@ -44,7 +44,7 @@ test('a pod that waits: each node with its reason, and what those said that seem
   await until(host.stop());
 });
 
-test('a pod that runs: what was decided, and its own node as if it were not there', async () => {
+test("for a running pod, shows the decision and evaluates its own node without it", async () => {
   const { world, host, client, until } = await cluster('n1', 'n2');
   await until(client.create(podNamed('web', asking('3'))));
   await world.clock.advance(500);
@@ -63,7 +63,7 @@ test('a pod that runs: what was decided, and its own node as if it were not ther
   await until(host.stop());
 });
 
-test('what there is no answer to', async () => {
+test("fails for a missing pod and for other kinds", async () => {
   const { world, host, client, until } = await cluster('n1');
   await expect(until(client.why('default/none'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
   const subject = 'troupe.spec.api.why.nodes._.n1';

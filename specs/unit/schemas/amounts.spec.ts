@@ -22,11 +22,11 @@ test.each([
   ['sidecars in the middle', spec([one('10m')], [sidecar('100m'), one('300m'), sidecar('100m')]), 400],
   ['overhead is added', spec([one('100m')], [one('500m')], { overhead: { cpu: '10m' } }), 510],
   ['amounts of the pod come first', spec([one('1')], [], { resources: { requests: { cpu: '300m' } } }), 300],
-])('%s', (_, pod, millis) => {
+])("pod CPU request: %s", (_, pod, millis) => {
   expect(podRequest(pod, 'cpu')).toBe(millis);
 });
 
-test('a pod is limited only when each container is', () => {
+test("a pod has a limit only if every container has one", () => {
   const free = { name: 'free', resources: { requests: { memory: '1Mi' } } };
   const bounded = { name: 'a', resources: { limits: { memory: '32Mi' } } };
   expect(podLimit(spec([bounded, { ...bounded, name: 'b' }]), 'memory')).toBe(64 * 2 ** 20);
@@ -37,7 +37,7 @@ test('a pod is limited only when each container is', () => {
   );
 });
 
-test('what only some machines have is named', () => {
+test("includes non-zero extended resources in a pod's requests", () => {
   const gpu = {
     name: 'a',
     resources: { limits: { 'example.com/gpu': '1', 'hugepages-2Mi': '0', cpu: '1' } },

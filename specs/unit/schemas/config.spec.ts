@@ -1,4 +1,4 @@
-// ConfigMaps and Secrets as they come in: Kubernetes' rules and words, and no value of a Secret in any of them.
+// Validation of ConfigMaps and Secrets: Kubernetes' rules and messages, and no Secret value in any error.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate, validateUpdate } from '../../../schemas/validate.ts';
 
@@ -54,18 +54,18 @@ test.each<[object, string]>([
   [{ immutable: 'yes' }, 'immutable: Invalid value: "yes": must be a boolean'],
   [{ data: { a: BIG } }, '[]: Too long: may not be more than 1048576 bytes'],
   [{ binaryData: { a: text64(BIG) } }, '[]: Too long: may not be more than 1048576 bytes'],
-])('a ConfigMap is refused (%#)', (fields, expected) => {
+])("rejects an invalid ConfigMap with Kubernetes' message (%#)", (fields, expected) => {
   expect(ofConfigMap(fields)).toBe(expected);
 });
 
-test('a ConfigMap is stored as it is, its bytes in canonical base64; a whole mebibyte is allowed', () => {
+test("stores a ConfigMap's binary data in canonical base64, and allows exactly one mebibyte", () => {
   const { data, binaryData } = judge(configMap({ data: { a: '1', b: null }, binaryData: { c: 'AQ\n==' } }));
   expect({ data, binaryData }).toEqual({ data: { a: '1', b: '' }, binaryData: { c: 'AQ==' } });
   expect(judge(configMap({ data: { a: BIG.slice(1) } })).data.a.length).toBe(1_048_576);
   expect(judge(secret({ data: { a: text64(BIG.slice(1)) } })).type).toBe('Opaque');
 });
 
-test('stringData is folded into data, before what is there, and never kept', () => {
+test("merges stringData into data, overriding existing keys, and does not store it", () => {
   const object = judge(secret({ data: { a: text64('old'), b: text64('b') }, stringData: { a: 'new ü' } }));
   expect(object.data).toEqual({ a: text64('new ü'), b: text64('b') });
   expect(object).not.toHaveProperty('stringData');
@@ -112,7 +112,7 @@ test.each<[object, string]>([
     fields,
     `${path}: Invalid value: "<secret contents redacted>": ${why}`,
   ]),
-])('a Secret is refused without a word of its values (%#)', (fields, expected) => {
+])("rejects an invalid Secret without quoting its values (%#)", (fields, expected) => {
   const message = ofSecret(fields);
   expect(message.slice(0, expected.length)).toBe(expected);
   expect(message).not.toMatch(new RegExp(`${CANARY}|${CANARY64}`));
@@ -123,7 +123,7 @@ test.each([
   { kind: 'Secret', stringData: { a: CANARY } },
   { kind: 'Secrets', apiVersion: 'v1', data: { a: CANARY64 } },
   { kind: '', apiVersion: 'v1', metadata: { name: 's', annotations: { 'last-applied': CANARY64 } } },
-])('what does not say rightly that it is a Secret is not quoted either (%#)', (object) => {
+])("does not quote the values of a Secret with a missing or wrong kind or apiVersion (%#)", (object) => {
   const message = judge(object);
   expect(message).toMatch(/^(Object '.*' is missing in|no matches for kind "Secrets")/);
   expect(message).not.toMatch(new RegExp(`${CANARY}|${CANARY64}`));
@@ -135,7 +135,7 @@ test.each<[string, object, object, string]>([
   ['ConfigMap', { immutable: true }, { immutable: true, binaryData: { a: 'AQ==' } }, 'binaryData'],
   ['Secret', { immutable: true, data: { a: 'AQ==' } }, { immutable: true, data: {} }, 'data'],
   ['Secret', { immutable: true }, {}, 'immutable'],
-])('an immutable %s stays as it is (%#)', (kind, was, is, path) => {
+])("rejects changes to an immutable %s (%#)", (kind, was, is, path) => {
   const before = judge({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...was });
   const after = judge({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...is });
   const result = validateUpdate(before, after);

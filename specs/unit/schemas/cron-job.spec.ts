@@ -1,4 +1,4 @@
-// Schedules as Kubernetes reads them, and what it refuses in CronJobs.
+// Cron schedules as Kubernetes parses them, and the validation of CronJobs.
 import fc from 'fast-check';
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -25,14 +25,14 @@ test.each([
   ['@every 1.5h10m', undefined, '01-01T00:01', '01-01T01:41'],
   [', * * * *', undefined, '01-01T00:00', undefined],
   ['@daily', 'Asia/Tokyo', '01-01T00:00', '01-01T15:00'],
-  // Where clocks are put forward there is no half past two: it is at once when that hour would have begun.
+  // 2:30 does not exist on the day when daylight saving time starts, so the Job runs at the start of the skipped hour.
   ['30 2 29 3 *', 'Europe/Berlin', '03-01T00:00', '03-29T01:00'],
   ['0 0 31 2 *', undefined, '01-01T00:00', undefined],
-])('%s in %s after %s comes %s', (schedule, timeZone, after, next) => {
+])("the next run of %s in %s after %s is %s", (schedule, timeZone, after, next) => {
   expect(shown(nextTime({ schedule, timeZone }, at(after)))).toBe(next);
 });
 
-test('of several times that have passed the last one is found', () => {
+test("finds the most recent of several missed times", () => {
   const hourly = { schedule: '@hourly' };
   expect(shown(lastTime(hourly, at('01-01T00:00'), at('01-03T05:30')))).toBe('01-03T05:00');
   expect(shown(lastTime(hourly, at('01-01T00:00'), at('01-01T01:00')))).toBe('01-01T01:00');
@@ -66,7 +66,7 @@ test.each<[string, object, RegExp]>([
     { jobTemplate: { spec: { template: { spec: { containers: [{ name: 'a', image: 'b' }] } } } } },
     /spec\.jobTemplate\.spec\.template\.spec\.restartPolicy: Required value/,
   ],
-])('%s with %j is refused', (schedule, more, words) => {
+])("rejects the schedule %s with %j", (schedule, more, words) => {
   const outcome = validate(cronJob(schedule, more), { strict: true });
   expect(isLeft(outcome) && outcome.left.message).toMatch(words);
 });
@@ -74,13 +74,13 @@ test.each<[string, object, RegExp]>([
 test.each([
   ['0 0 * * 7', /Kubernetes would reject this schedule: end of range \(7\)/],
   ['@every 10s', /at most one Job is created per minute/],
-])('%s gets a warning', (schedule, warning) => {
+])("the schedule %s gets a warning", (schedule, warning) => {
   expect(orThrow(validate(cronJob(schedule), { strict: true })).warnings).toEqual([
     expect.stringMatching(warning),
   ]);
 });
 
-test('the next minute is the first one that the range contains', () => {
+test("the next run is the first minute that the range contains", () => {
   const minute = fc.nat(59);
   const property = fc.property(
     minute,

@@ -1,4 +1,4 @@
-// The rules for variables and their sources: what is put into a container, and the text of the refusal.
+// Validation of environment variables and their sources. Each case has a container's fields and the expected error.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
@@ -89,7 +89,7 @@ test.each<[object, string | RegExp]>([
     /^envFrom\[0\]\.prefix: Invalid value: "A=": a valid environment variable name/,
   ],
   [{ envFrom: [{}] }, 'envFrom[0]: Invalid value: "": must specify one of: `configMapRef` or `secretRef`'],
-])('variables %#', (fields, expected) => {
+])("validates environment variables with Kubernetes' message (%#)", (fields, expected) => {
   if (typeof expected === 'string') expect(refusal(fields)).toBe(expected);
   else expect(refusal(fields)).toMatch(expected);
 });

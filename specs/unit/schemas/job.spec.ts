@@ -1,4 +1,4 @@
-// What Kubernetes fills into Jobs, and what it refuses.
+// The defaults and validation of Jobs.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -17,7 +17,7 @@ const failing = (...rules: object[]) => ({ podFailurePolicy: { rules } });
 const codes = (more: object) =>
   failing({ action: 'Ignore', onExitCodes: { operator: 'In', values: [1], ...more } });
 
-test('what is left out is filled in', () => {
+test("sets the defaults of a Job", () => {
   expect(specOf({})).toMatchObject({
     parallelism: 1,
     completions: 1,
@@ -94,11 +94,11 @@ test.each<[string, object, RegExp]>([
     { ...codes({}), podReplacementPolicy: 'TerminatingOrFailed' },
     /podReplacementPolicy: Unsupported value: "TerminatingOrFailed": supported values: "Failed"/,
   ],
-])('%s is refused', (_what, more, words) => {
+])("rejects a Job with %s", (_what, more, words) => {
   expect(messageOf(job(more))).toMatch(words);
 });
 
-test('a name that its pods cannot have is refused', () => {
+test("rejects a Job name that is too long for its pods' labels or hostnames", () => {
   const name = 'x'.repeat(62);
   expect(messageOf(job({}, name))).toBe('fine');
   expect(messageOf(job({}, 'x'.repeat(64)))).toMatch(/must be no more than 63 (characters|bytes)/);
@@ -127,7 +127,7 @@ test.each<[object, object, string]>([
   ],
   [{}, { completionMode: 'Indexed' }, 'spec.completionMode: Invalid value: "Indexed": field is immutable'],
   [{}, restarting('OnFailure'), 'field is immutable'],
-])('from %j to %j: %s', (before, after, words) => {
+])("validates an update from %j to %j: %s", (before, after, words) => {
   const outcome = validateUpdate(job(before), job(after));
   expect(isLeft(outcome) ? outcome.left.message : 'fine').toContain(words);
 });

@@ -12,20 +12,20 @@ test.each([
   ['ev', 'Event'],
   ['cm', 'ConfigMap'],
   ['secrets', 'Secret'],
-])('%s means %s', (word, kind) => {
+])("the name %s resolves to the kind %s", (word, kind) => {
   expect(findKind(word)?.kind).toBe(kind);
 });
 
-test('unknown words mean nothing', () => {
+test("unknown names resolve to no kind", () => {
   expect(['', 'pods.v2', 'pods.apps', 'constructor'].map(findKind)).toEqual(Array(4).fill(undefined));
 });
 
-test('kinds are found by what objects say', () => {
+test("finds a kind by an object's apiVersion and kind", () => {
   for (const kind of KINDS) expect(kindOf(kind)).toBe(kind);
   expect(kindOf({ apiVersion: 'v2', kind: 'Pod' })).toBeUndefined();
 });
 
-test('no word has two meanings', () => {
+test("no two kinds share a name or short name", () => {
   const words = KINDS.flatMap((kind) => [...new Set([kind.plural, kind.singular, ...kind.shortNames])]);
   expect(new Set(words).size).toBe(words.length);
 });

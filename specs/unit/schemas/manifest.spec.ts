@@ -28,7 +28,7 @@ spec:
         cpu: "1"
 `;
 
-test('knows the line of every field, or of the nearest one around it', () => {
+test("finds the line of every field, or of its nearest ancestor", () => {
   const [manifest] = read(POD);
   expect(manifest!.line).toBe(2);
   const paths = [
@@ -40,7 +40,7 @@ test('knows the line of every field, or of the nearest one around it', () => {
   expect(manifest!.lineOf('nowhere')).toBe(2);
 });
 
-test('reads several documents and takes lists apart', () => {
+test("reads several documents and expands lists into their items", () => {
   const found = read(`${POD}---\n---\n# nothing\n---\nkind: PodList\nitems:\n- a: 1\n- b:\n    c: 2\n`);
   expect(found.map(({ line, value }) => [line, (value as any).kind])).toEqual([
     [2, 'Pod'],
@@ -88,7 +88,7 @@ test.each([
   ['? {a: 1}\n: 2\n', 'line 1: a key must be a string, number or boolean'],
   ['- a\n', 'line 1: an object with apiVersion and kind was expected'],
   ['hello\n', 'line 1: an object with apiVersion and kind was expected'],
-])('refuses a bad file (%#)', (text, reason) => {
+])("rejects a malformed file with its line (%#)", (text, reason) => {
   expect(refusal(text)).toBe(`BAD_REQUEST error parsing web.yaml: ${reason}`);
 });
 
@@ -98,17 +98,17 @@ test('many keys and aliases are read in linear time', () => {
   const began = process.cpuUsage();
   expect(Object.keys(read(lines((i) => `k${i}: v\n`))[0]!.value as object)).toHaveLength(15_000);
   expect(refusal(`a:\n${lines((i) => `- &a${i} b\n- *a${i}\n`)}`)).toBe('read');
-  // Compared with each other they would take minutes of CPU time.
+  // A quadratic algorithm would take minutes of CPU time.
   expect(process.cpuUsage(began).user / 1_000).toBeLessThan(10_000);
 });
 
-test('refuses a file that is too large before reading it', () => {
+test("rejects a file that is too large before parsing it", () => {
   expect(refusal('a: "ä"', { maxBytes: 6 })).toBe(
     'TOO_LARGE error parsing web.yaml: the file has 7 bytes; the limit is 6',
   );
 });
 
-test('puts file and line before what validation found', () => {
+test("prefixes validation errors with the file and line", () => {
   const [manifest] = read(POD.replace('    image: nginx\n', '').replace('name: web', 'name: Web'));
   const result = validate(manifest!.value, { strict: true });
   if (!isLeft(result)) throw new Error('it is not valid');
@@ -123,7 +123,7 @@ test('puts file and line before what validation found', () => {
   expect(located.details).toMatchObject({ file: 'web.yaml', line: 5, name: 'Web' });
 });
 
-test('puts file and line before unknown fields and whole objects', () => {
+test("prefixes errors about unknown fields and whole objects with the file and line", () => {
   const at = (text: string) => {
     const [manifest] = read(text);
     const result = validate(manifest!.value, { strict: true });
@@ -163,7 +163,7 @@ spec:
   expect(read(toYaml(object))[0]!.value).toEqual(JSON.parse(JSON.stringify(object)));
 });
 
-test('warns of what it reads differently than it was written', () => {
+test("warns about duplicate keys, unknown tags and rounded integers", () => {
   const warnings: string[] = [];
   const text = 'a: 1\na: 2\nb: !secret x\nc: 9007199254740993\n';
   parseManifests(text, 'web.yaml', { onWarning: (warning) => warnings.push(warning) });

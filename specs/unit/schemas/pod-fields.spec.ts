@@ -1,5 +1,5 @@
-// Every field that Kubernetes' own type declarations know must be known to our codecs, and ours must take
-// whatever those types allow.
+// Troupe's codecs must have every field of Kubernetes' type declarations, and accept every value that those types
+// allow.
 import { readFileSync } from 'node:fs';
 import type {
   NodeSpec as KubeNodeSpec,
@@ -42,7 +42,7 @@ test.each([
   ['Node', nodeKind, 15],
   ['Event', eventKind, 4],
   ['Namespace', namespaceKind, 4],
-] as const)('%s and all structs in it know every field', (_, kind, atLeast) => {
+] as const)("the codec of %s and its nested structs have every field of the Kubernetes types", (_, kind, atLeast) => {
   const missing: string[] = [];
   let compared = 0;
   for (const [name, struct] of structsOf(describeCodec(kind.codec))) {
@@ -55,7 +55,7 @@ test.each([
   expect(compared).toBeGreaterThanOrEqual(atLeast);
 });
 
-/** Our words such as `'Always' | 'Never'` are `string` there. */
+/** Widens string enums such as `'Always' | 'Never'` to `string`, as Kubernetes' declarations have them. */
 type Widened<T> = T extends string
   ? string
   : T extends (infer I)[]
@@ -64,9 +64,9 @@ type Widened<T> = T extends string
       ? { [K in keyof T]: Widened<T[K]> }
       : T;
 
-test('the types take what Kubernetes allows', () => {
-  // Their `hostAliases[].ip` is optional; Kubernetes has required it since 1.31. Their `managedFields`,
-  // inside an ephemeral volume, are a closed type.
+test("the TypeScript types accept every value that Kubernetes' types allow", () => {
+  // The declarations have an optional `hostAliases[].ip`, which Kubernetes has required since 1.31. Their
+  // `managedFields`, inside an ephemeral volume, is a closed type.
   const pod = (
     spec: Omit<KubePodSpec, 'hostAliases' | 'volumes'>,
   ): Widened<Omit<PodSpec, 'hostAliases' | 'volumes'>> => spec;

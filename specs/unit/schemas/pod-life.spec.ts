@@ -1,4 +1,4 @@
-// The rules for restarts, back-off and hooks, in Kubernetes' words.
+// Validation of restart policies, back-off annotations and hooks, with Kubernetes' messages.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
@@ -28,7 +28,7 @@ test.each([
     `metadata.annotations[${MOST}]: Invalid value: "3": must not be less than ${BASE}`,
   ],
   [{ [BASE]: '0.5', [MOST]: '60' }, ''],
-])('annotations %j: %s', (annotations, expected) => {
+])("validates the back-off annotations %j: %s", (annotations, expected) => {
   expect(complaints({}, {}, annotations)).toBe(expected);
 });
 
@@ -55,11 +55,11 @@ test.each([
     { readinessProbe: { exec: { command: ['a'] }, terminationGracePeriodSeconds: 5 } },
     'spec.containers[0].readinessProbe.terminationGracePeriodSeconds: Invalid value: 5: must not be set for readinessProbes',
   ],
-])('%j: %s', (container, expected) => {
+])("validates restart rules, hooks and probes in %j: %s", (container, expected) => {
   expect(complaints(container)).toBe(expected);
 });
 
-test('a sidecar has no rules, it is always started anew', () => {
+test("rejects restart rules on a sidecar, which always restarts", () => {
   const sidecar = { name: 'b', image: 'b', restartPolicy: 'Always', restartPolicyRules: rules(1) };
   expect(complaints({}, { initContainers: [sidecar] })).toBe(
     'spec.initContainers[0].restartPolicyRules: Forbidden: may not be set for sidecar containers',

@@ -1,4 +1,4 @@
-// One line a rule: what is put into a Pod that is otherwise fine, and the exact text of the refusal.
+// One case per rule: the fields that are added to an otherwise valid Pod, and the expected error.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
@@ -128,7 +128,7 @@ test.each<Row>([
     'spec.securityContext.fsGroup: Invalid value: -1: must be between 0 and 2147483647, inclusive',
   ],
   [{ readinessGates: [{}] }, 'spec.readinessGates[0].conditionType: Required value'],
-])('pod %#', check(refusal));
+])("validates the pod spec with Kubernetes' message (%#)", check(refusal));
 
 test.each<Row>([
   [
@@ -247,9 +247,9 @@ test.each<Row>([
     { lifecycle: { preStop: { exec: {} } } },
     'spec.containers[0].lifecycle.preStop.exec.command: Required value',
   ],
-])('container %#', check(inContainer));
+])("validates a container with Kubernetes' message (%#)", check(inContainer));
 
-test('ports on the host network are the ports of the host', () => {
+test("requires hostPort to equal containerPort on the host network", () => {
   const containers = [{ name: 'a', image: 'a', ports: [{ containerPort: 80, hostPort: 81 }] }];
   expect(refusal({ hostNetwork: true, containers })).toBe(
     'spec.containers[0].ports[0].containerPort: Invalid value: 80: must match `hostPort` when `hostNetwork` is true',
@@ -282,7 +282,7 @@ test.each<Row>([
     { terminationGracePeriodSeconds: 0 },
     'spec.containers[0].livenessProbe.terminationGracePeriodSeconds: Invalid value: 0: must be greater than 0',
   ],
-])('probe %#', check(inProbe));
+])("validates a probe with Kubernetes' message (%#)", check(inProbe));
 
 test.each<Row>([
   [{}, 'valid'],
@@ -328,9 +328,9 @@ test.each<Row>([
     'spec.volumes[0].projected.sources[0].serviceAccountToken.expirationSeconds: Invalid value: 1: may not specify a ' +
       'duration less than 10 minutes',
   ],
-])('volume %#', check(inVolume));
+])("validates a volume with Kubernetes' message (%#)", check(inVolume));
 
-test('volumes are unique and mounts are in order', () => {
+test("rejects duplicate volume names and invalid mounts", () => {
   const volumes = [{ name: 'v' }, { name: 'v' }];
   expect(refusal({ volumes })).toBe('spec.volumes[1].name: Duplicate value: "v"');
   const mounts = (...volumeMounts: object[]) =>
@@ -462,4 +462,4 @@ test.each<Row>([
     'spec.nodeName: Forbidden: cannot be set until all schedulingGates have been cleared',
   ],
   [{ schedulingGates: [{ name: 'g' }, { name: 'g' }] }, 'spec.schedulingGates[1]: Duplicate value: "g"'],
-])('placement %#', check(refusal));
+])("validates scheduling constraints with Kubernetes' message (%#)", check(refusal));

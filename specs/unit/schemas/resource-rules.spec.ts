@@ -1,5 +1,5 @@
-// Amounts and privileges that are refused: what is put into a Pod that is otherwise fine, and the exact text of the
-// refusal with its path.
+// Validation of resources and security contexts. Each case has the fields that are added to an otherwise valid Pod, and
+// the expected error with its path.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
@@ -53,13 +53,13 @@ test.each([
     /^\[spec\.containers\[0\]\.resources\.limits\[bad name\]: Invalid value: "bad name"/,
   ],
   [{ claims: [{ name: 'gpu' }] }, `${at}.claims[0].name: Not found: "gpu"`],
-])('resources %j', (resources, expected) => {
+])("validates the container resources %j", (resources, expected) => {
   const found = refusal(withResources(resources));
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
 });
 
-test('claims of a container are those of its pod, each once', () => {
+test("a container's resource claims must be unique and declared by its pod", () => {
   const resourceClaims = [{ name: 'gpu', resourceClaimName: 'one' }];
   const claims = (...names: string[]) => ({
     resourceClaims,
@@ -84,7 +84,7 @@ test.each([
     { overhead: { cpu: '-1' } },
     'spec.overhead.limits[cpu]: Invalid value: "-1": must be greater than or equal to 0',
   ],
-])('of the pod as a whole %j', (spec, expected) => {
+])("validates the pod-level resources %j", (spec, expected) => {
   expect(refusal(spec)).toBe(expected);
 });
 
@@ -117,7 +117,7 @@ test.each([
     { allowPrivilegeEscalation: false, capabilities: { add: ['CAP_SYS_ADMIN'] } },
     /cannot set `allowPrivilegeEscalation` to false and `capabilities\.Add` CAP_SYS_ADMIN$/,
   ],
-])('securityContext %j', (securityContext, expected) => {
+])("validates the container securityContext %j", (securityContext, expected) => {
   const found = inSecurity(securityContext);
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
@@ -143,13 +143,13 @@ test.each([
     /sysctls\[0\]\.name: Invalid value: "A B": must have at most 253/,
   ],
   [{ sysctls: [{ value: '1' }] }, 'spec.securityContext.sysctls[0].name: Required value'],
-])("the pod's securityContext %j", (securityContext, expected) => {
+])("validates the pod securityContext %j", (securityContext, expected) => {
   const found = refusal({ securityContext });
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
 });
 
-test('ports of the host can be given once', () => {
+test("rejects a host port that is used twice with the same protocol", () => {
   const port = { containerPort: 80, hostPort: 8080 };
   expect(
     refusal({ containers: [{ name: 'a', image: 'a', ports: [port, { ...port, containerPort: 81 }] }] }),

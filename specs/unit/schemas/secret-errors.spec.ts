@@ -1,4 +1,4 @@
-// Errors in reading a manifest do not quote its values, in the message or in a cause.
+// Errors from parsing a manifest do not quote its values, in the message or in a cause.
 import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { withJsonBody } from '../../../actors/kernel/api/yaml-body.ts';
@@ -51,7 +51,7 @@ test('a password with any punctuation appears in no syntax error or warning', ()
   expect(refused).toBeGreaterThan(500);
 });
 
-test.each([`{"password":${CANARY}}`, `password: *${CANARY}`])('neither API quotes the body %s', (text) => {
+test.each([`{"password":${CANARY}}`, `password: *${CANARY}`])("neither the HTTPS nor the NATS API quotes the malformed body %s", (text) => {
   const data = Buffer.from(text);
   for (const error of [
     errorOf(() => decodeBody(data, text.startsWith('{') ? 'application/json' : 'application/yaml')),

@@ -1,4 +1,4 @@
-// Services, Endpoints and EndpointSlices as they come in: Kubernetes' defaults, rules and words.
+// The defaults and validation of Services, Endpoints and EndpointSlices, with Kubernetes' messages.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import type { Kind } from '../../../schemas/kind.ts';
 import { carryService } from '../../../schemas/service/carry.ts';
@@ -21,7 +21,7 @@ const ofService = (spec: object) =>
   String(judge(service(spec), serviceKind)).replace('Service "s" is invalid: ', '');
 const PORTS = [{ port: 80 }];
 
-test('a Service gets the defaults of Kubernetes', () => {
+test("a Service gets Kubernetes' defaults", () => {
   expect(judge(service({ ports: PORTS, selector: { app: 'web' } }), serviceKind).spec).toEqual({
     type: 'ClusterIP',
     sessionAffinity: 'None',
@@ -163,11 +163,11 @@ test.each<[object, string]>([
     { selector: { 'a b': 'c' }, ports: PORTS },
     `spec.selector: Invalid value: "a b": name part ${NOT_QUALIFIED}`,
   ],
-])('a Service is refused (%#)', (spec, expected) => {
+])("rejects an invalid Service with Kubernetes' message (%#)", (spec, expected) => {
   expect(ofService(spec)).toBe(expected);
 });
 
-test('the name of a Service is a name in DNS', () => {
+test("the name of a Service must be a DNS-1035 label", () => {
   expect(judge(service({ ports: PORTS }, '1s'), serviceKind)).toBe(
     'Service "1s" is invalid: metadata.name: Invalid value: "1s": a DNS-1035 label must consist of lower case ' +
       "alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character " +
@@ -184,7 +184,7 @@ const changed = (before: Service, spec: object) => {
   return isLeft(result) ? result.left.message.replace('Service "s" is invalid: ', '') : checked.spec;
 };
 
-test('a change keeps what the cluster gave, and drops what only the former type had', () => {
+test("an update keeps the allocated IP and node ports, and drops the fields of the previous type", () => {
   const before = stored({
     type: 'NodePort',
     clusterIP: '10.96.0.9',
@@ -203,7 +203,7 @@ test('a change keeps what the cluster gave, and drops what only the former type 
   expect(named.clusterIPs).toBeUndefined();
 });
 
-test('an address once given does not change', () => {
+test("an allocated cluster IP is immutable", () => {
   const before = stored({ clusterIP: '10.96.0.9', ports: PORTS });
   expect(changed(before, { clusterIP: '10.96.0.10', ports: PORTS })).toBe(
     'spec.clusterIPs[0]: Invalid value: ["10.96.0.10"]: may not change once set',
@@ -230,7 +230,7 @@ test.each<[object[], string]>([
     [{ addresses: [{ ip: '10.0.0.1' }], ports: [{ port: 1 }, { port: 2, name: 'b' }] }],
     'subsets[0].ports[0].name: Required value',
   ],
-])('Endpoints are refused (%#)', (subsets, expected) => {
+])("rejects invalid Endpoints with Kubernetes' message (%#)", (subsets, expected) => {
   expect(String(judge(endpoints(subsets), endpointsKind)).replace('Endpoints "s" is invalid: ', '')).toBe(
     expected,
   );
@@ -258,7 +258,7 @@ test.each<[object, string]>([
     'endpoints: Too many: 1001: must have at most 1000 items',
   ],
   [{ ports: [{ name: 'a' }, { name: 'a' }] }, 'ports[1].name: Duplicate value: "a"'],
-])('an EndpointSlice is refused (%#)', (fields, expected) => {
+])("rejects an invalid EndpointSlice with Kubernetes' message (%#)", (fields, expected) => {
   const found = String(judge(slice(fields), endpointSliceKind));
   expect(found.replace('EndpointSlice.discovery.k8s.io "s" is invalid: ', '')).toBe(expected);
 });

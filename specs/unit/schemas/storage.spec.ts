@@ -1,4 +1,4 @@
-// PersistentVolumes, claims, snapshots and StorageClasses as they come in: Kubernetes' defaults, rules and words.
+// The defaults and validation of PersistentVolumes, claims, snapshots and StorageClasses, with Kubernetes' messages.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate, validateUpdate } from '../../../schemas/validate.ts';
 import {
@@ -19,7 +19,7 @@ function judgeUpdate(before: object, after: object): string {
   return isLeft(result) ? result.left.message.replace(/^.*? is invalid: /, '') : 'valid';
 }
 
-test('defaults of Kubernetes', () => {
+test("volumes, claims and StorageClasses get Kubernetes' defaults", () => {
   expect(judge(volume('v', '1Gi')).spec).toMatchObject({
     persistentVolumeReclaimPolicy: 'Retain',
     volumeMode: 'Filesystem',
@@ -58,7 +58,7 @@ test.each<[object, string]>([
     { persistentVolumeReclaimPolicy: 'Keep' },
     'spec.persistentVolumeReclaimPolicy: Unsupported value: "Keep": supported values: "Delete", "Recycle", "Retain"',
   ],
-])('a volume with %j', (spec, expected) => {
+])("rejects a PersistentVolume with %j", (spec, expected) => {
   expect(judge(volume('v', '1Gi', spec))).toBe(expected);
 });
 
@@ -78,11 +78,11 @@ test.each<[object, string]>([
     { selector: { matchExpressions: [{ key: 'a', operator: 'In' }] } },
     "spec.selector.matchExpressions[0].values: Required value: must be specified when `operator` is 'In' or 'NotIn'",
   ],
-])('a claim with %j', (spec, expected) => {
+])("rejects a claim with %j", (spec, expected) => {
   expect(judge(claim('c', '1Gi', spec))).toBe(expected);
 });
 
-test('an ephemeral volume has the rules of a claim', () => {
+test("validates the template of an ephemeral volume like a claim", () => {
   const ephemeral = { volumeClaimTemplate: { spec: { accessModes: ['ReadWriteOnce'] } } };
   const spec = { containers: [{ name: 'a', image: 'a' }], volumes: [{ name: 'v', ephemeral }] };
   expect(judge({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec })).toBe(
@@ -90,7 +90,7 @@ test('an ephemeral volume has the rules of a claim', () => {
   );
 });
 
-test('the claim of an ephemeral volume is named after pod and volume, and has to fit', () => {
+test("rejects an ephemeral volume whose generated claim name is too long", () => {
   const volumes = [{ name: 'v', ephemeral: { volumeClaimTemplate: { spec: claim('', '1Gi').spec } } }];
   const spec = { containers: [{ name: 'a', image: 'a' }], volumes };
   const name = 'p'.repeat(252);
@@ -147,14 +147,14 @@ test.each<[string, object, object, string]>([
     storageClass('s', { reclaimPolicy: 'Retain' }),
     'reclaimPolicy: Forbidden: updates to reclaimPolicy are forbidden.',
   ],
-])('%s', (_what, before, after, expected) => {
+])("validates a storage update: %s", (_what, before, after, expected) => {
   expect(judgeUpdate(before, after)).toBe(expected);
 });
 
 const GROUP = 'snapshot.storage.k8s.io';
 const OF_SNAPSHOT = { apiGroup: GROUP, kind: 'VolumeSnapshot', name: 's' };
 
-test('what a claim is made of stands in both fields', () => {
+test("mirrors a claim's dataSource and dataSourceRef", () => {
   for (const field of ['dataSource', 'dataSourceRef']) {
     const { spec } = judge(claim('c', '1Gi', { [field]: OF_SNAPSHOT }));
     expect([spec.dataSource, spec.dataSourceRef]).toEqual([OF_SNAPSHOT, OF_SNAPSHOT]);
@@ -194,7 +194,7 @@ test.each<[object, string]>([
     snapshotClass('c', { driver: 'd', deletionPolicy: 'Keep' }),
     'deletionPolicy: Unsupported value: "Keep": supported values: "Delete", "Retain"',
   ],
-])('snapshots: %#', (object, expected) => expect(judge(object)).toBe(expected));
+])("rejects an invalid snapshot object or data source (%#)", (object, expected) => expect(judge(object)).toBe(expected));
 
 test.each<[object, object, string]>([
   [
@@ -213,6 +213,6 @@ test.each<[object, object, string]>([
     'spec.sourceVolumeMode: Invalid value: "Filesystem": sourceVolumeMode is immutable',
   ],
   [snapshotContent('c', 's'), snapshotContent('c', 's', { deletionPolicy: 'Retain' }), 'valid'],
-])('what of a snapshot stays: %#', (before, after, expected) => {
+])("enforces the immutable fields of snapshots and their contents (%#)", (before, after, expected) => {
   expect(judgeUpdate(before, after)).toBe(expected);
 });

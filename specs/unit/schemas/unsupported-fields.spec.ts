@@ -1,5 +1,6 @@
-// No field of a served kind is silently ignored: the code that runs the cluster reads it, or setting it gives a warning.
-// Reading is judged by the field's name, so this catches a forgotten field, not a wrong implementation.
+// No field of a served kind is silently ignored: either the cluster's code reads it, or setting it gives a warning. A
+// field counts as read if its name appears in the code, so this catches a forgotten field but not a wrong
+// implementation.
 import { readdirSync, readFileSync } from 'node:fs';
 import { KINDS } from '../../../schemas/kinds.ts';
 import { type Description, describe } from '../../../schemas/meta.ts';
@@ -19,7 +20,7 @@ const READERS = [
 
 /** Types and fields that Kubernetes, too, only stores for clients and third-party controllers. */
 const DATA = ['Event', 'Ingress', 'IngressClass', 'Lease', 'ObjectMeta.selfLink', 'NodeSpec.providerID'];
-/** Applied, warned about or refused during validation. */
+/** Fields that validation itself applies, warns about or rejects. */
 const VALIDATED = [
   'Secret.stringData',
   'MetricSpec.object',
@@ -47,7 +48,7 @@ const WARNED = Object.entries(UNSUPPORTED_FIELDS).flatMap(([type, fields]) =>
 );
 const EXPLAINED = new Set([...WARNED, ...DATA, ...VALIDATED]);
 
-/** As `Type.field`, without statuses and without what is inside an explained field. */
+/** Lists the fields as `Type.field`, without statuses and without the fields nested in an explained field. */
 function fieldsOf({ name = '', fields = {}, items }: Description): string[] {
   if (items) return fieldsOf(items);
   if (EXPLAINED.has(name)) return [name];
@@ -81,7 +82,7 @@ test('a warning names the path and the consequence', () => {
   ]);
 });
 
-test('values that ask for nothing get no warning', () => {
+test("values that do not use the unsupported feature get no warning", () => {
   const securityContext = { seLinuxOptions: {}, procMount: 'Default' };
   expect(warningsOf({ hostUsers: true, resourceClaims: [] }, { securityContext })).toEqual([]);
 });

@@ -1,4 +1,4 @@
-// Rules for volumes and their mounts: the exact text of each refusal. More of them are in pod-rules.spec.ts.
+// Validation of volumes and volume mounts, with the expected errors. pod-rules.spec.ts has more cases.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
@@ -49,7 +49,7 @@ test.each([
     { downwardAPI: { items: [{ path: 'a', fieldRef: { fieldPath: 'status.podIP' } }] } },
     `${V}.downwardAPI.items[0].fieldRef.fieldPath: Unsupported value: "status.podIP"`,
   ],
-])('a volume of %j', (source, expected) => {
+])("validates the volume source %j", (source, expected) => {
   const text = refusal({ volumes: [{ name: 'v', ...source }] });
   if (expected === 'valid') expect(text).toBe('valid');
   else expect(text).toContain(expected);
@@ -75,7 +75,7 @@ test.each([
     `${M}.recursiveReadOnly: Forbidden: may only be specified when mountPropagation is None or not specified`,
   ],
   [{ recursiveReadOnly: 'IfPossible', readOnly: true }, 'valid'],
-])('a mount of %j', (mount, expected) => {
+])("validates the volume mount %j", (mount, expected) => {
   const volumeMounts = [{ name: 'v', mountPath: '/v', ...mount }];
   const text = refusal({
     volumes: [{ name: 'v', emptyDir: {} }],

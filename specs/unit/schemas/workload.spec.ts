@@ -1,4 +1,4 @@
-// What Kubernetes fills into workloads, and what it refuses.
+// The defaults and validation of workloads.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -10,7 +10,7 @@ const messageOf = (object: KubeObject) => {
   return isLeft(outcome) ? outcome.left.message : 'fine';
 };
 
-test('what is left out is filled in', () => {
+test("sets the defaults of a Deployment", () => {
   const { replicas: _one, ...spec } = deployment(1).spec!;
   const { object } = orThrow(validate({ ...deployment(1), spec }, { strict: true }));
   expect(object.spec).toMatchObject({
@@ -22,11 +22,11 @@ test('what is left out is filled in', () => {
       spec: { restartPolicy: 'Always', dnsPolicy: 'ClusterFirst', containers: [{ resources: {} }] },
     },
   });
-  // That is for the pods that are made from it.
+  // The default tolerations are added to pods, not to the template.
   expect((object.spec as any).template.spec.tolerations).toBeUndefined();
 });
 
-test('a template on the network of its node has no host ports, which would outlast that', () => {
+test("does not default host ports in a hostNetwork template, where they would remain after hostNetwork is removed", () => {
   const ports = [{ containerPort: 80 }];
   const containers = [{ name: 'main', image: 'nginx', ports }];
   const { object } = orThrow(
@@ -103,11 +103,11 @@ test.each<[string, object, RegExp]>([
     { minReadySeconds: 600 },
     /spec\.progressDeadlineSeconds: Invalid value: 600: must be greater than minReadySeconds/,
   ],
-])('%s is refused', (_what, more, words) => {
+])("rejects an invalid Deployment: %s", (_what, more, words) => {
   expect(messageOf(deployment(1, more))).toMatch(words);
 });
 
-test('a ReplicaSet obeys the rules that both have, and neither changes its selector', () => {
+test("a ReplicaSet has the same rules as a Deployment, and the selector of both is immutable", () => {
   expect(messageOf(replicaSet(1))).toBe('fine');
   expect(messageOf(replicaSet(1, { selector: {} }))).toMatch(/empty selector is invalid for deployment/);
   const labels = { app: 'web', tier: 'front' };
@@ -139,11 +139,11 @@ test.each<[string, object, RegExp]>([
     { updateStrategy: { type: 'OnDelete', rollingUpdate: {} } },
     /rollingUpdate: Invalid value: {}: only allowed for updateStrategy 'RollingUpdate'/,
   ],
-])('%s with %j is refused', (kind, more, words) => {
+])("rejects a %s with %j", (kind, more, words) => {
   expect(refusedBy(kind, more)).toMatch(words);
 });
 
-test('the containers of a StatefulSet mount what its claims are for, and nothing that is not there', () => {
+test("a StatefulSet's containers may mount its claim templates, but not undeclared volumes", () => {
   const containers = [{ name: 'main', image: 'nginx', volumeMounts: [{ name: 'data', mountPath: '/data' }] }];
   const claims = [
     {
@@ -157,7 +157,7 @@ test('the containers of a StatefulSet mount what its claims are for, and nothing
   );
 });
 
-test('of a StatefulSet the names and claims of its pods stay', () => {
+test("the StatefulSet fields that determine pod names and claims are immutable", () => {
   const updated = (more: object) => {
     const [before, after] = [{}, more].map(
       (change) => orThrow(validate({ ...daemonSet(change), kind: 'StatefulSet' }, { strict: true })).object,

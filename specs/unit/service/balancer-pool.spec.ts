@@ -1,4 +1,4 @@
-// The addresses of load balancers as they are written, what is planned with them, and who answers for which.
+// The load balancer address pool: its syntax, the choice of an address, and the choice of the announcing node.
 import fc from 'fast-check';
 import { poolConfig, poolIn } from '../../../actors/service/load-balancer/config.ts';
 import { announcerFor, planAddress } from '../../../actors/service/load-balancer/plan.ts';
@@ -13,7 +13,7 @@ test.each([
   ['192.0.2.9', ['192.0.2.9']],
   ['192.0.2.9-192.0.2.10, 192.0.2.5', ['192.0.2.5', '192.0.2.9', '192.0.2.10']],
   ['192.0.2.2-192.0.2.3,192.0.2.0/30', ['192.0.2.0', '192.0.2.1', '192.0.2.2', '192.0.2.3']],
-])('%s', (text, expected) => {
+])("parses the pool %s", (text, expected) => {
   const pool = balancerPool(text);
   expect(Array.from({ length: pool.size }, (_, i) => pool.at(i))).toEqual(expected);
   expect(expected.map((address) => pool.indexOf(address))).toEqual(expected.map((_, i) => i));
@@ -24,7 +24,7 @@ test.each([
 });
 
 test.each(['x', '192.0.2.9-192.0.2.1', '192.0.2.0/33', '192.0.2.0/x', '1-2-3', 'fd00::/64', '10.0.0.0/8'])(
-  '%s is no pool',
+  "rejects the pool %s",
   (text) => {
     expect(() => balancerPool(text)).toThrow(`load balancer pool: Invalid value: "${text}": must `);
     expect(() => loadBalancerPoolOf({ loadBalancerPool: text }, 'up')).toThrow(
@@ -35,7 +35,7 @@ test.each(['x', '192.0.2.9-192.0.2.1', '192.0.2.0/33', '192.0.2.0/x', '1-2-3', '
 );
 
 test.each(['10.96.0.0/24', '10.95.255.250-10.96.0.0', '192.0.2.1,10.96.255.255'])(
-  '%s is no pool where Services have such addresses',
+  "rejects the pool %s, which overlaps the Service CIDR",
   (text) => {
     const problem = `load balancer pool: Invalid value: "${text}": must not overlap ${SERVICES}, the Service CIDR`;
     const where = 'pool in configmap kube-system/load-balancer';
@@ -49,7 +49,7 @@ test.each(['10.96.0.0/24', '10.95.255.250-10.96.0.0', '192.0.2.1,10.96.255.255']
   },
 );
 
-test('in its ConfigMap', () => {
+test("reads the pool from its ConfigMap", () => {
   expect(poolIn(poolConfig('192.0.2.0/30'), SERVICES).pool?.size).toBe(4);
   expect(poolIn(undefined, SERVICES)).toEqual({
     pool: undefined,
@@ -78,11 +78,11 @@ test.each<[object, string | undefined, () => boolean, object]>([
     free,
     { problem: 'requested address 1.2.3.4 is not in the pool 192.0.2.0/31' },
   ],
-])('the address of a Service (%#)', (spec, had, isFree, expected) => {
+])("plans the address of a Service (%#)", (spec, had, isFree, expected) => {
   expect(planAddress(service(spec), had, now, isFree)).toEqual(expected);
 });
 
-test('while there is no pool an address is kept, whatever is wished for', () => {
+test("keeps an assigned address while there is no pool, even if another is requested", () => {
   const none = { pool: undefined, problem: 'no pool' };
   const plan = (had?: string) => planAddress(service({ loadBalancerIP: '192.0.2.0' }), had, none, free);
   expect([plan('192.0.2.1'), plan()]).toEqual([
@@ -91,12 +91,12 @@ test('while there is no pool an address is kept, whatever is wished for', () => 
   ]);
 });
 
-test('an address that is not of the pool any more is replaced', () => {
+test("replaces an address that is no longer in the pool", () => {
   const plan: any = planAddress(service(), '198.51.100.1', now, free);
   expect(plan.claim.sort()).toEqual(['192.0.2.0', '192.0.2.1']);
 });
 
-test('who answers stays as long as it can, and goes to one that can', () => {
+test("keeps the announcing node while it is eligible, and otherwise picks an eligible one", () => {
   const names = fc.uniqueArray(fc.constantFrom<string>('a', 'b', 'c', 'd', 'e'));
   fc.assert(
     fc.property(fc.string(), names, names, (key, first, second) => {
@@ -111,7 +111,7 @@ test('who answers stays as long as it can, and goes to one that can', () => {
   );
 });
 
-test('Services are spread over the nodes', () => {
+test("spreads Services over the nodes", () => {
   const nodes = new Set(['a', 'b', 'c']);
   const found = new Set(
     Array.from({ length: 50 }, (_, i) => announcerFor(`services.default.s${i}`, {}, nodes)),

@@ -1,4 +1,4 @@
-// Services of type LoadBalancer: each has an address of the pool for itself alone, and a node that is to answer for it.
+// LoadBalancer Services: each gets its own address from the pool, and a node that announces it.
 import { claimKey, take } from '../../../actors/service/claim-key.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -58,7 +58,7 @@ describe('with a pool', () => {
     await settle();
   });
 
-  test('an address, the node that is to answer for it, a fact and an Event', async () => {
+  test("assigns an address and an announcing node, with a fact and an Event", async () => {
     const facts = world.facts();
     const web = await create('web');
     expect(web.status.loadBalancer).toEqual({
@@ -81,7 +81,7 @@ describe('with a pool', () => {
     ]);
   });
 
-  test('the one wished for, or none, in words; never one that another has', async () => {
+  test("assigns the requested loadBalancerIP, or reports that it is already allocated", async () => {
     const web = await create('web', { loadBalancerIP: '192.0.2.2' });
     expect(addressOf(web)).toBe('192.0.2.2');
     const late = await create('late', { loadBalancerIP: '192.0.2.2' });
@@ -98,7 +98,7 @@ describe('with a pool', () => {
     expect(await holderOf('192.0.2.2')).toBe('late');
   });
 
-  test('ten at a time for four addresses: four have one each, six wait, and one gets what another lets go', async () => {
+  test("ten concurrent Services share four addresses: four get one, and a released one is reassigned", async () => {
     const names = Array.from({ length: 10 }, (_, i) => `s${i}`);
     await until(Promise.all(names.map((name) => client.create(service(name)))));
     await settle();
@@ -114,7 +114,7 @@ describe('with a pool', () => {
     expect(new Set(now.map(addressOf).filter(Boolean)).size).toBe(4);
   });
 
-  test('let go with the type, and with the Service', async () => {
+  test("releases the address when the type changes or the Service is deleted", async () => {
     const address = addressOf(await create('web'))!;
     const plain = await patch('web', { spec: { type: 'ClusterIP' } });
     expect([plain.status, await holderOf(address)]).toEqual([{ loadBalancer: {} }, undefined]);
@@ -125,12 +125,12 @@ describe('with a pool', () => {
     expect(await holderOf(again)).toBeUndefined();
   });
 
-  test('without node ports when it wants none', async () => {
+  test("allocates no node ports with allocateLoadBalancerNodePorts false", async () => {
     const web = await create('web', { allocateLoadBalancerNodePorts: false });
     expect([web.spec.ports[0].nodePort, typeof addressOf(web)]).toEqual([undefined, 'string']);
   });
 
-  test('another class is left alone, and its status written by whoever serves it', async () => {
+  test("ignores another loadBalancerClass, and lets its controller write the status", async () => {
     const web = await create('web', { loadBalancerClass: 'example.com/other' });
     expect(web.status).toEqual({ loadBalancer: {} });
     const ingress = [{ ip: '198.51.100.7' }];
@@ -145,7 +145,7 @@ describe('with a pool', () => {
     );
   });
 
-  test('who answers changes with the nodes; with none of them the address waits', async () => {
+  test("moves the announcement when nodes change, and keeps the address if no node is eligible", async () => {
     const web = await create('web');
     await until(
       client.patch('nodes', 'n1', {
@@ -164,7 +164,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBe('n2');
   });
 
-  test('a node that cannot answer is relieved by another, and is one of them again when it can', async () => {
+  test("replaces a node that reports LoadBalancersUnavailable, and uses it again after it recovers", async () => {
     await create('web');
     const [n1, n2] = [await world.agent('n1'), await world.agent('n2')];
     const announcer = async () => (await get('web')).status.loadBalancer.announcedBy;
@@ -179,7 +179,7 @@ describe('with a pool', () => {
     expect(await say(n1, 'False')).toBe('n1');
   });
 
-  test('a node that is lost answers no more; the address stays', async () => {
+  test("stops announcing from a lost node, and keeps the address", async () => {
     const web = await create('web');
     await world.clock.advance(60_000);
     const now = await get('web');
@@ -189,7 +189,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBe('n2');
   });
 
-  test('with policy Local only a node with a pod that is ready is to answer', async () => {
+  test("with policy Local, only a node with a ready pod announces", async () => {
     await create('web', { externalTrafficPolicy: 'Local', selector: { app: 'web' } });
     expect((await get('web')).status.loadBalancer.announcedBy).toBeUndefined();
     const pod = podNamed('a');
@@ -199,7 +199,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBe('n1');
   });
 
-  test('with policy Local a node whose only pod ends is not to answer, nor one that had a slice', async () => {
+  test("with policy Local, a node stops announcing when its only pod terminates or its slice is removed", async () => {
     await create('web', { externalTrafficPolicy: 'Local' });
     const conditions = { ready: true, serving: true };
     const endpoint = { addresses: ['10.244.0.7'], nodeName: 'n1', conditions };
@@ -211,7 +211,7 @@ describe('with a pool', () => {
       await settle();
       return (await get('web')).status.loadBalancer.announcedBy;
     };
-    // All pods are published: they are called ready until they are gone.
+    // With publishNotReadyAddresses, endpoints stay ready until they are removed.
     expect([await announcer(false), await announcer(true), await announcer(false)]).toEqual([
       'n1',
       undefined,
@@ -223,7 +223,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBeUndefined();
   });
 
-  test('another host goes on, with the same addresses', async () => {
+  test("a new host keeps the addresses and ignores its own configured pool", async () => {
     const address = addressOf(await create('web'));
     await world.host('h2', { loadBalancerPool: '198.51.100.0/24' });
     await world.clock.advance(20_000);
@@ -233,7 +233,7 @@ describe('with a pool', () => {
     );
   });
 
-  test('a claim that came to nothing is swept up', async () => {
+  test("frees a leaked address allocation", async () => {
     await until(take(bucket, 'balancer', '192.0.2.3', { namespace: 'default', service: 'ghost', uid: 'u' }));
     expect(await holderOf('192.0.2.3')).toBe('ghost');
     const address = addressOf(await create('web'))!;
@@ -250,7 +250,7 @@ const config = (pool: string): any => ({
   data: { pool },
 });
 
-test('a pool with a slip of the pen, or made anew, takes no address from anybody; another range does', async () => {
+test("an invalid or recreated pool keeps existing addresses, and a different range reassigns them", async () => {
   await start();
   await world.agent('n1');
   await settle();
@@ -276,7 +276,7 @@ test('a pool with a slip of the pen, or made anew, takes no address from anybody
   expect((await now())[0]).toBe('198.51.100.1');
 });
 
-test('without a pool it waits and says so; one that is configured later serves it', async () => {
+test("without a pool, a Service waits with a condition until one is configured", async () => {
   world = new KernelWorld();
   await world.host('h1');
   client = world.client();
@@ -288,7 +288,7 @@ test('without a pool it waits and says so; one that is configured later serves i
   expect((await get('web')).status.conditions[0].message).toMatch(
     /pool in configmap .*Invalid value: "nonsense"/,
   );
-  // One in which a Service may have an address is none at all: not even the others of it are given.
+  // A pool that overlaps the Service CIDR is rejected entirely, including its other addresses.
   await until(client.apply(config('192.0.2.7,10.96.0.0/24')));
   await settle();
   const refused = await get('web');

@@ -1,5 +1,5 @@
-// What a Service has for itself alone: addresses and node ports, claimed before it is stored, let go when it needs them
-// no more, and swept up when nobody has them.
+// Cluster IP and node port allocation: allocated before the Service is stored, released when no longer needed, and
+// freed if leaked.
 import { claimKey, letGo, take } from '../../../actors/service/claim-key.ts';
 import { UNHELD_MS } from '../../../actors/service/sweep.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
@@ -32,7 +32,7 @@ beforeEach(async () => {
   bucket = await until(world.of('spec').store.bucket('troupe_spec'));
 });
 
-test('a Service is stored with an address of its own, and the first is that of the API', async () => {
+test("gives each Service its own cluster IP, and the first one to the `kubernetes` Service", async () => {
   const api: any = await until(client.get('services', 'kubernetes'));
   expect(api.spec).toMatchObject({ clusterIP: '10.96.0.1', clusterIPs: ['10.96.0.1'] });
   const [web, db] = [await create('web'), await create('db')];
@@ -44,7 +44,7 @@ test('a Service is stored with an address of its own, and the first is that of t
   expect(await holder('address', web.spec.clusterIP)).toBe('web');
 });
 
-test('the Service of the API comes back when somebody deletes it, with its address', async () => {
+test("recreates a deleted `kubernetes` Service with the same IP", async () => {
   const { metadata } = await until(client.get('services', 'kubernetes'));
   await until(client.delete('services', 'kubernetes'));
   await world.clock.advance(10_000);
@@ -52,20 +52,20 @@ test('the Service of the API comes back when somebody deletes it, with its addre
   expect([api.spec.clusterIP, api.metadata.uid === metadata.uid]).toEqual(['10.96.0.1', false]);
 });
 
-test('fifty at a time never share an address, and those for whom none is left are told', async () => {
+test("50 concurrent creates never share an IP, and fail when the range is full", async () => {
   const names = Array.from({ length: 50 }, (_, i) => `s${i}`);
   const results = await until(Promise.allSettled(names.map((name) => client.create(service(name)))));
   const given = results.flatMap((one) =>
     one.status === 'fulfilled' ? [(one.value as any).spec.clusterIP] : [],
   );
-  // 30 addresses, one of which the API has.
+  // The range has 30 addresses, and the `kubernetes` Service uses one.
   expect(given).toHaveLength(29);
   expect(new Set(given).size).toBe(29);
   const errors = results.flatMap((one) => (one.status === 'rejected' ? [one.reason.message] : []));
   expect(new Set(errors)).toEqual(new Set(['failed to allocate a serviceIP: range is full']));
 });
 
-test('an address asked for is given, or refused in the words of Kubernetes', async () => {
+test("allocates a requested cluster IP, or rejects it with Kubernetes' message", async () => {
   expect((await create('web', { clusterIP: '10.96.0.20' })).spec.clusterIP).toBe('10.96.0.20');
   await expect(create('other', { clusterIP: '10.96.0.20' })).rejects.toMatchObject({
     code: 'INVALID',
@@ -89,12 +89,12 @@ test.each([
     { ipFamilies: ['IPv6'], clusterIP: 'None', selector: { app: 'web' } },
     'spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster',
   ],
-])('addresses are of IPv4 alone: %j is refused', async (spec, message) => {
+])("supports only IPv4, and rejects %j", async (spec, message) => {
   await expect(create('web', spec)).rejects.toThrow(`Service "web" is invalid: ${message}`);
   await create('own', { ...spec, clusterIP: 'None', selector: undefined });
 });
 
-test('node ports: one for each port, the one asked for if it can be, none twice', async () => {
+test("allocates one unique node port per port, honouring requested ones", async () => {
   const asked = await create('asked', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] });
   expect(asked.spec.ports[0].nodePort).toBe(30_001);
   await expect(create('late', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] })).rejects.toThrow(
@@ -110,20 +110,20 @@ test('node ports: one for each port, the one asked for if it can be, none twice'
   await expect(create('full', { type: 'NodePort' })).rejects.toMatchObject({
     message: 'failed to allocate a nodePort: range is full',
   });
-  // What was claimed for the one that is refused is not lost to it.
+  // Allocations made for the rejected Service are not leaked.
   await until(client.delete('services', 'three'));
   await world.clock.advance(10);
   expect((await create('full', { type: 'NodePort' })).spec.ports[0].nodePort).toBeGreaterThanOrEqual(30_000);
 });
 
-describe('ports of one number and two protocols', () => {
+describe("TCP and UDP ports with the same number", () => {
   const TCP = { name: 'tcp', port: 53 };
   const UDP = { name: 'udp', port: 53, protocol: 'UDP' };
   const nodePortsOf = ({ spec }: any): number[] => spec.ports.map(({ nodePort }: any) => nodePort);
   const patch = (name: string, spec: object): Promise<any> => until(client.patch('services', name, { spec }));
   const dns = (ports: object[], type = 'NodePort') => create('dns', { type, ports });
 
-  test('have one node port, which nobody else gets by either, and let go of it together', async () => {
+  test("share one node port, which is reserved for both protocols until both are removed", async () => {
     const other = { name: 'other', port: 54, protocol: 'UDP' };
     const [tcp, third, udp] = nodePortsOf(await dns([TCP, other, UDP]));
     expect([udp, third === tcp]).toEqual([tcp, false]);
@@ -142,7 +142,7 @@ describe('ports of one number and two protocols', () => {
     expect(await holder('port', String(tcp))).toBeUndefined();
   });
 
-  test('also when the second one comes later, and when the type changes', async () => {
+  test("share a node port when the second is added later and when the type changes", async () => {
     const [first] = nodePortsOf(await dns([TCP]));
     expect(nodePortsOf(await patch('dns', { ports: [UDP, TCP] }))).toEqual([first, first]);
     expect(nodePortsOf(await patch('dns', { type: 'ClusterIP' }))).toEqual([undefined, undefined]);
@@ -152,7 +152,7 @@ describe('ports of one number and two protocols', () => {
     expect([again! >= 30_000, same]).toEqual([true, again]);
   });
 
-  test('have the ones that their user names, and one that is named for one of them is the other’s, too', async () => {
+  test("use explicit node ports, and share one that is set for only one of them", async () => {
     const [named, others] = [
       { ...TCP, nodePort: 30_001 },
       { ...UDP, nodePort: 30_002 },
@@ -161,7 +161,7 @@ describe('ports of one number and two protocols', () => {
     expect(nodePortsOf(await patch('dns', { ports: [named, others] }))).toEqual([30_001, 30_002]);
   });
 
-  test('have two where the other half of the first is a third port’s', async () => {
+  test("get separate node ports if a third port uses the same node port for the other protocol", async () => {
     const third = { name: 'third', port: 54, protocol: 'UDP', nodePort: 30_001 };
     const [tcp, udp, other] = nodePortsOf(await dns([{ ...TCP, nodePort: 30_001 }, UDP, third]));
     expect([tcp, other, udp === tcp]).toEqual([30_001, 30_001, false]);
@@ -169,7 +169,7 @@ describe('ports of one number and two protocols', () => {
   });
 });
 
-test('the port at which a load balancer asks is none of the node ports', async () => {
+test("healthCheckNodePort never collides with a node port", async () => {
   const local = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
   const { spec } = await create('front', local);
   expect(spec.healthCheckNodePort).toBeGreaterThanOrEqual(30_000);
@@ -186,7 +186,7 @@ test('the port at which a load balancer asks is none of the node ports', async (
   );
 });
 
-test('a node port that is asked for is claimed, whatever the cluster would give by itself, and else is nobody’s', async () => {
+test("allocates an explicit node port even with allocateLoadBalancerNodePorts false, but not for ExternalName", async () => {
   const ports = [{ port: 80, nodePort: 30_001 }];
   const taken = 'spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated';
   const patch = (name: string, spec: object): Promise<any> => until(client.patch('services', name, { spec }));
@@ -196,7 +196,7 @@ test('a node port that is asked for is claimed, whatever the cluster would give 
   await expect(create('low', { ...bare, ports: [{ port: 80, nodePort: 80 }] })).rejects.toThrow(
     'provided port is not in the valid range',
   );
-  // A name has no ports on nodes, whatever it says.
+  // An ExternalName Service allocates no node ports, whatever its spec lists.
   await create('name', { type: 'ExternalName', externalName: 'a.example', ports });
   await expect(patch('name', { type: 'NodePort', externalName: null })).rejects.toThrow(taken);
   await until(client.delete('services', 'name'));
@@ -204,7 +204,7 @@ test('a node port that is asked for is claimed, whatever the cluster would give 
   expect(await holder('port', '30001')).toBe('owner');
 });
 
-test('a load balancer keeps the node ports it has when it wants no others, until it says them no more', async () => {
+test("keeps existing node ports after allocateLoadBalancerNodePorts is disabled, until the spec omits them", async () => {
   const type = 'LoadBalancer';
   const { spec } = await create('front', { type });
   const { nodePort } = spec.ports[0];
@@ -218,7 +218,7 @@ test('a load balancer keeps the node ports it has when it wants no others, until
   expect(await holder('port', String(nodePort))).toBeUndefined();
 });
 
-test('what a Service needs no more is free for others at once', async () => {
+test("releases a node port or IP as soon as the Service no longer needs it", async () => {
   const web = await create('web', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] });
   const { clusterIP } = web.spec;
   await until(client.patch('services', 'web', { spec: { type: 'ClusterIP' } }));
@@ -230,7 +230,7 @@ test('what a Service needs no more is free for others at once', async () => {
   expect(await holder('address', clusterIP)).toBeUndefined();
 });
 
-test('what was taken again is not let go by a change from before', async () => {
+test("a stale release does not free a port that was allocated again", async () => {
   const web = { namespace: 'default', service: 'web', uid: 'u' };
   const port = { kind: 'port', value: '30001' } as const;
   const takeIt = () => until(take(bucket, port.kind, port.value, web));
@@ -239,7 +239,7 @@ test('what was taken again is not let go by a change from before', async () => {
   await takeIt();
   await until(letGo(bucket, port, web, decidedAt));
   expect(await holder('port', '30001')).toBe('web');
-  // The deletion itself is under way when it is taken again.
+  // The port is allocated again while the delete is in flight.
   let arrive = () => {};
   const arrived = new Promise<void>((resolve) => {
     arrive = resolve;
@@ -261,7 +261,7 @@ test('what was taken again is not let go by a change from before', async () => {
   expect(await holder('port', '30001')).toBeUndefined();
 });
 
-test('a Service that is refused keeps nothing from others', async () => {
+test("a rejected Service keeps no allocations", async () => {
   const ports = [{ port: 80, nodePort: 30_001 }];
   await create('owner', { type: 'NodePort', ports });
   const wanted = [
@@ -274,7 +274,7 @@ test('a Service that is refused keeps nothing from others', async () => {
     undefined,
     undefined,
   ]);
-  // What it had before the change that is refused it keeps.
+  // A rejected update keeps the allocations that the Service already had.
   const web = await create('web', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_002 }] });
   await expect(until(client.patch('services', 'web', { spec: { ports: wanted } }))).rejects.toThrow();
   expect([await holder('address', web.spec.clusterIP), await holder('port', '30002')]).toEqual([
@@ -283,7 +283,7 @@ test('a Service that is refused keeps nothing from others', async () => {
   ]);
 });
 
-test('a change from a name to an address claims one', async () => {
+test("allocates an IP when an ExternalName Service becomes ClusterIP", async () => {
   await create('web', { type: 'ExternalName', externalName: 'a.example', ports: undefined });
   const patch = { spec: { type: 'ClusterIP', externalName: null, ports: [{ port: 80 }] } };
   const web: any = await until(client.patch('services', 'web', patch));
@@ -291,7 +291,7 @@ test('a change from a name to an address claims one', async () => {
   expect(await holder('address', web.spec.clusterIP)).toBe('web');
 });
 
-test('a claim whose Service never came is swept up, one whose Service came is not', async () => {
+test("frees an allocation whose Service was never stored, and keeps one whose Service exists", async () => {
   const ghost = { namespace: 'default', service: 'ghost', uid: 'u' };
   expect(await until(take(bucket, 'address', '10.96.0.9', ghost))).toMatchObject({ isNew: true });
   await create('web', { clusterIP: '10.96.0.10' });
@@ -302,7 +302,7 @@ test('a claim whose Service never came is swept up, one whose Service came is no
   expect(await holder('address', '10.96.0.10')).toBe('web');
 });
 
-test('a store that never says whether it wrote is not asked for ever', async () => {
+test("gives up after five writes with an unknown outcome", async () => {
   const unsure = new TroupeError('UNSURE', 'no answer');
   let asked = 0;
   const silent = {
@@ -317,7 +317,7 @@ test('a store that never says whether it wrote is not asked for ever', async () 
   expect(asked).toBe(5);
 });
 
-test('asking twice gives what was given, and a dry run takes nothing', async () => {
+test("a reapply keeps the cluster IP, and a dry run allocates nothing", async () => {
   const dry: any = await until(client.create(service('web'), { dryRun: true }));
   const web = await create('web', { clusterIP: dry.spec.clusterIP });
   expect(web.spec.clusterIP).toMatch(/^10\.96\./);

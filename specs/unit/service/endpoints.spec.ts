@@ -1,4 +1,4 @@
-// Endpoints and EndpointSlices as they follow the pods that a Service selects.
+// Endpoints and EndpointSlices track the pods that a Service selects.
 
 import { Endpoints as EndpointSet } from '../../../actors/service/endpoints/actor.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -17,7 +17,7 @@ const service = (name: string, spec: object): KubeObject => ({
   spec: { ports: [{ name: 'http', port: 80, targetPort: 'web' }], selector: { app: 'web' }, ...spec },
 });
 
-/** A pod that runs, with this address. */
+/** Creates a running pod with this IP. */
 async function pod(name: string, ip: string, more: { ready?: boolean; port?: number; spec?: object } = {}) {
   const { ready = true, port = 8080, spec = {} } = more;
   const ports = [{ name: 'web', containerPort: port }];
@@ -41,7 +41,7 @@ async function slicesOf(name: string): Promise<EndpointSlice[]> {
   const { items } = await until(client.list('endpointslices', { namespace: 'default', labelSelector }));
   return items as EndpointSlice[];
 }
-/** `10.0.0.1 ready`, `10.0.0.2 serving terminating`… in the order of addresses. */
+/** Returns the endpoints with their true conditions, sorted: `10.0.0.1 ready`, `10.0.0.2 serving terminating`, … */
 async function endpointsIn(name: string): Promise<string[]> {
   const all = (await slicesOf(name)).flatMap(({ endpoints }) => endpoints);
   return all
@@ -61,7 +61,7 @@ beforeEach(async () => {
   agent = await world.agent('n1', false);
 });
 
-test('a pod that is ready takes packets; one that is not, or is on its way out, does not', async () => {
+test("marks only ready, non-terminating pods as ready endpoints", async () => {
   await until(client.create(service('web', {})));
   const a = await pod('a', '10.0.0.1');
   await pod('b', '10.0.0.2', { ready: false });
@@ -85,7 +85,7 @@ test('a pod that is ready takes packets; one that is not, or is on its way out, 
   expect((await subsets('web'))[0].addresses).toBeUndefined();
 });
 
-test('slices carry the labels of their Service, belong to it and go with it', async () => {
+test("slices carry their Service's labels, are owned by it, and are deleted with it", async () => {
   const made: any = await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const [slice] = await slicesOf('web');
@@ -105,7 +105,7 @@ test('slices carry the labels of their Service, belong to it and go with it', as
   await expect(until(client.get('endpoints', 'web'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('a Service that is deleted while its endpoints are written leaves nothing, and the next of its name begins anew', async () => {
+test("deleting a Service during an endpoint write leaves nothing behind, and it can be recreated", async () => {
   await pod('a', '10.0.0.1');
   for (let afterMs = 0; afterMs < 8; afterMs += 1) {
     await until(client.create(service('web', {})));
@@ -123,7 +123,7 @@ test('a Service that is deleted while its endpoints are written leaves nothing, 
   expect(await slicesOf('web')).toHaveLength(1);
 });
 
-test('a Service that comes after its pods, changes its selector, or publishes all of them', async () => {
+test("picks up existing pods, publishNotReadyAddresses and a changed selector", async () => {
   await pod('a', '10.0.0.1');
   await pod('b', '10.0.0.2', { ready: false });
   await until(client.create(service('web', { publishNotReadyAddresses: true })));
@@ -135,7 +135,7 @@ test('a Service that comes after its pods, changes its selector, or publishes al
   expect(await slicesOf('web')).toHaveLength(1);
 });
 
-test('a named port that differs by pod, and a pod that lacks it', async () => {
+test("puts pods whose named port has different numbers in separate slices", async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1', { port: 8080 });
   await pod('b', '10.0.0.2', { port: 9090 });
@@ -150,8 +150,8 @@ test('a named port that differs by pod, and a pod that lacks it', async () => {
   expect((await subsets('web')).map(({ ports }: any) => ports[0].port)).toEqual([8080, 9090]);
 });
 
-test('ports that change never leave a Service without the endpoints it has', async () => {
-  // Names of slices are drawn: which of two stays differs.
+test("a port change never leaves a Service without its endpoints", async () => {
+  // Slice names are random, so several Services cover both choices of which slice is kept.
   const names = ['one', 'two', 'three', 'four'];
   for (const name of names) await until(client.create(service(name, {})));
   await pod('a', '10.0.0.1', { port: 8080 });
@@ -174,7 +174,7 @@ test('ports that change never leave a Service without the endpoints it has', asy
     }
   })();
   const http = { name: 'http', port: 80, targetPort: 'web' };
-  // Both pods have the same ports from the second change on, and so one slice.
+  // After the second change both pods have the same ports, and therefore one slice.
   for (const ports of [[http, { name: 'metrics', port: 81 }], [{ ...http, targetPort: 80 }]]) {
     await world.clock.advance(50);
     for (const name of names) await until(client.patch('services', name, { spec: { ports } }));
@@ -185,7 +185,7 @@ test('ports that change never leave a Service without the endpoints it has', asy
   expect([slices.size, [...seen]]).toEqual([names.length, ['10.0.0.1,10.0.0.2']]);
 });
 
-test('a hostname below the Service that its pod names as its subdomain', async () => {
+test("sets an endpoint's hostname only if the pod's subdomain is the Service name", async () => {
   await until(client.create(service('web', { clusterIP: 'None' })));
   await pod('a', '10.0.0.1', { spec: { hostname: 'first', subdomain: 'web' } });
   await pod('b', '10.0.0.2', { spec: { hostname: 'second', subdomain: 'other' } });
@@ -194,7 +194,7 @@ test('a hostname below the Service that its pod names as its subdomain', async (
   expect((await slicesOf('web'))[0]!.metadata.labels).toMatchObject({ 'service.kubernetes.io/headless': '' });
 });
 
-test('Endpoints of a Service without a selector are its user’s, and mirrored into a slice', async () => {
+test("mirrors user-managed Endpoints of a Service without a selector into a slice", async () => {
   await until(client.create(service('db', { selector: undefined, ports: [{ port: 5432 }] })));
   await until(
     client.create({
@@ -215,7 +215,7 @@ test('Endpoints of a Service without a selector are its user’s, and mirrored i
   expect(await slicesOf('db')).toEqual([]);
 });
 
-test('Endpoints go with their Service, whoever wrote them, and wait for one that is still to come', async () => {
+test("user-created Endpoints wait for their Service, and are deleted with it", async () => {
   const endpoints = {
     apiVersion: 'v1',
     kind: 'Endpoints',
@@ -236,7 +236,7 @@ test('Endpoints go with their Service, whoever wrote them, and wait for one that
   }
 });
 
-test('a Service that loses its selector keeps its endpoints, which are its user’s from then on', async () => {
+test("removing the selector keeps the Endpoints, which the user manages from then on", async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   await until(client.patch('services', 'web', { spec: { selector: null } }));
@@ -251,7 +251,7 @@ test('a Service that loses its selector keeps its endpoints, which are its user�
   expect(await slicesOf('web')).toEqual([]);
 });
 
-test('a change of a node’s zone reaches the slices of its pods at once', async () => {
+test("updates slices immediately when a node's zone changes", async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const zones = async () =>
@@ -265,7 +265,7 @@ test('a change of a node’s zone reaches the slices of its pods at once', async
   }
 });
 
-test('who is to prefer an endpoint is in its hints, when the Service says so', async () => {
+test("sets topology hints according to trafficDistribution", async () => {
   await until(client.create(service('web', {})));
   await until(
     client.patch('nodes', 'n1', { metadata: { labels: { 'topology.kubernetes.io/zone': 'east' } } }),
@@ -283,7 +283,7 @@ test('who is to prefer an endpoint is in its hints, when the Service says so', a
   expect(await hints(null)).toEqual([undefined, undefined]);
 });
 
-test('a slice that somebody changes or takes away is put right', async () => {
+test("restores a slice that is modified or deleted", async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const [slice] = await slicesOf('web');
@@ -300,7 +300,7 @@ test.each<[string, object]>([
   ['whose it is', { 'endpointslice.kubernetes.io/managed-by': null }],
   ['everything', { 'kubernetes.io/service-name': null, 'endpointslice.kubernetes.io/managed-by': null }],
   ['another Service', { 'kubernetes.io/service-name': 'other' }],
-])('a slice whose labels no longer say %s is replaced by a new one', async (_what, labels) => {
+])("replaces a slice after a label change that affects %s", async (_what, labels) => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const [slice] = await slicesOf('web');
@@ -311,7 +311,7 @@ test.each<[string, object]>([
   expect(others.map(({ endpoints }) => endpoints[0]?.addresses)).toEqual([['10.0.0.1']]);
 });
 
-test('another host goes on when the one that publishes dies', async () => {
+test("keeps updating one slice after a second host takes over shards", async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const second = await world.host('h2');
@@ -326,7 +326,7 @@ test('another host goes on when the one that publishes dies', async () => {
   expect(all).toHaveLength(1);
 });
 
-test('250 pods: slices of 100, and Endpoints with all of them', async () => {
+test("splits 250 mirrored addresses into slices of at most 100", async () => {
   await until(client.create(service('web', { selector: undefined, ports: [{ port: 1 }] })));
   const addresses = Array.from({ length: 250 }, (_, i) => ({ ip: `192.0.2.${i}` }));
   await until(
@@ -342,13 +342,13 @@ test('250 pods: slices of 100, and Endpoints with all of them', async () => {
   expect(sizes.sort((a, b) => a - b)).toEqual([50, 100, 100]);
 });
 
-test('of many Services of a pod none is looked at again because another one has been published', async () => {
+test("publishing one of a pod's many Services does not reconcile the others again", async () => {
   await world.host('h2');
   await world.clock.advance(20_000);
   const names = Array.from({ length: 50 }, (_, index) => `web${index}`);
   for (const name of names) await until(client.create(service(name, {})));
   const made = await pod('a', '10.0.0.1');
-  // What is written for them is stored one after another.
+  // Delay the writes so that they are stored one after another.
   let delayMs = 0;
   world.network.faults = {
     onWrite: (_client, _bucket, key) => {
@@ -363,6 +363,6 @@ test('of many Services of a pod none is looked at again because another one has 
   expect(await endpointsIn('web0')).toEqual(['10.0.0.1']);
   const looks = [...asked.mock.calls];
   asked.mockRestore();
-  // For the pod, for the commit of the Endpoints, and for the slice.
+  // Once for the pod, once for the Endpoints commit, and once for the slice.
   expect(looks.length).toBeLessThanOrEqual(3 * names.length);
 });

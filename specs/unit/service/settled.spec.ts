@@ -1,4 +1,4 @@
-// The ranges of Services belong to the cluster: its first host settles them, and nobody gives from others.
+// Service ranges are cluster-wide. The first host stores them, and every host allocates from the stored ranges.
 import { checkedRanges } from '../../../actors/service/settled.ts';
 import { servicesOf, serviceWords } from '../../../cli/up/service-flags.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
@@ -11,7 +11,7 @@ const service = (name: string): any => ({
   spec: { type: 'NodePort', ports: [{ port: 80 }] },
 });
 
-test('a host that says nothing gives from what the first one said, also after all have ended', async () => {
+test("a host without configured ranges uses the stored ones, even after all hosts have stopped", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1', { services: NARROW });
   await world.clock.until(first.stop());
@@ -42,7 +42,7 @@ test.each([
     { nodePorts: '30000-32767' },
     'service-node-port-range: Invalid value: "30000-32767": cluster "spec" was created with 31000-31010',
   ],
-])('a host that says otherwise is refused (%j)', async (services, expected) => {
+])("refuses a host with conflicting ranges (%j)", async (services, expected) => {
   const world = new KernelWorld();
   await world.host('h1', { services: NARROW });
   await expect(world.host('h2', { services })).rejects.toMatchObject({
@@ -51,7 +51,7 @@ test.each([
   });
 });
 
-test('of two that begin at once with different ranges, one is refused', async () => {
+test("refuses one of two hosts that start concurrently with different ranges", async () => {
   const world = new KernelWorld();
   const begun = await Promise.allSettled([
     world.host('h1', { services: { network: '10.97.0.0/24' } }),
@@ -60,7 +60,7 @@ test('of two that begin at once with different ranges, one is refused', async ()
   expect(begun.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
 });
 
-test('on the command line', () => {
+test("parses and forwards the range flags", () => {
   expect(servicesOf({}, 'up')).toBeUndefined();
   const flags = { serviceClusterIpRange: '10.97.3.0/16', serviceNodePortRange: '40000-40100' };
   expect(servicesOf(flags, 'up')).toEqual({ network: '10.97.0.0/16', nodePorts: '40000-40100' });
@@ -90,15 +90,15 @@ test.each([
     'must not overlap 172.28.0.0/16',
   ],
   [{ serviceNodePortRange: '9-8' }, '"9-8" for "--service-node-port-range" flag: must be two ports'],
-])('%j is refused', (flags, expected) => {
+])("rejects the flags %j", (flags, expected) => {
   expect(() => servicesOf(flags, 'up')).toThrow(expected);
 });
 
-test('pods and Services can each take the default range of the other', () => {
+test("the pod and Service CIDRs can swap their defaults", () => {
   const flags = { clusterCidr: '10.96.0.1/16', serviceClusterIpRange: '10.244.0.0/16' };
   expect(servicesOf(flags, 'up')).toEqual({ podNetwork: '10.96.0.0/16', network: '10.244.0.0/16' });
 });
 
-test('nothing wanted is nothing to check', () => {
+test("accepts an empty range configuration", () => {
   expect(checkedRanges({})).toEqual({});
 });

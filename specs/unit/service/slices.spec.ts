@@ -1,4 +1,4 @@
-// How endpoints are spread over slices: whole, once each, and with as few writes as the change needs.
+// How endpoints are distributed over slices: each exactly once, with as few writes as possible.
 import fc from 'fast-check';
 import { type Group, planSlices, SLICE_SIZE, type SlicePlan } from '../../../actors/service/slices.ts';
 import type { Endpoint, EndpointSlice, SlicePort } from '../../../schemas/service/endpoint-slice.ts';
@@ -15,7 +15,7 @@ const many = (from: number, to: number) => Array.from({ length: to - from }, (_,
 const slice = (name: string, endpoints: Endpoint[], ports = HTTP) =>
   ({ metadata: { name }, endpoints, ports }) as EndpointSlice;
 
-/** What there is after the plan was carried out. */
+/** Returns the slices that exist after the plan is applied. */
 function after(known: readonly EndpointSlice[], { change, create, remove }: SlicePlan): EndpointSlice[] {
   const staying = known
     .filter(({ metadata }) => !remove.includes(metadata.name))
@@ -29,7 +29,7 @@ function after(known: readonly EndpointSlice[], { change, create, remove }: Slic
   return [...staying, ...fresh];
 }
 
-test('a Service without endpoints has one slice without any', () => {
+test("a Service without endpoints has one empty slice", () => {
   expect(planSlices([], [])).toEqual({
     change: new Map(),
     create: [{ ports: [], endpoints: [] }],
@@ -41,21 +41,21 @@ test('a Service without endpoints has one slice without any', () => {
   expect(planSlices([], [slice('a', [], [])])).toEqual({ change: new Map(), create: [], remove: [] });
 });
 
-test('one that changes is written in its own slice, and no other slice is touched', () => {
+test("a changed endpoint rewrites only its own slice", () => {
   const known = [slice('a', many(0, 100)), slice('b', many(100, 150))];
   const endpoints = many(0, 150).map((one, n) => (n === 120 ? endpoint(120, false) : one));
   const plan = planSlices([{ ports: HTTP, endpoints }], known);
   expect([[...plan.change.keys()], plan.create, plan.remove]).toEqual([['b'], [], []]);
 });
 
-test('a new one goes into a slice that is written anyway', () => {
+test("adds a new endpoint to a slice that is already being written", () => {
   const known = [slice('a', many(0, 99)), slice('b', many(100, 110))];
   const endpoints = [...many(0, 99), ...many(101, 110), endpoint(200)];
   const plan = planSlices([{ ports: HTTP, endpoints }], known);
   expect([...plan.change.keys()]).toEqual(['b']);
 });
 
-test('endpoints with other ports stand in other slices', () => {
+test("puts endpoints with different ports in separate slices", () => {
   const groups = [
     { ports: HTTP, endpoints: many(0, 1) },
     { ports: OTHER, endpoints: many(1, 2) },
@@ -65,14 +65,14 @@ test('endpoints with other ports stand in other slices', () => {
   expect(plan.create).toEqual([{ ports: OTHER, endpoints: many(1, 2) }]);
 });
 
-test('a slice whose ports are no more is written anew before another one is made', () => {
+test("reuses a slice with obsolete ports before creating another", () => {
   const plan = planSlices([{ ports: OTHER, endpoints: many(0, 150) }], [slice('a', many(0, 100))]);
   expect(plan.change).toEqual(new Map([['a', { ports: OTHER, endpoints: many(0, 100) }]]));
   expect(plan.create).toEqual([{ ports: OTHER, endpoints: many(100, 150) }]);
   expect(plan.remove).toEqual([]);
 });
 
-test('whatever there was: all are there once, no slice is too full, and a second look has nothing to do', () => {
+test("from any state, lists each endpoint once within the size limit, and a second plan is empty", () => {
   const numbers = fc.uniqueArray(fc.integer({ min: 0, max: 400 }), { maxLength: 300 });
   fc.assert(
     fc.property(numbers, numbers, numbers, (before, first, second) => {

@@ -25,7 +25,7 @@ async function files(contents: Record<string, string>): Promise<void> {
   }
 }
 
-test('a wrong command ends with 1 and one line, before anything is installed', () => {
+test("an unknown command exits with 1 and one line, before anything is installed", () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [join(SETUP, 'bootstrap.mjs'), 'dance'], {
     encoding: 'utf8',
   });
@@ -36,7 +36,7 @@ test('a wrong command ends with 1 and one line, before anything is installed', (
   });
 });
 
-test('matching modules are stamped, not installed again', async () => {
+test("stamps matching node_modules instead of reinstalling them", async () => {
   const lock = JSON.stringify({ packages: { 'node_modules/a': { version: '1.0.0' } } });
   await files({
     'package-lock.json': lock,
@@ -50,7 +50,7 @@ test('matching modules are stamped, not installed again', async () => {
   expect(existsSync(join(root, 'node_modules/a/x.js'))).toBe(true);
 });
 
-test('dist gets what the compiler leaves out and loses what has no source any more', async () => {
+test("copies non-compiled assets to dist, and removes outputs whose source is gone", async () => {
   await files({
     'tsconfig.build.json': JSON.stringify({ include: ['index.ts', 'cli', 'actors', 'absent'] }),
     'index.ts': '',
@@ -90,7 +90,7 @@ test('the reporter writes the counts of a run', async () => {
   });
 });
 
-test('a signal reaches the child, and the child’s answer to it is the exit code', async () => {
+test("forwards a signal to the child and exits with the child's exit code", async () => {
   const child = `process.on('SIGTERM', () => process.exit(7)); console.log('up'); setInterval(() => {}, 1000);`;
   const code = `import { passSignals, runLast } from ${JSON.stringify(pathToFileURL(join(SETUP, 'run.mjs')).href)};
     passSignals();
@@ -104,7 +104,7 @@ test('a signal reaches the child, and the child’s answer to it is the exit cod
   expect(await exit).toEqual([7, null]);
 });
 
-test('after a signal nothing more is started', async () => {
+test("starts no further program after a signal", async () => {
   const code = `import { passSignals, run } from ${JSON.stringify(pathToFileURL(join(SETUP, 'run.mjs')).href)};
     passSignals();
     const child = ['-e', 'console.log("up"); setInterval(() => {}, 1000)'];
@@ -122,7 +122,7 @@ test('after a signal nothing more is started', async () => {
   expect(output).toBe('up\nstopped by SIGINT\nstopped by SIGINT\n');
 });
 
-test('a program that takes too long is ended, one that is missing has code 127', () => {
+test("terminates a program on timeout, and returns 127 for a missing one", () => {
   const sleeping = inNode('run.mjs', 'run', process.execPath, ['-e', 'setTimeout(() => {}, 60_000)'], {
     quiet: true,
     boundMs: 50,
@@ -131,7 +131,7 @@ test('a program that takes too long is ended, one that is missing has code 127',
   expect(inNode('run.mjs', 'run', '/nowhere/program', [], { quiet: true })).toMatchObject({ code: 127 });
 });
 
-test('a shielded program runs to its end when a signal comes, and nothing is started after it', async () => {
+test("a shielded program completes despite a signal, and nothing starts after it", async () => {
   const code = `import { passSignals, run } from ${JSON.stringify(pathToFileURL(join(SETUP, 'run.mjs')).href)};
     passSignals();
     process.on('SIGTERM', () => console.log('asked to stop'));

@@ -1,5 +1,4 @@
-// The setup as a whole in a small clone of its own, in which the tools are stand-ins that say how they were
-// called.
+// The whole setup in a small fake clone, whose tools are stubs that print their arguments.
 import { spawnSync } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -69,7 +68,7 @@ async function write(contents: Record<string, string>): Promise<void> {
 }
 
 function bootstrap(...args: string[]): { status: number | null; stdout: string; stderr: string } {
-  // The programs of the clone come before the machine's.
+  // The clone's stub programs take precedence over the machine's.
   const env = {
     ...process.env,
     NATS_SERVER: '',
@@ -89,7 +88,7 @@ const jestThat = (counts: object, code: number) => `
   require('node:fs').writeFileSync(process.env.TROUPE_SPEC_COUNTS, ${JSON.stringify(JSON.stringify(counts))});
   process.exit(${code});`;
 
-test('demo compiles once, gets its arguments, and its exit code is the answer', () => {
+test("demo compiles once, receives its arguments, and returns its exit code", () => {
   expect(bootstrap('demo', '--keep')).toEqual({
     status: 5,
     stdout: '["demo","--keep"]\n',
@@ -99,7 +98,7 @@ test('demo compiles once, gets its arguments, and its exit code is the answer', 
   expect(statSync(join(root, 'dist/bin/main.js')).mode & 0o777).toBe(0o755);
 });
 
-test('a changed, added or removed source is compiled again', async () => {
+test("recompiles after a source file is changed, added or removed", async () => {
   bootstrap('demo');
   await write({ 'cli/added.ts': '' });
   expect(bootstrap('demo').stderr).toContain('compiling');
@@ -110,7 +109,7 @@ test('a changed, added or removed source is compiled again', async () => {
   expect(bootstrap('demo').stderr).toBe('');
 });
 
-test('sources that do not compile are shown and nothing is started', async () => {
+test("prints compile errors and starts nothing", async () => {
   await write({ [TSC]: 'console.log("index.ts(1,1): error"); process.exit(2);' });
   expect(bootstrap('demo')).toEqual({
     status: 1,
@@ -147,7 +146,7 @@ test('a filter that matches no spec fails', async () => {
   expect([status, stderr]).toEqual([1, expect.stringContaining('no spec in this suite matches "typo"')]);
 });
 
-test('test counts what failed, says where, and goes on to the end', async () => {
+test("test runs every part despite failures, and reports the counts per part", async () => {
   await write({
     [BIOME]: 'console.log("cli/main.ts lint/style"); process.exit(1);',
     [JEST]: jestThat({ passed: 3, failed: 2, skipped: 0, brokenFiles: 1 }, 1),
@@ -161,7 +160,7 @@ test('test counts what failed, says where, and goes on to the end', async () => 
   expect(stderr).toMatch(/failed in lint: 1\nfailed in specs\/conformance specs\/unit: 3\n$/);
 });
 
-test('a newer nats-server that cannot be had is told and counted, and the specs run', async () => {
+test("an unavailable newer nats-server counts as a failure, and the specs still run", async () => {
   await write({
     [NEWER_SERVER]: '#!/bin/sh\necho nats-server: v2.10.27\n',
     'bin/apt-get': '#!/bin/sh\necho "E: Unable to locate package nats-server"\nexit 100\n',

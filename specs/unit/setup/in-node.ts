@@ -1,4 +1,4 @@
-// Calls a function of setup/*.mjs the way a newcomer's machine does: in plain Node, with nothing transpiled.
+// Calls a function of setup/*.mjs as on a fresh machine: in plain Node.js, without transpiling.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -11,7 +11,7 @@ const result = await (await import(url))[name](...args);
 process.stdout.write(JSON.stringify(result === undefined ? null : result));
 `;
 
-/** What `name` of setup/`file` returns for these arguments; undefined comes back as null. */
+/** Returns the result of the function `name` in setup/`file`. An undefined result becomes null. */
 export function inNode(file: string, name: string, ...args: unknown[]): any {
   const call = JSON.stringify([pathToFileURL(join(SETUP, file)).href, name, args]);
   const output = execFileSync(process.execPath, ['--input-type=module', '-e', CALL, call], {

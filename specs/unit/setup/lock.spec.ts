@@ -18,7 +18,7 @@ const lock = {
   },
 };
 
-test('optional packages of other platforms are found missing and added with their platform', () => {
+test("finds missing optional packages of other platforms, and adds them with their platform", () => {
   expect(inNode('lock.mjs', 'lockGaps', lock)).toEqual([
     { name: '@fast/core-linux-x64-musl', version: '2.0.0', dev: true },
     { name: '@fast/win32-arm64', version: '2.0.0', dev: true },
@@ -44,7 +44,7 @@ test('optional packages of other platforms are found missing and added with thei
   expect(completed.packages['node_modules/@fast/win32-arm64'].os).toEqual(['win32']);
 });
 
-test('a gap whose version or platform cannot be told is an error, not a guess', () => {
+test("fails instead of guessing when a missing package's version or platform is unknown", () => {
   const vague = { packages: { 'node_modules/a': { optionalDependencies: { 'b-linux-x64': '^1.0.0' } } } };
   expect(() => inNode('lock.mjs', 'completeLock', vague)).toThrow('b-linux-x64@^1.0.0 is not locked');
 });

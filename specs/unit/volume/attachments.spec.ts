@@ -1,4 +1,4 @@
-// Who may have a volume at a time: access modes as the volume's own actor keeps them, whoever asks.
+// Access modes as the PersistentVolume actor enforces them for attach requests, including lost and deleted nodes.
 
 import { answerOf, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
@@ -6,9 +6,9 @@ import { subjectsOf } from '../../../messaging/subjects.ts';
 import { claim, podUsing, StorageWorld, storageClass, volume } from '../../support/storage-world.ts';
 
 let world: StorageWorld;
-/** Of pods, by their names. */
+/** Pod UIDs by name. */
 let uids: Map<string, string>;
-/** Of the machine that is node `n1`, where it has claimed the name. */
+/** The epoch of the machine that holds the name `n1`, once it has claimed it. */
 let epoch: number | undefined;
 beforeEach(async () => {
   uids = new Map();
@@ -34,7 +34,7 @@ async function tell(node: string, event: object, name = 'pv'): Promise<any> {
   );
 }
 
-/** The pod of this name, on this node from its beginning. */
+/** Returns a reference to the pod with this name, and creates it on this node if needed. */
 async function podOn(node: string, name: string, claimName = 'web') {
   const pod = (await world.read('pods', name)) ?? podUsing(name, [claimName], { nodeName: node });
   const { uid } = (pod.metadata.uid ? pod : await world.make(pod)).metadata;
@@ -42,18 +42,18 @@ async function podOn(node: string, name: string, claimName = 'web') {
   return { uid, namespace: 'default', name };
 }
 
-/** `true`, or why not. */
+/** Returns `true`, or the reason for the refusal. */
 async function attach(name: string, node: string, isReadOnly = false): Promise<true | string> {
   const pod = await podOn(node, name);
   const answer = await tell(node, { type: 'volume.attach', node, pod, isReadOnly });
   return answer.granted || answer.reason;
 }
-/** Of a pod that may be gone by now. */
+/** Detaches the volume from a pod, which may already be deleted. */
 async function detach(name: string, node: string): Promise<void> {
   await tell(node, { type: 'volume.detach', node, uid: uids.get(name) });
 }
 
-test('ReadWriteOnce: pods of one node', async () => {
+test("ReadWriteOnce allows several pods on one node only", async () => {
   await bound(['ReadWriteOnce']);
   expect([await attach('a', 'n1'), await attach('b', 'n1'), await attach('a', 'n1')]).toEqual([
     true,
@@ -69,7 +69,7 @@ test('ReadWriteOnce: pods of one node', async () => {
   expect(await attach('c', 'n2')).toBe(true);
 });
 
-test('ReadWriteOncePod: one pod', async () => {
+test("ReadWriteOncePod allows one pod only", async () => {
   await bound(['ReadWriteOncePod']);
   expect([await attach('a', 'n1'), await attach('a', 'n1')]).toEqual([true, true]);
   expect(await attach('b', 'n1')).toBe(
@@ -79,25 +79,25 @@ test('ReadWriteOncePod: one pod', async () => {
   expect(await attach('b', 'n1')).toBe(true);
 });
 
-test('ReadOnlyMany: all who only read', async () => {
+test("ReadOnlyMany allows any node, but only read-only", async () => {
   await bound(['ReadOnlyMany']);
   expect([await attach('a', 'n1', true), await attach('b', 'n2', true)]).toEqual([true, true]);
   expect(await attach('c', 'n1')).toBe('volume is read-only: its access mode is ReadOnlyMany');
 });
 
-test('ReadWriteMany: all', async () => {
+test("ReadWriteMany allows any node", async () => {
   await bound(['ReadWriteMany']);
   expect([await attach('a', 'n1'), await attach('b', 'n2')]).toEqual([true, true]);
 });
 
-test('a volume without a claim is nobody’s, and a node speaks for itself alone', async () => {
+test("refuses to attach an unbound volume, and forbids a node to act as another", async () => {
   await world.make(volume('pv', '1Gi', { claimRef: { namespace: 'default', name: 'web' } }));
   expect(await attach('a', 'n1')).toBe('volume is not bound to a claim');
   const event = { type: 'volume.detach', node: 'n2', uid: 'uid-a' };
   await expect(tell('n1', event)).rejects.toMatchObject({ code: 'FORBIDDEN' });
 });
 
-test('a node takes a volume for those of its pods that use it, and for nobody else', async () => {
+test("a node can attach a volume only for its own pods that use it", async () => {
   await bound(['ReadWriteOnce']);
   const theirs = await podOn('n1', 'a');
   const own = await podOn('n2', 'b', 'other');
@@ -112,7 +112,7 @@ test('a node takes a volume for those of its pods that use it, and for nobody el
   expect(await attach('a', 'n1')).toBe(true);
 });
 
-test('what a lost node has it keeps until somebody says that it is off', async () => {
+test("a lost node keeps the attachment until it is tainted out-of-service", async () => {
   await bound(['ReadWriteOnce']);
   await attach('a', 'n1');
   world.lose('n1');
@@ -123,7 +123,7 @@ test('what a lost node has it keeps until somebody says that it is off', async (
   expect(await attach('b', 'n2')).toBe(true);
 });
 
-test('a machine whose Node is deleted has the volume until it gives it back', async () => {
+test("a machine whose Node was deleted keeps the attachment until it detaches", async () => {
   await bound(['ReadWriteOncePod']);
   await attach('a', 'n1');
   await world.remove('nodes', 'n1');
@@ -141,7 +141,7 @@ test('a machine whose Node is deleted has the volume until it gives it back', as
   expect(await attach('c', 'n2')).toMatch('already in use');
 });
 
-test('it has it for six minutes at most, also when another machine is the Node by then', async () => {
+test("force-detaches six minutes after the Node is deleted, even if the Node was recreated", async () => {
   await bound(['ReadWriteOnce']);
   await attach('a', 'n1');
   world.lose('n1');
@@ -160,7 +160,7 @@ test('it has it for six minutes at most, also when another machine is the Node b
   );
 });
 
-test('a machine whose name another one has taken has it for as long, once its pod is gone', async () => {
+test("force-detaches from a replaced machine six minutes after its pod is deleted", async () => {
   await bound(['ReadWriteOnce']);
   const claimName = async (machine: string) => {
     const id = { plural: 'nodes', namespace: '', name: 'n1' };
@@ -195,7 +195,7 @@ test('a machine whose name another one has taken has it for as long, once its po
   ]);
 });
 
-test('pods that stay on a Node that is made again have the volume as before', async () => {
+test("pods that survive the recreation of their Node keep the attachment", async () => {
   await bound(['ReadWriteOnce']);
   await world.make(podUsing('a', ['web'], { nodeName: 'n1' }));
   const { uid, name, namespace } = (await world.pod('a')).metadata;
@@ -209,7 +209,7 @@ test('pods that stay on a Node that is made again have the volume as before', as
   expect(await attach('b', 'n2')).toBe('Multi-Attach error: volume is already used by pod(s) default/a');
 });
 
-test('whoever has a volume next, or removes it, hears of the machines that it was given up on', async () => {
+test("passes the force-detached machines to the next attach and to the volume's deletion", async () => {
   const provisioner = 'csi.example.com';
   const { storage } = await world.storageNode('n3', provisioner);
   Object.assign(storage, { driver: provisioner, isOnNode: false });

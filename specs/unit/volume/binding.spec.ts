@@ -1,4 +1,4 @@
-// Claims and volumes find each other by Kubernetes' rules; a volume is one claim's alone.
+// Binding of claims and volumes by Kubernetes' rules. A volume is bound to one claim only.
 import { decodeRecord, encodeRecord } from '../../../actors/kernel/store/record.ts';
 import { answerOf, encode } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
@@ -13,7 +13,7 @@ beforeEach(async () => {
   await world.host('h1');
 });
 
-test('a claim of 5Gi gets the smallest volume that is large enough, and all that it holds', async () => {
+test("a claim binds the smallest sufficient volume, and gets its whole capacity", async () => {
   for (const [name, size] of Object.entries({ a: '10Gi', b: '4Gi', c: '8Gi' }))
     await world.make(volume(name, size));
   await world.make(claim('web', '5Gi'));
@@ -36,7 +36,7 @@ test('a claim of 5Gi gets the smallest volume that is large enough, and all that
   expect((await world.volume('a')).status).toEqual({ phase: 'Available' });
 });
 
-test('a claim for which there is nothing waits for ever, says why, and takes what comes', async () => {
+test("a claim without a matching volume stays Pending, and binds one that is created later", async () => {
   await world.make(volume('small', '10Gi'));
   await world.make(claim('web', '100Gi'));
   await world.clock.advance(600_000);
@@ -46,7 +46,7 @@ test('a claim for which there is nothing waits for ever, says why, and takes wha
 });
 
 test.each(BINDING_RULES.map((rule) => [rule.claim.metadata.name, rule] as const))(
-  'the rule %s',
+  "binding rule: %s",
   async (name, { volumes, claim: asking, gets }) => {
     for (const one of volumes) await world.make(one);
     await world.make(asking);
@@ -57,7 +57,7 @@ test.each(BINDING_RULES.map((rule) => [rule.claim.metadata.name, rule] as const)
   },
 );
 
-test('who names its volume gets that one though another fits better, or hears why not', async () => {
+test("a claim with volumeName binds only that volume, or gets an Event with the reason", async () => {
   await world.make(volume('best', '5Gi'));
   await world.make(volume('wished', '50Gi'));
   await world.make(claim('web', '5Gi', { volumeName: 'wished' }));
@@ -76,7 +76,7 @@ test('who names its volume gets that one though another fits better, or hears wh
   ]);
 });
 
-test('a volume that names a claim is kept for it, and goes to it before a better one', async () => {
+test("a volume with a claimRef is reserved for that claim, and preferred over a better fit", async () => {
   await world.make(volume('kept', '50Gi', { claimRef: { namespace: 'default', name: 'web' } }));
   await world.make(claim('other', '5Gi'));
   expect(await world.stateOf('other')).toBe('Pending ');
@@ -86,7 +86,7 @@ test('a volume that names a claim is kept for it, and goes to it before a better
   expect(await world.stateOf('web')).toBe('Bound kept');
 });
 
-test('of claims that race for one volume over two hosts one has it, and the others go on looking', async () => {
+test("of claims that race for one volume on two hosts, one binds it and the rest bind later ones", async () => {
   await world.host('h2');
   await world.clock.advance(20_000);
   const names = ['a', 'b', 'c', 'd', 'e', 'f'];
@@ -106,7 +106,7 @@ test('of claims that race for one volume over two hosts one has it, and the othe
   );
 });
 
-test('a volume is had by one of the claims that wait, whichever of them each of two hosts looks at first', async () => {
+test("exactly one pending claim binds a new volume, whichever claim each host reconciles first", async () => {
   await world.host('h2');
   await world.clock.advance(20_000);
   const names = ['a', 'b', 'c', 'd'];
@@ -114,7 +114,7 @@ test('a volume is had by one of the claims that wait, whichever of them each of 
     const ofRound = { storageClassName: changed };
     for (const name of names) await world.make(claim(`${name}-${changed}`, '1Gi', ofRound));
     await world.clock.advance(5_000);
-    // Its own host looks at it at once, the other one later.
+    // The claim's own host reconciles it immediately, and the other host later.
     await world.change('persistentvolumeclaims', `${changed}-${changed}`, {
       metadata: { labels: { changed } },
     });
@@ -125,9 +125,9 @@ test('a volume is had by one of the claims that wait, whichever of them each of 
   }
 });
 
-test('a volume that was offered to a claim that is being deleted goes to another one', async () => {
+test("a volume that was matched to a claim being deleted goes to another claim", async () => {
   for (const name of ['first', 'second']) await world.make(claim(name, '1Gi'));
-  // It hears of the volume when it is on its way out, which nobody sees yet.
+  // The claim is matched while its deletion is being written and is not visible yet.
   const delayMs = 200;
   world.network.faults = {
     onWrite: (_client, _bucket, key) => (key.endsWith('.first') ? { delayMs } : 'ok'),
@@ -140,7 +140,7 @@ test('a volume that was offered to a claim that is being deleted goes to another
   expect(await world.stateOf('second')).toBe('Bound pv');
 });
 
-test('a volume that is held after a fault is offered to nobody, and who names it asks now and then', async () => {
+test("does not match a quarantined volume, and a claim that names it retries with back-off", async () => {
   await world.make(volume('faulty', '1Gi'));
   const key = 'persistentvolumes._.faulty';
   const bucket = await world.network.store('spec').bucket(bucketsOf(world.cluster).objects);
@@ -161,7 +161,7 @@ test('a volume that is held after a fault is offered to nobody, and who names it
   expect(await world.stateOf('stubborn')).toBe('Bound faulty');
 });
 
-/** A question of the claim that was long on its way reaches the volume. */
+/** Delivers a long-delayed bind request from the claim to the volume. */
 async function askLate({ metadata, spec }: KubeObject, name: string): Promise<void> {
   const event = {
     type: 'volume.claim',
@@ -175,7 +175,7 @@ async function askLate({ metadata, spec }: KubeObject, name: string): Promise<vo
   await world.pass(5);
 }
 
-test('a late question of a claim that has its volume already keeps no other one', async () => {
+test("a late bind request from an already bound claim does not reserve a second volume", async () => {
   await world.make(volume('first', '1Gi'));
   await world.make(claim('web', '1Gi'));
   await world.make(volume('second', '1Gi'));
@@ -185,7 +185,7 @@ test('a late question of a claim that has its volume already keeps no other one'
   expect(await world.stateOf('web')).toBe('Bound first');
 });
 
-test('so it is with one that was deleted before it had any', async () => {
+test("a late bind request from a deleted claim does not reserve the volume", async () => {
   await world.make(claim('web', '1Gi'));
   const before = await world.claim('web');
   await world.remove('persistentvolumeclaims', 'web');

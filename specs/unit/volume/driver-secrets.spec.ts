@@ -1,11 +1,12 @@
-// The Secrets that a class names for its CSI driver: known by name, told to whoever calls the driver, stored nowhere else.
+// The Secrets that a StorageClass names for its CSI driver. They are referenced by name, passed to driver calls, and
+// stored nowhere else.
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import type { FakeAgent } from '../../support/fake-agent.ts';
 import { claim, StorageWorld, storageClass } from '../../support/storage-world.ts';
 
 const DRIVER = 'csi.example.com';
 const WORD = 'correct-horse';
-/** What stands for a part of the claim. */
+/** Builds a template placeholder such as `pvc.name` in the CSI syntax. */
 const part = (name: string) => `$\{${name}}`;
 const KEY = part("pvc.annotations['key']");
 
@@ -35,7 +36,7 @@ const web = (annotations: Record<string, string> = {}) => {
   return { ...made, metadata: { ...made.metadata, annotations } };
 };
 
-test('who makes, enlarges and removes volumes is told them; volumes refer to them', async () => {
+test("passes Secrets to provision, expand and delete calls, and stores only references in the volume", async () => {
   await world.make(secret('maker'));
   await world.make(secret('of-web'));
   await world.make(
@@ -85,7 +86,7 @@ test.each([
     { 'node-publish-secret-name': 's', 'node-publish-secret-namespace': KEY },
     `node-publish-secret-namespace]: Invalid value: "${KEY}": there is no ${KEY}`,
   ],
-])('a class that names none rightly makes no volumes, and says why: %j', async (parameters, why) => {
+])("a class with an invalid Secret reference provisions nothing and records an Event: %j", async (parameters, why) => {
   await world.make(classWith(parameters));
   await world.make(web({ key: 'kube-system' }));
   expect((await world.eventsOf('web')).filter((event) => !event.startsWith('Provisioning:')).join('\n')).toBe(
@@ -94,7 +95,7 @@ test.each([
   expect(agent.storage.asked).toEqual([]);
 });
 
-test('a Secret that is missing is waited for', async () => {
+test("provisioning waits for a missing Secret", async () => {
   await world.make(classWith({ 'provisioner-secret-name': 's', 'provisioner-secret-namespace': 'default' }));
   await world.make(web());
   expect((await world.eventsOf('web')).at(-1)).toMatch(/: secret "default\/s" not found$/);

@@ -1,4 +1,4 @@
-// Drivers that come and go while volumes are made: who is asked, how often, and what becomes of a claim that is deleted.
+// Provisioning while CSI drivers appear and disappear: which node is asked, the retry rate, and the deletion of claims.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { FakeAgent } from '../../support/fake-agent.ts';
 import { claim, StorageWorld, storageClass } from '../../support/storage-world.ts';
@@ -14,7 +14,7 @@ beforeEach(async () => {
   await world.make(storageClass('csi', { provisioner: DRIVER }));
 });
 
-/** From now on every question ends so; resolves to how many there were. */
+/** Makes every request fail with this code. Returns a function that counts the requests. */
 function answers(agent: FakeAgent, code: 'UNSERVED' | 'UNAVAILABLE'): () => number {
   let count = 0;
   agent.storage.answer = () => {
@@ -28,7 +28,7 @@ const leave = () =>
   world.change('nodes', 'n1', { metadata: { annotations: { 'troupe.dev/provisioners': '' } } });
 const web = () => world.make(claim('web', '1Gi', { storageClassName: 'csi' }));
 
-/** One of two nodes is making the volume of a claim: it does so, and cannot say it. */
+/** Creates a claim that one of two nodes provisions, with all its replies lost. */
 async function making(): Promise<{ node: string; maker: FakeAgent; other: FakeAgent }> {
   const both = [...world.agents];
   for (const [, { storage }] of both) storage.mute = Number.POSITIVE_INFINITY;
@@ -41,7 +41,7 @@ async function making(): Promise<{ node: string; maker: FakeAgent; other: FakeAg
   return { node, maker, other };
 }
 
-test('a driver that leaves just as a claim is sent to its node is asked elsewhere', async () => {
+test("provisions on another node when the driver is removed from the selected one", async () => {
   const asked = answers(first, 'UNSERVED');
   await web();
   await leave();
@@ -51,7 +51,7 @@ test('a driver that leaves just as a claim is sent to its node is asked elsewher
   expect([asked(), second.storage.made.size]).toEqual([1, 1]);
 });
 
-test('so it is while the node still names the driver', async () => {
+test("tries every node with back-off while they advertise a driver that they do not serve", async () => {
   const second = await world.storageNode('n2', DRIVER);
   const none = [first, second].map((agent) => answers(agent, 'UNSERVED'));
   await web();
@@ -61,7 +61,7 @@ test('so it is while the node still names the driver', async () => {
   for (const count of none) expect(count()).toBeLessThan(10);
 });
 
-test('a claim for which nothing can have been made is gone as soon as it is deleted', async () => {
+test("deletes a claim immediately if no volume can have been provisioned for it", async () => {
   answers(first, 'UNSERVED');
   await web();
   await leave();
@@ -70,7 +70,7 @@ test('a claim for which nothing can have been made is gone as soon as it is dele
   expect(await world.claim('web')).toBeUndefined();
 });
 
-test('what may have been made where the driver was is removed where it is now, before its claim is gone', async () => {
+test("deletes a possibly provisioned volume through the driver's new node before deleting the claim", async () => {
   first.storage.mute = Number.POSITIVE_INFINITY;
   await web();
   await world.pass(5);
@@ -88,7 +88,7 @@ test('what may have been made where the driver was is removed where it is now, b
   expect(second.storage.asked).toEqual([`provision ${name}`, `unprovision ${name}`]);
 });
 
-test('so it is when the Node goes with its claim while it makes the volume', async () => {
+test("deletes a possibly provisioned volume through another node when its Node and claim are deleted", async () => {
   await world.storageNode('n2', DRIVER);
   const { node, maker, other } = await making();
   await world.remove('nodes', node);
@@ -99,7 +99,7 @@ test('so it is when the Node goes with its claim while it makes the volume', asy
   expect(other.storage.asked).toEqual([`provision ${name}`, `unprovision ${name}`]);
 });
 
-describe('a driver whose volumes are had on their node alone', () => {
+describe("a driver with node-local volumes", () => {
   const madeTwice = () => [...maker.storage.made.keys()].filter((name) => other.storage.made.has(name));
   const local = { 'troupe.dev/topology-keys': JSON.stringify({ [DRIVER]: ['kubernetes.io/hostname'] }) };
   let node: string;
@@ -111,7 +111,7 @@ describe('a driver whose volumes are had on their node alone', () => {
     ({ node, maker, other } = await making());
   });
 
-  test('leaves for a while: its volume is made when it is back, and nowhere else', async () => {
+  test("provisions only on the original node after the driver is temporarily removed", async () => {
     const serving = maker.storage.answer;
     answers(maker, 'UNSERVED');
     await world.change('nodes', node, { metadata: { annotations: { 'troupe.dev/provisioners': '' } } });
@@ -123,7 +123,7 @@ describe('a driver whose volumes are had on their node alone', () => {
     expect([maker.storage.made.size, other.storage.made.size]).toEqual([1, 0]);
   });
 
-  test('is asked again when its Node was only made anew', async () => {
+  test("retries on the same node when its Node is recreated", async () => {
     const { metadata } = await world.read('nodes', node);
     await world.remove('nodes', node);
     await world.pass(5);
@@ -135,7 +135,7 @@ describe('a driver whose volumes are had on their node alone', () => {
     expect(other.storage.asked).toEqual([]);
   });
 
-  test('is gone with its Node: another one makes a volume', async () => {
+  test("provisions on another node after the Node has been deleted for long enough", async () => {
     await world.remove('nodes', node);
     await world.pass(300);
     expect(other.storage.made.size).toBe(0);
@@ -144,7 +144,7 @@ describe('a driver whose volumes are had on their node alone', () => {
     expect(other.storage.made.size).toBe(1);
   });
 
-  test('is waited for anew when its Node was away once before', async () => {
+  test("restarts the wait each time the Node is deleted again", async () => {
     const { metadata } = await world.read('nodes', node);
     const again = async () => {
       await world.remove('nodes', node);
@@ -160,7 +160,7 @@ describe('a driver whose volumes are had on their node alone', () => {
     expect([maker.storage.made.size, other.storage.made.size]).toEqual([1, 0]);
   });
 
-  test('may have been asked by a host that has died since', async () => {
+  test("provisions no volume twice after a host crashes mid-request", async () => {
     const { crash } = await world.host('h2');
     await world.pass(20);
     other.storage.mute = Number.POSITIVE_INFINITY;
@@ -179,7 +179,7 @@ describe('a driver whose volumes are had on their node alone', () => {
     expect(madeTwice()).toEqual([]);
   });
 
-  test('may have been asked before its machine was started anew', async () => {
+  test("provisions no volume twice after a machine reboots mid-request", async () => {
     maker.storage.mute = 0;
     await world.pass(10);
     const all = [...world.agents].map(([name, { storage }]) => ({ name, storage, serving: storage.answer }));
@@ -206,7 +206,7 @@ describe('a driver whose volumes are had on their node alone', () => {
   });
 });
 
-test('two that both have lost the driver are asked later each time', async () => {
+test("backs off when both nodes have lost the driver", async () => {
   await world.storageNode('n2', DRIVER);
   const { maker, other } = await making();
   const counts = [maker, other].map((one) => answers(one, 'UNSERVED'));
@@ -215,7 +215,7 @@ test('two that both have lost the driver are asked later each time', async () =>
   for (const count of counts) expect(count()).toBeLessThan(20);
 });
 
-test('a node that is out of service is passed over, and no node passes on to one', async () => {
+test("skips out-of-service nodes when provisioning", async () => {
   for (const name of ['n2', 'n3']) await world.storageNode(name, DRIVER);
   const taints = [{ key: 'node.kubernetes.io/out-of-service', value: 'nodeshutdown', effect: 'NoExecute' }];
   for (const name of ['n1', 'n2']) await world.change('nodes', name, { spec: { taints } });
@@ -224,7 +224,7 @@ test('a node that is out of service is passed over, and no node passes on to one
   for (const name of ['a', 'b', 'c', 'd']) expect(await world.stateOf(name)).toMatch('Bound pvc-');
 });
 
-test('a driver that cannot now is asked later each time', async () => {
+test("backs off while a driver is unavailable", async () => {
   const asked = answers(first, 'UNAVAILABLE');
   await web();
   await world.pass(900);

@@ -1,4 +1,4 @@
-// Ephemeral volumes: a claim for each, which comes and goes with its pod.
+// Generic ephemeral volumes: each gets a claim that is created and deleted with its pod.
 import { podNamed } from '../../support/kernel-world.ts';
 import { claim, StorageWorld, storageClass } from '../../support/storage-world.ts';
 
@@ -14,7 +14,7 @@ const { spec } = claim('', '1Gi');
 const ephemeral = { volumeClaimTemplate: { metadata: { labels: { type: 'scratch' } }, spec } };
 const pod = podNamed('web', { volumes: [{ name: 'scratch', ephemeral }] });
 
-test('a claim is made for the pod, owned by it, and goes with it and its data', async () => {
+test("creates a claim owned by the pod, and deletes it and its volume with the pod", async () => {
   const { metadata } = await world.make(pod);
   await world.pass(1);
   expect((await world.claim('web-scratch')).metadata).toMatchObject({
@@ -30,7 +30,7 @@ test('a claim is made for the pod, owned by it, and goes with it and its data', 
   expect(world.agents.get('n1')!.storage.made.size).toBe(0);
 });
 
-test('a claim of that name that is somebody else’s is left alone, and the pod says so', async () => {
+test("does not use or delete a same-named claim that the pod does not own, and reports the conflict", async () => {
   await world.make(claim('web-scratch', '1Gi'));
   await world.make(pod);
   await world.pass(1);

@@ -1,5 +1,4 @@
-// What becomes of volumes when their claims go, what keeps claims while pods use them, and who may have a volume at a
-// time.
+// Reclaim policies, deletion protection for claims and volumes that are in use, and lost claims.
 import type { FakeAgent } from '../../support/fake-agent.ts';
 import { claim, podUsing, StorageWorld, storageClass, volume } from '../../support/storage-world.ts';
 
@@ -13,7 +12,7 @@ beforeEach(async () => {
 
 const phaseOf = async (name: string) => (await world.volume(name))?.status?.phase;
 
-test('Retain keeps the volume, and nobody gets it before its claimRef is cleared', async () => {
+test("Retain keeps the volume Released until its claimRef is cleared", async () => {
   await world.make(volume('pv', '5Gi'));
   await world.make(claim('web', '5Gi'));
   await world.remove('persistentvolumeclaims', 'web');
@@ -26,7 +25,7 @@ test('Retain keeps the volume, and nobody gets it before its claimRef is cleared
   expect(agent.storage.asked).toEqual([]);
 });
 
-test('Delete removes the volume with what it stands for', async () => {
+test("Delete removes the PersistentVolume and its storage", async () => {
   await world.make(storageClass('fast'));
   await world.make(claim('web', '5Gi', { storageClassName: 'fast' }));
   const { volumeName } = (await world.claim('web')).spec!;
@@ -36,7 +35,7 @@ test('Delete removes the volume with what it stands for', async () => {
   expect(agent.storage.made.size).toBe(0);
 });
 
-test('what cannot be removed is Failed, says why, and goes when it can', async () => {
+test("a volume whose deletion fails is Failed with an Event, and is deleted on a later retry", async () => {
   await world.make(storageClass('fast'));
   await world.make(claim('web', '5Gi', { storageClassName: 'fast' }));
   const { volumeName = '' } = (await world.claim('web')).spec!;
@@ -50,7 +49,7 @@ test('what cannot be removed is Failed, says why, and goes when it can', async (
 });
 
 test.each(['before', 'after'])(
-  'one that nobody can remove goes when it is deleted %s its claim',
+  "a volume without a deleter is removed when it is deleted %s its claim",
   async (when) => {
     const { storage } = agent;
     await world.make(volume('pv', '5Gi', { persistentVolumeReclaimPolicy: 'Delete' }));
@@ -66,7 +65,7 @@ test.each(['before', 'after'])(
       await world.remove('persistentvolumes', 'pv');
     }
     expect(await world.volume('pv')).toBeUndefined();
-    // What a node has made is removed before its object goes.
+    // A provisioned volume's storage is deleted before its object.
     await world.make(storageClass('fast'));
     await world.make(claim('made', '5Gi', { storageClassName: 'fast' }));
     const { volumeName = '' } = (await world.claim('made')).spec!;
@@ -80,7 +79,7 @@ test.each(['before', 'after'])(
   },
 );
 
-test('of a CSI driver’s volumes only those go with their claims that were made for them', async () => {
+test("deletes only dynamically provisioned CSI volumes with their claims", async () => {
   const driver = 'csi.example.com';
   const { storage } = await world.storageNode('n2', driver);
   storage.driver = driver;
@@ -104,7 +103,7 @@ test('of a CSI driver’s volumes only those go with their claims that were made
   expect(await world.eventsOf('brought')).toEqual([`VolumeFailedDelete: ${message}`]);
 });
 
-test('a claim that is deleted stays while a pod uses it, and a volume while it is bound', async () => {
+test("a deleted claim stays while a pod uses it, and a deleted volume while it is bound", async () => {
   await world.make(volume('pv', '5Gi'));
   await world.make(claim('web', '5Gi'));
   await world.make(podUsing('user', ['web']));
@@ -118,7 +117,7 @@ test('a claim that is deleted stays while a pod uses it, and a volume while it i
   expect([await world.claim('web'), await world.volume('pv')]).toEqual([undefined, undefined]);
 });
 
-test('whoever takes the finalizer away has the claim gone at once', async () => {
+test("removing the finalizer deletes a claim immediately", async () => {
   await world.make(volume('pv', '5Gi'));
   await world.make(claim('web', '5Gi'));
   await world.make(podUsing('user', ['web']));
@@ -127,7 +126,7 @@ test('whoever takes the finalizer away has the claim gone at once', async () => 
   expect(await world.claim('web')).toBeUndefined();
 });
 
-test('a claim whose volume is taken away is Lost', async () => {
+test("a claim becomes Lost when its volume is force-deleted", async () => {
   await world.make(volume('pv', '5Gi'));
   await world.make(claim('web', '5Gi'));
   await world.remove('persistentvolumes', 'pv');
@@ -138,7 +137,7 @@ test('a claim whose volume is taken away is Lost', async () => {
   );
 });
 
-test('a volume stays its claim’s when somebody clears the claimRef: nobody else gets it', async () => {
+test("restores a cleared claimRef of a bound volume instead of binding another claim", async () => {
   await world.make(volume('pv', '5Gi'));
   await world.make(claim('web', '5Gi'));
   await world.make(podUsing('user', ['web']));
@@ -150,7 +149,7 @@ test('a volume stays its claim’s when somebody clears the claimRef: nobody els
   expect((await world.eventsOf('web')).join()).not.toContain('ClaimLost');
 });
 
-test('a lost claim has its volume again when that is made anew, and before others', async () => {
+test("a Lost claim rebinds its recreated volume before other claims can", async () => {
   await world.make(volume('pv', '5Gi'));
   await world.make(claim('web', '5Gi'));
   await world.make(claim('other', '5Gi'));
@@ -167,7 +166,7 @@ test('a lost claim has its volume again when that is made anew, and before other
   const { namespace, name, uid } = (await world.claim('web')).metadata;
   await world.make(volume('pv', '5Gi', { claimRef: { namespace, name, uid } }));
   expect(await world.stateOf('web')).toBe('Bound pv');
-  // One that does not fit is anybody's.
+  // A recreated volume that is too small is available to other claims.
   await takeAway();
   await world.make(claim('small', '1Gi'));
   await world.make(volume('pv', '1Gi'));

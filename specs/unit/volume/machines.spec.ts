@@ -1,5 +1,5 @@
-// The charts of claims, volumes and snapshots as graphs: every state can be reached, and from every state it comes to its end when
-// it is deleted.
+// The state machines of claims, volumes, snapshots and snapshot contents as graphs: every state is reachable and can be
+// deleted.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { claimMachine } from '../../../actors/volume/claim/machine.ts';
 import { volumeMachine } from '../../../actors/volume/persistent-volume/machine.ts';
@@ -32,7 +32,7 @@ const removed = { type: 'volume.removed' };
 
 interface Way {
   readonly events: object[];
-  /** What follows on its deletion until it is gone. */
+  /** The events after its deletion that lead to `gone`. */
   readonly end: object[];
   readonly spec?: object;
 }
@@ -97,9 +97,9 @@ describe.each([
   ['content', contentMachine, CONTENT, snapshotContent('c', 's')],
   ['claim', claimMachine, CLAIM, claim('c', '1Gi')],
   ['volume', volumeMachine, VOLUME, volume('v', '1Gi')],
-] as const)('a %s', (_what, machine, ways, made) => {
+] as const)("%s state machine", (_what, machine, ways, made) => {
   const stepper = new Stepper(machine);
-  /** As the kernel does it: a deletion sets the time of the end, a change gives another object. */
+  /** Applies events as the kernel does: a deletion sets deletionTimestamp on the object. */
   const walk = (from: Step, events: readonly object[]) => {
     let state = from;
     for (const event of events) {
@@ -115,11 +115,11 @@ describe.each([
     return walk(stepper.start({ object } as never), [created]);
   };
 
-  test('has a way to every state of its chart', () => {
+  test("the test paths cover every state", () => {
     expect(Object.keys(ways).sort()).toEqual(Object.keys(machine.states).sort());
   });
 
-  test.each(Object.entries(ways))('%s is reached, and ends', (state, { events, end, spec }) => {
+  test.each(Object.entries(ways))("%s is reachable and can be deleted", (state, { events, end, spec }) => {
     const there = walk(start(spec), events);
     expect(there.value).toBe(state);
     const ended = state === 'gone' ? there : walk(there, [deleted, ...end]);
@@ -127,7 +127,7 @@ describe.each([
     expect((ended.context as { object: KubeObject }).object.metadata.finalizers).toEqual([]);
   });
 
-  test.each(Object.keys(ways))('%s ends at once when nothing protects it any more', (state) => {
+  test.each(Object.keys(ways))("a deleted object in %s is removed as soon as its finalizers are cleared", (state) => {
     const { events, spec } = ways[state as keyof typeof ways]!;
     const there = walk(start(spec), [...events, deleted]);
     const { object } = there.context as { object: KubeObject };

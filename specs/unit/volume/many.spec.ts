@@ -1,5 +1,4 @@
-// Many claims for as many volumes that are there: what a host does for it grows with their number, not with its square,
-// and it does other things between.
+// Binding many claims to as many volumes. A host's work grows linearly, not quadratically, and yields to other work.
 import { Matching } from '../../../actors/volume/claim/observe.ts';
 import { StorageTable } from '../../../actors/volume/table.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -8,7 +7,7 @@ import { claim, StorageWorld, volume } from '../../support/storage-world.ts';
 const MANY = 150;
 
 let world: StorageWorld;
-/** Volumes that were looked at, claims and volumes that were, and the most of these in a row. */
+/** Counts the volumes scanned, the match calls, and the longest run of match calls without yielding. */
 let work: { volumes: number; looks: number; inARow: number };
 beforeEach(async () => {
   world = new StorageWorld();
@@ -40,7 +39,7 @@ const make = (one: (name: string, size: string) => KubeObject) =>
 test.each([
   ['the claims', volume, claim],
   ['the volumes', claim, volume],
-])('%s come later', async (_what, first, second) => {
+])("binds 150 claims with linear work when %s are created last", async (_what, first, second) => {
   await make(first);
   await world.clock.advance(10_000);
   await make(second);

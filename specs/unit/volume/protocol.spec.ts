@@ -1,7 +1,7 @@
 import { isRight } from 'fp-ts/lib/Either.js';
 import { AttachAnswer, ProvisionAnswer } from '../../../schemas/protocols/volume.ts';
 
-test('a volume is made with all that its object needs, or under way', () => {
+test("a provision reply is either complete or in progress", () => {
   const source = { local: { path: '/volumes/pvc-1' } };
   const made = { done: true, capacityBytes: 1024, source, isOnNode: true };
   expect(isRight(ProvisionAnswer.decode(made))).toBe(true);
@@ -9,7 +9,7 @@ test('a volume is made with all that its object needs, or under way', () => {
   expect(isRight(ProvisionAnswer.decode({ done: true, source }))).toBe(false);
 });
 
-test('who does not get a volume hears why', () => {
+test("a refused attach reply must have a reason", () => {
   expect(isRight(AttachAnswer.decode({ granted: true }))).toBe(true);
   expect(isRight(AttachAnswer.decode({ granted: false }))).toBe(false);
 });

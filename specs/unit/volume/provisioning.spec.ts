@@ -1,4 +1,4 @@
-// Volumes that are made when a claim asks for them: at once or where its pod is, once for each claim, and larger later.
+// Dynamic provisioning: immediate or on the pod's node, exactly once per claim, and later expansion.
 import type { FakeAgent } from '../../support/fake-agent.ts';
 import { claim, podUsing, StorageWorld, storageClass, volume } from '../../support/storage-world.ts';
 
@@ -13,7 +13,7 @@ beforeEach(async () => {
 const FAST = { storageClassName: 'fast' };
 const LATE = { volumeBindingMode: 'WaitForFirstConsumer' };
 
-test('a claim of a class has a volume made, with all that the class says', async () => {
+test("provisions a volume for a claim with the settings of its StorageClass", async () => {
   const parameters = { type: 'ssd' };
   await world.make(storageClass('fast', { parameters, mountOptions: ['noatime'], reclaimPolicy: 'Retain' }));
   const { metadata } = await world.make(claim('web', '5Gi', FAST));
@@ -43,7 +43,7 @@ test('a claim of a class has a volume made, with all that the class says', async
   ]);
 });
 
-test('a claim without a class gets the default one, also when that comes later; "" gets none', async () => {
+test("a claim without a class gets the default class, even one created later, and \"\" opts out", async () => {
   await world.make(claim('early', '1Gi'));
   await world.make(claim('none', '1Gi', { storageClassName: '' }));
   expect(await world.eventsOf('early')).toEqual([
@@ -58,7 +58,7 @@ test('a claim without a class gets the default one, also when that comes later; 
   expect(await world.stateOf('none')).toBe('Pending ');
 });
 
-test('an unknown class, and one that nobody serves, are told of; the claim goes on when that changes', async () => {
+test("records Events for an unknown class or provisioner, and provisions once they exist", async () => {
   await world.make(claim('web', '1Gi', FAST));
   expect(await world.eventsOf('web')).toEqual([
     'ProvisioningFailed: storageclass.storage.k8s.io "fast" not found',
@@ -77,7 +77,7 @@ test.each([
     { dataSource: { kind: 'PersistentVolumeClaim', name: 'other' } },
     'troupe.dev/local-path provisions only empty volumes, but the claim has a dataSource',
   ],
-])('what nobody can make is not made: %j', async (asks, why) => {
+])("does not provision an unsupported claim: %j", async (asks, why) => {
   await world.make(storageClass('fast'));
   await world.make(claim('web', '1Gi', { ...FAST, ...asks }));
   expect(await world.eventsOf('web')).toEqual([
@@ -86,7 +86,7 @@ test.each([
   expect(agent.storage.asked).toEqual([]);
 });
 
-test('WaitForFirstConsumer: the volume is made where the pod is', async () => {
+test("WaitForFirstConsumer provisions on the pod's node", async () => {
   const second = await world.storageNode('n2');
   await world.make(storageClass('fast', LATE));
   await world.make(claim('web', '1Gi', FAST));
@@ -101,7 +101,7 @@ test('WaitForFirstConsumer: the volume is made where the pod is', async () => {
   });
 });
 
-test('a volume of a zone is had by pods on any node of that zone, and on no other', async () => {
+test("a zonal volume can be used from any node in its zones, and from no other", async () => {
   const zone = 'topology.example.com/zone';
   for (const [name, value] of Object.entries({ n1: 'a', n2: 'a', n3: 'b' })) {
     if (name !== 'n1') await world.storageNode(name, 'troupe.dev/loop');
@@ -128,7 +128,7 @@ test('a volume of a zone is had by pods on any node of that zone, and on no othe
   expect([await nodeOf('far', 'n3'), await nodeOf('near', 'n2')]).toEqual([undefined, 'n2']);
 });
 
-test('a volume of a zone that its node is not labelled with is had on that node', async () => {
+test("pins a zonal volume to its node if the node lacks the zone label", async () => {
   Object.assign(agent.storage, { driver: 'd', isOnNode: false, topology: [{ 'example.k8s.io/zone': 'a' }] });
   await world.make(storageClass('fast'));
   await world.make(claim('web', '1Gi', FAST));
@@ -140,7 +140,7 @@ test('a volume of a zone that its node is not labelled with is had on that node'
   });
 });
 
-test('what fails is tried again, later each time, and says why', async () => {
+test("retries failed provisioning with back-off, and records an Event", async () => {
   await world.make(storageClass('fast'));
   agent.storage.refuse = 'no space left on device';
   await world.make(claim('web', '1Gi', FAST));
@@ -156,7 +156,7 @@ test('what fails is tried again, later each time, and says why', async () => {
   expect(await world.stateOf('web')).toMatch('Bound pvc-');
 });
 
-test('a node that does not answer is asked again, and no other: there is one volume for a claim', async () => {
+test("retries an in-progress request only on the same node, so a claim gets one volume", async () => {
   const second = await world.storageNode('n2');
   const asked = () => [...agent.storage.asked, ...second.storage.asked];
   await world.make(storageClass('fast'));
@@ -168,7 +168,7 @@ test('a node that does not answer is asked again, and no other: there is one vol
   expect(agent.storage.made.size + second.storage.made.size).toBe(1);
 });
 
-test('a claim that is deleted while its volume is made leaves nothing behind', async () => {
+test("deleting a claim during provisioning leaves no volume behind", async () => {
   await world.make(storageClass('fast'));
   agent.storage.underWay = 4;
   await world.make(claim('web', '1Gi', FAST));
@@ -177,7 +177,7 @@ test('a claim that is deleted while its volume is made leaves nothing behind', a
   expect([await world.claim('web'), agent.storage.made.size]).toEqual([undefined, 0]);
 });
 
-test('a volume grows when its claim asks for more, if its class allows it', async () => {
+test("expands a volume when its claim requests more and its class allows expansion", async () => {
   await world.make(storageClass('fast', { allowVolumeExpansion: true }));
   await world.make(claim('web', '1Gi', FAST));
   const { volumeName = '' } = (await world.claim('web')).spec!;
@@ -198,12 +198,12 @@ test('a volume grows when its claim asks for more, if its class allows it', asyn
   );
 });
 
-test('a driver that makes a volume less large than it was asked to is asked again, later each time', async () => {
+test("retries with back-off when a driver expands a volume to less than requested", async () => {
   await world.make(storageClass('fast', { allowVolumeExpansion: true }));
   await world.make(claim('web', '1Gi', FAST));
   const { volumeName = '' } = (await world.claim('web')).spec!;
   const { storage } = agent;
-  // So that one that is asked without end fails here.
+  // Stops a retry loop without back-off, so that the spec fails instead of hanging.
   storage.grownBytes = 1024 ** 3;
   const expand = storage.answer.bind(storage);
   storage.answer = (verb, body) => {
@@ -218,14 +218,14 @@ test('a driver that makes a volume less large than it was asked to is asked agai
   expect(await world.eventsOf('web')).toContain(
     `VolumeResizeFailed: resize volume "${volumeName}" failed: its capacity is 1Gi, less than the requested 3Gi`,
   );
-  // To drivers this is no size, but "as asked".
+  // In CSI, a capacity of zero means that the requested size was granted.
   storage.grownBytes = 0;
   await world.pass(60);
   expect((await world.claim('web')).status?.capacity).toEqual({ storage: '3Gi' });
   expect((await world.volume(volumeName)).spec?.capacity).toEqual({ storage: '3Gi' });
 });
 
-test('where files do not grow in use the claim says what it waits for', async () => {
+test("sets FileSystemResizePending while a file system cannot be expanded in use", async () => {
   await world.make(storageClass('fast', { allowVolumeExpansion: true }));
   await world.make(claim('web', '1Gi', FAST));
   agent.storage.isInUse = true;
@@ -251,7 +251,7 @@ test('where files do not grow in use the claim says what it waits for', async ()
   expect([capacity, conditions]).toEqual([{ storage: '3Gi' }, undefined]);
 });
 
-test('a node that falls silent while it makes a volume is waited for, and given up with its Node', async () => {
+test("waits for a node that stops responding during provisioning, until its Node is deleted", async () => {
   const second = await world.storageNode('n2');
   await world.make(storageClass('fast'));
   for (const { storage } of [agent, second]) storage.underWay = Number.POSITIVE_INFINITY;
@@ -270,7 +270,7 @@ test('a node that falls silent while it makes a volume is waited for, and given 
   expect((other as FakeAgent).storage.made.size).toBe(1);
 });
 
-test('a class that is deleted under its claims: what was begun is made and removed, the next one waits for it', async () => {
+test("after a class is deleted, started provisioning and deletion complete, and new claims wait", async () => {
   await world.make(storageClass('fast'));
   agent.storage.underWay = 4;
   await world.make(claim('web', '1Gi', FAST));

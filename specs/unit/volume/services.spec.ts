@@ -1,4 +1,4 @@
-// Volumes that a NATS micro service makes, the one of the examples: a class names it, and no node has to know of it.
+// Provisioning by the example NATS micro service. A StorageClass names it, and no node needs to know about it.
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ const shared = (more: object = {}) =>
 const web = (more: object = {}) =>
   claim('web', '1Gi', { storageClassName: 'shared', accessModes: ['ReadWriteMany'], ...more });
 
-test('it makes, enlarges and removes them, for pods on any node', async () => {
+test("a NATS provisioner creates, expands and deletes volumes for pods on any node", async () => {
   await serve();
   await world.make(shared({ volumeBindingMode: 'WaitForFirstConsumer' }));
   await world.make(web());
@@ -46,7 +46,7 @@ test('it makes, enlarges and removes them, for pods on any node', async () => {
   expect([await world.volume(volumeName), readdirSync(directory)]).toEqual([undefined, []]);
 });
 
-test('while nobody serves it the claim waits, says why, and can go', async () => {
+test("while no provisioner responds, a claim waits with an Event and can be deleted", async () => {
   await world.make(shared());
   await world.make(web());
   expect((await world.eventsOf('web')).at(-1)).toMatch(
@@ -69,7 +69,7 @@ test.each([
     'spec: Required value: must specify a volume type',
   ],
   ['a refusal', {}, { 'Nats-Service-Error': 'the disk is full' }, 'the disk is full'],
-])('what answers with %s is quoted or named', async (_what, answer, headers, why) => {
+])("records an Event when the provisioner replies with %s", async (_what, answer, headers, why) => {
   const subject = `troupe.${world.cluster}.storage.shared.provision`;
   world.network.bus('maker').subscribe(subject, (message) => message.respond(encode(answer), headers));
   await world.make(shared());

@@ -1,5 +1,5 @@
-// Snapshots of volumes: taken once, shown as their driver says, gone with their VolumeSnapshot or kept, and volumes that
-// are made of them. Nothing is left on the driver whatever is lost on the way.
+// Volume snapshots: creation, status, deletion policies, restores and clones. No lost message may leak a snapshot on
+// the driver.
 import type { FakeAgent } from '../../support/fake-agent.ts';
 import {
   claim,
@@ -34,7 +34,7 @@ const from = (name: string, kind = 'VolumeSnapshot') => ({
   dataSource: { kind, name, ...(kind === 'VolumeSnapshot' && { apiGroup: 'snapshot.storage.k8s.io' }) },
 });
 
-test('one is taken by the default class of its driver, and goes with its VolumeSnapshot', async () => {
+test("takes a snapshot with its driver's default class, and deletes it with the VolumeSnapshot", async () => {
   await world.make(snapshotClass('other', { driver: 'other.example.com' }, true));
   await world.make(snapshotClass('usual', { ...USUAL, parameters: { tier: 'cold' } }, true));
   const { metadata } = await world.make(snapshot('snap', 'data'));
@@ -74,7 +74,7 @@ test('one is taken by the default class of its driver, and goes with its VolumeS
   expect([await taken(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
-test('Retain keeps what is on the storage, until its content is deleted, too: then only that goes', async () => {
+test("Retain keeps the content and the driver's snapshot, and deleting the content keeps the snapshot", async () => {
   await world.make(snapshotClass('keep', { ...USUAL, deletionPolicy: 'Retain' }));
   await world.make(snapshot('snap', 'data', { volumeSnapshotClassName: 'keep' }));
   await world.remove('volumesnapshots', 'snap');
@@ -84,7 +84,7 @@ test('Retain keeps what is on the storage, until its content is deleted, too: th
   expect([await contents(), agent.storage.snapshots.size]).toEqual([[], 1]);
 });
 
-test('a content that is deleted first waits for its VolumeSnapshot', async () => {
+test("a deleted content stays until its VolumeSnapshot is deleted", async () => {
   await world.make(snapshotClass('usual', USUAL, true));
   await world.make(snapshot('snap', 'data'));
   const [{ metadata }] = await contents();
@@ -95,7 +95,7 @@ test('a content that is deleted first waits for its VolumeSnapshot', async () =>
   expect([await taken(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
-test('one that is there already is brought along by a content; a second that names it gets nothing', async () => {
+test("binds a pre-provisioned content to its VolumeSnapshot, and refuses a second one", async () => {
   const brought = { source: { volumeSnapshotContentName: 'brought' } };
   agent.storage.snapshots.set('brought', { sizeBytes: 1024 ** 3 });
   await world.make(snapshot('snap', '', brought));
@@ -148,7 +148,7 @@ test.each<[string, object, object, string]>([
       'parameters[csi.storage.k8s.io/snapshotter-secret-namespace]: Required value: a Secret reference needs both a name and a ' +
       'namespace',
   ],
-])('what cannot be had says why, and is deleted at once: %s', async (_what, spec, more, expected) => {
+])("reports an error and can be deleted immediately with %s", async (_what, spec, more, expected) => {
   await world.make(snapshotClass('usual', { ...USUAL, ...more }));
   await world.make(snapshot('snap', 'data', spec));
   expect(await world.eventsOf('snap')).toEqual([expected]);
@@ -158,7 +158,7 @@ test.each<[string, object, object, string]>([
   expect([await taken(), await contents()]).toEqual([undefined, []]);
 });
 
-test('what the driver refuses is tried again, later each time; in the end it is there', async () => {
+test("retries with back-off while the driver refuses, and then succeeds", async () => {
   await world.make(snapshotClass('usual', USUAL, true));
   agent.storage.refuse = `CSI driver ${DRIVER} does not support snapshots`;
   await world.make(snapshot('snap', 'data'));
@@ -174,7 +174,7 @@ test('what the driver refuses is tried again, later each time; in the end it is 
   expect([readyToUse, error]).toEqual([true, undefined]);
 });
 
-test('answers that are lost leave one snapshot, and none when it is deleted meanwhile', async () => {
+test("lost replies create only one snapshot, and none remains if it is deleted in the meantime", async () => {
   await world.make(snapshotClass('usual', USUAL, true));
   agent.storage.mute = 4;
   await world.make(snapshot('snap', 'data'));
@@ -185,7 +185,7 @@ test('answers that are lost leave one snapshot, and none when it is deleted mean
   expect([await taken(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
-test('hosts that die while snapshots are taken and removed leave one of each, then none', async () => {
+test("host crashes during creation and deletion neither duplicate nor leak snapshots", async () => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
   await world.make(snapshotClass('usual', USUAL, true));
   const dying = async (host: string, work: (name: string) => Promise<unknown>) => {
@@ -205,7 +205,7 @@ test('hosts that die while snapshots are taken and removed leave one of each, th
   expect([await taken('a'), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
-test('a driver is told the Secret of its class with each call', async () => {
+test("passes the class's Secret to the driver on create and delete", async () => {
   const prefix = 'csi.storage.k8s.io/snapshotter-secret';
   const parameters = { [`${prefix}-name`]: `of-$\{volumesnapshot.name}`, [`${prefix}-namespace`]: 'default' };
   const stringData = { password: 'correct-horse' };
@@ -217,7 +217,7 @@ test('a driver is told the Secret of its class with each call', async () => {
   expect(agent.storage.secrets).toMatchObject({ snapshot: stringData, unsnapshot: stringData });
 });
 
-test('nonsense from a node is told, and asked for again', async () => {
+test("reports an invalid reply from a node, and retries", async () => {
   await world.make(snapshotClass('usual', USUAL, true));
   agent.storage.nonsense = 4;
   await world.make(snapshot('snap', 'data'));
@@ -228,7 +228,7 @@ test('nonsense from a node is told, and asked for again', async () => {
   expect(agent.storage.snapshots.size).toBe(1);
 });
 
-test('one that is not ready yet is asked for again, and volumes wait for it', async () => {
+test("polls a snapshot that is not ready, and a restore waits for it", async () => {
   await world.make(snapshotClass('usual', USUAL, true));
   agent.storage.areReady = false;
   await world.make(snapshot('snap', 'data'));
@@ -247,7 +247,7 @@ test('one that is not ready yet is asked for again, and volumes wait for it', as
   });
 });
 
-test('a snapshot stays while a volume is to be made of it', async () => {
+test("a deleted snapshot stays while a volume is being restored from it", async () => {
   await world.make(snapshotClass('usual', USUAL, true));
   await world.make(snapshot('snap', 'data'));
   agent.storage.underWay = 3;
@@ -262,7 +262,7 @@ test('a snapshot stays while a volume is to be made of it', async () => {
   expect([await taken(), agent.storage.snapshots.size]).toEqual([undefined, 0]);
 });
 
-test('a claim stays while a snapshot is taken of it', async () => {
+test("a deleted claim stays while a snapshot of it is being taken", async () => {
   await world.make(snapshotClass('usual', USUAL, true));
   agent.storage.underWay = 3;
   await world.make(snapshot('snap', 'data'));
@@ -304,7 +304,7 @@ test.each<[string, string, object, string]>([
     { dataSource: { apiGroup: 'example.com', kind: 'Backup', name: 'b' } },
     'claim dataSource Backup is not supported',
   ],
-])('no volume is made instead: %s', async (_what, size, spec, why) => {
+])("does not provision from an invalid data source: %s", async (_what, size, spec, why) => {
   await world.make(snapshotClass('usual', USUAL, true));
   await world.make(snapshot('snap', 'data'));
   await world.make(claim('copy', size, { ...from('snap'), ...spec }));
@@ -312,7 +312,7 @@ test.each<[string, string, object, string]>([
   expect(agent.storage.made.size).toBe(1);
 });
 
-test('provisioners without snapshots say so', async () => {
+test("reports that non-CSI provisioners support neither clones nor snapshots", async () => {
   await world.storageNode('n2', 'troupe.dev/local-path');
   await world.make(storageClass('local'));
   await world.make(
@@ -329,7 +329,7 @@ test('provisioners without snapshots say so', async () => {
   ]);
 });
 
-test('a clone holds what its source holds, and a pod goes where both can be reached', async () => {
+test("provisions a clone from its source volume, on a node that can reach the source", async () => {
   const second = await world.storageNode('n2', DRIVER);
   await world.make(storageClass('late', { provisioner: DRIVER, volumeBindingMode: 'WaitForFirstConsumer' }));
   const spec = { ...from('data', 'PersistentVolumeClaim'), storageClassName: 'late' };

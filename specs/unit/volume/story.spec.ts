@@ -1,10 +1,10 @@
-// Both halves together, on the manual clock: the actors of claims and volumes, and the agent of a node that makes them,
-// mounts them and takes them off again.
+// Volumes end to end on the manual clock: the claim and volume actors, with an agent that provisions, mounts and
+// unmounts.
 import type { Mount } from '../../../actors/node/ports/runtime.ts';
 import { startSimulatedNode } from '../../../library/simulated-node.ts';
 import { claim, podUsing, StorageWorld, storageClass } from '../../support/storage-world.ts';
 
-test('a claim is bound when a pod comes, and what the pod writes its successor reads', async () => {
+test("binds a claim when its first pod is created, and a later pod reads that pod's data", async () => {
   const world = new StorageWorld();
   await world.host('h1');
   const mounts = new Map<string, readonly Mount[]>();

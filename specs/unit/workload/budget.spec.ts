@@ -1,4 +1,4 @@
-// Budgets that say how many pods may be missing, or give a share: a Deployment says of how many.
+// Disruption budgets with maxUnavailable or percentages, which take their total from the Deployment's replicas.
 import { hasCode } from '../../../schemas/errors.ts';
 import { BeatingWorld } from '../../support/beating-world.ts';
 import { deployment, podsOf, replicaSet, template } from '../../support/workloads.ts';
@@ -7,7 +7,7 @@ test.each([
   [{ maxUnavailable: 1 }, 4, 3],
   [{ maxUnavailable: '50%' }, 4, 2],
   [{ minAvailable: '75%' }, 4, 3],
-] as const)('%j of %i pods: %i have to stay', async (spec, replicas, desiredHealthy) => {
+] as const)("%j with %i replicas gives desiredHealthy %i", async (spec, replicas, desiredHealthy) => {
   const world = await BeatingWorld.start(2);
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   const selector = { matchLabels: { app: 'web' } };
@@ -29,7 +29,7 @@ test.each([
   const outcomes = await until(Promise.all(asked));
   expect(outcomes.filter((outcome) => outcome === 'evicted')).toHaveLength(disruptionsAllowed);
   expect(outcomes.some((outcome) => hasCode(outcome, 'TOO_MANY_REQUESTS'))).toBe(true);
-  // Others take their place, and the next ones may leave; also while the template changes.
+  // Replacement pods restore the budget, even during a rollout.
   await until(world.api.patch('deploy', 'web', { spec: { template: template('nginx:2') } }));
   await world.pass(15);
   expect(await status()).toMatchObject({ expectedPods: replicas, desiredHealthy, disruptionsAllowed });
@@ -38,7 +38,7 @@ test.each([
   expect(await status()).toMatchObject({ expectedPods: 8, currentHealthy: 8 });
 });
 
-test('controllers that go round in a circle are no way to bring a host down', async () => {
+test("an ownership cycle between controllers does not hang the budget's count", async () => {
   const world = await BeatingWorld.start(1);
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   const { metadata } = await until(world.api.create(replicaSet(1)));

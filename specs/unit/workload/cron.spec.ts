@@ -1,9 +1,9 @@
-// CronJobs over the whole conversation: at each time one Job, whoever holds them, and what becomes of the Jobs.
+// CronJobs end to end: one Job per scheduled time on any host, concurrency policies, and history limits.
 import { BeatingWorld } from '../../support/beating-world.ts';
 import { cronJob } from '../../support/workloads.ts';
 
 const MINUTE = 60;
-/** The world begins at midnight of 2026-01-01, UTC; its minutes since the epoch. */
+/** The test clock starts at 2026-01-01T00:00Z. This is that time in minutes since the epoch. */
 const FIRST = Date.parse('2026-01-01T00:00:00Z') / 60_000;
 
 async function scene(more: object = {}, hosts = 1, schedule = '* * * * *') {
@@ -12,14 +12,14 @@ async function scene(more: object = {}, hosts = 1, schedule = '* * * * *') {
   await until(world.api.create(cronJob(schedule, more)));
   const get = async () => (await until(world.api.get('cronjobs', 'tick'))) as any;
   const jobs = async () => (await until(world.api.list('jobs', { namespace: 'default' }))).items as any[];
-  /** The minutes that Jobs are for, and what has become of them. */
+  /** Returns the scheduled minute of each Job, and whether it is complete. */
   const minutes = async () =>
     (await jobs()).map(({ metadata, status }) => {
       const [, minute] = /^tick-(\d+)$/.exec(metadata.name)!;
       return `${Number(minute) - FIRST}${status.completionTime ? ' done' : ''}`;
     });
   const patch = (spec: object) => until(world.api.patch('cronjobs', 'tick', { spec }));
-  /** All pods that run succeed. */
+  /** Makes all running pods succeed. */
   const succeed = async () => {
     for (const agent of world.agents.values()) {
       for (const [uid, pod] of agent.running) {
@@ -32,7 +32,7 @@ async function scene(more: object = {}, hosts = 1, schedule = '* * * * *') {
   return { world, until, get, jobs, minutes, patch, succeed };
 }
 
-test('a Job at each time, called by the minute; of those that are done the last ones stay', async () => {
+test("creates one Job per scheduled time, named by the minute, and applies the history limit", async () => {
   const { world, get, jobs, minutes, succeed } = await scene({ successfulJobsHistoryLimit: 2 });
   await world.pass(MINUTE + 3);
   expect(await minutes()).toEqual(['1']);
@@ -68,18 +68,18 @@ test.each([
   ['Allow', ['1', '2', '3']],
   ['Forbid', ['1']],
   ['Replace', ['3']],
-])('%s: what becomes of the next one while one runs', async (concurrencyPolicy, running) => {
+])("applies concurrencyPolicy %s while a Job is running", async (concurrencyPolicy, running) => {
   const { world, minutes, succeed } = await scene({ concurrencyPolicy });
   await world.pass(3 * MINUTE + 5);
   expect(await minutes()).toEqual(running);
   await succeed();
-  // What was missed is made up for once, as soon as it may be.
+  // Missed times result in one Job, as soon as the policy allows it.
   const caughtUp =
     concurrencyPolicy === 'Forbid' ? ['1 done', '3'] : running.map((minute) => `${minute} done`);
   expect(await minutes()).toEqual(caughtUp);
 });
 
-test('times that pass while it is suspended are made up for by one Job, unless it is too late', async () => {
+test("runs one Job for the times missed while suspended, unless startingDeadlineSeconds has passed", async () => {
   const { world, minutes, patch } = await scene({ suspend: true });
   await world.pass(3 * MINUTE + 30);
   expect(await minutes()).toEqual([]);
@@ -95,7 +95,7 @@ test('times that pass while it is suspended are made up for by one Job, unless i
   expect(await minutes()).toEqual(['3', '6']);
 });
 
-test('one that is deleted is not made anew, and a new schedule counts at once', async () => {
+test("does not recreate a deleted Job, and applies a new schedule immediately", async () => {
   const { world, until, jobs, minutes, patch } = await scene();
   await world.pass(MINUTE + 3);
   await until(world.api.delete('jobs', (await jobs())[0].metadata.name));
@@ -108,7 +108,7 @@ test('one that is deleted is not made anew, and a new schedule counts at once', 
   expect(await minutes()).toEqual(['5']);
 });
 
-test('hosts that die or are away leave each time its one Job', async () => {
+test("creates exactly one Job per scheduled time across host partitions", async () => {
   const { world, minutes } = await scene({}, 3);
   for (const host of ['h1', 'h2', 'h3']) {
     await world.pass(MINUTE - 10);
@@ -120,7 +120,7 @@ test('hosts that die or are away leave each time its one Job', async () => {
   expect(await minutes()).toEqual(['1', '2', '3', '4', '5', '6']);
 });
 
-test('who deletes it takes its Jobs and their pods along', async () => {
+test("deleting a CronJob deletes its Jobs and their pods", async () => {
   const { world, until, jobs } = await scene();
   await world.pass(MINUTE + 3);
   await until(world.api.delete('cronjobs', 'tick'));

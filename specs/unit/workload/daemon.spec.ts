@@ -1,4 +1,4 @@
-// DaemonSets over the whole conversation: nodes that come, change and go, and a pod of the set on each that it fits.
+// DaemonSets end to end: one pod on each eligible node as nodes are added, changed and removed.
 import { BeatingWorld } from '../../support/beating-world.ts';
 import { daemonSet, podsOf, template } from '../../support/workloads.ts';
 
@@ -8,14 +8,14 @@ async function scene(nodes: number, more: object = {}, labels?: (index: number) 
   await until(world.api.create(daemonSet(more)));
   await world.pass(2);
   const status = async () => ((await until(world.api.get('ds', 'web'))) as any).status;
-  /** Images by node. */
+  /** Returns the image of the pod on each node. */
   const images = async () =>
     Object.fromEntries((await podsOf(world)).map(({ spec }) => [spec.nodeName, spec.containers[0].image]));
   const patch = (spec: object) => until(world.api.patch('ds', 'web', { spec }));
   return { world, until, status, images, patch };
 }
 
-test('one pod on every node, bound to it by its affinity and bearing what is wrong with it', async () => {
+test("runs one pod per node, with node affinity and the default DaemonSet tolerations", async () => {
   const { world, status } = await scene(3);
   const pods = await podsOf(world);
   expect(pods.map(({ spec }) => spec.nodeName).sort()).toEqual(['n1', 'n2', 'n3']);
@@ -48,7 +48,7 @@ test('one pod on every node, bound to it by its affinity and bearing what is wro
   });
 });
 
-test('a node that comes gets one, also when it is cordoned; one that goes loses its own', async () => {
+test("adds a pod to a new node, even a cordoned one, and removes the pod of a deleted node", async () => {
   const { world, until, images, status } = await scene(1);
   world.agents.set('n2', await world.agent('n2'));
   await until(world.api.patch('nodes', 'n2', { spec: { unschedulable: true } }));
@@ -62,7 +62,7 @@ test('a node that comes gets one, also when it is cordoned; one that goes loses 
   expect(await status()).toMatchObject({ desiredNumberScheduled: 1, numberMisscheduled: 0 });
 });
 
-test('its nodes are those that the template selects and whose taints it bears', async () => {
+test("runs only on nodes that match the template's selector and whose taints it tolerates", async () => {
   const fast = { nodeSelector: { disk: 'fast' } };
   const spec = { template: { ...template(), spec: { ...template().spec, ...fast } } };
   const { world, until, images, status } = await scene(3, spec, (n) => ({ disk: n === 3 ? 'slow' : 'fast' }));
@@ -72,7 +72,7 @@ test('its nodes are those that the template selects and whose taints it bears', 
   const taint = { key: 'own', effect: 'NoSchedule' };
   await until(world.api.patch('nodes', 'n2', { spec: { taints: [taint] } }));
   await world.pass(3);
-  // Who is there already stays in spite of a taint that only bars others.
+  // A NoSchedule taint does not remove an existing pod.
   expect(Object.keys(await images()).sort()).toEqual(['n2', 'n3']);
   expect(await status()).toMatchObject({ desiredNumberScheduled: 1, numberMisscheduled: 1 });
   await until(world.api.patch('nodes', 'n2', { spec: { taints: [{ ...taint, effect: 'NoExecute' }] } }));
@@ -80,7 +80,7 @@ test('its nodes are those that the template selects and whose taints it bears', 
   expect(Object.keys(await images())).toEqual(['n3']);
 });
 
-test('a pod on a node that is away for a while stays there', async () => {
+test("keeps the pod on a temporarily unreachable node", async () => {
   const { world, images } = await scene(2);
   const before = (await podsOf(world)).map(({ metadata }) => metadata.uid);
   world.lose('n2');
@@ -95,7 +95,7 @@ test.each([
   ['one after the other', {}, 1, 0],
   ['as many as may be missing', { maxUnavailable: 2 }, 2, 0],
   ['the new one beside the old one', { maxUnavailable: 0, maxSurge: 1 }, 0, 1],
-])('a new template: %s', async (_what, rollingUpdate, missing, more) => {
+])("rolling update: %s", async (_what, rollingUpdate, missing, more) => {
   const { world, images, patch, status } = await scene(4, { updateStrategy: { rollingUpdate } });
   const seen = { least: 4, most: 4 };
   world.network.buckets
@@ -121,7 +121,7 @@ test.each([
   });
 });
 
-test('OnDelete: a new template is for pods that somebody deletes', async () => {
+test("OnDelete applies a new template only to pods that are deleted", async () => {
   const { world, until, images, patch } = await scene(2, { updateStrategy: { type: 'OnDelete' } });
   await patch({ template: template('nginx:2') });
   await world.pass(5);
@@ -132,7 +132,7 @@ test('OnDelete: a new template is for pods that somebody deletes', async () => {
   expect(await images()).toEqual({ n1: 'nginx:2', n2: 'nginx' });
 });
 
-test('a pod that fails is replaced, and the next one later each time', async () => {
+test("replaces a failed pod with back-off", async () => {
   const { world, until } = await scene(1);
   const uids = new Set<string>();
   const [agent] = world.agents.values();
@@ -150,7 +150,7 @@ test('a pod that fails is replaced, and the next one later each time', async () 
   expect((await podsOf(world)).map(({ status }) => status.phase)).toEqual(['Running']);
 });
 
-test('its pods go with it', async () => {
+test("deleting a DaemonSet deletes its pods", async () => {
   const { world, until } = await scene(2);
   await until(world.api.delete('ds', 'web'));
   await world.pass(3);

@@ -1,4 +1,4 @@
-// Deployments over the whole conversation: sets for each template, pods that are replaced a few at a time, and back.
+// Deployments end to end: one ReplicaSet per template, rolling updates and rollbacks.
 import { BeatingWorld, conditionOf } from '../../support/beating-world.ts';
 import { RolloutChecks } from '../../support/rollout-checks.ts';
 import { deployment, podsOf, template } from '../../support/workloads.ts';
@@ -25,7 +25,7 @@ async function scene(replicas: number, more: object = {}, hosts = 1) {
   return { world, checks, until, get, sets, patch, roll, images };
 }
 
-test('a set for its template, with the hash of it, and what it says of itself', async () => {
+test("creates a ReplicaSet with the template hash, and reports its status and conditions", async () => {
   const { world, get, sets, images } = await scene(3);
   const [set, ...more] = await sets();
   const hash = set.metadata.labels['pod-template-hash'];
@@ -73,7 +73,7 @@ test.each([
   [4, 1, 0],
   [1, 1, 0],
 ] as const)(
-  'of %i pods with %s more and %s less a new template is rolled out within these bounds at every revision',
+  "a rollout of %i replicas stays within maxSurge %s and maxUnavailable %s at every revision",
   async (replicas, surge, unavailable) => {
     const { world, checks, roll, images, get } = await scene(replicas, rolling(surge, unavailable), 2);
     const most = replicas + (surge === '100%' ? replicas : surge);
@@ -82,12 +82,12 @@ test.each([
     await world.pass(30);
     expect([checks.broken, await images()]).toEqual([undefined, Array(replicas).fill('nginx:2')]);
     expect((await get()).status).toMatchObject({ updatedReplicas: replicas, availableReplicas: replicas });
-    // It makes use of what it is allowed.
+    // The rollout uses the allowed surge.
     expect(checks.seen.most).toBeGreaterThanOrEqual(Math.min(most, replicas + 1));
   },
 );
 
-test('Recreate: all old pods have ended before a new one is made', async () => {
+test("Recreate terminates all old pods before creating a new one", async () => {
   const { world, checks, roll, images } = await scene(3, { strategy: { type: 'Recreate' } });
   checks.expect({ most: 3, least: 0 });
   await roll('nginx:2');
@@ -99,7 +99,7 @@ test('Recreate: all old pods have ended before a new one is made', async () => {
   ]);
 });
 
-test('back to a former template: its set comes back with a new number', async () => {
+test("a rollback reuses the old ReplicaSet with a new revision number", async () => {
   const { world, roll, sets, get, images } = await scene(2);
   for (const image of ['nginx:2', 'nginx']) {
     await roll(image);
@@ -117,7 +117,7 @@ test('back to a former template: its set comes back with a new number', async ()
   expect(await images()).toEqual(['nginx', 'nginx']);
 });
 
-test('of former sets as many are kept as is said', async () => {
+test("keeps only revisionHistoryLimit old ReplicaSets", async () => {
   const { world, roll, sets } = await scene(1, { revisionHistoryLimit: 1 });
   for (const image of ['nginx:2', 'nginx:3', 'nginx:4']) {
     await roll(image);
@@ -127,7 +127,7 @@ test('of former sets as many are kept as is said', async () => {
   expect(images.sort()).toEqual(['nginx:3', 'nginx:4']);
 });
 
-test('paused: a new template waits, a new number does not', async () => {
+test("a paused Deployment scales but does not roll out a new template", async () => {
   const { world, patch, images, get } = await scene(2);
   await patch({ paused: true, replicas: 3, template: template('nginx:2') });
   await world.pass(5);
@@ -141,7 +141,7 @@ test('paused: a new template waits, a new number does not', async () => {
   expect(await images()).toEqual(Array(3).fill('nginx:2'));
 });
 
-test('a template that never becomes ready lets the old pods serve, and is said to have failed in time', async () => {
+test("a template that never becomes ready keeps the old pods, and reports ProgressDeadlineExceeded", async () => {
   const { world, checks, roll, get } = await scene(4, { ...rolling(1, 0), progressDeadlineSeconds: 30 });
   checks.expect({ most: 5, least: 4 });
   for (const agent of world.agents.values()) agent.refuse = 'node(s) have no room';
@@ -159,7 +159,7 @@ test('a template that never becomes ready lets the old pods serve, and is said t
   expect(conditionOf(await get(), 'Progressing')).toMatchObject({ reason: 'NewReplicaSetAvailable' });
 });
 
-test('a name that somebody else has is not taken for its own', async () => {
+test("increments collisionCount when another ReplicaSet has the name", async () => {
   const { until, world, sets } = await scene(1);
   const [{ metadata, spec }] = await sets();
   await until(world.api.delete('deploy', 'web'));
@@ -175,7 +175,7 @@ test('a name that somebody else has is not taken for its own', async () => {
   expect(((await until(world.api.get('deploy', 'web'))) as any).status.collisionCount).toBe(1);
 });
 
-test('who deletes it takes its sets and pods along; sets that are left are taken by the next of its name', async () => {
+test("adopts orphaned ReplicaSets, and deleting it deletes its ReplicaSets and pods", async () => {
   const { world, until, sets } = await scene(2);
   await until(world.api.delete('deploy', 'web', { propagationPolicy: 'Orphan' }));
   await world.pass(3);
@@ -190,7 +190,7 @@ test('who deletes it takes its sets and pods along; sets that are left are taken
   expect([await sets(), await podsOf(world)]).toEqual([[], []]);
 });
 
-test('a set that is deleted after its pods is made anew as soon as it is gone', async () => {
+test("recreates a ReplicaSet as soon as its foreground deletion completes", async () => {
   const { world, until, sets, images } = await scene(2);
   const [{ metadata }] = await sets();
   await until(world.api.delete('rs', metadata.name, { propagationPolicy: 'Foreground' }));

@@ -1,8 +1,8 @@
-// The templates that a DaemonSet or StatefulSet has had, as kubectl reads them.
+// The ControllerRevisions of a DaemonSet or StatefulSet, as kubectl reads them.
 import { BeatingWorld } from '../../support/beating-world.ts';
 import { statefulSet, template } from '../../support/workloads.ts';
 
-test('each template is kept with a number; one that comes back has the newest, and so many others stay', async () => {
+test("stores each template as a numbered revision, renumbers a restored one, and applies the history limit", async () => {
   const world = await BeatingWorld.start(1, { hosts: 2 });
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   const revisions = async () => {

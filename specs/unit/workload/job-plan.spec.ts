@@ -1,4 +1,4 @@
-// What a Job decides from a look at its pods, and the states that it goes through.
+// The plan that a Job derives from its observed pods, and the states of its machine.
 import { Stepper } from '../../../actors/kernel/activation/step.ts';
 import type { JobSeen, PodSeen } from '../../../actors/workload/job/events.ts';
 import { freeIndexes, textOfIndexes, withIndex } from '../../../actors/workload/job/indexes.ts';
@@ -21,7 +21,7 @@ const running: Omit<PodSeen, 'name' | 'uid'> = {
   held: true,
   restarts: 0,
 };
-/** `a`: it runs; `a+`, `a-`: it has succeeded, failed; `a~`: it is on its way out. */
+/** Builds an observation. `a` is running, `a+` has succeeded, `a-` has failed, and `a~` is terminating. */
 const seen = (text: string, revision = 5): JobSeen => {
   const pods = text
     .split(' ')
@@ -77,7 +77,7 @@ test.each<[string, object, Partial<JobContext>, string, object]>([
     'a- b',
     { made: 0, failed: 1, let: 'a', ended: 'b' },
   ],
-])('%s', (_what, spec, before, pods, expected) => {
+])("Job plan: %s", (_what, spec, before, pods, expected) => {
   const after = planOf(context(spec, before), seen(pods), AT);
   const names = (of: object) => Object.keys(of).join('');
   expect({
@@ -90,7 +90,7 @@ test.each<[string, object, Partial<JobContext>, string, object]>([
   }).toEqual({ succeeded: 0, failed: 0, ended: '', let: '', end: undefined, ...expected });
 });
 
-test('a look is news when something follows from it, and only for this very Job as it is now', () => {
+test("an observation is relevant only if it changes the plan and matches the Job's UID and generation", () => {
   const now = planOf(context({}, { pods: open('ab') }), seen('a b'), AT);
   expect(isNews(now, seen('a b', 9), AT)).toBe(false);
   expect(isNews(now, seen('a+ b', 9), AT)).toBe(true);
@@ -99,7 +99,7 @@ test('a look is news when something follows from it, and only for this very Job 
   expect(isNews(now, { ...seen('a+ b', 9), generation: 2 }, AT)).toBe(false);
 });
 
-test('no name is drawn twice, and each is one that a pod may have', () => {
+test("generates unique, valid pod names", () => {
   const { metadata } = job({}, 'x'.repeat(63));
   const names = Array.from({ length: 50_000 }, (_, number) =>
     podNameOf({ ...metadata, uid: 'u' }, number, 99),
@@ -108,14 +108,14 @@ test('no name is drawn twice, and each is one that a pod may have', () => {
   expect(names.every((name) => /^x{54}-99-[0-9a-z]{5}$/.test(name))).toBe(true);
 });
 
-test('indexes are ranges, as Kubernetes writes them', () => {
+test("formats completed indexes as ranges like Kubernetes, and finds free indexes", () => {
   const all = [5, 0, 2, 1, 7, 8].reduce(withIndex, [] as ReturnType<typeof withIndex>);
   expect(textOfIndexes(all)).toBe('0-2,5,7,8');
   expect(freeIndexes(all, new Set([3]), 12, 3)).toEqual([4, 6, 9]);
   expect(freeIndexes(all, new Set(), 4, 3)).toEqual([3]);
 });
 
-test('every state is reached, and left when the Job is deleted', () => {
+test("every state is reachable and can be deleted", () => {
   const at = { at: AT };
   const running = stepper.start({ object: context({}).object });
   const scaling = stepper.step(running, { ...seen(''), ...at });

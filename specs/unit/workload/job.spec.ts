@@ -1,4 +1,4 @@
-// Jobs over the whole conversation: the host that shows them their pods, what they make and end, and what is counted.
+// Jobs end to end: creating and deleting pods, and counting successes and failures.
 import { BeatingWorld, conditionOf } from '../../support/beating-world.ts';
 import { job, template } from '../../support/workloads.ts';
 
@@ -14,7 +14,7 @@ async function scene(more: object = {}, hosts = 1) {
   const pods = async () => (await until(world.api.list('pods', { namespace: 'default' }))).items as any[];
   const phases = async () => (await pods()).map(({ status }) => status.phase).sort();
   const patch = (spec: object) => until(world.api.patch('jobs', 'sum', { spec }));
-  /** So many of those that run end like this. */
+  /** Finishes `count` running pods with this status. */
   const end = async (count: number, status: object = { phase: 'Succeeded' }, seconds = 2) => {
     const running = [...world.agents.values()].flatMap((agent) => {
       return [...agent.running].map(([uid, pod]) => ({ agent, uid, pod }));
@@ -39,7 +39,7 @@ const exited = (exitCode: number) => ({
 const summary = ({ status }: any) =>
   status.conditions?.map(({ type, status: is, reason }: any) => `${type}=${is} ${reason}`);
 
-test('as many pods at once as is said, until enough have succeeded; marked as Kubernetes marks them', async () => {
+test("runs `parallelism` pods until `completions` have succeeded, with Kubernetes' labels and conditions", async () => {
   const { world, get, pods, phases, end } = await scene({ completions: 3, parallelism: 2 });
   const { metadata, spec, status } = await get();
   const { uid } = metadata;
@@ -73,7 +73,7 @@ test('as many pods at once as is said, until enough have succeeded; marked as Ku
   expect(await world.events('SuccessfulCreate')).toHaveLength(3);
 });
 
-test('without a number the first success speaks for all, and those that still run are waited for', async () => {
+test("without completions, completes after the first success once the other pods have finished", async () => {
   const { get, phases, end } = await scene({ parallelism: 3 });
   await end(1);
   expect([await phases(), summary(await get())]).toEqual([['Running', 'Running', 'Succeeded'], undefined]);
@@ -85,7 +85,7 @@ test('without a number the first success speaks for all, and those that still ru
   });
 });
 
-test('one failure after the other holds up the next pod for longer, until there are too many', async () => {
+test("backs off longer after each failure, and fails at the backoffLimit", async () => {
   const { world, get, pods, end } = await scene({ backoffLimit: 2 });
   await end(1, exited(1), 8);
   expect(await pods()).toHaveLength(1);
@@ -105,7 +105,7 @@ test('one failure after the other holds up the next pod for longer, until there 
   expect(await world.events('BackoffLimitExceeded')).toEqual(['Job has reached the specified backoff limit']);
 });
 
-test('containers that are restarted in place count, too', async () => {
+test("counts container restarts towards the backoffLimit", async () => {
   const { spec } = template('busybox');
   const restarting = { spec: { ...spec, restartPolicy: 'OnFailure' } };
   const { world, until, get, pods } = await scene({ backoffLimit: 2, template: restarting });
@@ -124,7 +124,7 @@ test('containers that are restarted in place count, too', async () => {
   expect(await pods()).toEqual([]);
 });
 
-test('an indexed Job does each number once, and its pods know theirs', async () => {
+test("an Indexed Job completes each index once, and passes the index to its pods", async () => {
   const { get, pods, end } = await scene({ completionMode: 'Indexed', completions: 5, parallelism: 3 });
   const [first] = await pods();
   expect(first.metadata.name).toMatch(/^sum-0-[a-z0-9]{5}$/);
@@ -147,7 +147,7 @@ test('an indexed Job does each number once, and its pods know theirs', async () 
   ]);
 });
 
-test('suspended it has no pods, and that is no failure; resumed it begins anew', async () => {
+test("suspending deletes active pods without counting failures, and resuming resets startTime", async () => {
   const { world, get, pods, patch, end } = await scene({ completions: 4, parallelism: 2 });
   const { startTime } = (await get()).status;
   await end(1);
@@ -164,7 +164,7 @@ test('suspended it has no pods, and that is no failure; resumed it begins anew',
   expect(Date.parse(resumed.status.startTime)).toBeGreaterThan(Date.parse(startTime));
 });
 
-test('another parallelism counts at once', async () => {
+test("applies a changed parallelism immediately", async () => {
   const { world, get, patch } = await scene({ completions: 9, parallelism: 4 });
   for (const [parallelism, active] of [
     [1, 1],
@@ -178,7 +178,7 @@ test('another parallelism counts at once', async () => {
   expect((await get()).status.failed).toBeUndefined();
 });
 
-test('it fails when its time is over, and goes when it was to stay no longer', async () => {
+test("fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished", async () => {
   const { world, until, get, pods } = await scene({ activeDeadlineSeconds: 30, ttlSecondsAfterFinished: 60 });
   await world.pass(25);
   expect(summary(await get())).toBeUndefined();
@@ -194,7 +194,7 @@ test('it fails when its time is over, and goes when it was to stay no longer', a
   await expect(until(world.api.get('jobs', 'sum'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('a podFailurePolicy says what a failure means', async () => {
+test("applies the Ignore and FailJob rules of a podFailurePolicy", async () => {
   const rules = [
     { action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget' }] },
     { action: 'FailJob', onExitCodes: { operator: 'In', values: [42] } },
@@ -219,7 +219,7 @@ test('a podFailurePolicy says what a failure means', async () => {
   });
 });
 
-test('a pod that is deleted is made up for; one that had ended counts before it goes', async () => {
+test("replaces a deleted pod, and counts a finished pod before it is removed", async () => {
   const { world, until, get, pods, end } = await scene({ completions: 3, parallelism: 1 });
   const [first] = await pods();
   await until(world.api.delete('pods', first.metadata.name));
@@ -227,7 +227,7 @@ test('a pod that is deleted is made up for; one that had ended counts before it 
   expect((await get()).status).toMatchObject({ active: 1, failed: 1 });
   const names = (await pods()).map(({ metadata }) => metadata.name);
   expect([names.length, names.includes(first.metadata.name)]).toEqual([1, false]);
-  // Told and deleted before the Job can have seen it.
+  // The pod succeeds and is deleted before the Job can observe it.
   const [agent, [uid, pod]] = [...world.agents.values()].flatMap((one) =>
     [...one.running].map((run) => [one, run] as const),
   )[0]!;
@@ -243,7 +243,7 @@ test('a pod that is deleted is made up for; one that had ended counts before it 
   expect((await get()).status).toMatchObject({ succeeded: 3, conditions: [{}, { type: 'Complete' }] });
 });
 
-test('a host that dies while pods are made and counted leaves neither too many nor too few', async () => {
+test("creates and counts exactly the required pods across host failures", async () => {
   const { world, get, pods, end } = await scene({ completions: 12, parallelism: 4 }, 3);
   let most = 0;
   for (const lost of ['h1', undefined, 'h2', undefined, undefined, undefined]) {
@@ -260,7 +260,7 @@ test.each([
   ['Background', []],
   ['Foreground', []],
   ['Orphan', ['', '', '']],
-] as const)('%s: who deletes a Job says what becomes of its pods', async (propagationPolicy, left) => {
+] as const)("deleting a Job with propagationPolicy %s deletes or orphans its pods", async (propagationPolicy, left) => {
   const { world, until, pods, end } = await scene({ completions: 3, parallelism: 2 });
   await end(1);
   await until(world.api.delete('jobs', 'sum', { propagationPolicy }));

@@ -1,4 +1,4 @@
-// What a ReplicaSet decides from a count of its pods, and whom it lets go first.
+// The plan that a ReplicaSet derives from its counted pods, and the order in which it deletes them.
 import type { Member } from '../../../actors/workload/replicaset/events.ts';
 import { isNews, NOT_COUNTED, planOf, type SetContext } from '../../../actors/workload/replicaset/plan.ts';
 import { type KnownPod, ranked } from '../../../actors/workload/replicaset/ranking.ts';
@@ -60,7 +60,7 @@ test.each([
     '',
   ],
 ] as [string, number, string, Partial<SetContext>, number, string][])(
-  '%s',
+  "ReplicaSet plan: %s",
   (_what, replicas, there, before, made, ended) => {
     const { make, end, context: after } = planOf(context(replicas, before), count(there));
     expect([make.length, Object.keys(end).join('')]).toEqual([made, ended]);
@@ -70,7 +70,7 @@ test.each([
   },
 );
 
-test('names are drawn once each, by the rules of generated names', () => {
+test("generates unique pod names in the generateName format", () => {
   const first = planOf(context(3), count(''));
   expect(first.make).toEqual([...new Set(first.make)]);
   for (const name of first.make) expect(name).toMatch(/^web-[a-z0-9]{5}$/);
@@ -80,7 +80,7 @@ test('names are drawn once each, by the rules of generated names', () => {
   expect(first.make).not.toContain(second.make[0]);
 });
 
-test('a count is news when something follows from it, and only for this very set as it is now', () => {
+test("a count is relevant only if it changes the plan and matches the ReplicaSet's UID and generation", () => {
   const { context: now } = planOf(context(1), count('a'));
   expect(isNews(context(1), count('a'))).toBe(true);
   expect(isNews(now, count('a', [], 9))).toBe(false);
@@ -114,17 +114,17 @@ test.each([
   ['ready for less long', { readySince: 2_000 }, { restarts: 3 }],
   ['restarted more often', { restarts: 1 }, { createdAt: 2_000 }],
   ['newer before older', { createdAt: 2_000 }, {}],
-] as [string, Partial<KnownPod>, Partial<KnownPod>][])('%s ends first', (_what, sooner, later) => {
+] as [string, Partial<KnownPod>, Partial<KnownPod>][])("scale-down order: %s", (_what, sooner, later) => {
   expect(ranked([pod('b', later), pod('c', sooner)]).map(({ uid }) => uid)).toEqual(['c', 'b']);
 });
 
-test('one that has not been ready for long enough ends before others, whatever they cost', () => {
+test("deletes a pod that is not yet available first, regardless of its deletion cost", () => {
   const pods = [pod('a', { cost: -5 }), pod('b', { readySince: 2_000 })];
   const isAvailable = ({ uid }: KnownPod) => uid === 'a';
   expect(ranked(pods, pods, isAvailable).map(({ uid }) => uid)).toEqual(['b', 'a']);
 });
 
-test('of those on one node one ends before others that are alone', () => {
+test("deletes pods that share a node before pods that are alone on theirs", () => {
   const pods = [pod('a'), pod('b', { node: 'n' }), pod('c', { node: 'n' })];
   expect(ranked(pods).map(({ uid }) => uid)).toEqual(['b', 'c', 'a']);
   const newer = [pod('d', { node: 'm' }), pod('e', { node: 'm' })];

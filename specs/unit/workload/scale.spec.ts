@@ -1,8 +1,8 @@
-// The verb `scale` on a host that may not be up to date.
+// The `scale` verb on a host that may be stale.
 import type { Host } from '../../../actors/kernel/host.ts';
 import { scale } from '../../../actors/workload/scale.ts';
 
-test('a host that was away carries out nothing that came meanwhile: it may have been undone since', async () => {
+test("a host that was disconnected refuses a queued scale request, which may be outdated", async () => {
   const asked: unknown[] = [];
   const router = { ask: async (id: unknown) => void asked.push(id) };
   const host = { name: 'h1', isHeard: false, router, registry: new Map() } as unknown as Host;

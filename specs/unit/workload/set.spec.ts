@@ -1,4 +1,4 @@
-// ReplicaSets over the whole conversation: the host that counts, the set, its pods, and what becomes of them.
+// ReplicaSets end to end: creating, adopting, replacing and deleting pods.
 import { BeatingWorld, conditionOf } from '../../support/beating-world.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 import { podsOf, replicaSet, template } from '../../support/workloads.ts';
@@ -12,7 +12,7 @@ async function scene(replicas: number, more: object = {}, hosts = 1) {
   return { world, until, set, pods: () => podsOf(world) };
 }
 
-test('as many pods as asked for, each with its owner, labels and a name of its own', async () => {
+test("creates the requested pods, each with an owner reference, labels and a generated name", async () => {
   const { world, set, pods } = await scene(3);
   const all = await pods();
   expect(all).toHaveLength(3);
@@ -42,7 +42,7 @@ test('as many pods as asked for, each with its owner, labels and a name of its o
   );
 });
 
-test('scaled up and down by the verb `scale`; those that go leave in good order', async () => {
+test("scales up and down through `scale`, and rejects negative or stale requests", async () => {
   const { world, until, set, pods } = await scene(2);
   const asked = await until(world.api.scale('rs', 'web', 5));
   expect(asked).toMatchObject({ kind: 'Scale', spec: { replicas: 5 }, status: { selector: 'app=web' } });
@@ -60,7 +60,7 @@ test('scaled up and down by the verb `scale`; those that go leave in good order'
   await expect(stale).rejects.toMatchObject({ code: 'CONFLICT' });
 });
 
-test('a pod that is deleted or whose node is lost is made up for elsewhere', async () => {
+test("replaces a pod that is deleted or whose node is lost", async () => {
   const { world, until, pods } = await scene(3);
   const [first] = await pods();
   await until(world.api.delete('pods', first.metadata.name));
@@ -73,7 +73,7 @@ test('a pod that is deleted or whose node is lost is made up for elsewhere', asy
   expect(all.map(({ spec }) => spec.nodeName)).toEqual(['n2', 'n2', 'n2']);
 });
 
-test('pods that match and belong to nobody are taken; one that matches no more is let go', async () => {
+test("adopts matching orphans, and releases a pod that no longer matches", async () => {
   const world = await BeatingWorld.start(1);
   const { clock, api } = world;
   for (const name of ['a', 'b', 'c']) {
@@ -95,7 +95,7 @@ test('pods that match and belong to nobody are taken; one that matches no more i
   expect([after.a, after.b, Object.keys(after).length]).toEqual([undefined, 'web', 4]);
 });
 
-test('what cannot be made is told of, and tried again later each time', async () => {
+test("reports ReplicaFailure when pod creation fails, and retries", async () => {
   const refused = { ...template(), spec: { ...template().spec, priorityClassName: 'none' } };
   const { world, until, set, pods } = await scene(3, { template: refused });
   const { status } = await set();
@@ -110,7 +110,7 @@ test('what cannot be made is told of, and tried again later each time', async ()
   expect([(await pods()).length, (await set()).status.conditions]).toEqual([3, undefined]);
 });
 
-test('pods that fail one after the other are made up for ever more slowly', async () => {
+test("replaces repeatedly failing pods with back-off", async () => {
   const { world, until, pods } = await scene(1);
   const names = new Set<string>();
   const fail = async () => {
@@ -132,7 +132,7 @@ test('pods that fail one after the other are made up for ever more slowly', asyn
   expect((await pods()).filter(({ status }) => status.phase === 'Running')).toHaveLength(1);
 });
 
-test('who names a set of another namespace as its owner does not count there', async () => {
+test("does not count a pod in another namespace that names it as owner", async () => {
   const { world, until, set } = await scene(1);
   const { apiVersion, kind, metadata } = await set();
   await until(world.api.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } }));
@@ -145,7 +145,7 @@ test('who names a set of another namespace as its owner does not count there', a
   expect((await set()).status.terminatingReplicas).toBeUndefined();
 });
 
-test('a pod counts as available when it has been ready for as long as is asked', async () => {
+test("counts a pod as available after minReadySeconds", async () => {
   const { world, set } = await scene(1, { minReadySeconds: 10 });
   const { readyReplicas, availableReplicas = 0 } = (await set()).status;
   expect([readyReplicas, availableReplicas]).toEqual([1, 0]);
@@ -153,7 +153,7 @@ test('a pod counts as available when it has been ready for as long as is asked',
   expect((await set()).status).toMatchObject({ readyReplicas: 1, availableReplicas: 1 });
 });
 
-test('a host that dies while pods are made leaves neither too many nor too few', async () => {
+test("creates exactly the requested pods when a host fails during creation", async () => {
   const { world, until, pods } = await scene(1, {}, 3);
   const made = new Set<string>();
   world.network.buckets.get('troupe_spec')!.observe('pods.>', {
@@ -177,7 +177,7 @@ test.each([
   ['Background', []],
   ['Foreground', []],
   ['Orphan', ['', '']],
-] as const)('%s: who deletes a set says what becomes of its pods', async (propagationPolicy, left) => {
+] as const)("deleting a ReplicaSet with propagationPolicy %s deletes or orphans its pods", async (propagationPolicy, left) => {
   const { world, until, pods } = await scene(2);
   await until(world.api.delete('rs', 'web', { propagationPolicy }));
   await world.pass(4);
@@ -185,7 +185,7 @@ test.each([
   expect((await pods()).map(({ metadata }) => metadata.ownerReferences?.[0]?.name ?? '')).toEqual(left);
 });
 
-test('a namespace that ends takes its sets and their pods along', async () => {
+test("deleting a namespace deletes its ReplicaSets and their pods", async () => {
   const { world, until } = await scene(0);
   await until(world.api.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } }));
   const shop = replicaSet(3);

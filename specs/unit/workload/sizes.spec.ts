@@ -1,7 +1,10 @@
-// How many pods each ReplicaSet of a Deployment may have next, by Kubernetes' rules and never beyond them.
+// The next size of each ReplicaSet of a Deployment, following Kubernetes' rollout rules and bounds.
 import { boundsOf, type Sized, sizesOf } from '../../../actors/workload/deployment/sizes.ts';
 
-/** Sets from the oldest to the newest: size, available, and the most that it may have. */
+/**
+ * Builds ReplicaSets from oldest to newest. Each tuple has the replicas, the available pods and the maximum pods it may
+ * have.
+ */
 const setsOf = (...sets: [number, number, number?, Partial<Sized>?][]): Sized[] =>
   sets.map(([wanted, available, most = wanted, more], index) => ({
     name: 'abc'[index]!,
@@ -26,7 +29,7 @@ test.each([
   [1, 0, '1%', 0, 1],
   [0, '25%', '25%', 0, 0],
   [3, 5, 9, 5, 3],
-] as const)('of %i with %s and %s: %i more, %i less', (replicas, up, down, surge, unavailable) => {
+] as const)("%i replicas with maxSurge %s and maxUnavailable %s allow a surge of %i and %i unavailable", (replicas, up, down, surge, unavailable) => {
   expect(boundsOf(rolling(replicas, up, down))).toEqual({ replicas, surge, unavailable });
 });
 
@@ -133,13 +136,13 @@ test.each([
     [2, 4, 5],
   ],
 ] as [string, [number, number, number?][], number, number, number, number[]][])(
-  '%s',
+  "rolling update step: %s",
   (_what, sets, replicas, surge, unavailable, expected) => {
     expect(sizes(setsOf(...sets), rolling(replicas, surge, unavailable))).toEqual(expected);
   },
 );
 
-test('Recreate: the new ones wait until every old pod has ended', () => {
+test("Recreate scales up the new ReplicaSet only after every old pod has terminated", () => {
   const spec = { replicas: 3, strategy: { type: 'Recreate' as const } };
   expect(sizes(setsOf([3, 3], [0, 0]), spec)).toEqual([0, 0]);
   expect(sizes(setsOf([0, 0, 0, { terminating: 1 }], [0, 0]), spec)).toEqual([0, 0]);
@@ -183,7 +186,7 @@ test.each([
     [0, 0],
   ],
 ] as [string, [number, number][], number, number, number, number[]][])(
-  'scaled while it rolls: %s',
+  "proportional scaling during a rollout: %s",
   (_what, sets, replicas, surge, unavailable, expected) => {
     const marked = setsOf(
       ...sets.map(([wanted, available]) => [wanted, available, wanted, was(10, 13)] as never),
@@ -193,13 +196,13 @@ test.each([
   },
 );
 
-test('scaled while it rolls: a set without size that still has pods takes up room', () => {
+test("proportional scaling counts the remaining pods of a ReplicaSet that is scaled to zero", () => {
   const sets = setsOf([0, 0, 3], [8, 8, 8, was(10, 13)], [5, 0, 5, was(10, 13)]);
   const grown = sizes(sets, rolling(20, 3, 2));
   expect(3 + grown.reduce((sum, size) => sum + size, 0)).toBe(23);
 });
 
-test('paused: one that is scaled follows, one that rolls stands still', () => {
+test("a paused Deployment follows scaling but does not continue a rollout", () => {
   const paused = { ...rolling(6, 1, 0), paused: true };
   expect(sizes(setsOf([4, 4, 4, was(4, 5)]), paused)).toEqual([6]);
   expect(sizes(setsOf([5, 5, 5, was(6, 7)], [1, 0, 1, was(6, 7)]), paused)).toEqual([5, 1]);

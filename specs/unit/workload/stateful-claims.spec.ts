@@ -1,4 +1,4 @@
-// What a StatefulSet's pods store in: made for each of them, there when it comes back, and gone when the set says so.
+// A StatefulSet's claims: one per pod, reused when the pod is recreated, and deleted by the retention policy.
 import { StorageWorld, storageClass } from '../../support/storage-world.ts';
 import { statefulSet, template } from '../../support/workloads.ts';
 
@@ -35,7 +35,7 @@ async function scene(replicas: number, policy: object = {}) {
   return { world, names, scale };
 }
 
-test('each pod has its claim, by which it finds what it stored before', async () => {
+test("each pod gets its own claim, which is retained across scaling and deletion by default", async () => {
   const { world, names, scale } = await scene(2);
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
   const before = await world.claim('data-web-1');
@@ -55,7 +55,7 @@ test('each pod has its claim, by which it finds what it stored before', async ()
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
 });
 
-test('whenScaled: a claim goes with the pod that is one too many, and comes anew with the next', async () => {
+test("whenScaled Delete removes the claim of a scaled-down pod, and scaling up creates a new one", async () => {
   const { world, names, scale } = await scene(2, { whenScaled: 'Delete' });
   const before = await world.claim('data-web-1');
   await scale(1);
@@ -70,7 +70,7 @@ test('whenScaled: a claim goes with the pod that is one too many, and comes anew
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
 });
 
-test('whenDeleted: claims go with the set, also when that is said later', async () => {
+test("whenDeleted Delete removes the claims with the StatefulSet, even if it is set later", async () => {
   const { world, names, scale } = await scene(2);
   const policy = { whenDeleted: 'Delete' };
   await world.change('sts', 'web', { spec: { persistentVolumeClaimRetentionPolicy: policy } });

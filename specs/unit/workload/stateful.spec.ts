@@ -1,4 +1,4 @@
-// StatefulSets over the whole conversation: pods that keep their names, in order, each with its own claims.
+// StatefulSets end to end: stable pod names, ordered creation and updates, and adoption.
 import { BeatingWorld } from '../../support/beating-world.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 import { podsOf, statefulSet, template } from '../../support/workloads.ts';
@@ -16,7 +16,7 @@ async function scene(replicas: number, more: object = {}, hosts = 1) {
     );
   const names = async () => Object.keys(await images()).sort();
   const patch = (spec: object) => until(world.api.patch('sts', 'web', { spec }));
-  /** What became of pods, in order: `web-0.ready`, … of these facts. */
+  /** Returns the pod facts of these types in order, such as `web-0.ready`. */
   const told = (...words: string[]) =>
     facts
       .filter((fact) => fact.startsWith('pods.'))
@@ -25,7 +25,7 @@ async function scene(replicas: number, more: object = {}, hosts = 1) {
   return { world, facts, until, status, images, names, patch, told };
 }
 
-test('pods by number, each made when the one before is ready; each knows who it is', async () => {
+test("creates pods in ordinal order, each after the previous one is ready, with a stable identity", async () => {
   const { world, status, told } = await scene(3, { serviceName: 'peers', ordinals: { start: 1 } });
   expect(told('created', 'ready')).toEqual(
     ['web-1', 'web-2', 'web-3'].flatMap((name) => [`${name}.created`, `${name}.ready`]),
@@ -50,7 +50,7 @@ test('pods by number, each made when the one before is ready; each knows who it 
   });
 });
 
-test('scaled down from the end, one after the other; Parallel: all at once', async () => {
+test("scales down one pod at a time from the highest ordinal, and Parallel creates all at once", async () => {
   const { world, until, facts, names, told } = await scene(4);
   facts.length = 0;
   await until(world.api.scale('sts', 'web', 1));
@@ -65,7 +65,7 @@ test('scaled down from the end, one after the other; Parallel: all at once', asy
   );
 });
 
-test('a pod on a node that is lost is not made anew until it is known to be gone', async () => {
+test("does not recreate a pod on a lost node until its deletion is confirmed", async () => {
   const { world, until, names } = await scene(2);
   const [first] = (await podsOf(world)).filter(({ metadata }) => metadata.name === 'web-0');
   const { nodeName } = first.spec;
@@ -73,7 +73,7 @@ test('a pod on a node that is lost is not made anew until it is known to be gone
   await world.pass(400);
   expect(await names()).not.toContain('web-0');
   expect((await world.pod('web-0')).metadata.uid).toBe(first.metadata.uid);
-  // Its node is declared to be no more.
+  // Deleting the Node confirms that the pod is gone.
   await until(world.api.delete('nodes', nodeName));
   world.agents.delete(nodeName);
   await world.pass(45);
@@ -81,7 +81,7 @@ test('a pod on a node that is lost is not made anew until it is known to be gone
   expect((await world.pod('web-0')).metadata.uid).not.toBe(first.metadata.uid);
 });
 
-test('a new template comes from the last to the first, as far as the partition; the others keep theirs', async () => {
+test("rolls out from the highest ordinal down to the partition, and keeps the old template below it", async () => {
   const { world, until, facts, images, patch, told, status } = await scene(3);
   facts.length = 0;
   const rolling = (partition: number) => ({ updateStrategy: { rollingUpdate: { partition } } });
@@ -106,7 +106,7 @@ test('a new template comes from the last to the first, as far as the partition; 
   });
 });
 
-test('a template that never becomes ready takes one pod, and makes way for the next one', async () => {
+test("a template that never becomes ready blocks at one pod, and a corrected one rolls out", async () => {
   const { world, images, patch } = await scene(3);
   const last = {
     metadata: template().metadata,
@@ -122,7 +122,7 @@ test('a template that never becomes ready takes one pod, and makes way for the n
   expect(await images()).toEqual({ 'web-0': 'nginx:2', 'web-1': 'nginx:2', 'web-2': 'nginx:2' });
 });
 
-test('OnDelete: a new template is for pods that somebody deletes', async () => {
+test("OnDelete applies a new template only to pods that are deleted", async () => {
   const { world, until, images, patch } = await scene(2, { updateStrategy: { type: 'OnDelete' } });
   await patch({ template: template('nginx:2') });
   await world.pass(5);
@@ -131,7 +131,7 @@ test('OnDelete: a new template is for pods that somebody deletes', async () => {
   expect(await images()).toEqual({ 'web-0': 'nginx:2', 'web-1': 'nginx' });
 });
 
-test('a name that is somebody else’s is told of, and waited for', async () => {
+test("records FailedCreate and waits while another pod has the name", async () => {
   const world = await BeatingWorld.start(1);
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   await until(world.api.create(podNamed('web-0')));
@@ -144,7 +144,7 @@ test('a name that is somebody else’s is told of, and waited for', async () => 
   expect((await world.pod('web-0')).metadata.ownerReferences[0].name).toBe('web');
 });
 
-test('pods that it left behind are taken over by the next one, and no others', async () => {
+test("adopts the pods that a previous StatefulSet orphaned, and no others", async () => {
   const { world, until } = await scene(2);
   const before = (await podsOf(world)).map(({ metadata }) => metadata.uid);
   await until(world.api.delete('sts', 'web', { propagationPolicy: 'Orphan' }));

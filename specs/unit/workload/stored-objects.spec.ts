@@ -33,7 +33,7 @@ async function scene(object: KubeObject) {
   return { world, api: world.api, until, store, pods };
 }
 
-test.each(WORKLOADS)('%s: zero values are not stored and are no change', async (_plural, make) => {
+test.each(WORKLOADS)("%s: zero values are not stored and do not change the generation", async (_plural, make) => {
   const { api, until } = await scene(make(withZeros));
   for (const more of [{}, withZeros, { minReadySeconds: 0 }]) {
     const { metadata, spec } = await until(api.replace(make(more)));
@@ -58,7 +58,7 @@ test.each(WORKLOADS)('%s: stored zero values cause no rollout', async (plural, m
   expect((await podsOf(world)).map(({ spec }) => spec.containers[0].image)).toEqual(['httpd']);
 });
 
-test('of two stored ReplicaSets that differ only in zero values, the current one stays', async () => {
+test("keeps the current one of two stored ReplicaSets that differ only in zero values", async () => {
   const { world, api, until, store, pods } = await scene(deployment(1, { template: template('httpd') }));
   const [old] = (await until(api.list('replicasets'))).items;
   await until(api.replace(deployment(1)));
@@ -78,7 +78,7 @@ test('a pod with stored zero values can be patched, and its fields stay immutabl
   await expect(patch({ hostNetwork: true })).rejects.toThrow('pod updates may not change');
 });
 
-test("the empty fields that a Go client writes do not change a StatefulSet's immutable ones", async () => {
+test("empty fields from a Go client do not count as changes to a StatefulSet's immutable fields", async () => {
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
   const { api, until } = await scene(
     statefulSet(0, { volumeClaimTemplates: [{ metadata: { name: 'd' }, spec }] }),

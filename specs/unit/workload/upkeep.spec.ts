@@ -1,5 +1,5 @@
-// The chart of DaemonSets and StatefulSets as a graph, and what it asks for: each pod once, nothing for a while after a
-// refusal, and again what nothing has come of.
+// The state machine of DaemonSets and StatefulSets as a graph, and its effects: each pod is requested once, with a
+// back-off after a refusal and a retry after a timeout.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import type { PodSeen } from '../../../actors/workload/revisioned-set/events.ts';
 import { templateHash } from '../../../actors/workload/revisioned-set/hash.ts';
@@ -44,12 +44,12 @@ test.each<[string, object[]]>([
   ['progressing', []],
   ['scaling', [seen(1_000)]],
   ['available', [seen(1_000), seen(2_000, pod('web-0'), pod('web-1'))]],
-])('%s is reached, and can be deleted', (value, events) => {
+])("%s is reachable and can be deleted", (value, events) => {
   expect(walk(...events).value).toBe(value);
   expect(walk(...events, { type: 'object.deleted', at: 9_000 })).toMatchObject({ value: 'gone', done: true });
 });
 
-test('what was asked for is asked for again only when nothing has come of it for long', () => {
+test("repeats a pod request only after it times out", () => {
   expect(asked(walk(seen(1_000)))).toEqual(['createPods web-0', 'createPods web-1']);
   expect(asked(walk(seen(1_000), seen(2_000, pod('web-0'))))).toEqual([]);
   const [[again, afterMs]] = walk(seen(1_000)).arm as any;
@@ -60,7 +60,7 @@ test('what was asked for is asked for again only when nothing has come of it for
   ]);
 });
 
-test('after a refusal nothing is asked for, then one alone, later each time', () => {
+test("after a refusal, backs off exponentially and then creates a single pod", () => {
   const refused = walk(seen(1_000), unmade(1_500));
   expect(asked(refused)).toEqual([]);
   const plan = (at: number, { context }: Step<StatefulContext>) => planOf(context, seen(at), at);
@@ -70,7 +70,7 @@ test('after a refusal nothing is asked for, then one alone, later each time', ()
   expect(plan(3_000, twice).dueAt).toBe(4_600);
 });
 
-test('a pod counts as available when it has been ready for as long as is asked', () => {
+test("counts a pod as available after minReadySeconds", () => {
   const patient = { ...object, spec: { ...object.spec, minReadySeconds: 10 } } as StatefulContext['object'];
   const { context } = walk();
   const all = seen(5_000, pod('web-0'), pod('web-1', { readySince: 3_000 }));

@@ -1,4 +1,4 @@
-// Ranks by name: what a new pod gets from its class, what is refused in Kubernetes' words, and what a change leaves alone.
+// Priority admission: the values that a new pod gets from its PriorityClass, Kubernetes' errors, and updates.
 import type { Client } from '../../../../messaging/client/index.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../../support/kernel-world.ts';
@@ -26,7 +26,7 @@ beforeEach(async () => {
   client = world.client();
 });
 
-test('the classes of the system are there', async () => {
+test("the system priority classes exist", async () => {
   const { items } = await until(client.list('priorityclasses'));
   expect(items.map(({ metadata, value }) => [metadata.name, value]).sort()).toEqual([
     ['system-cluster-critical', 2_000_000_000],
@@ -36,14 +36,14 @@ test('the classes of the system are there', async () => {
   expect(rankOf(pod)).toMatchObject({ priority: 2_000_001_000, preemptionPolicy: 'PreemptLowerPriority' });
 });
 
-test('without a class the rank is 0; with a class its value and policy', async () => {
+test("a pod gets priority 0 without a class, and otherwise the class's value and policy", async () => {
   expect(rankOf(await until(client.create(podNamed('plain'))))).toEqual({
     priorityClassName: undefined,
     priority: 0,
     preemptionPolicy: 'PreemptLowerPriority',
   });
   await until(client.create(classOf('high', 1_000, { preemptionPolicy: 'Never' })));
-  // The class has been made a moment ago; whoever knows its name may use it.
+  // A class can be used immediately after it is created.
   expect(rankOf(await until(client.create(podNamed('web', { priorityClassName: 'high' }))))).toEqual({
     priorityClassName: 'high',
     priority: 1_000,
@@ -51,7 +51,7 @@ test('without a class the rank is 0; with a class its value and policy', async (
   });
 });
 
-test('a class for everybody: the lowest of several, for pods that come after it', async () => {
+test("the lowest of several globalDefault classes applies to pods created afterwards", async () => {
   await until(client.create(podNamed('before')));
   await until(client.create(classOf('a', 500, { globalDefault: true })));
   await until(client.create(classOf('b', 50, { globalDefault: true })));
@@ -81,17 +81,17 @@ test.each([
     'pods "web" is forbidden: the string value of PreemptionPolicy (Never) must not be provided in pod spec; ' +
       'priority admission controller computed PreemptLowerPriority from the given PriorityClass name',
   ],
-])('refused: %s', async (_what, spec, message) => {
+])("rejects a pod with %s", async (_what, spec, message) => {
   await expect(until(client.create(podNamed('web', spec)))).rejects.toMatchObject({
     code: 'FORBIDDEN',
     message,
   });
   await expect(until(client.apply(podNamed('web', spec)))).rejects.toMatchObject({ code: 'FORBIDDEN' });
-  // Nothing was believed of it: the next one is made as if that had not been.
+  // The rejected pod left no state behind, so the same name can be created.
   expect(rankOf(await until(client.create(podNamed('web'))))).toMatchObject({ priority: 0 });
 });
 
-test('apply and replace without the rank leave it as it is', async () => {
+test("apply and replace keep the priority if the manifest omits it", async () => {
   await until(client.create(classOf('high', 1_000)));
   const [made] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
   const [again] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
@@ -116,14 +116,14 @@ test.each([
     classOf('odd', 1, { preemptionPolicy: 'Always' }),
     'preemptionPolicy: Unsupported value: "Always"',
   ],
-])('a class is refused: %s', async (_what, object, message) => {
+])("rejects a class with %s", async (_what, object, message) => {
   await expect(until(client.create(object))).rejects.toMatchObject({
     code: 'INVALID',
     message: expect.stringContaining(message),
   });
 });
 
-test('the value of a class stays', async () => {
+test("the value of a class is immutable", async () => {
   await until(client.create(classOf('high', 1_000)));
   await expect(until(client.patch('priorityclass', 'high', { value: 1 }))).rejects.toMatchObject({
     code: 'INVALID',

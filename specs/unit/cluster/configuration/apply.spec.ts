@@ -1,10 +1,10 @@
-// Values applied again, as a file in version control is: strictly, as the command line does.
+// Repeated applies of ConfigMaps and Secrets with strict validation, as the CLI sends them.
 import { KernelWorld } from '../../../support/kernel-world.ts';
 
 test.each([
   ['ConfigMap', { data: { a: '1' } }, { data: { a: '2' } }],
   ['Secret', { stringData: { a: '1' } }, { stringData: { a: '2' } }],
-])('a %s is applied again and again, strictly', async (kind, first, second) => {
+])("reapplies a %s with strict validation", async (kind, first, second) => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();

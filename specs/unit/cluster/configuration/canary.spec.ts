@@ -1,5 +1,5 @@
-// A value pushed into every door of a Secret, with good input and bad, and looked for in all that a cluster says: facts,
-// dead letters, Events, traces, answers to the wrong, and what an actor keeps beside its object.
+// Checks that Secret values never leak. A canary value is sent through every write path, with valid and invalid input,
+// and searched for in facts, dead letters, Events, logs, error replies and actor state.
 import { assign, setup } from 'xstate';
 import { LAST_APPLIED } from '../../../../actors/kernel/api/merge.ts';
 import { type ActorDefinition, defineActor } from '../../../../actors/kernel/registry/definition.ts';
@@ -21,7 +21,7 @@ const secret = (fields: object): KubeObject => ({
   ...fields,
 });
 
-/** A cluster, and the ear of somebody who hears all that is said but what is asked of the API and answered. */
+/** Starts a cluster and records all its messages except API requests and replies. */
 async function started(definitions: ActorDefinition[] = []) {
   const world = new KernelWorld();
   await world.host('h1', { definitions });
@@ -51,14 +51,14 @@ async function started(definitions: ActorDefinition[] = []) {
     const { items } = await world.clock.until(world.client('asker').list('events'));
     return JSON.stringify(items);
   };
-  /** All that may be known to anybody. */
+  /** Returns everything that is observable without reading the Secret. */
   const known = async () => [...heard, ...world.lines.map((line) => JSON.stringify(line)), await events()];
   return { world, ask, tell, stored, known, heard, client: world.client() };
 }
 
 const tells = (text: string) => text.includes(CANARY) || text.includes(CANARY64);
 
-test('what is rightly done to a Secret is told without its values', async () => {
+test("valid writes to a Secret publish facts without its values", async () => {
   const { world, client, stored, known, heard } = await started();
   const { clock } = world;
   await clock.until(client.create(secret({ stringData: { first: CANARY } })));
@@ -120,7 +120,7 @@ test.each<[string, string, Uint8Array]>([
   ['a change of what is immutable', 'patch', text({ stringData: { fixed: `${CANARY}, another` } })],
   ['a change of the type', 'patch', text({ type: 'other', stringData: { a: CANARY } })],
   ['too much', 'create', text(secret({ data: { a: large, b: large } }))],
-])('%s is refused without its value', async (_what, verb, body) => {
+])("rejects %s without echoing the Secret's value", async (_what, verb, body) => {
   const { world, client, ask, known } = await started();
   if (verb === 'patch' || verb === 'replace') {
     const data = { fixed: CANARY64 };
@@ -132,7 +132,7 @@ test.each<[string, string, Uint8Array]>([
   expect((await known()).filter(tells)).toEqual([]);
 });
 
-test('what is no event for a Secret is not quoted back', async () => {
+test("does not echo an invalid message sent to a Secret's mailbox", async () => {
   const { tell, world, client, known } = await started();
   await world.clock.until(client.create(secret({})));
   const answers = [
@@ -148,7 +148,7 @@ test('what is no event for a Secret is not quoted back', async () => {
   expect(tells(JSON.stringify([...answers, ...(await known())]))).toBe(false);
 });
 
-test('an actor that fails over its values is held without quoting them', async () => {
+test("quarantines an actor of a sensitive kind without quoting its values in the error", async () => {
   const vault = { plural: 'vaults', namespace: 'default', name: 'v' };
   const machine = setup({
     types: { context: {} as { object: any } },

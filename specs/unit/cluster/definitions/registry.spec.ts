@@ -1,4 +1,4 @@
-// A built-in kind that is registered on the host alone is served everywhere.
+// A built-in kind that is registered only on the host is served everywhere.
 import { passiveActor } from '../../../../actors/kernel/registry/passive.ts';
 import { objectOf } from '../../../../schemas/object.ts';
 import { controlledBy } from '../../../../schemas/owner.ts';
@@ -19,7 +19,7 @@ const Gauge = passiveActor({
   printerColumns: [{ name: 'Level', type: 'integer', jsonPath: '.spec.level' }],
 });
 
-test('the client, discovery, OpenAPI, tables and garbage collection know it', async () => {
+test("a kind registered on the host works in the client, discovery, OpenAPI, tables and garbage collection", async () => {
   const gateway = await startSpecGateway({ definitions: [Gauge] });
   try {
     const { cluster } = gateway;

@@ -1,5 +1,4 @@
-// Who may join, once and only once: tokens that are used, expired, revoked or for something else; names that are taken;
-// renewals.
+// The join handler: used, expired, revoked and wrong-role tokens, name conflicts, and credential renewal.
 import { createCurve, createUser } from '@nats-io/jwt';
 import { JoinDesk } from '../../../../actors/cluster/joining/desk.ts';
 import { memberKey } from '../../../../actors/cluster/joining/member.ts';
@@ -73,7 +72,7 @@ async function scene(spec: Partial<TokenSpec> = {}) {
   return { clock, bucket, host, desk, join, ask, used, putNode, signed, revoked };
 }
 
-test('who joins gets a credential for its own key, as long as the token says', async () => {
+test("issues a credential for the joiner's own key, with the lifetime from the token", async () => {
   const { clock, join, used, signed } = await scene();
   const key = newKey();
   const expiresAt = clock.now() + HOUR_MS;
@@ -84,7 +83,7 @@ test('who joins gets a credential for its own key, as long as the token says', a
   expect([signed, await used()]).toEqual([['node/n1'], 1]);
 });
 
-test('who asks again with its key, since the answer was lost, uses the token once', async () => {
+test("a retried join with the same key uses the token once", async () => {
   const { join, used } = await scene();
   const key = newKey();
   await join('n1', key);
@@ -93,7 +92,7 @@ test('who asks again with its key, since the answer was lost, uses the token onc
   expect((await join('n2', key)).message).toBe('the token was used: ask for a new one');
 });
 
-test('a key that has joined by one token does not join again by another that was used', async () => {
+test("a key that joined with one token cannot rejoin with another, exhausted token", async () => {
   const { bucket, clock, join } = await scene();
   const key = newKey();
   await join('n1', key);
@@ -103,7 +102,7 @@ test('a key that has joined by one token does not join again by another that was
   expect((await join('n1', key, 'node', 't2')).message).toBe('the token was used 0 times: ask for a new one');
 });
 
-test('of many who join at once by one token, as many get in as it is for', async () => {
+test("admits only as many concurrent joins as the token has uses", async () => {
   const { join, used, signed } = await scene({ uses: 3 });
   const answers = await Promise.all(Array.from({ length: 8 }, (_, index) => join(`n${index}`)));
   const refused = answers.filter(({ jwt }) => jwt === undefined).map(({ message }) => message);
@@ -115,7 +114,7 @@ test.each([
   [{ expiresAt: 0 }, 'node', 't1', /^the token expired at 1970-01-01T00:00:00Z: ask for a new one$/],
   [{}, 'host', 't1', /^the token is for a node and not for a host: ask for a new one$/],
   [{}, 'node', 't2', /^the token was revoked: ask for a new one$/],
-] as const)('a token of %j for a %s named %s is refused', async (spec, role, id, message) => {
+] as const)("rejects a token with %j for a %s using the ID %s", async (spec, role, id, message) => {
   const { join, signed } = await scene(spec);
   expect(await join('n1', newKey(), role, id)).toMatchObject({
     code: 401,
@@ -130,17 +129,17 @@ test.each([
   [{ role: 'node', name: 'N 1', publicKey: newKey() }, /metadata.name: Invalid value: "N 1"/],
   [{ role: 'node', name: 'a.>', publicKey: newKey() }, /metadata.name: Invalid value/],
   [{ role: 'node', name: 'n1', publicKey: 'SUAsecret' }, /publicKey: must be the public key of a NATS user/],
-])('%j is no request to join', async (body, message) => {
+])("rejects the invalid join request %j", async (body, message) => {
   const { ask, used } = await scene();
   expect((await ask(subjects.join('t1'), body)).message).toMatch(message);
   expect(await used()).toBe(0);
 });
 
-test('a name is its own while its node lives; one that is gone may be followed', async () => {
+test("reserves a node's name while it is alive, and lets a new key replace a lost node", async () => {
   const { clock, join, putNode, used, revoked } = await scene({ uses: 5 });
   const former = newKey();
   await join('n1', former);
-  // It is just starting.
+  // The node is still starting.
   expect((await join('n1')).message).toBe('node "n1" already exists');
   await putNode('n1', 'True');
   await clock.advance(60_000);
@@ -153,7 +152,7 @@ test('a name is its own while its node lives; one that is gone may be followed',
   expect([await used(), revoked]).toEqual([2, [former]]);
 });
 
-test('a host’s name is its own while its credential is good', async () => {
+test("reserves a host's name while its credential is valid", async () => {
   const { clock, join } = await scene({ role: 'host', uses: 5, expiresAt: 1e15 });
   await join('h1', newKey(), 'host');
   expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
@@ -161,7 +160,7 @@ test('a host’s name is its own while its credential is good', async () => {
   expect((await join('h1', newKey(), 'host')).jwt).toBeDefined();
 });
 
-test('the name of the first host, which has never joined, is its own while it answers', async () => {
+test("reserves the name of the first host, which never joined, while it responds", async () => {
   const { join, host, used } = await scene({ role: 'host' });
   const here = host.subscribe(subjects.hostHere('h1'), (message) => message.respond(new Uint8Array(0)));
   expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
@@ -170,7 +169,7 @@ test('the name of the first host, which has never joined, is its own while it an
   expect((await join('h1', newKey(), 'host')).jwt).toBeDefined();
 });
 
-test('the keys go to a host whose token says so, sealed for it, and to nobody else', async () => {
+test("sends the cluster's keys, encrypted, only to a host with a signing token", async () => {
   const sealTo = createCurve().getPublicKey();
   const plain = await scene({ role: 'host' });
   expect((await plain.join('h1', newKey(), 'host', 't1', { sealTo })).keys).toBeUndefined();
@@ -182,7 +181,7 @@ test('the keys go to a host whose token says so, sealed for it, and to nobody el
   expect(joined.keys).toEqual({ text: `keys for ${sealTo}`, by: 'desk' });
 });
 
-test('a host is a user of the servers’ own account, too, with or without the keys, and as long; a node is not', async () => {
+test("a host gets a system account credential with the same expiry, and a node does not", async () => {
   const { ask, join } = await scene({ role: 'host' });
   const key = newKey();
   const joined = await join('h1', key, 'host');
@@ -192,7 +191,7 @@ test('a host is a user of the servers’ own account, too, with or without the k
   expect((await (await scene()).join('n1')).system).toBeUndefined();
 });
 
-test('a renewal is for the key that joined, whoever asks; a stranger gets none', async () => {
+test("renews only for the key that joined, and refuses unknown or deleted members", async () => {
   const { clock, ask, bucket, join } = await scene();
   const key = newKey();
   const { expiresAt } = await join('n1', key);
@@ -206,7 +205,7 @@ test('a renewal is for the key that joined, whoever asks; a stranger gets none',
   expect((await ask(subjects.renewal('node', 'n1'))).message).toBe('no node "n1" has joined');
 });
 
-test('the name of a node whose credential was revoked is free, even if it was heard a moment ago', async () => {
+test("frees the name of a node whose credential was revoked, even if the node is still Ready", async () => {
   const { bucket, clock, join, putNode } = await scene({ uses: 2 });
   await putNode('n2', 'True');
   expect(await join('n2')).toMatchObject({ message: 'node "n2" already exists' });

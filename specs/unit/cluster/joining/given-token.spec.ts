@@ -1,4 +1,4 @@
-// Where a token may come from.
+// The sources from which a join token can be read.
 
 import type { Io } from '../../../../cli/io.ts';
 import { givenToken } from '../../../../cli/join/given-token.ts';
@@ -28,7 +28,7 @@ test.each([
   ['standard input', { token: '-' }, { input: `${text}\n` }],
   ['standard input as a file', { tokenFile: '-' }, { input: text }],
   ['the environment', {}, { env: { TROUPE_TOKEN: text } }],
-] as const)('from %s', async (_where, flags, io) => {
+] as const)("reads a token from %s", async (_where, flags, io) => {
   expect(await givenToken(flags, ioOf(io), 'node')).toEqual(token);
 });
 
@@ -37,6 +37,6 @@ test.each([
   [{}, {}, 'a token is needed: --token-file FILE, --token - or TROUPE_TOKEN'],
   [{ token: '-' }, { input: 'x'.repeat(70_000) }, 'standard input is not a token: it is too long'],
   [{ token: 'x' }, {}, 'this is not a token: expected the single line that troupe token create prints'],
-] as const)('%j is refused', async (flags, io, message) => {
+] as const)("rejects the flags %j", async (flags, io, message) => {
   await expect(givenToken(flags, ioOf(io), 'node')).rejects.toThrow(message);
 });

@@ -1,4 +1,4 @@
-// One of several that could answer is asked, and one acts.
+// Several hosts can serve a request, and exactly one of them executes it.
 import { askOne, receive } from '../../../../actors/cluster/joining/reception.ts';
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
@@ -16,7 +16,7 @@ function scene() {
   return { clock, acted, hosts, bus: network.bus('asker') };
 }
 
-test('each question is acted on once, whoever is asked', async () => {
+test("exactly one host executes each request", async () => {
   const { acted, bus, clock } = scene();
   for (let turn = 1; turn <= 10; turn += 1) {
     const { by } = (await clock.until(askOne(bus, 'ask.x', { a: 1 }, 5_000))) as { by: string };
@@ -24,7 +24,7 @@ test('each question is acted on once, whoever is asked', async () => {
   }
 });
 
-test('hosts that are silent are not waited for', async () => {
+test("does not wait for hosts that do not respond", async () => {
   const { bus, clock, hosts } = scene();
   hosts[0]!.unsubscribe();
   hosts[2]!.unsubscribe();
@@ -33,7 +33,7 @@ test('hosts that are silent are not waited for', async () => {
   }
 });
 
-test('a question without a name is answered by one of them', async () => {
+test("one host serves a request that names no host", async () => {
   const { acted, bus, clock } = scene();
   const { data } = await clock.until(bus.request('ask.x', encode({}), { timeoutMs: 5_000 }));
   expect([acted.length, acted[0]]).toEqual([1, (decode(data) as { by: string }).by]);

@@ -1,4 +1,4 @@
-// A credential is renewed when half of its time is over, again and again, and one that is refused is asked for again.
+// A credential is renewed at half of its lifetime, repeatedly, and a failed renewal is retried.
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true }));
 
 async function scene(file: string, member: Member = { role: 'node', name: 'n1' }) {
-  // What is signed says when, by this machine's clock: the scene's begins there, too.
+  // JWTs carry an issue time from the system clock, so the manual clock starts at the same time.
   const clock = new ManualClock(Math.ceil(Date.now() / 1_000) * 1_000);
   const network = memoryNetwork({ clock, random: seededRandom('renewal') });
   const seeds = newSeeds();
@@ -64,7 +64,7 @@ async function scene(file: string, member: Member = { role: 'node', name: 'n1' }
   return { clock, creds, publicKey, jwtFor, first, answers, ending, kept, now, settle, asked: () => asked };
 }
 
-test('renewed at half of its time, with the same key, in a private file', async () => {
+test("renews at half of the lifetime with the same key, into a private file", async () => {
   const { answers, asked, clock, creds, ending, first, jwtFor, kept, now, publicKey, settle } =
     await scene('a.creds');
   answers.push(await jwtFor(publicKey, first + LIFE_MS));
@@ -77,11 +77,11 @@ test('renewed at half of its time, with the same key, in a private file', async 
   expect(asked()).toBe(1);
   ending.abort();
   await kept;
-  // It hears of servers that came meanwhile, and goes to any of them from then on.
+  // The renewal also updates the server list in the context file.
   expect((await loadContext(`${creds}.json`))!.server).toBe('tls://a:1,tls://b:1');
 });
 
-test('refused, or for another key: the old one stays, and it is asked for again', async () => {
+test("keeps the old credential and retries if a renewal is refused or is for another key", async () => {
   const { answers, asked, clock, ending, first, jwtFor, kept, now, publicKey, settle } =
     await scene('b.creds');
   answers.push(
@@ -96,7 +96,7 @@ test('refused, or for another key: the old one stays, and it is asked for again'
   await kept;
 });
 
-test('a host that joined without a user of the servers’ own account asks until it has one', async () => {
+test("a host without a system account credential renews until it gets one", async () => {
   const place = join(directory, 'host');
   mkdirSync(place);
   const member = { role: 'host', name: 'h1' } as const;
@@ -117,7 +117,7 @@ test('a host that joined without a user of the servers’ own account asks until
   await kept;
 });
 
-test('a credential without an end is left alone', async () => {
+test("does not renew a credential without an expiry", async () => {
   const seeds = newSeeds();
   const { publicKey, seed } = newUser();
   const creds = join(directory, 'c.creds');
@@ -135,7 +135,7 @@ test('a credential without an end is left alone', async () => {
   expect(readCreds(readFileSync(creds, 'utf8'), creds)).toMatchObject({ publicKey, expiresAt: undefined });
 });
 
-test('a token is one line and says again what it was made of; rubbish is refused without being quoted', () => {
+test("a token round-trips as one line, and invalid text is rejected without being quoted", () => {
   const token = { cluster: 'dev', servers: ['tls://a:1', 'tls://b:1'], ca: 'PEM', id: 'x', creds: 'secret' };
   const text = tokenText(token);
   expect(text).toMatch(/^troupe1\.[\w-]+$/);

@@ -1,5 +1,4 @@
-// Tokens that are signed and credentials that are taken back, by a host that has the keys; what is asked for again comes
-// to the same.
+// Token signing and credential revocation on a signing host. Both are idempotent.
 import { createUser } from '@nats-io/jwt';
 import { type MemberSpec, memberKey, memberRecord } from '../../../../actors/cluster/joining/member.ts';
 import { revokedIn, revokedKey } from '../../../../actors/cluster/joining/revocation.ts';
@@ -67,7 +66,7 @@ async function scene() {
 
 const TOKEN = { role: 'node', uses: 2, credentialMs: HOUR_MS, expiresAt: 2_000_000_000 } as const;
 
-test('a token is signed for a key made elsewhere, and kept without it; asked for again it is the same one', async () => {
+test("signs a token for the client's key without storing the key, and a retry returns the same token", async () => {
   const { ask, kept } = await scene();
   const publicKey = newKey();
   const request = { id: '0123456789abcdef', publicKey, spec: TOKEN };
@@ -88,14 +87,14 @@ test.each([
   [{ spec: { ...TOKEN, role: 'admin' } }, 'spec.role: must be "node" or "host"'],
   [{ spec: { ...TOKEN, uses: 0 } }, 'spec.uses: must be a number greater than zero'],
   [{ spec: { ...TOKEN, signs: true } }, 'spec.signs: only hosts can sign'],
-])('%j is no request for a token', async (wrong, message) => {
+])("rejects a token request with %j", async (wrong, message) => {
   const { ask, kept } = await scene();
   const request = { id: '0123456789abcdef', publicKey: newKey(), spec: TOKEN, ...wrong };
   expect(await ask('token', request)).toMatchObject({ code: 400, message });
   expect(await kept(tokenKey('0123456789abcdef'))).toBeUndefined();
 });
 
-test('a revoked credential is told to the servers with those before, and cannot be renewed any more', async () => {
+test("sends the servers the cumulative revocation list, and a revoked credential cannot be renewed", async () => {
   const { ask, clock, join, kept, told } = await scene();
   const first = await join();
   const second = await join({ role: 'host', name: 'h1' });
@@ -111,7 +110,7 @@ test('a revoked credential is told to the servers with those before, and cannot 
   });
 });
 
-test('what a host signed whose clock is ahead is void, too', async () => {
+test("a revocation covers credentials signed by a host whose clock is ahead", async () => {
   const { ask, clock, join, told } = await scene();
   const aheadMs = 600_000;
   const key = await join({ expiresAt: clock.now() + aheadMs + HOUR_MS });
@@ -119,7 +118,7 @@ test('what a host signed whose clock is ahead is void, too', async () => {
   expect(told[0]![key]).toBeGreaterThanOrEqual((clock.now() + aheadMs) / 1_000 - 1);
 });
 
-test('a server list that cannot be told is asked for again; what has ended anyway is forgotten', async () => {
+test("a revocation can be retried if the servers are unreachable, and expired entries are pruned", async () => {
   const { ask, clock, failures, join, kept, told } = await scene();
   const first = await join();
   failures.push(new TroupeError('UNAVAILABLE', 'no server answers'));
@@ -133,7 +132,7 @@ test('a server list that cannot be told is asked for again; what has ended anywa
   expect(revokedIn((await kept(revokedKey))!.record).map(({ publicKey }) => publicKey)).toEqual([second]);
 });
 
-test('what is sealed can be read by the one it is for, and by nobody else', () => {
+test("only the recipient can decrypt sealed data", () => {
   const mine = newSealKey();
   const { text, by } = sealed('the keys', mine.publicKey);
   expect(text).not.toContain('keys');

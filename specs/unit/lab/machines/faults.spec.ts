@@ -1,4 +1,4 @@
-// Faults of single processes and of clocks: who is meant by a command line, and what healing leaves.
+// Process and clock faults: identifying a process by its command line, and what healing removes.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,16 +20,16 @@ test.each([
   [undefined, ['/usr/sbin/nats-server', '--config', '/var/lib/troupe/lab/n2/nats/nats-server.conf']],
   [undefined, ['/usr/bin/containerd-shim-runc-v2', '-address', `${DIRECTORY}/node/containerd/config.toml`]],
   [undefined, []],
-])('a command line is %s', (name, words) => {
+])("identifies a command line as %s", (name, words) => {
   expect(processName(words, DIRECTORY)).toBe(name);
 });
 
-test('a machine runs what its parts are', () => {
+test("lists the processes of a machine's parts", () => {
   expect(processNames({ parts: ['nats'] })).toEqual(['nats']);
   expect(processNames({ parts: ['host', 'node'] })).toEqual(['agent', 'containerd', 'host']);
 });
 
-test('healing takes every kind of fault of these machines away, or all', () => {
+test("heals every kind of fault on the given machines, or on all machines", () => {
   const faults = {
     cuts: [
       { from: 'n1', to: 'n2' },
@@ -48,7 +48,7 @@ test('healing takes every kind of fault of these machines away, or all', () => {
   expect(healedFaults(faults, [])).toEqual({ cuts: [], slow: {}, clocks: {}, full: [] });
 });
 
-test('a program of node sees the machine’s clock wherever it asks for the time of day, and given times as they are', () => {
+test("a clock offset shifts every wall clock read in a Node.js process, but not explicit times", () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-clock-'));
   try {
     const words = installClock(directory);

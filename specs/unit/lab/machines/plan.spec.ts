@@ -23,7 +23,7 @@ const WISHES = {
   box: { cpuMillis: 8_000, memoryBytes: 10 * 2 ** 30 + 5 },
 };
 
-test('each part is on a machine of its own, with its own address', () => {
+test("gives each part its own machine and address", () => {
   const plan = labPlan(WISHES);
   expect(plan.machines.map(({ name, parts, address }) => [name, parts, address])).toEqual([
     ['n1', ['node'], '192.168.77.11'],
@@ -36,7 +36,7 @@ test('each part is on a machine of its own, with its own address', () => {
   expect([boxAddress(plan), registryUrl(plan)]).toEqual(['192.168.77.2', 'http://192.168.77.1:5000']);
 });
 
-test('shared: hosts and nats-servers move in with nodes, as long as there are any', () => {
+test("with shared machines, places hosts and nats-servers on nodes while there are enough", () => {
   const plan = labPlan({ ...WISHES, nodes: 2, hosts: 3, isShared: true });
   expect(plan.machines.map(({ name, parts }) => [name, parts])).toEqual([
     ['n1', ['nats', 'host', 'node']],
@@ -45,7 +45,7 @@ test('shared: hosts and nats-servers move in with nodes, as long as there are an
   ]);
 });
 
-test('nodes are spread over the segments; what the box has routes for is left out', () => {
+test("spreads nodes over the segments, and skips CIDRs that the computer already routes", () => {
   const plan = labPlan({ ...WISHES, segments: 2, taken: (cidr) => cidr === '192.168.78.0/24' });
   expect(plan.segments).toEqual(['192.168.77.0/24', '192.168.79.0/24']);
   const nodes = plan.machines.map(({ name, segment, address }) => [name, segment, address]);
@@ -58,13 +58,13 @@ test('nodes are spread over the segments; what the box has routes for is left ou
   expect(() => labPlan({ ...WISHES, taken: () => true })).toThrow('has routes for all of');
 });
 
-test('each node claims its share of the box, in whole parts, or what it is told to', () => {
+test("gives each node an equal share of the computer's resources, rounded down, unless overridden", () => {
   expect(labPlan(WISHES).capacity).toEqual({ cpuMillis: 2_666, memoryBytes: 3_413 * 2 ** 20 });
   const claims = { cpuMillis: 500 };
   expect(labPlan({ ...WISHES, claims }).capacity).toEqual({ cpuMillis: 500, memoryBytes: 3_413 * 2 ** 20 });
 });
 
-test('names are the lab’s own, and short enough', () => {
+test("link and namespace names are short and unique to the lab", () => {
   expect(boxLink('a')).toMatch(/^tlab[0-9a-f]{9}$/);
   expect(boxLink('b')).not.toBe(boxLink('a'));
   expect(isNamespaceOf('a', namespaceOf('a', 'n12'))).toBe(true);
@@ -73,8 +73,8 @@ test('names are the lab’s own, and short enough', () => {
   expect(isNamespaceOf('a-b', namespaceOf('a', 'n1'))).toBe(false);
 });
 
-describe('cuts', () => {
-  test('from everything, from some, one way', () => {
+describe("network partitions", () => {
+  test("cuts a machine off from all others, from some, or in one direction", () => {
     expect(cutsOf({ machines: ['n1'], others: [] })).toEqual([
       { from: 'n1', to: '*' },
       { from: '*', to: 'n1' },
@@ -88,7 +88,7 @@ describe('cuts', () => {
     ]);
   });
 
-  test('each is kept once, and heals with either end, or all at once', () => {
+  test("stores each cut once, and heals it by either end or all at once", () => {
     const cuts = withCuts(cutsOf({ machines: ['n1'], others: ['n2'] }), [
       { from: 'n2', to: 'n1' },
       { from: 'n3', to: '*' },
@@ -98,7 +98,7 @@ describe('cuts', () => {
     expect(healed(cuts, [])).toEqual([]);
   });
 
-  test('become rules on the ports that are plugged in', () => {
+  test("generates nftables rules for the connected switch ports", () => {
     const plan = labPlan(WISHES);
     const cuts = withCuts(cutsOf({ machines: ['n1'], others: [] }), [
       { from: 'n3', to: 'n2' },
@@ -132,7 +132,7 @@ describe('cuts', () => {
     );
   });
 
-  test('are shown in words', () => {
+  test("describes a machine's faults as text", () => {
     const words = (more: Partial<Parameters<typeof faultWords>[0]>) =>
       faultWords({ name: 'n1', cuts: [], ...more });
     expect(words({})).toBe('<none>');
@@ -152,7 +152,7 @@ describe('cuts', () => {
   });
 });
 
-test('a lab is shown as a table', () => {
+test("prints a lab as a table", () => {
   const [machine] = labPlan(WISHES).machines;
   expect(labTable([{ ...machine!, power: 'paused', cuts: [] }]).split('\n')).toEqual([
     'MACHINE   RUNS   ADDRESS         POWER    FAULTS',

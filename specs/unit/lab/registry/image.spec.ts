@@ -54,7 +54,7 @@ test('the same files give the same digest, whatever their order, owner and time'
   expect((await buildImage(two, { Cmd: ['a'] }, 'amd64')).digest).not.toBe(first.digest);
 });
 
-test('the layer unpacks to what the root directory held', async () => {
+test("the layer unpacks to the contents of the root directory", async () => {
   const image = await buildImage(await rootDirectory('one', ['bin/a', LONG]), {}, 'amd64');
   const out = join(directory, 'out');
   await mkdir(out);
@@ -94,7 +94,7 @@ test('an OCI archive carries the reference and every blob under its digest', asy
   );
 });
 
-test('a stored image comes back; a damaged one is not believed', async () => {
+test("loads a stored image, and ignores a corrupted one", async () => {
   const image = await buildImage(await rootDirectory('one', ['bin/a']), {}, 'amd64');
   const store = join(directory, 'store');
   expect(await storedImage(store, 'key')).toBeUndefined();

@@ -10,7 +10,7 @@ async function pids(runtime: SimulatedRuntime): Promise<Record<string, number | 
   return found;
 }
 
-test('an agent that comes back adopts what runs: same processes, same counts, nothing started', async () => {
+test("a restarted agent adopts running containers with their PIDs and restart counts, and starts nothing", async () => {
   const all = stage({
     runtime: {
       images: { flaky: { run: ({ attempt }) => (attempt < 3 ? { exitAfterMs: 0, exitCode: 1 } : {}) } },
@@ -49,7 +49,7 @@ test('an agent that comes back adopts what runs: same processes, same counts, no
   await second.stop({ leavePods: true });
 });
 
-test('what exited while the agent was away is restarted by policy, with its count', async () => {
+test("applies the restart policy to containers that exited while the agent was down", async () => {
   const all = stage();
   const { clock, host, runtime } = all;
   const first = await all.start();
@@ -74,7 +74,7 @@ test('what exited while the agent was away is restarted by policy, with its coun
   await second.stop({ leavePods: true });
 });
 
-test('a finished pod stays finished, although its sandbox is stopped', async () => {
+test("a Succeeded pod stays Succeeded after an agent restart, although its sandbox is stopped", async () => {
   const all = stage({ runtime: { images: { nginx: { run: { exitAfterMs: 10 } } } } });
   const { clock, host, runtime } = all;
   const first = await all.start();
@@ -91,7 +91,7 @@ test('a finished pod stays finished, although its sandbox is stopped', async () 
   await second.stop({ leavePods: true });
 });
 
-test('a pod that was being stopped goes on being stopped', async () => {
+test("resumes terminating a pod after an agent restart", async () => {
   const all = stage({ runtime: { images: { nginx: { run: { ignoresTerm: true } } } } });
   const { clock, host, runtime } = all;
   const first = await all.start();
@@ -108,7 +108,7 @@ test('a pod that was being stopped goes on being stopped', async () => {
   await second.stop({ leavePods: true });
 });
 
-test('a pod that was told to run and never got so far is run', async () => {
+test("starts a pod that the previous agent accepted but did not start", async () => {
   let isBroken = true;
   const all = stage({
     runtime: { fault: (call) => (isBroken && call === 'runPodSandbox' ? { delayMs: 1e9 } : undefined) },
@@ -126,7 +126,7 @@ test('a pod that was told to run and never got so far is run', async () => {
   await second.stop({ leavePods: true });
 });
 
-test('what no file explains goes only when the API says that it does not belong here', async () => {
+test("removes a pod without a checkpoint only after the API confirms that it is not on this node", async () => {
   const all = stage();
   const { clock, host, runtime, files, cut, mend } = all;
   const first = await all.start();
@@ -153,7 +153,7 @@ test('what no file explains goes only when the API says that it does not belong 
   await second.stop({ leavePods: true });
 });
 
-test('with NATS away pods go on and are restarted; what happened is told when it is back', async () => {
+test("keeps restarting containers while NATS is unreachable, and reports after reconnecting", async () => {
   const all = stage({ runtime: { images: { flaky: { run: { exitAfterMs: 60_000, exitCode: 1 } } } } });
   const { clock, host, cut, mend } = all;
   const agent = await all.start();
@@ -171,7 +171,7 @@ test('with NATS away pods go on and are restarted; what happened is told when it
   await agent.stop({ leavePods: true });
 });
 
-test('an agent that starts with NATS away restarts what exited, with the range it remembers', async () => {
+test("an agent that starts without NATS restarts exited containers using its saved pod CIDR", async () => {
   const all = stage();
   const { clock, host, cut, mend, runtime } = all;
   const first = await all.start();
@@ -193,7 +193,7 @@ test('an agent that starts with NATS away restarts what exited, with the range i
   await second.stop({ leavePods: true });
 });
 
-test('with the runtime away pods keep their state, the node is not ready, and orders wait', async () => {
+test("while the runtime is down, keeps pod statuses, reports NotReady and holds new pods", async () => {
   const all = stage();
   const { clock, host, runtime } = all;
   const agent = await all.start();
@@ -222,7 +222,7 @@ test('with the runtime away pods keep their state, the node is not ready, and or
   await agent.stop({ leavePods: true });
 });
 
-test('an exit that nobody announced is found when the runtime is back', async () => {
+test("detects a missed container exit when the runtime recovers", async () => {
   const all = stage();
   const { clock, host, runtime } = all;
   const agent = await all.start();
@@ -243,7 +243,7 @@ test('an exit that nobody announced is found when the runtime is back', async ()
   await agent.stop({ leavePods: true });
 });
 
-test('an agent that leaves for good ends its pods with their grace and keeps nothing', async () => {
+test("stopping without leavePods terminates pods gracefully and removes their checkpoints", async () => {
   const all = stage({ runtime: { images: { nginx: { run: { termMs: 2_000 } } } } });
   const { clock, host, runtime, files } = all;
   const agent = await all.start();
@@ -256,7 +256,7 @@ test('an agent that leaves for good ends its pods with their grace and keeps not
   expect(clock.armed).toBe(0);
 });
 
-test('a restart count outlives a sandbox that is replaced while the agent crashes', async () => {
+test("keeps the restart count when the agent crashes while a sandbox is recreated", async () => {
   let isStuck = false;
   const all = stage({
     runtime: { fault: (call) => (isStuck && call === 'createContainer' ? { delayMs: 1e9 } : undefined) },
@@ -282,7 +282,7 @@ test('a restart count outlives a sandbox that is replaced while the agent crashe
   await second.stop({ leavePods: true });
 });
 
-test('answers of the runtime that are lost make nothing twice', async () => {
+test("creates nothing twice when runtime responses are lost", async () => {
   const lost = new Set<string>();
   const once = (call: string) => {
     if (lost.has(call) || !['runPodSandbox', 'createContainer', 'startContainer'].includes(call))
@@ -305,7 +305,7 @@ test('answers of the runtime that are lost make nothing twice', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('a start whose outcome nobody knows is looked into, and done', async () => {
+test("inspects and starts a container after StartContainer times out", async () => {
   const failing = new TroupeError('RUNTIME', 'deadline exceeded', { details: { kind: 'timeout' } });
   const failed: string[] = [];
   const fault = (call: string) => {

@@ -1,4 +1,4 @@
-// What is mounted of a volume, and what is written down of it, when its PersistentVolume cannot be asked or refuses it.
+// Mounts and checkpoints of a volume when its PersistentVolume is unreachable or refuses the attachment.
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { Attachments } from '../../../../actors/node/agent/storage/attachments.ts';
@@ -17,9 +17,9 @@ let files: MemoryFiles;
 let volumes: MemoryVolumes;
 let machine: MemoryStorage;
 let storage: Attachments;
-/** What the PersistentVolume says; undefined: nothing, in time. */
+/** The PersistentVolume's reply. Undefined simulates a timeout. */
 let answer: AttachAnswer | undefined;
-/** What it was told of volumes that pods are to have. */
+/** The attach requests that the PersistentVolume received. */
 let asked: object[];
 
 beforeEach(async () => {
@@ -63,7 +63,7 @@ const attach = (uid: string, isReadOnly = false) =>
     use: { isReadOnly },
   });
 
-test('a pod that waits for a volume keeps nothing of it on the machine when the one that has it leaves', async () => {
+test("a pod that waits for a volume leaves no mount or checkpoint after the other pod releases it", async () => {
   await attach('a');
   answer = undefined;
   await expect(attach('b')).rejects.toThrow('nobody answers');
@@ -74,7 +74,7 @@ test('a pod that waits for a volume keeps nothing of it on the machine when the 
   expect([volumes.tree.mountPoints(), await files.list('storage')]).toEqual([[], []]);
 });
 
-test('the machine hears where a pod may write to the volume that is to grow', async () => {
+test("passes a writable mount path, if there is one, to a volume expansion", async () => {
   const expand = jest.spyOn(machine, 'expand').mockResolvedValue({ done: true, capacityBytes: 2 });
   const order = { name: 'pv', provisioner: 'd', source: volume.source, sizeBytes: 2 };
   await storage.expand(order);
@@ -87,7 +87,7 @@ test('the machine hears where a pod may write to the volume that is to grow', as
   );
 });
 
-test('a volume is taken from lost machines before it comes to this one, and its PersistentVolume hears of it', async () => {
+test("detaches a volume from lost machines before staging it, and reports that to the PersistentVolume", async () => {
   answer = { granted: true, lostMachines: ['i-9'] };
   jest.spyOn(machine, 'nameFor').mockReturnValue('i-1');
   const takeFrom = jest.spyOn(machine, 'takeFrom').mockRejectedValueOnce(new Error('not now'));

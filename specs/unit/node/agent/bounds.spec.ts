@@ -27,12 +27,12 @@ test.each([
     'Burstable',
     875,
   ],
-])('%s', (_, containers, qos, adjust) => {
+])("QoS class and OOM score: %s", (_, containers, qos, adjust) => {
   expect(qosClassOf(spec(...containers))).toBe(qos);
   expect(oomScoreAdjustOf(spec(...containers), containers[0]!, MEMORY)).toBe(adjust);
 });
 
-test('a sidecar is killed no sooner than what it serves, and what belongs to the node last', () => {
+test("gives a sidecar the OOM score of the main containers, and node-critical pods the lowest", () => {
   const pod = {
     ...spec(container({ memory: '4Gi' })),
     initContainers: [container({ memory: '1Gi' }, undefined, { restartPolicy: 'Always' })],
@@ -41,7 +41,7 @@ test('a sidecar is killed no sooner than what it serves, and what belongs to the
   expect(oomScoreAdjustOf({ ...pod, priority: 2_000_001_000 }, pod.containers[0]!, MEMORY)).toBe(-997);
 });
 
-test('a container in the units of Linux', () => {
+test("converts container resources to cgroup limits", () => {
   expect(
     containerBounds(container({ cpu: '250m', memory: '16Mi' }, { cpu: '500m', memory: '32Mi' }), 7),
   ).toEqual({
@@ -55,7 +55,7 @@ test('a container in the units of Linux', () => {
   expect(containerBounds(container(undefined, { cpu: '1m' }), 0)).toMatchObject({ cpuQuotaMicros: 1_000 });
 });
 
-test('a pod in the units of Linux', () => {
+test("converts pod resources to cgroup limits", () => {
   const bounded = container({ cpu: '100m' }, { cpu: '500m', memory: '32Mi' });
   expect(podBounds(spec(bounded, bounded), 100)).toEqual({
     cpuShares: 204,

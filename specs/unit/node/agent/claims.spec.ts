@@ -1,5 +1,5 @@
-// Persistent volumes of pods on a node, on the manual clock: from a claim that is bound to files that the next pod
-// reads, whatever dies in between.
+// Persistent volumes of pods on a node, on the manual clock: from a bound claim to data that the next pod reads,
+// including agent crashes in between.
 import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
 import type { MachineVolume, Storage } from '../../../../actors/node/ports/storage.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -18,7 +18,7 @@ const order = (more: object = {}) => ({
   ...more,
 });
 
-/** Makes a volume on the node, and the objects that say whose it is. */
+/** Provisions a volume on the node, and creates its PersistentVolume and a bound claim. */
 async function bound({ clock, host }: Scene, more: object = {}) {
   const answer = await clock.until(host.order('provision', order(more)));
   expect(answer.done).toBe(true);
@@ -37,7 +37,7 @@ const user = (name: string, mount: object = {}, claim: object = {}, spec: object
 const stateOf = ({ stateOf: look }: Scene, name: string) => Object.keys(look(name) ?? {})[0];
 const told = ({ host }: Scene) => host.volumes.map(({ type, pod, uid }) => `${type} ${pod?.uid ?? uid}`);
 
-test('a pod waits for its claim, and what it writes its successor reads', async () => {
+test("a pod waits for its claim to be bound, and a later pod reads the data that it wrote", async () => {
   const set = await scene();
   const { run, host, clock, volumes, noted, write, read, agent } = set;
   const first = user('first');
@@ -65,7 +65,7 @@ test('a pod waits for its claim, and what it writes its successor reads', async 
   await agent.stop({ leavePods: true });
 });
 
-test('a pod that has a volume at two places gives it back once, when it has neither', async () => {
+test("detaches a volume that a pod mounts twice only once, after both mounts are removed", async () => {
   const set = await scene();
   const { run, host, clock, volumes, read, write } = set;
   await bound(set);
@@ -96,7 +96,7 @@ test('a volume that was unmounted is mounted again before a container restarts',
   await set.agent.stop({ leavePods: true });
 });
 
-test('who is refused by the volume waits, and says why', async () => {
+test("a pod waits with a FailedAttachVolume Event while the attachment is refused", async () => {
   const set = await scene();
   const { run, host, clock, noted, volumes } = set;
   await bound(set);
@@ -114,7 +114,7 @@ test('who is refused by the volume waits, and says why', async () => {
   await set.agent.stop({ leavePods: true });
 });
 
-test('who is told that its node has no such pod waits, and asks again', async () => {
+test("a pod waits and retries when the attach request is forbidden", async () => {
   const set = await scene();
   const { run, host, clock } = set;
   await bound(set);
@@ -129,7 +129,7 @@ test('who is told that its node has no such pod waits, and asks again', async ()
   await set.agent.stop({ leavePods: true });
 });
 
-test('a device is given as it is, files are mounted, and neither for the other', async () => {
+test("a Block volume works in volumeDevices and is rejected in volumeMounts", async () => {
   const set = await scene();
   const { run, noted } = set;
   await bound(set, { volumeMode: 'Block' });
@@ -142,7 +142,7 @@ test('a device is given as it is, files are mounted, and neither for the other',
   await set.agent.stop({ leavePods: true });
 });
 
-test("an NFS export is the pod's own: no object is asked for it", async () => {
+test("mounts an inline NFS volume without contacting a PersistentVolume", async () => {
   const set = await scene();
   const { run, host, clock, agent, start, volumes } = set;
   await agent.stop({ leavePods: true });
@@ -169,7 +169,7 @@ test("an NFS export is the pod's own: no object is asked for it", async () => {
   await second.stop({ leavePods: true });
 });
 
-/** A storage that dies with its agent at the call of this number: before the machine has done it, or after. */
+/** Wraps a storage so that it hangs at the given call, before or after executing it, to simulate an agent crash. */
 function dying(storage: Storage, at: number, isDone: boolean): { storage: Storage; died: Promise<void> } {
   let calls = 0;
   let die: () => void;
@@ -198,11 +198,11 @@ describe.each([
   [2, 'published'],
   [3, 'unpublished'],
   [4, 'unstaged'],
-])('an agent that dies at step %i', (step, what) => {
+])("an agent crash at volume step %i", (step, what) => {
   test.each([
     ['before', false],
     ['after', true],
-  ])(`%s the volume is ${what} leaves the next one to come to the same end`, async (_when, isDone) => {
+  ])(`%s the volume is ${what}: the next agent completes the operation`, async (_when, isDone) => {
     const set = await scene();
     const { host, clock, volumes, start, agent, run } = set;
     await bound(set);
@@ -238,7 +238,7 @@ describe.each([
   });
 });
 
-test('a restarted agent goes on with a volume although nobody can be asked', async () => {
+test("a restarted agent keeps a volume mounted while the hosts are unreachable", async () => {
   const set = await scene();
   const { host, clock, start, agent, run, write, read } = set;
   await bound(set);
@@ -260,7 +260,7 @@ test('a restarted agent goes on with a volume although nobody can be asked', asy
   await second.stop({ leavePods: true });
 });
 
-test('an unmount that hangs is told, and the pod is gone when it has ended', async () => {
+test("reports a hanging unmount, and removes the pod after it completes", async () => {
   const set = await scene();
   const { host, clock, start, agent, run, volumes, noted } = set;
   await bound(set);
@@ -289,7 +289,7 @@ test('an unmount that hangs is told, and the pod is gone when it has ended', asy
   await second.stop({ leavePods: true });
 });
 
-test('volumes grow under their pods, and are not removed under them', async () => {
+test("expands a volume that is in use, and refuses to delete it", async () => {
   const set = await scene();
   const { host, clock, run, write, agent } = set;
   const source = await bound(set);
@@ -313,7 +313,7 @@ test('volumes grow under their pods, and are not removed under them', async () =
   await agent.stop({ leavePods: true });
 });
 
-test('what takes long is answered as under way, and its end is heard by who asks again', async () => {
+test("replies to a slow provisioning request as in progress, and returns the result on a retry", async () => {
   const set = await scene();
   const { host, clock, start, agent, volumes } = set;
   await agent.stop({ leavePods: true });

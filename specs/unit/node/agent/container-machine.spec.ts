@@ -1,4 +1,4 @@
-// A container's chart as a graph: every state can be reached, from every state it can be stopped, nothing rests unasked.
+// The container state machine as a graph: every state is reachable, can be stopped, and cannot get stuck.
 import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import { containerMachine } from '../../../../actors/node/agent/container/machine.ts';
 import type { ContainerContext, ContainerSettings } from '../../../../actors/node/agent/container/run.ts';
@@ -69,23 +69,23 @@ function walk(events: object[]): Step<ContainerContext> {
 
 const typesOf = ({ effects }: Step) => effects.map(({ type }) => type);
 
-test('the ways name every state of the chart', () => {
-  // `up` and `deciding` are passed through.
+test("the test paths cover every state of the machine", () => {
+  // `up` and `deciding` are transient.
   const resting = Object.keys(containerMachine.states).filter((state) => !['up', 'deciding'].includes(state));
   expect(Object.keys(WAYS).sort()).toEqual(resting.sort());
 });
 
-test.each(Object.entries(WAYS))('%s can be reached', (state, events) => {
+test.each(Object.entries(WAYS))("%s is reachable", (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(WAYS))('%s is settled, is waited for, or will be woken', (state) => {
+test.each(Object.keys(WAYS))("%s is settled or has a pending effect or timer", (state) => {
   const step = stepper.resume(walk(WAYS[state]!));
   const waits = step.settled || step.arm.size > 0 || step.effects.length > 0 || state === 'idle';
   expect([state, waits]).toEqual([state, true]);
 });
 
-/** What the world answers to what a state asks for, when it is being stopped. */
+/** The event that completes each effect while the container is being stopped. */
 const ANSWERS: Record<string, object> = {
   ensureImage: { type: 'image.ready', imageRef: 'r' },
   createContainer: { type: 'container.created', ...run('created') },
@@ -95,7 +95,7 @@ const ANSWERS: Record<string, object> = {
   inspect: { type: 'container.observed', ...run('exited') },
 };
 
-test.each(Object.keys(WAYS))('from %s a container that is stopped comes to its end', (state) => {
+test.each(Object.keys(WAYS))("a stop request in %s terminates the container", (state) => {
   let now = stepper.step(walk(WAYS[state]!), STOP as never);
   for (
     let asked = stepper.resume(now).effects;
@@ -109,7 +109,7 @@ test.each(Object.keys(WAYS))('from %s a container that is stopped comes to its e
   expect([state, now.value]).toEqual([state, 'terminated']);
 });
 
-test('probes are asked only while it runs', () => {
+test("runs probes only while the container is running", () => {
   const asks = (state: string) => typesOf(walk(WAYS[state]!)).filter((type) => /watch$/.test(type));
   expect(asks('running')).toEqual(['watch']);
   expect(asks('postStarting')).toEqual([]);
@@ -119,7 +119,7 @@ test('probes are asked only while it runs', () => {
   expect(typesOf(ended)).toContain('unwatch');
 });
 
-test('an exit that is rumoured while a probe speaks loses neither', () => {
+test("keeps probe results that arrive while a reported exit is being inspected", () => {
   const rumour = walk([
     ...WAYS.inspecting!,
     { type: 'probe.turned', probe: 'startup', ok: true, graceSeconds: 30, at: 3 },
@@ -142,7 +142,7 @@ test('an exit that is rumoured while a probe speaks loses neither', () => {
   expect([ill.value, ill.context.graceSeconds, ill.context.endBy]).toEqual(['preStopping', 4, 4_009]);
 });
 
-test('one that is ended because it is ill, and then asked to end for good, is not started anew', () => {
+test("does not restart a container that is stopped while a liveness failure is terminating it", () => {
   const ill = [...RUNNING, { type: 'probe.turned', probe: 'liveness', ok: false, graceSeconds: 30, at: 3 }];
   let now = stepper.step(walk(ill), { ...STOP, by: 90_000 } as never);
   expect([now.value, now.context.endBy]).toEqual(['preStopping', 30_003]);

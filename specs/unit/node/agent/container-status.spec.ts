@@ -1,4 +1,4 @@
-// What users see of a container on its way out.
+// The status of a container that is terminating.
 
 import type { State } from '../../../../actors/kernel/activation/step.ts';
 import type { ContainerContext } from '../../../../actors/node/agent/container/run.ts';
@@ -19,12 +19,12 @@ const ready = (value: string, more: object = {}) => {
     .ready;
 };
 
-test('one that runs is ready, also while a rumour of its end is looked into', () => {
+test("a running container stays ready while a reported exit is being inspected", () => {
   expect(ready('running')).toBe(true);
   expect(ready('inspecting')).toBe(true);
 });
 
-test('one that is being stopped is not ready, and does not become so again while its end is looked into', () => {
+test("a stopping container is not ready, even while its exit is being inspected", () => {
   expect(ready('stopping', { endBy: 1 })).toBe(false);
   expect(ready('inspecting', { endBy: 1 })).toBe(false);
 });

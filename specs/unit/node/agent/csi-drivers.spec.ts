@@ -1,4 +1,4 @@
-// How a machine finds CSI drivers, over real sockets, when the part that mounts volumes and the controller are apart.
+// CSI driver discovery over real sockets, when the node plugin and the controller plugin are separate.
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { silentTrace, systemClock } from '../../../../messaging/system/index.ts'
 const NAME = 'disks.example.com';
 const capable = (...types: string[]) => ({ capabilities: types.map((type) => ({ rpc: { type } })) });
 
-/** Both parts say what the driver has as a whole. */
+/** Both plugins report the capabilities of the whole driver. */
 const identity: Calls = {
   getPluginInfo: () => ({ name: NAME }),
   getPluginCapabilities: () => ({ capabilities: [{ service: { type: 'CONTROLLER_SERVICE' } }] }),
@@ -37,9 +37,9 @@ let root: string;
 let registry: string;
 let servers: Server[];
 let drivers: CsiDrivers;
-/** What the driver heard of its registration. */
+/** The registration statuses that the driver received. */
 let heard: Message[];
-/** Resolves when other drivers are there than before. */
+/** Resolves when the set of drivers changes. */
 let changed: Promise<void>;
 
 beforeEach(async () => {
@@ -78,7 +78,7 @@ afterEach(async () => {
   await rm(root, { recursive: true });
 });
 
-test('a driver whose controller is elsewhere mounts volumes; with its controller beside it also makes and attaches them', async () => {
+test("a node plugin alone only mounts volumes, and can provision and attach once its controller registers", async () => {
   expect(heard).toEqual([{ pluginRegistered: true, error: '' }]);
   const volumes = new CsiVolumes((name) => drivers.named(name), new DriverSecrets());
   const volume = {

@@ -1,4 +1,4 @@
-// Snapshots over CSI with drivers that offer none, do half of it or answer nonsense: real calls, on a socket of their own.
+// CSI snapshots over a real socket, with drivers that lack support, support them partly or return invalid responses.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ afterAll(() => {
   rmSync(directory, { recursive: true });
 });
 
-/** A driver that offers this and answers so. */
+/** Starts a driver with these capabilities and handlers. */
 async function driverWith(offers: readonly string[], calls: Calls): Promise<CsiDriver> {
   const socket = join(directory, `${closers.length}.sock`);
   const { csi } = csiServices();
@@ -54,7 +54,7 @@ const PROVISION = {
   volumeMode: 'Filesystem' as const,
 };
 
-test('what a driver does not offer it is not asked for', async () => {
+test("does not call a driver for a capability that it lacks", async () => {
   const driver = await driverWith([], {});
   const cannot = (what: string) => `CSI driver odd.example.com does not support ${what}: it does not offer`;
   await expect(takeSnapshot(driver, TAKE)).rejects.toThrow(`${cannot('snapshots')} CREATE_DELETE_SNAPSHOT`);
@@ -67,7 +67,7 @@ test('what a driver does not offer it is not asked for', async () => {
   await expect(volumes.provision({ ...PROVISION, from: { volumeHandle: 'v' } })).rejects.toThrow(
     `${cannot('clone operations')} CLONE_VOLUME`,
   );
-  // Kubernetes takes one that it cannot ask about for ready.
+  // Like Kubernetes, treats a pre-provisioned snapshot as ready if the driver cannot list snapshots.
   expect(await takeSnapshot(driver, { ...TAKE, source: { snapshotHandle: 'h' } })).toEqual({
     done: true,
     handle: 'h',
@@ -75,7 +75,7 @@ test('what a driver does not offer it is not asked for', async () => {
   });
 });
 
-test('a driver that makes an empty volume instead has it taken back', async () => {
+test("deletes the volume if the driver ignores the content source", async () => {
   const deleted: string[] = [];
   const driver = await driverWith(['CREATE_DELETE_SNAPSHOT'], {
     createVolume: ({ name }) => ({ volume: { volumeId: name, capacityBytes: 1 } }),
@@ -91,7 +91,7 @@ test('a driver that makes an empty volume instead has it taken back', async () =
   expect(deleted).toEqual(['pvc']);
 });
 
-test('parameters of the cluster are not for the driver; an answer without a snapshot is none', async () => {
+test("omits reserved parameters from CreateSnapshot, and rejects a response without a snapshot", async () => {
   const heard: object[] = [];
   const driver = await driverWith(['CREATE_DELETE_SNAPSHOT'], {
     createSnapshot: ({ name, sourceVolumeId, parameters, secrets }) => {

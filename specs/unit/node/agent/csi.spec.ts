@@ -1,5 +1,4 @@
-// What a CSI driver is told of volumes, over a real socket: the Secrets that they refer to, which its refusals do not
-// repeat, and the pod that asks for one itself.
+// The requests that a CSI driver receives over a real socket: secrets, their redaction in errors, and inline volumes.
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -38,16 +37,16 @@ const CALLS = {
 let root: string;
 let server: Server;
 let driver: CsiDriver;
-/** What it can do now. */
+/** The driver's current capabilities. */
 let can: CsiDriver['can'];
 let volumes: CsiVolumes;
-/** What the driver was asked, in order. */
+/** The calls that the driver received, in order. */
 let asked: [string, Message][];
 let nodeExpansionRequired = false;
 let refusal: string | undefined;
-/** What it says that it has made. */
+/** The volume that CreateVolume returns. */
 let created: Message | undefined;
-/** The node that the driver thinks to have the volume. */
+/** The node that the driver has published the volume to. */
 let holder: string | undefined;
 /** Secrets in the namespace `default`, by name. */
 let secrets: Record<string, string>;
@@ -150,12 +149,12 @@ const volume: MachineVolume = {
   accessModes: ['ReadWriteOnce'],
 };
 
-test('each call has the Secret that the volume names for it', async () => {
+test("passes each call the Secret that the volume references for it", async () => {
   for (const name of ['attacher', 'stager', 'publisher', 'grower']) secrets[name] = `word-of-${name}`;
   await volumes.stage(volume, places());
   await volumes.publish(volume, places(), { isReadOnly: false });
   await volumes.unpublish(volume, places());
-  // Whoever may not read it any more takes the volume off without.
+  // If the Secret can no longer be read, the volume is detached without it.
   delete secrets.attacher;
   await volumes.unstage(volume, places());
   expect(told()).toEqual([
@@ -169,13 +168,13 @@ test('each call has the Secret that the volume names for it', async () => {
   ]);
 });
 
-test('files grow where the volume is staged, or published if the driver has no such step', async () => {
+test("expands the file system at the staging path, or at the target path if the driver does not stage", async () => {
   const plain = { ...volume, source: { csi: { driver: 'd', volumeHandle: 'v' } } };
   const { source } = plain;
   const at = places();
   const grow = (where: Parameters<typeof volumes.expand>[1]) =>
     volumes.expand({ name: 'pv', provisioner: 'd', source, sizeBytes: 100 }, where);
-  /** Where files grew since this was asked last, and to which size. */
+  /** Returns the path and size of each NodeExpandVolume call since the last check. */
   const grown = () => {
     const calls = asked.filter(([name]) => name === 'nodeExpandVolume');
     asked = [];
@@ -205,7 +204,7 @@ test('files grow where the volume is staged, or published if the driver has no s
   expect(grown()).toEqual([]);
 });
 
-test('a volume is taken from the machines that are said to be lost, and from no other', async () => {
+test("detaches a volume only from the machines that are reported as lost", async () => {
   const { source } = { source: { csi: { driver: 'd', volumeHandle: 'v' } } };
   holder = 'other';
   await expect(volumes.stage({ ...volume, source }, places())).rejects.toThrow(
@@ -232,11 +231,11 @@ test('a volume is taken from the machines that are said to be lost, and from no 
   ]);
 });
 
-test('the driver says how much a volume holds', async () => {
+test("reads volume usage from NodeGetVolumeStats", async () => {
   expect(await volumes.usedBytes(volume, places().target)).toBe(4_096);
 });
 
-test('a Secret that is missing is told, and the driver is not asked', async () => {
+test("reports a missing Secret without calling the driver", async () => {
   await expect(volumes.publish(volume, places(), { isReadOnly: false })).rejects.toThrow(
     'fetching NodePublishSecretRef default/publisher failed: secrets "publisher" not found',
   );
@@ -253,7 +252,7 @@ const order = {
   secrets: { word: 'correct-horse' },
 };
 
-test('a volume that is too small is removed again, and one without a name is asked for again', async () => {
+test("deletes a volume that is too small, and fails with a retryable error if it has no ID", async () => {
   created = { volumeId: 'v', capacityBytes: 99 };
   await expect(volumes.provision(order)).rejects.toThrow(
     'created volume capacity 99 less than requested capacity 100',
@@ -264,14 +263,14 @@ test('a volume that is too small is removed again, and one without a name is ask
   await expect(volumes.provision(order)).rejects.toMatchObject(nameless);
 });
 
-test('a volume is where its driver says, or anywhere', async () => {
+test("uses the topology that the driver reports, or none", async () => {
   expect(await volumes.provision(order)).toMatchObject({ done: true, isOnNode: false });
   const zones = ['a', 'b'].map((zone) => ({ 'example.com/zone': zone }));
   created = { volumeId: 'v', accessibleTopology: [...zones, {}].map((segments) => ({ segments })) };
   expect(await volumes.provision(order)).toMatchObject({ isOnNode: false, topology: zones });
 });
 
-test('what a driver says of a secret is told without it', async () => {
+test("redacts secrets from driver errors", async () => {
   refusal = 'login with correct-horse failed';
   await expect(volumes.provision(order)).rejects.toThrow(/^createVolume: login with \[hidden\] failed$/);
   expect(asked[0]![1]).toMatchObject({ parameters: { type: 'ssd' }, secrets: { word: 'correct-horse' } });
@@ -288,7 +287,7 @@ test('CreateVolume gets the names of the claim and the volume, and no other rese
   });
 });
 
-test('a volume that a pod asks of a driver itself is published with what the pod is, and nothing else', async () => {
+test("publishes an inline ephemeral volume with pod info, without staging or attaching it", async () => {
   secrets.login = 'word';
   const csi = { driver: 'd', volumeAttributes: { size: '1Mi' }, nodePublishSecretRef: { name: 'login' } };
   const own = ownVolumeOf(aPod('web'), { name: 'scratch', csi })!;

@@ -1,4 +1,4 @@
-// What a container is told by its environment, on a cluster in memory whose clock moves only when told.
+// Container environment variables, on an in-memory cluster with a manual clock.
 import type { ContainerConfig } from '../../../../actors/node/ports/runtime.ts';
 import { type Cluster, startCluster } from '../../../../library/cluster.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
@@ -47,7 +47,7 @@ class Scene {
     return (await this.status()).containerStatuses[0].state.waiting;
   }
 
-  /** The environment of the newest container, but for the Service that every cluster has. */
+  /** The environment of the newest container, without the variables of the `kubernetes` Service. */
   get env(): Record<string, string> {
     return Object.fromEntries(Object.entries(this.all).filter(([name]) => !name.startsWith('KUBERNETES_')));
   }
@@ -78,7 +78,7 @@ const amount = (resource: string, more: object = {}) => from({ resourceFieldRef:
 const named = (variables: Record<string, object>) =>
   Object.entries(variables).map(([name, source]) => ({ name, ...source }));
 
-test('texts, and variables in variables, command and arguments', async () => {
+test("expands $(VAR) references in env values, command and args", async () => {
   const env = [
     { name: 'A', value: 'a' },
     { name: 'B', value: '$(A)b $(LATER) $$(A) $A $( $(A' },
@@ -105,13 +105,13 @@ test('texts, and variables in variables, command and arguments', async () => {
   });
 });
 
-test('without a command and arguments those of the image hold', async () => {
+test("uses the image's command and args if the container sets none", async () => {
   await scene.pod({});
   expect(scene.made[0]!.command).toBeUndefined();
   expect(scene.made[0]!.args).toBeUndefined();
 });
 
-test('fields of the pod', async () => {
+test("resolves fieldRef to pod fields", async () => {
   const env = named({
     NAME: field('metadata.name'),
     NAMESPACE: field('metadata.namespace'),
@@ -147,12 +147,12 @@ test('fields of the pod', async () => {
   });
 });
 
-test("a pod on its node's network has the node's address", async () => {
+test("a hostNetwork pod's podIP is the node's address", async () => {
   await scene.pod({ env: named({ IP: field('status.podIP') }) }, { hostNetwork: true });
   expect(scene.env).toEqual({ IP: '127.0.0.1' });
 });
 
-test('amounts in units of the divisor, rounded up; what is not limited is what the node has', async () => {
+test("resolves resourceFieldRef, rounding up to the divisor and defaulting limits to the node's allocatable", async () => {
   const resources = { limits: { cpu: '1250m', memory: '100Mi' }, requests: { cpu: '250m', memory: '1500k' } };
   const env = named({
     CPU: amount('limits.cpu'),
@@ -186,7 +186,7 @@ test('amounts in units of the divisor, rounded up; what is not limited is what t
   });
 });
 
-test('an unknown container is said in words', async () => {
+test("reports a resourceFieldRef to an unknown container", async () => {
   await scene.pod({ env: named({ X: amount('limits.cpu', { containerName: 'nobody' }) }) });
   expect(await scene.waiting()).toEqual({
     reason: 'CreateContainerConfigError',
@@ -194,7 +194,7 @@ test('an unknown container is said in words', async () => {
   });
 });
 
-test('whole objects with a prefix; a later source before an earlier, a variable before all', async () => {
+test("envFrom applies prefixes, later sources override earlier ones, and env overrides all", async () => {
   await scene.put('ConfigMap', 'one', { data: { A: 'one', B: 'one', 'with.dot': '1', '2nd': '2' } });
   await scene.put('Secret', 'two', { stringData: { A: 'two', C: `ü${CANARY}` } });
   const envFrom = [
@@ -218,7 +218,7 @@ test('whole objects with a prefix; a later source before an earlier, a variable 
   expect(scene.made[0]!.args).toEqual(['one']);
 });
 
-test('single keys; what is optional may be missing, the object or the key', async () => {
+test("resolves key references, and skips optional ones whose object or key is missing", async () => {
   await scene.put('ConfigMap', 'one', { data: { key: '$(A)' }, binaryData: { bytes: 'AQ==' } });
   await scene.put('Secret', 'two', { stringData: { key: CANARY } });
   const env = named({
@@ -260,7 +260,7 @@ test.each([
     { env: named({ A: from({ secretKeyRef: { name: 'here', key: 'null' } }) }) },
     'key null in Secret default/here cannot be an environment variable: it contains a null byte',
   ],
-])('what is missing keeps the container waiting (%#)', async (container, message) => {
+])("a missing or invalid reference keeps the container waiting (%#)", async (container, message) => {
   await scene.put('ConfigMap', 'here', {});
   await scene.put('Secret', 'here', {
     data: { bytes: '//8=', null: Buffer.from(`${CANARY}\0`).toString('base64') },
@@ -272,7 +272,7 @@ test.each([
   expect(scene.made).toEqual([]);
 });
 
-test('it starts as soon as what was missing is there', async () => {
+test("starts the container as soon as the missing key exists", async () => {
   await scene.pod({ env: named({ A: from({ configMapKeyRef: { name: 'late', key: 'k' } }) }) });
   await scene.clock.advance(12_000);
   expect(await scene.waiting()).toMatchObject({ message: 'configmap "late" not found' });
@@ -286,7 +286,7 @@ test('it starts as soon as what was missing is there', async () => {
   expect((await scene.status()).phase).toBe('Running');
 });
 
-test('a container that is started anew is told what holds then', async () => {
+test("a restarted container gets the current values", async () => {
   await scene.put('ConfigMap', 'c', { data: { k: 'old' } });
   await scene.pod({ env: named({ A: from({ configMapKeyRef: { name: 'c', key: 'k' } }) }), args: ['crash'] });
   await scene.put('ConfigMap', 'c', { data: { k: 'new' } });
@@ -311,7 +311,7 @@ describe('Services', () => {
     { name: 'dns', port: 53, protocol: 'UDP' },
   ];
 
-  test('those of the namespace, in the words of kubelet, and `kubernetes`', async () => {
+  test("sets kubelet's variables for the Services in the namespace and for `kubernetes`", async () => {
     await service('my-web', { clusterIP: '10.96.1.2', ports });
     await service('db', { clusterIP: 'None' });
     await service('outer', { type: 'ExternalName', externalName: 'example.com' });
@@ -336,7 +336,7 @@ describe('Services', () => {
     expect(scene.all.KUBERNETES_SERVICE_PORT_HTTPS).toBe('443');
   });
 
-  test('a variable of the pod uses them, and comes before one of its name', async () => {
+  test("a pod's own variables can reference and override Service variables", async () => {
     await service('web', { clusterIP: '10.96.1.2' });
     const env = [
       { name: 'URL', value: 'http://$(WEB_SERVICE_HOST):$(WEB_SERVICE_PORT)/' },
@@ -347,7 +347,7 @@ describe('Services', () => {
     expect(scene.made[0]!.args).toEqual(['10.96.1.2', 'mine']);
   });
 
-  test('without links there is `kubernetes` alone', async () => {
+  test("with enableServiceLinks false, sets only the variables for `kubernetes`", async () => {
     await service('web', {});
     await scene.pod({}, { enableServiceLinks: false });
     expect(scene.env).toEqual({});

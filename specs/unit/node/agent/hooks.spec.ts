@@ -1,11 +1,11 @@
-// Hooks in the conversation: after the start, before the end, within the grace; what users see of one that fails.
+// Container lifecycle hooks: postStart, preStop, the grace period, and how failures are reported.
 import type {
   SimulatedAnswer,
   SimulatedRun,
 } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
-/** A stage whose `nginx` tells at which second it was started, commanded, asked and ended. */
+/** Runs a pod with these hooks, and records each exec and HTTP call with the second at which it happened. */
 async function hooked(
   lifecycle: object,
   exec: SimulatedRun['exec'] = () => ({ exitCode: 0 }),
@@ -40,7 +40,7 @@ async function hooked(
 
 const exec = (...command: string[]) => ({ exec: { command } });
 
-test('a container has not started before its postStart hook is done', async () => {
+test("a container is not started until its postStart hook completes", async () => {
   const all = await hooked({ postStart: exec('warm', 'up') }, () => ({ exitCode: 0, takesMs: 5_000 }));
   await all.clock.advance(4_000);
   expect(all.main()).toMatchObject({
@@ -54,10 +54,10 @@ test('a container has not started before its postStart hook is done', async () =
   await all.end();
 });
 
-test('a postStart hook that fails: noted, the container is killed and started anew with back-off', async () => {
+test("a failed postStart hook records an Event, and the container is killed and restarted with back-off", async () => {
   const all = await hooked({ postStart: exec('warm') }, () => ({ exitCode: 3, stderr: 'too cold' }));
   await all.clock.advance(2_000);
-  // What a hook prints may hold secrets: it stands in no Event.
+  // Hook output can contain secrets, so it is not put in Events.
   expect(all.said('FailedPostStartHook')).toEqual(['PostStartHook failed', 'PostStartHook failed']);
   expect(
     all.host.reportsOf('web').map(({ status }) => status.containerStatuses?.[0]?.state?.waiting),
@@ -76,7 +76,7 @@ test('a postStart hook that fails: noted, the container is killed and started an
 test.each([
   ['httpGet', { httpGet: { path: 'bye', port: 80 } }, ['GET /bye@10']],
   ['sleep', { sleep: { seconds: 0 } }, []],
-])('a preStop hook of the kind %s', async (_kind, preStop, told) => {
+])("runs a preStop hook of type %s", async (_kind, preStop, told) => {
   const all = await hooked({ preStop });
   await all.clock.advance(10_000);
   await all.clock.until(all.host.stop(all.pod));
@@ -85,7 +85,7 @@ test.each([
   await all.end();
 });
 
-test('preStop runs first and uses up the grace; the signal comes with what is left', async () => {
+test("runs preStop before SIGTERM, within the same grace period", async () => {
   const all = await hooked({ preStop: { sleep: { seconds: 6 } } }, undefined, { ignoresTerm: true });
   await all.clock.advance(1_000);
   await all.clock.until(all.host.stop(all.pod, 10));
@@ -97,7 +97,7 @@ test('preStop runs first and uses up the grace; the signal comes with what is le
   await all.end();
 });
 
-test('a hook that takes longer than the grace is not waited for; two seconds are left for the signal', async () => {
+test("abandons a preStop hook that exceeds the grace period, and allows two seconds after SIGTERM", async () => {
   const all = await hooked({ preStop: exec('drain') }, () => ({ exitCode: 0, takesMs: 60_000 }), {
     ignoresTerm: true,
   });
@@ -110,7 +110,7 @@ test('a hook that takes longer than the grace is not waited for; two seconds are
   await all.end();
 });
 
-test('a shorter grace that comes later counts at once; none at all skips the hook', async () => {
+test("applies a shorter grace period immediately, and skips preStop if it is zero", async () => {
   const all = await hooked({ preStop: exec('drain') }, () => ({ exitCode: 0, takesMs: 600_000 }));
   await all.clock.advance(1_000);
   await all.clock.until(all.host.stop(all.pod, 600));
@@ -129,7 +129,7 @@ test('a shorter grace that comes later counts at once; none at all skips the hoo
   await all.end();
 });
 
-test('a preStop hook that fails is noted, and the container ended', async () => {
+test("a failed preStop hook records an Event, and the container still terminates", async () => {
   const all = await hooked({ preStop: exec('drain') }, () => ({ exitCode: 1 }));
   await all.clock.advance(1_000);
   await all.clock.until(all.host.stop(all.pod));
@@ -139,7 +139,7 @@ test('a preStop hook that fails is noted, and the container ended', async () => 
   await all.end();
 });
 
-test('a container that is not well is ended with its preStop hook, too', async () => {
+test("runs preStop before killing a container that fails its liveness probe", async () => {
   const livenessProbe = { exec: { command: ['well'] }, initialDelaySeconds: 5, failureThreshold: 1 };
   const all = await hooked({}, ([name]) => ({ exitCode: name === 'well' ? 1 : 0 }));
   const pod = aPod('ill', { livenessProbe, lifecycle: { preStop: exec('drain') } });
@@ -150,7 +150,7 @@ test('a container that is not well is ended with its preStop hook, too', async (
   await all.end();
 });
 
-test('an agent that comes back runs the hook of a container that had not started, and not that of one that had', async () => {
+test("a restarted agent reruns postStart only if it had not completed", async () => {
   let takesMs = 1e9;
   const all = await hooked({ postStart: exec('warm') }, () => ({ exitCode: 0, takesMs }));
   await all.clock.advance(1_000);
@@ -168,7 +168,7 @@ test('an agent that comes back runs the hook of a container that had not started
   await third.stop({ leavePods: true });
 });
 
-test('what a hook of a former run comes to says nothing of the next one', async () => {
+test("ignores the result of a hook from a previous run of the container", async () => {
   const takes = [30_000, 60_000];
   const all = await hooked(
     { postStart: exec('warm') },
@@ -176,7 +176,7 @@ test('what a hook of a former run comes to says nothing of the next one', async 
     { exitAfterMs: 20_000, exitCode: 1 },
   );
   await all.clock.advance(35_000);
-  // The first hook has failed at 30 s; the run it belonged to had ended at 20 s.
+  // The first hook failed at 30 s, but its container had exited at 20 s.
   expect([all.told, all.said('Killing')]).toEqual([['warm@0', 'warm@20'], []]);
   expect(all.main()).toMatchObject({ restartCount: 1, started: false });
   await all.end();

@@ -6,7 +6,7 @@ import { aPod, stage } from '../../../support/fake-host.ts';
 const MB = 1_000_000;
 const COLLECTION_MS = 300_000;
 
-/** A node whose disk holds 1,000 MB: images of their sizes, and `other` files. */
+/** A node with a 1,000 MB disk that holds the given images and `otherBytes` of other files. */
 async function node(images: Readonly<Record<string, SimulatedImage>>, thresholds?: ImageThresholds) {
   const all = stage({ runtime: { images: { 'registry.k8s.io/pause:3.6': { sizeBytes: MB }, ...images } } });
   const files = { otherBytes: 0 };
@@ -27,7 +27,7 @@ async function node(images: Readonly<Record<string, SimulatedImage>>, thresholds
     return tags.map((tag) => /([^/:]+):[^:]*$/.exec(tag)![1]).sort();
   };
   const nodeNotes = () => notes.filter(({ kind }) => kind === 'Node');
-  /** Runs a pod of the image and removes it again. */
+  /** Runs a pod with the image, then removes the pod. */
   const use = async (image: string) => {
     const pod = aPod(`user-of-${image}`, { image });
     await all.clock.until(all.host.run(pod));
@@ -41,7 +41,7 @@ async function node(images: Readonly<Record<string, SimulatedImage>>, thresholds
 const sized = (...names: string[]) =>
   Object.fromEntries(names.map((name) => [name, { sizeBytes: 100 * MB }]));
 
-test('below the threshold all stay; above it the longest unused go, until the lower one is reached', async () => {
+test("above the high threshold, removes the least recently used images down to the low threshold", async () => {
   const all = await node(sized('old', 'newer', 'used', 'newest'));
   const agent = await all.start();
   for (const image of ['newer', 'old', 'newest']) {
@@ -51,7 +51,7 @@ test('below the threshold all stay; above it the longest unused go, until the lo
   await all.clock.until(all.host.run(aPod('web', { image: 'used' })));
   await all.clock.advance(COLLECTION_MS);
   await all.use('newer');
-  // Used while the images were looked at.
+  // The image is in use during a collection pass.
   const pod = aPod('again', { image: 'newer' });
   await all.clock.until(all.host.run(pod));
   await all.clock.advance(COLLECTION_MS);
@@ -65,7 +65,7 @@ test('below the threshold all stay; above it the longest unused go, until the lo
   await agent.stop({ leavePods: true });
 });
 
-test('what an agent knew of use outlives it', async () => {
+test("remembers when images were last used across an agent restart", async () => {
   const all = await node(sized('first', 'second'));
   const agent = await all.start();
   for (const image of ['first', 'second', 'first']) {
@@ -83,7 +83,7 @@ test('what an agent knew of use outlives it', async () => {
   await next.stop({ leavePods: true });
 });
 
-test('images in use, young, pulled just now or needed by the runtime stay; that it was not enough is told', async () => {
+test("keeps images that are in use, recent, being pulled or pinned, and warns if too little was freed", async () => {
   const all = await node(sized('used', 'stopped', 'young', 'slow'));
   const agent = await all.start();
   await all.use('slow');
@@ -114,7 +114,7 @@ test('images in use, young, pulled just now or needed by the runtime stay; that 
   await agent.stop({ leavePods: true });
 });
 
-test('a pull that finds the disk full has the unused removed, and is tried once more', async () => {
+test("removes unused images and retries once when a pull fails on a full disk", async () => {
   let attempts = 0;
   const pullError = () => {
     attempts += 1;
@@ -131,7 +131,7 @@ test('a pull that finds the disk full has the unused removed, and is tried once 
   await agent.stop({ leavePods: true });
 });
 
-test('a high threshold of 100 turns it off', async () => {
+test("a high threshold of 100 disables image garbage collection", async () => {
   const all = await node(sized('unused'), { highPercent: 100, lowPercent: 80 });
   const agent = await all.start();
   await all.use('unused');

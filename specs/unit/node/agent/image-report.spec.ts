@@ -1,4 +1,4 @@
-// Which images a node says it has: the largest, by every name that leads to them, told when that changes and not else.
+// The images in a Node's status: the largest ones with their names, reported only when they change.
 import { imagesReported } from '../../../../actors/node/agent/images/report.ts';
 import type { Image } from '../../../../actors/node/ports/runtime.ts';
 import { wantedOf } from '../../../../actors/pod/scheduling/wanted.ts';
@@ -18,7 +18,7 @@ const image = (name: string, sizeBytes: number, more: Partial<Image> = {}): Imag
   ...more,
 });
 
-test('the largest first, by digest and tag; what has no name is left out', () => {
+test("lists images by descending size with digests and tags, and omits unnamed images", () => {
   const nameless = image('c', 9, { tags: [], digests: [] });
   const many = image('d', 1, { tags: Array.from({ length: 9 }, (_, n) => `docker.io/library/d:${n}`) });
   expect(imagesReported([image('a', 2), nameless, image('b', 3), many])).toEqual([
@@ -28,13 +28,13 @@ test('the largest first, by digest and tag; what has no name is left out', () =>
   ]);
 });
 
-test('fifty at most', () => {
+test("lists at most 50 images", () => {
   const all = Array.from({ length: 80 }, (_, n) => image(`i${n}`, n));
   const sizes = imagesReported(all).map(({ sizeBytes }) => sizeBytes);
   expect(sizes).toEqual(Array.from({ length: 50 }, (_, n) => 79 - n));
 });
 
-/** What the node has said of its images, in the order in which it said it. */
+/** Starts an agent and exposes the image lists that it reported, in order. */
 async function node() {
   const all = stage({ runtime: { images: { web: { sizeBytes: 300 * MB }, db: { sizeBytes: 500 * MB } } } });
   const agent = await all.start();
@@ -51,7 +51,7 @@ async function node() {
 
 const PAUSE = ['registry.k8s.io/pause:3.6', expect.any(Number)];
 
-test('an image is told soon after it was pulled, with others that came meanwhile, and once', async () => {
+test("reports newly pulled images promptly, in one batch and only once", async () => {
   const { clock, host, agent, told } = await node();
   await clock.until(host.run(aPod('a', { image: 'web' })));
   await clock.until(host.run(aPod('b', { image: 'db' })));
@@ -65,7 +65,7 @@ test('an image is told soon after it was pulled, with others that came meanwhile
   await clock.until(agent.stop({ leavePods: true }));
 });
 
-test('one that somebody else has removed is missed after a while', async () => {
+test("eventually reports an image that another program removed", async () => {
   const { clock, host, runtime, agent, told } = await node();
   await clock.until(host.run(aPod('a', { image: 'web' })));
   await clock.advance(5_000);
@@ -75,7 +75,7 @@ test('one that somebody else has removed is missed after a while', async () => {
   await clock.until(agent.stop({ leavePods: true }));
 });
 
-test('a pod goes where its image is, as the node has told it, whichever way it names it', async () => {
+test("the scheduler prefers the node that reported the image, by short name, tag or digest", async () => {
   const { clock, host, agent } = await node();
   await clock.until(host.run(aPod('a', { image: 'db' })));
   await clock.advance(5_000);

@@ -13,7 +13,7 @@ async function running(images: Readonly<Record<string, SimulatedImage>>, more: S
   return { ...all, notes, told, end: () => agent.stop({ leavePods: true }) };
 }
 
-/** A secret as the cluster holds it. */
+/** Builds an image pull Secret. */
 function secret(type: 'dockerconfigjson' | 'dockercfg', entries: object): object {
   const config = type === 'dockercfg' ? entries : { auths: entries };
   const data = { [`.${type}`]: btoa(JSON.stringify(config)) };
@@ -23,7 +23,7 @@ function secret(type: 'dockerconfigjson' | 'dockercfg', entries: object): object
 const waitingOf = ({ host }: Pick<Awaited<ReturnType<typeof running>>, 'host'>) =>
   host.lastOf('web').status.containerStatuses![0]!.state?.waiting;
 
-test('a pulled image and one that is there already are told as by kubelet', async () => {
+test("records kubelet's Events for a pulled image and for one that is already present", async () => {
   const all = await running({ nginx: { pullMs: 1_594, sizeBytes: 64_753_325 } });
   await all.clock.until(all.host.run(aPod('web')));
   await all.clock.advance(5_000);
@@ -39,7 +39,7 @@ test('a pulled image and one that is there already are told as by kubelet', asyn
   await all.end();
 });
 
-test('progress is told as facts of each pod that waits: the first, the last, and between them one a second', async () => {
+test("publishes pull progress as facts for each waiting pod: at the start, at the end and at most once a second", async () => {
   const all = await running({ nginx: { pullMs: 8_000, sizeBytes: 800 } });
   await all.clock.until(all.host.run(aPod('web')));
   await all.clock.advance(3_000);
@@ -66,7 +66,7 @@ test('progress is told as facts of each pod that waits: the first, the last, and
 test.each([
   ['dockerconfigjson', { 'r.example': { auth: btoa(`u:${PASSWORD}`) } }],
   ['dockercfg', { 'https://r.example/v2/': { username: 'u', password: PASSWORD } }],
-] as const)('a pull secret of type %s opens the registry', async (type, entries) => {
+] as const)("authenticates to the registry with a pull secret of type %s", async (type, entries) => {
   const image = 'r.example/team/web:1';
   const all = await running({ [image]: { password: PASSWORD } });
   all.host.put('secrets', 's', secret(type, entries));
@@ -77,7 +77,7 @@ test.each([
   await all.end();
 });
 
-test('without the secret, or with a missing one, the registry refuses; a secret that comes later is used', async () => {
+test("fails to pull while the pull secret is missing or wrong, and succeeds once it is fixed", async () => {
   const image = 'r.example/team/web:1';
   const all = await running({ [image]: { password: PASSWORD } });
   await all.clock.until(
@@ -108,7 +108,7 @@ test('without the secret, or with a missing one, the registry refuses; a secret 
   await all.end();
 });
 
-test('a secret that is no docker config is told by its name and key, not by what it holds', async () => {
+test("reports an invalid docker config by Secret name and key, without its content", async () => {
   const all = await running({});
   const broken = { ...secret('dockerconfigjson', {}), data: { '.dockerconfigjson': btoa(`{"${PASSWORD}`) } };
   all.host.put('secrets', 's', broken);
@@ -134,7 +134,7 @@ test.each([
     'ErrImageNeverPull',
     'ErrImageNeverPull: Container image "nginx" is not present with pull policy of Never',
   ],
-])('%j: %s', async (container, reason, event) => {
+])("a container with %j waits with %s", async (container, reason, event) => {
   const all = await running({});
   await all.clock.until(all.host.run(aPod('web', container)));
   await all.clock.advance(500);
@@ -143,7 +143,7 @@ test.each([
   await all.end();
 });
 
-test('an image that cannot be inspected, and a registry that is away, have words of their own', async () => {
+test("reports ImageInspectError and RegistryUnavailable as distinct reasons", async () => {
   const { simulatedError } = await import('../../../../actors/node/drivers/simulated/runtime-errors.ts');
   const all = await running(
     {},
@@ -186,7 +186,7 @@ test('an image that cannot be inspected, and a registry that is away, have words
   await all.end();
 });
 
-test('a pod that is deleted while its image is pulled does not wait for it', async () => {
+test("deletes a pod without waiting for its image pull", async () => {
   const all = await running({ nginx: { pullMs: 600_000 } });
   const pod = aPod('web');
   await all.clock.until(all.host.run(pod));

@@ -1,4 +1,4 @@
-// How a node begins with and without its cluster.
+// Node startup with and without a connection to the cluster.
 
 import { type JoinedWorld, joinedWorld } from '../../../../actors/node/agent/registration/joined-world.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
@@ -31,7 +31,7 @@ const host = (shards: number) =>
       message.respond(encode({ cluster: 'dev', shards })),
     );
 
-/** `connecting`: undefined for a NATS that is away for good. */
+/** Without `connecting`, NATS never becomes reachable. */
 function join(connecting?: Promise<void>): Promise<JoinedWorld | undefined> {
   const ways = { clock, random: seededRandom(2), trace: silentTrace, signal: new AbortController().signal };
   const connection = (connecting ?? new Promise<void>(() => {})).then(() => ({
@@ -41,7 +41,7 @@ function join(connecting?: Promise<void>): Promise<JoinedWorld | undefined> {
   return joinedWorld({ ...ways, connecting: connection, cluster: 'dev', node: 'n1', files });
 }
 
-test('the first time it waits for a host; afterwards it begins without NATS, and is connected when that comes', async () => {
+test("the first start waits for a host, and later starts proceed without NATS and connect when it is reachable", async () => {
   let isHere = false;
   const first = join(Promise.resolve());
   void first.then(() => {
@@ -64,7 +64,7 @@ test('the first time it waits for a host; afterwards it begins without NATS, and
   expect(again.world.bus.status).toBe('connected');
 });
 
-test('a cluster that is another than it was is told, and known the next time', async () => {
+test("reports a changed shard count, and uses the new one on the next start", async () => {
   const former = host(16);
   await clock.until(join(Promise.resolve()));
   former.unsubscribe();

@@ -1,10 +1,10 @@
-// The file of a pod: changes come one after the other, and none brings it back once it is removed.
+// A pod's checkpoint file: updates are serialized, and none recreates the file after it is removed.
 
 import { KeptFile, readAllKept } from '../../../../actors/node/agent/pod/kept.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { aPod } from '../../../support/fake-host.ts';
 
-test('what changes after the end is not written any more', async () => {
+test("does not write updates after the checkpoint is removed", async () => {
   const files = new MemoryFiles();
   const file = new KeptFile(files, { pod: aPod('web'), fence: 1, startedAt: 1 });
   await file.change(() => ({ fence: 2 }));

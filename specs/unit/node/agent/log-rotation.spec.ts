@@ -1,4 +1,4 @@
-// Rotation of logs on the manual clock: what is put aside, kept and removed, and that readers get each line once.
+// Log rotation on the manual clock: which files are rotated, kept and removed, and that readers get each line once.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod, type Stage, type StageOptions, stage } from '../../../support/fake-host.ts';
 
@@ -21,7 +21,7 @@ async function writing(options: StageOptions = {}, more: object = {}) {
   return {
     ...all,
     agent,
-    /** What the container writes: so many numbered lines of about 40 bytes. */
+    /** Appends `count` numbered lines of about 40 bytes, as the container would. */
     write(count: number, file = '0.log'): void {
       for (let end = written + count; written < end; written += 1) {
         all.files.append(all.files.absolute(`${FOLDER}/${file}`), line(written));
@@ -37,7 +37,7 @@ async function end(all: Stage & { agent: { stop(options: { leavePods: boolean })
   expect(all.clock.armed).toBe(0);
 }
 
-test('a log that has grown large is put aside, and only so many files are kept', async () => {
+test("rotates a large log and keeps only the configured number of files", async () => {
   const all = await writing();
   all.write(10);
   await all.clock.advance(10_000);
@@ -56,13 +56,13 @@ test('a log that has grown large is put aside, and only so many files are kept',
   await end(all);
 });
 
-test('a follower gets each line once over many rotations, also those written while a file is put aside', async () => {
+test("a follower gets each line once across rotations, including lines written during one", async () => {
   const all = await writing({}, { logSettleMs: 2_000 });
   const following = all.host.logs({ ...REQUEST, follow: true });
   for (let round = 1; round <= 6; round += 1) {
     all.write(30);
     await all.clock.advance(10_000);
-    // The runtime had read these before it opened the new file.
+    // The runtime had buffered these lines before it reopened the log.
     all.write(2, `0.log.${round}`);
     await all.clock.advance(2_000);
     all.write(1);
@@ -73,7 +73,7 @@ test('a follower gets each line once over many rotations, also those written whi
   await end(all);
 });
 
-test('a line cut by a rotation is one line', async () => {
+test("joins a line that a rotation split", async () => {
   const all = await writing();
   all.write(30);
   all.files.append(all.files.absolute(`${FOLDER}/0.log`), '2026-01-01T00:00:01Z stdout P first half');
@@ -84,7 +84,7 @@ test('a line cut by a rotation is one line', async () => {
   await end(all);
 });
 
-test('a rotation that failed half-way is finished at the next look, and nothing is lost', async () => {
+test("completes a half-finished rotation at the next check without losing lines", async () => {
   let isRefusing = true;
   const all = await writing({
     runtime: {
@@ -105,7 +105,7 @@ test('a rotation that failed half-way is finished at the next look, and nothing 
   await end(all);
 });
 
-test('an agent that comes back finishes what the one before it began', async () => {
+test("a restarted agent completes an interrupted rotation", async () => {
   const all = await writing();
   all.write(30);
   await all.files.rename(`${FOLDER}/0.log`, `${FOLDER}/0.log.1`);
@@ -117,7 +117,7 @@ test('an agent that comes back finishes what the one before it began', async () 
   await agent.stop({ leavePods: true });
 });
 
-test('logs are kept for the last run and the one before it', async () => {
+test("keeps the logs of the current and the previous run", async () => {
   const run = () => ({ log: ['here'], exitAfterMs: 1_000, exitCode: 1 });
   const all = await writing({ runtime: { images: { nginx: { run } } } });
   await all.clock.advance(200_000);
@@ -128,7 +128,7 @@ test('logs are kept for the last run and the one before it', async () => {
   await end(all);
 });
 
-test('a container that has ended keeps the files it had', async () => {
+test("keeps the rotated files of an exited container", async () => {
   const all = await writing();
   all.write(30);
   await all.clock.advance(10_300);

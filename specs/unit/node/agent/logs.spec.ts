@@ -14,7 +14,7 @@ const LOG = [
   '',
 ].join('\n');
 
-test('lines are found wherever the bytes are cut', () => {
+test("parses log lines regardless of chunk boundaries", () => {
   const whole = bytes(LOG);
   for (let cut = 0; cut <= whole.length; cut += 1) {
     const lines = new LogLines();
@@ -29,7 +29,7 @@ test('lines are found wherever the bytes are cut', () => {
   }
 });
 
-test('what is no line of a log is left out', () => {
+test("skips malformed lines", () => {
   expect(
     new LogLines().take(bytes('\n\nfoo\nfoo bar\n2026 stdout X y\n2026 stdout F:Z good\n')),
   ).toHaveLength(1);
@@ -40,7 +40,7 @@ test.each([
   [{ timestamps: true }, `${AT(1)} one\n${AT(2)} two and a half\n${AT(3)} \n${AT(4)} four ü\n`],
   [{ timestamps: false, sinceMs: Date.parse(AT(3)) }, '\nfour ü\n'],
   [{ timestamps: false, limitBytes: 6 }, 'one\ntw'],
-])('shown with %j', (format, shown) => {
+])("formats a log with %j", (format, shown) => {
   expect(text(new LogView(format).show(bytes(LOG)))).toBe(shown);
 });
 
@@ -50,7 +50,7 @@ test.each([
   [2, 'c\nd\n'],
   [4, 'a\nb\nc\nd\n'],
   [9, 'a\nb\nc\nd\n'],
-])('the last %d lines', async (count, rest) => {
+])("finds the last %d lines", async (count, rest) => {
   const file = bytes('a\nb\nc\nd\n');
   const read = async (offset: number, maxBytes: number) => file.slice(offset, offset + maxBytes);
   const { offset, lines } = await tailStart(file.length, count, read);
@@ -58,13 +58,13 @@ test.each([
   expect(lines).toBe(Math.min(count, 4));
 });
 
-test('the last lines of a file larger than a block', async () => {
+test("finds the last lines of a file larger than one block", async () => {
   const file = bytes(Array.from({ length: 50_000 }, (_, line) => `line ${line}\n`).join(''));
   const read = async (offset: number, maxBytes: number) => file.slice(offset, offset + maxBytes);
   expect(text(file.slice((await tailStart(file.length, 20_000, read)).offset))).toMatch(/^line 30000\n/);
 });
 
-/** Reads a stream to its end, or until `enough` has been read. */
+/** Reads a log stream to its end, or until `enough` characters have been read. */
 async function logs(all: Stage, request: object, enough = Number.POSITIVE_INFINITY): Promise<string> {
   let read = '';
   for await (const data of all.host.logPieces({ ...WEB, ...request })) {
@@ -89,7 +89,7 @@ async function writing(log: readonly string[], run: object = {}, container: obje
   };
 }
 
-test('a log is read with each of its options', async () => {
+test("supports tailLines, limitBytes, timestamps, sinceTime and sinceSeconds", async () => {
   const all = await writing(['one', 'two', 'three']);
   expect(await all.logs({})).toBe('one\ntwo\nthree\n');
   expect(await all.logs({ tailLines: 2 })).toBe('two\nthree\n');
@@ -103,7 +103,7 @@ test('a log is read with each of its options', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('a large log comes in pieces that are bounded, and whole', async () => {
+test("streams a large log completely, in bounded chunks", async () => {
   const lines = Array.from({ length: 30_000 }, (_, line) => `line number ${line} of many`);
   const all = await writing(lines);
   let read = '';
@@ -118,7 +118,7 @@ test('a large log comes in pieces that are bounded, and whole', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('what is followed comes as it is written, until the container exits', async () => {
+test("follow streams new lines until the container exits", async () => {
   const all = await writing(['one']);
   const reading = logs(all, { follow: true });
   await all.clock.advance(10);
@@ -135,7 +135,7 @@ test('what is followed comes as it is written, until the container exits', async
   expect(all.clock.armed).toBe(0);
 });
 
-test('a reader that leaves ends the stream', async () => {
+test("stops reading the file when the client disconnects", async () => {
   const all = await writing(['one']);
   expect(await all.logs({ follow: true }, 4)).toBe('one\n');
   await all.clock.advance(10);
@@ -148,7 +148,7 @@ test('a reader that leaves ends the stream', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('a reader that does not read costs a window, and holds up no other', async () => {
+test("a slow client buffers only one window and does not block other clients", async () => {
   const lines = Array.from({ length: 60_000 }, (_, line) => `line number ${line} of many, many lines`);
   const all = await writing(lines);
   const read = jest.spyOn(all.files, 'readRange');
@@ -173,7 +173,7 @@ test('a reader that does not read costs a window, and holds up no other', async 
   await all.agent.stop({ leavePods: true });
 });
 
-test('one stream too many is refused, and one that has ended makes room', async () => {
+test("refuses a log stream over the limit, and accepts one after another closes", async () => {
   const all = stage({ runtime: { images: { nginx: { run: { log: ['one'] } } } } });
   const agent = await all.start({ limits: { logStreams: 1 } });
   await all.clock.until(agent.ready);
@@ -190,7 +190,7 @@ test('one stream too many is refused, and one that has ended makes room', async 
   await agent.stop({ leavePods: true });
 });
 
-test('the run before, while it waits and after it was started again', async () => {
+test("returns the previous run's log, both after a restart and during back-off", async () => {
   const all = stage({
     runtime: {
       images: {
@@ -219,14 +219,14 @@ test.each([
   [{}, 'BAD_REQUEST', 'container "main" in pod "web" is waiting to start: trying and failing to pull image'],
   [{ uid: 'other' }, 'NOT_FOUND', 'pods "web" not found'],
   [{ sinceTime: 'yesterday' }, 'BAD_REQUEST', /container "main"|sinceTime/],
-])('no log of %j: %s', async (request, code, message) => {
+])("rejects a log request with %j: %s", async (request, code, message) => {
   const all = await writing([], {}, { image: 'nosuch' });
   await all.clock.advance(2_000);
   await expect(all.logs(request)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
   await all.agent.stop({ leavePods: true });
 });
 
-test('a container that waits for something else than its image is not said to be pulled', async () => {
+test("reports the actual waiting reason of a container that is not pulling an image", async () => {
   const all = await writing(
     [],
     {},

@@ -1,4 +1,4 @@
-// What a pod calls itself, and what it resolves names with.
+// A pod's hostname, /etc/hosts and DNS settings.
 import { dnsOf, NO_RESOLVER, parseResolvConf, type Resolver } from '../../../../actors/node/agent/pod/dns.ts';
 import { hostnameOf, kernelHostname, qualifiedNameOf } from '../../../../actors/node/agent/pod/hostname.ts';
 import { hostsText } from '../../../../actors/node/agent/volumes/hosts.ts';
@@ -21,14 +21,14 @@ test.each([
   expect(kernelHostname(named(name, spec), 'cluster.local')).toBe(hostname);
 });
 
-test('the whole name is made of hostname, subdomain and namespace', () => {
+test("builds the FQDN from hostname, subdomain and namespace", () => {
   const pod = named('web', { hostname: 'front', subdomain: 'shop' });
   expect(hostnameOf(pod)).toBe('front');
   expect(qualifiedNameOf(pod, 'k8s.example')).toBe('front.shop.default.svc.k8s.example');
   expect(qualifiedNameOf(named('web', {}), 'k8s.example')).toBeUndefined();
 });
 
-test('a whole name that is too long for the kernel keeps the pod from starting, and is said', async () => {
+test("an FQDN that is too long for the kernel keeps the pod Pending, with an Event", async () => {
   const { clock, host, notes, start } = stage();
   const agent = await start();
   await clock.until(agent.ready);
@@ -80,11 +80,11 @@ test.each<[string, Resolver, object, object]>([
       options: ['timeout:9', 'rotate', 'edns0'],
     },
   ],
-])('settings of a pod: %s', (_what, resolver, spec, expected) => {
+])("pod DNS settings: %s", (_what, resolver, spec, expected) => {
   expect(dnsOf(resolver, named('web', spec))).toEqual({ dns: expected, omitted: [] });
 });
 
-test('more than resolvers take is left out, and said', async () => {
+test("omits nameservers and search domains over the resolver limits, with an Event", async () => {
   const { clock, host, notes, start } = stage();
   const searches = Array.from({ length: 31 }, (_, i) => `s${i}`);
   const agent = await start({
@@ -104,7 +104,7 @@ test('more than resolvers take is left out, and said', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('a resolv.conf is read as libc reads it', () => {
+test("parses resolv.conf like libc", () => {
   const text =
     '# no\nnameserver 1.1.1.1 ; first\nsearch a b\nnameserver ::1\nsearch c\noptions ndots:2 rotate\nx\n';
   expect(parseResolvConf(text)).toEqual({
@@ -114,7 +114,7 @@ test('a resolv.conf is read as libc reads it', () => {
   });
 });
 
-test("/etc/hosts names the pod in the cluster's own domain", () => {
+test("/etc/hosts lists the pod under the configured cluster domain", () => {
   const pod = named('web', { hostname: 'front', subdomain: 'shop' });
   const text = hostsText(pod, { clusterDomain: 'k8s.example', ips: ['10.0.0.1'], machine: '' });
   expect(text).toMatch(/\n10\.0\.0\.1\tfront\.shop\.default\.svc\.k8s\.example\tfront\n$/);

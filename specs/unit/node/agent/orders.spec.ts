@@ -15,7 +15,7 @@ const offer = (name: string, fence: number, cpuMillis = 100) => ({
   fence,
 });
 
-test('an offer is granted again for the same pod, and refused when there is no room', async () => {
+test("grants a repeated offer for the same pod, and refuses an offer that does not fit", async () => {
   const { host, until, agent } = await running();
   expect(await until(host.order('offer', offer('a', 1, 3_000)))).toEqual({ granted: true });
   expect(await until(host.order('offer', offer('a', 2, 3_000)))).toEqual({ granted: true });
@@ -27,7 +27,7 @@ test('an offer is granted again for the same pod, and refused when there is no r
   await agent.stop({ leavePods: true });
 });
 
-test('a sender with a lower fence is refused, for every verb, also after the pod is gone', async () => {
+test("rejects a stale fence for every verb, even after the pod is removed", async () => {
   const { host, until, clock, agent } = await running();
   const pod = aPod('a');
   await until(host.order('offer', offer('a', 10)));
@@ -44,7 +44,7 @@ test('a sender with a lower fence is refused, for every verb, also after the pod
   await agent.stop({ leavePods: true });
 });
 
-test('a run told twice starts one pod and reports it again', async () => {
+test("a duplicate run request starts one pod and triggers another report", async () => {
   const { host, until, clock, runtime, agent } = await running();
   const pod = aPod('a');
   await until(Promise.all([host.run(pod, 5), host.run(pod, 5)]));
@@ -57,7 +57,7 @@ test('a run told twice starts one pod and reports it again', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('an order for which there is no room any more is refused', async () => {
+test("refuses a run request for a pod that no longer fits", async () => {
   const { host, until, agent } = await running();
   const big = (name: string) => aPod(name, { resources: { requests: { cpu: '3' } } });
   await until(host.run(big('a')));
@@ -69,7 +69,7 @@ test('an order for which there is no room any more is refused', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('the room of a pod that has ended is free again', async () => {
+test("releases the resources of a finished pod", async () => {
   const all = stage({ runtime: { images: { nginx: { run: { exitAfterMs: 1_000 } } } } });
   const agent = await all.start();
   await all.clock.until(agent.ready);
@@ -81,14 +81,14 @@ test('the room of a pod that has ended is free again', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('a report that is not acknowledged is repeated after 200, 400 … 10,000 ms with a higher counter', async () => {
+test("retries an unacknowledged report with a back-off from 200 ms to 10 s and a higher counter", async () => {
   const { host, until, clock, agent } = await running();
   host.acknowledge = () => undefined;
   const silent = clock.now();
   await until(host.run(aPod('a')));
   await clock.advance(60_000);
   const reports = host.reportsOf('a');
-  // Each try waits 5 s for the acknowledgement first.
+  // Each attempt first waits 5 s for the acknowledgement.
   const times = reports.map(({ at }) => at - silent);
   expect(times.slice(0, 6)).toEqual([0, 5_200, 10_600, 16_400, 23_000, 31_200]);
   expect(reports.every(({ counter }, at) => at === 0 || counter > reports[at - 1]!.counter)).toBe(true);
@@ -100,7 +100,7 @@ test('a report that is not acknowledged is repeated after 200, 400 … 10,000 ms
   await agent.stop({ leavePods: true });
 });
 
-test('changes while a report is under way become one report, and the newest wins', async () => {
+test("coalesces changes during an in-flight report into one report of the latest status", async () => {
   const all = stage({ runtime: { images: { nginx: { run: { exitAfterMs: 100, exitCode: 1 } } } } });
   const agent = await all.start();
   await all.clock.until(agent.ready);
@@ -118,7 +118,7 @@ test('changes while a report is under way become one report, and the newest wins
   await agent.stop({ leavePods: true });
 });
 
-test('a pod that its actor does not know is removed', async () => {
+test("removes a pod that is unknown to its actor", async () => {
   const { host, until, clock, runtime, agent } = await running();
   host.acknowledge = () => ({ accepted: false, unknown: true });
   await until(host.run(aPod('a')));
@@ -134,13 +134,13 @@ test.each([
   ['run', { pod: { metadata: { name: '../x', uid: 'u' }, spec: { containers: [{ name: 'a' }] } }, fence: 1 }],
   ['run', { pod: { metadata: { name: 'x', uid: 'u' }, spec: { containers: [{ name: '../a' }] } }, fence: 1 }],
   ['stop', { uid: 7 }],
-])('a %s that cannot be understood is refused: %j', async (verb, body) => {
+])("rejects a malformed %s request: %j", async (verb, body) => {
   const { host, until, agent } = await running();
   await expect(until(host.order(verb, body))).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   await agent.stop({ leavePods: true });
 });
 
-test('before it has pod addresses a node takes nothing; then it says that it is ready', async () => {
+test("accepts no pods until it has a pod CIDR, then reports Ready", async () => {
   const { host, clock, start } = stage();
   host.podCIDR = undefined;
   const cidrs: string[] = [];
@@ -168,7 +168,7 @@ test('before it has pod addresses a node takes nothing; then it says that it is 
   await agent.stop({ leavePods: true });
 });
 
-test('it says every second that it lives', async () => {
+test("sends a heartbeat every second", async () => {
   const { host, clock, agent } = await running();
   const before = host.beats.length;
   await clock.advance(10_000);
@@ -182,7 +182,7 @@ test.each([
   ['ended by order', 'stop'],
   ['that its actor did not know', 'unknown'],
 ] as const)(
-  'a pod %s is not run again by an agent that died before that was acknowledged',
+  "does not rerun a pod %s if the agent crashed before its removal was acknowledged",
   async (_how, why) => {
     const { host, until, clock, runtime, agent, start } = await running();
     await until(host.run(aPod('a'), 5));
@@ -201,7 +201,7 @@ test.each([
     await clock.advance(60_000);
     expect(second.pods()).toEqual([]);
     await second.stop({ leavePods: true });
-    // Nothing is kept of what everybody knows.
+    // The checkpoint is removed once the report is acknowledged.
     const third = await start();
     await until(third.ready);
     const reports = host.reportsOf('a').length;

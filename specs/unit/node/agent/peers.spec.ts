@@ -1,4 +1,4 @@
-// The routes of one node follow the nodes of its cluster, over the memory network and on the manual clock.
+// A node's routes to the pod CIDRs of other nodes, on the memory network and the manual clock.
 
 import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
@@ -17,7 +17,7 @@ import { stage } from '../../../support/fake-host.ts';
 
 const ADDRESS = '192.0.2.1';
 
-/** A cluster of nodes that can be changed, and counts what it was asked for. */
+/** A fake API with a mutable set of nodes, which counts the requests that it receives. */
 function scene(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   const clock = new ManualClock();
   const random = seededRandom('peers');
@@ -85,7 +85,7 @@ function scene(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   };
 }
 
-test('it begins with the nodes there are, a page at a time', async () => {
+test("lists the existing nodes page by page at startup", async () => {
   const { peers, put, clock, vias, asked } = scene({ pageSize: 2 });
   for (const [index, name] of ['n1', 'n2', 'n3', 'n4'].entries()) put(name, index, `192.0.2.${index + 1}`);
   peers.start('10.244.0.0/24');
@@ -99,7 +99,7 @@ test('it begins with the nodes there are, a page at a time', async () => {
   peers.stop();
 });
 
-test('a fact of a node changes its route at once, with one question about that node', async () => {
+test("updates a route on a node fact, with one get request for that node", async () => {
   const { peers, put, drop, clock, vias, asked, announce } = scene();
   put('n1', 0, ADDRESS);
   peers.start('10.244.0.0/24');
@@ -121,7 +121,7 @@ test('a fact of a node changes its route at once, with one question about that n
   peers.stop();
 });
 
-test('the node learns its own zone, also when that changes', async () => {
+test("tracks the node's own zone, including changes", async () => {
   const { peers, put, clock, zones, announce } = scene();
   const inZone = (zone: string) => ({ 'topology.kubernetes.io/zone': zone });
   put('n1', 0, ADDRESS, inZone('east'));
@@ -135,7 +135,7 @@ test('the node learns its own zone, also when that changes', async () => {
   peers.stop();
 });
 
-test('facts without an end do not keep it from looking', async () => {
+test("a continuous stream of facts does not delay the sync", async () => {
   const { peers, put, clock, vias, announce } = scene();
   peers.start('10.244.0.0/24');
   await clock.advance(100);
@@ -148,7 +148,7 @@ test('facts without an end do not keep it from looking', async () => {
   peers.stop();
 });
 
-test('many nodes that change at once are listed, not asked for one by one', async () => {
+test("sends one list request instead of many gets when many nodes change", async () => {
   const { peers, put, clock, vias, asked, announce } = scene();
   peers.start('10.244.0.0/24');
   await clock.advance(100);
@@ -162,7 +162,7 @@ test('many nodes that change at once are listed, not asked for one by one', asyn
   peers.stop();
 });
 
-test('a change whose fact was lost is found within 45 s; after a reconnection within seconds', async () => {
+test("detects a change whose fact was lost within 45 s, or within seconds after a reconnect", async () => {
   const { peers, put, drop, clock, vias, reachable } = scene();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
@@ -180,7 +180,7 @@ test('a change whose fact was lost is found within 45 s; after a reconnection wi
   peers.stop();
 });
 
-test('while the cluster is away the routes stay, also when it never answered', async () => {
+test("keeps the routes while the cluster is unreachable", async () => {
   const { peers, put, clock, vias, reachable } = scene();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
@@ -191,7 +191,7 @@ test('while the cluster is away the routes stay, also when it never answered', a
   peers.stop();
 });
 
-test('routes that cannot be made are told once, and tried again until they are', async () => {
+test("records one Event when routes cannot be created, and retries with back-off", async () => {
   const memory = new MemoryPodRoutes();
   let isBroken = true;
   const tries: number[] = [];
@@ -223,7 +223,7 @@ test('routes that cannot be made are told once, and tried again until they are',
   peers.stop();
 });
 
-test('a foreign route that comes before ours is told of, and not any more when it is gone', async () => {
+test("warns about a conflicting route once, and again only if it reappears", async () => {
   const routes = new MemoryPodRoutes();
   const { peers, put, clock, notes } = scene({ routes });
   put('n2', 1, '192.0.2.2');
@@ -245,7 +245,7 @@ test('a foreign route that comes before ours is told of, and not any more when i
   peers.stop();
 });
 
-test('machines at the address of this one are told of once, and again when it is so again', async () => {
+test("warns about a duplicate node address once, and again only if it reappears", async () => {
   const { peers, put, clock, notes, vias } = scene();
   put('n1', 0, ADDRESS);
   put('n2', 1, ADDRESS);
@@ -266,7 +266,7 @@ test('machines at the address of this one are told of once, and again when it is
   peers.stop();
 });
 
-test('after its end it neither asks nor changes anything', async () => {
+test("sends no requests and changes no routes after it is stopped", async () => {
   const { peers, put, clock, vias, asked, announce } = scene();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
@@ -279,7 +279,7 @@ test('after its end it neither asks nor changes anything', async () => {
   expect(await vias()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
 });
 
-test('an agent keeps routes from the moment it has a range, and again at its next start while NATS is away', async () => {
+test("an agent creates routes once it has a pod CIDR, and keeps them when it restarts without NATS", async () => {
   const all = stage();
   const routes = new MemoryPodRoutes(['192.168.0.0/24']);
   const addresses = [{ type: 'InternalIP', address: '192.168.0.2' }];

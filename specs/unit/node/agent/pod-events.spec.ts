@@ -1,4 +1,4 @@
-// The words of Events that kubelet has for pods in trouble. Those of images, probes, hooks and volumes: in their specs.
+// Kubelet's Event messages for failing pods. Events for images, probes, hooks and volumes have their own specs.
 import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod, type StageOptions, stage } from '../../../support/fake-host.ts';
@@ -26,7 +26,7 @@ const UP = [
 ];
 const STOPPING = `Normal | Killing | ${MAIN} | Stopping container main`;
 
-test('a pod over its deadline, and the end of its container', async () => {
+test("records Events when a pod exceeds its deadline and its container is stopped", async () => {
   const all = await running();
   await all.clock.until(all.host.run(aPod('web', {}, { activeDeadlineSeconds: 60 })));
   await all.clock.advance(70_000);
@@ -38,7 +38,7 @@ test('a pod over its deadline, and the end of its container', async () => {
   await all.end();
 });
 
-test('a sandbox that cannot be made, and one that is made anew', async () => {
+test("records Events when a sandbox cannot be created and when it is recreated", async () => {
   let isFull = true;
   const message = 'failed to setup network for sandbox: no IP addresses available in range set';
   const all = await running({
@@ -60,7 +60,7 @@ test('a sandbox that cannot be made, and one that is made anew', async () => {
   await all.end();
 });
 
-test('a container that fails again and again', async () => {
+test("records a BackOff Event for a crash-looping container", async () => {
   const all = await running({ images: { nginx: { run: () => ({ exitAfterMs: 0, exitCode: 1 }) } } });
   await all.clock.until(all.host.run(aPod('web', { imagePullPolicy: 'IfNotPresent' })));
   await all.clock.advance(5_000);
@@ -72,7 +72,7 @@ test('a container that fails again and again', async () => {
   await all.end();
 });
 
-test('a disk without size', async () => {
+test("records Events for an image file system with zero capacity", async () => {
   const disk = memoryDisk({ capacityBytes: 0, usedBytes: () => 0 });
   const all = await running({}, { disk });
   await all.clock.advance(310_000);

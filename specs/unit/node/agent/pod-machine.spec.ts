@@ -1,4 +1,4 @@
-// A pod's chart on its node as a graph: every state can be reached, from every state it can be stopped; whose turn it is.
+// The agent's pod state machine as a graph: every state is reachable and can be stopped. Also covers the stop order.
 import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import type { PodContext } from '../../../../actors/node/agent/pod/events.ts';
 import { podMachine } from '../../../../actors/node/agent/pod/machine.ts';
@@ -45,17 +45,17 @@ function walk(events: object[]): Step<PodContext> {
   return state;
 }
 
-test('the ways name every state of the chart', () => {
-  // `next` is passed through.
+test("the test paths cover every state of the machine", () => {
+  // `next` is transient.
   const resting = Object.keys(podMachine.states).filter((state) => state !== 'next');
   expect(Object.keys(WAYS).sort()).toEqual(resting.sort());
 });
 
-test.each(Object.entries(WAYS))('%s can be reached', (state, events) => {
+test.each(Object.entries(WAYS))("%s is reachable", (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(WAYS))('from %s a pod that is stopped comes to its end', (state) => {
+test.each(Object.keys(WAYS))("a stop request in %s removes the pod", (state) => {
   let now = stepper.step(walk(WAYS[state]!), STOP as never);
   const answers = [
     { type: 'volumes.ready' },
@@ -69,13 +69,13 @@ test.each(Object.keys(WAYS))('from %s a pod that is stopped comes to its end', (
   expect([state, now.value]).toEqual([state, 'gone']);
 });
 
-test('a sidecar that is started is not waited for, one that is started anew moves nothing', () => {
+test("starts the main containers once a sidecar has started, and ignores its restarts", () => {
   const now = walk(RUNNING);
   expect(now.effects.map(({ params }) => params)).toEqual([{ names: ['first', 'proxy', 'main'] }]);
   expect(stepper.step(now, { type: 'container.started', name: 'proxy' } as never).changed).toBe(false);
 });
 
-test('turns: all but the sidecars, then the sidecars from the last to the first, all when it is late', () => {
+test("stops main containers first, then sidecars in reverse order, and all at once after the deadline", () => {
   const context = {
     ...walk(RUNNING).context,
     settings: { ...settings, sidecars: ['a', 'b', 'c'] },
@@ -89,7 +89,7 @@ test('turns: all but the sidecars, then the sidecars from the last to the first,
   expect(turnOf({ ...context, live: [] })).toEqual([]);
 });
 
-test('a pod that ends by itself and is then deleted is not given more time', () => {
+test("deleting a pod that is already finishing does not extend its deadline", () => {
   const now = stepper.step(walk([...RUNNING, ended('main', true, 1_000)]), {
     ...STOP,
     by: 99_000,
@@ -98,7 +98,7 @@ test('a pod that ends by itself and is then deleted is not given more time', () 
   expect([now.value, now.context.endBy]).toEqual(['stopping', 31_000]);
 });
 
-test('a pod whose time is over while its sandbox cannot be made is not tried any more', () => {
+test("stops retrying sandbox creation after the pod's active deadline", () => {
   const failure = { reason: 'DeadlineExceeded', message: 'late' };
   const now = walk([
     ...MOUNTED,

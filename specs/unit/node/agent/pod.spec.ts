@@ -1,6 +1,6 @@
 import { aPod, stage } from '../../../support/fake-host.ts';
 
-test('a simple pod runs, with one report and the status that kubelet would show', async () => {
+test("runs a simple pod and sends one report with kubelet's status", async () => {
   const { clock, host, start } = stage();
   const agent = await start();
   await clock.until(agent.ready);
@@ -38,7 +38,7 @@ test('a simple pod runs, with one report and the status that kubelet would show'
   await agent.stop({ leavePods: true });
 });
 
-test('a stopped pod is ended, removed, reported gone, and nothing of it is left', async () => {
+test("terminates and removes a stopped pod, reports it as gone, and leaves nothing behind", async () => {
   const { clock, host, start, runtime, files } = stage();
   const agent = await start();
   await clock.until(agent.ready);

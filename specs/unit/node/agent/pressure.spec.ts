@@ -1,4 +1,4 @@
-// A machine that is short of something, on the manual clock: what its node says, and who has to leave.
+// Node-pressure eviction on the manual clock: the node's conditions and the eviction order.
 
 import { thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { MemoryLevels } from '../../../../actors/node/drivers/pressure/memory.ts';
@@ -25,7 +25,7 @@ async function scene(images: object = {}, options: object = {}) {
   return { all, levels, left, agent, condition };
 }
 
-test('a node says what it is short of, and goes on saying so for five minutes', async () => {
+test("reports MemoryPressure, and keeps it for five minutes after memory recovers", async () => {
   const { all, left, agent, condition } = await scene();
   expect(condition('MemoryPressure')).toMatchObject({
     status: 'False',
@@ -53,14 +53,14 @@ test('a node says what it is short of, and goes on saying so for five minutes', 
   await agent.stop({ leavePods: true });
 });
 
-test('what must stay free is not promised', async () => {
+test("subtracts the eviction threshold from allocatable", async () => {
   const { all, agent } = await scene();
   const { capacity, allocatable } = all.host.descriptions.at(-1).status;
   expect([capacity.memory, allocatable.memory]).toEqual(['8Gi', '8092Mi']);
   await agent.stop({ leavePods: true });
 });
 
-test('while memory is short, pods go one by one: who asked for nothing first', async () => {
+test("under memory pressure, evicts pods that exceed their requests one at a time", async () => {
   const { all, left, agent } = await scene({
     nginx: { run: { memoryBytes: 300 * MEBIBYTE, ignoresTerm: false } },
     other: { run: { memoryBytes: 200 * MEBIBYTE } },
@@ -99,7 +99,7 @@ test('while memory is short, pods go one by one: who asked for nothing first', a
   await agent.stop({ leavePods: true });
 });
 
-test('a full disk drives away who writes the most beyond what he asked for', async () => {
+test("under disk pressure, evicts the pod that exceeds its storage request the most", async () => {
   const { all, levels, agent, condition } = await scene({
     nginx: { run: { writableBytes: 300 * MEBIBYTE } },
     other: { run: { writableBytes: 200 * MEBIBYTE } },
@@ -122,7 +122,7 @@ test('a full disk drives away who writes the most beyond what he asked for', asy
   await agent.stop({ leavePods: true });
 });
 
-test('while process ids are short, who is least important and has the most of them goes', async () => {
+test("under PID pressure, evicts the lowest-priority pod with the most processes", async () => {
   const cgroups = new MemoryCgroups();
   const { all, levels, agent, condition } = await scene({}, { cgroups, evictionHard: PID_THRESHOLD });
   for (const [name, processes, priority] of [

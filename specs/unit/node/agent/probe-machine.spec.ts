@@ -1,4 +1,4 @@
-// One probe's chart: thresholds, periods, verdicts; every state reachable.
+// The probe state machine: thresholds, periods and verdicts.
 import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import {
   type ProbeContext,
@@ -18,7 +18,7 @@ const bad = { type: 'probe.answered', ok: false, output: 'no' };
 const delay = 'xstate.after.delay.probe.waiting';
 const period = 'xstate.after.period.probe.probing';
 
-/** What the answers lead to: the verdicts told, and the state in the end. */
+/** Feeds probe results to the machine. Returns the verdicts that it emits and its final state. */
 function answers(name: ProbeName, list: readonly boolean[], more: object = {}, verdict?: boolean) {
   let now: Step<ProbeContext> = stepper.step(probe(name, more, verdict), { type: delay });
   const told: boolean[] = [];
@@ -30,7 +30,7 @@ function answers(name: ProbeName, list: readonly boolean[], more: object = {}, v
   return { told, value: now.value };
 }
 
-test('the first question waits for the delay, the next ones for the period', () => {
+test("runs the first probe after the initial delay, and the next ones every period", () => {
   const first = probe('readiness', { delayMs: 5_000 });
   expect([first.value, [...first.arm.values()]]).toEqual(['waiting', [5_000]]);
   const asking = stepper.step(first, { type: delay });
@@ -49,7 +49,7 @@ test.each([
   ['readiness', [false, false, false, false], {}, false, []],
   ['readiness', [true, true], {}, true, []],
   ['liveness', [true, false, false, true], {}, true, []],
-] as const)('%s %j %j, before %s: told %j', (name, list, more, verdict, told) => {
+] as const)("%s probe with results %j, settings %j and prior verdict %s emits %j", (name, list, more, verdict, told) => {
   expect(answers(name, list, more, verdict)).toEqual({ told, value: 'probing' });
 });
 
@@ -58,18 +58,18 @@ test.each([
   ['liveness', [false], { failures: 1 }, true, [false]],
   ['startup', [false, false, true], {}, undefined, [true]],
   ['startup', [false, false, false], {}, undefined, [false]],
-] as const)('%s %j %j is over', (name, list, more, verdict, told) => {
+] as const)("%s probe with results %j and settings %j finishes", (name, list, more, verdict, told) => {
   expect(answers(name, list, more, verdict)).toEqual({ told, value: 'over' });
 });
 
-test('a question that takes longer than the period is not asked twice at a time', () => {
+test("does not overlap probes that take longer than the period", () => {
   const asking = stepper.step(probe('readiness'), { type: delay });
   const late = stepper.step(asking, { type: period });
   expect(late.effects).toEqual([]);
   expect(stepper.step(late, ok).effects.map(({ type }) => type)).toEqual(['turn', 'ask']);
 });
 
-test('what nobody knows counts as nothing', () => {
+test("a probe error counts as neither success nor failure", () => {
   const asking = stepper.step(probe('readiness', { failures: 1 }, true), { type: delay });
   const unknown = stepper.step(asking, { type: 'probe.failed', output: 'the runtime is away' });
   expect(unknown.effects).toEqual([

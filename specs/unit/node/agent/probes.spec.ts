@@ -1,4 +1,4 @@
-// Probes in the conversation: what is asked when, what users see of it, and what becomes of the container.
+// Probes on a running agent: their timing, the status and Events that they cause, and container restarts.
 import type {
   SimulatedAnswer,
   SimulatedRun,
@@ -12,7 +12,7 @@ interface Asked {
   readonly port: number;
 }
 
-/** A stage whose `nginx` answers as told, and what it was asked at which second. */
+/** Runs a pod whose probes get the given responses, and records each probe with the second at which it ran. */
 async function probed(
   container: object,
   answer: (asked: Asked) => SimulatedAnswer | undefined,
@@ -40,7 +40,7 @@ async function probed(
 const seconds = (asked: readonly Asked[]) => asked.map(({ second }) => second);
 const httpGet = { path: '/ready', port: 80 };
 
-test('a readiness probe: not ready before it succeeds, out when it fails, no restart', async () => {
+test("a readiness probe controls the Ready condition and never restarts the container", async () => {
   let status = 503;
   const readinessProbe = { httpGet, initialDelaySeconds: 2, periodSeconds: 5, failureThreshold: 2 };
   const all = await probed({ readinessProbe }, () => ({ status }));
@@ -61,7 +61,7 @@ test('a readiness probe: not ready before it succeeds, out when it fails, no res
   expect(all.clock.armed).toBe(0);
 });
 
-test('good answers cost no reports', async () => {
+test("repeated probe successes send no further status reports", async () => {
   const probe = { httpGet, periodSeconds: 1 };
   const all = await probed({ readinessProbe: probe, livenessProbe: probe }, () => ({}));
   await all.clock.advance(100_000);
@@ -70,7 +70,7 @@ test('good answers cost no reports', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('nothing else is probed until the startup probe has succeeded', async () => {
+test("runs no other probe until the startup probe has succeeded", async () => {
   const all = await probed(
     {
       startupProbe: { httpGet: { path: '/startup', port: 80 }, periodSeconds: 3, failureThreshold: 30 },
@@ -97,7 +97,7 @@ test('nothing else is probed until the startup probe has succeeded', async () =>
   await all.agent.stop({ leavePods: true });
 });
 
-test('a failed liveness probe restarts the container, in its own grace, and with back-off after that', async () => {
+test("a failed liveness probe restarts the container with the probe's grace period, then with back-off", async () => {
   const livenessProbe = { httpGet, periodSeconds: 10, failureThreshold: 3, terminationGracePeriodSeconds: 4 };
   const all = await probed({ livenessProbe }, () => ({ status: 500 }), { ignoresTerm: true });
   await all.clock.advance(21_000);
@@ -116,7 +116,7 @@ test('a failed liveness probe restarts the container, in its own grace, and with
   await all.agent.stop({ leavePods: true });
 });
 
-test('with restartPolicy Never a container that is not well is ended and stays so', async () => {
+test("with restartPolicy Never, an unhealthy container is killed and not restarted", async () => {
   const all = await probed({}, () => ({}));
   const livenessProbe = { httpGet, periodSeconds: 1, failureThreshold: 1 };
   all.runtime.setImage('ill', { run: { serve: () => ({ status: 500 }) } });
@@ -132,7 +132,7 @@ test('with restartPolicy Never a container that is not well is ended and stays s
   await all.agent.stop({ leavePods: true });
 });
 
-test('with OnFailure it is started anew although it ends well', async () => {
+test("with restartPolicy OnFailure, an unhealthy container is restarted even if it exits with 0", async () => {
   const all = await probed({}, () => ({}));
   const livenessProbe = { httpGet, initialDelaySeconds: 2, periodSeconds: 5, failureThreshold: 1 };
   let isIll = true;
@@ -149,7 +149,7 @@ test('with OnFailure it is started anew although it ends well', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('a command in the container, and one that takes too long', async () => {
+test("runs an exec probe, and fails it on a timeout", async () => {
   let takesMs = 0;
   let exitCode = 1;
   const exec = () => ({ exitCode, stdout: 'not yet', takesMs });
@@ -169,7 +169,7 @@ test('a command in the container, and one that takes too long', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('ports by name, headers, other hosts; a name that no port has is said so', async () => {
+test("resolves named ports and the host field, and reports an unknown port name", async () => {
   const all = await probed(
     {
       ports: [{ name: 'web', containerPort: 8080 }],
@@ -186,7 +186,7 @@ test('ports by name, headers, other hosts; a name that no port has is said so', 
   await all.agent.stop({ leavePods: true });
 });
 
-test('readiness is known again after a crash of the agent, without asking first', async () => {
+test("restores readiness after an agent restart without waiting for a probe", async () => {
   const readinessProbe = { httpGet, periodSeconds: 10, failureThreshold: 2 };
   const startupProbe = { httpGet: { path: '/startup', port: 80 } };
   let status = 200;
@@ -213,7 +213,7 @@ test('readiness is known again after a crash of the agent, without asking first'
   await third.stop({ leavePods: true });
 });
 
-test('with the runtime away a command says nothing about the container', async () => {
+test("exec probes do not count as failed while the runtime is down", async () => {
   const probe = { exec: { command: ['true'] }, periodSeconds: 1, failureThreshold: 1 };
   const all = await probed({ readinessProbe: probe, livenessProbe: probe }, () => ({}));
   await all.clock.advance(2_000);

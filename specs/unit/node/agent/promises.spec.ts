@@ -12,7 +12,7 @@ const asks = (cpuMillis: number, memoryBytes = 0, ...ports: number[]) => ({
 function promises(capacity = { cpuMillis: 1_000, memoryBytes: 1_000, pods: 3 }) {
   const clock = new ManualClock();
   const all = new Promises(capacity, clock);
-  // The first reason is enough for most.
+  // Most specs need only the first reason.
   const node = {
     offer: (uid: string, requests: PodRequests) => all.offer(uid, requests)[0],
     commit: (uid: string, requests: PodRequests) => all.commit(uid, requests)[0],
@@ -25,7 +25,7 @@ function promises(capacity = { cpuMillis: 1_000, memoryBytes: 1_000, pods: 3 }) 
   return { clock, node, all };
 }
 
-test('room is promised once, and refused in the words of Kubernetes', () => {
+test("reserves resources once, and refuses with Kubernetes' messages", () => {
   const { node } = promises();
   expect(node.offer('a', asks(600))).toBeUndefined();
   expect(node.offer('b', asks(600))).toBe('Insufficient cpu');
@@ -36,13 +36,13 @@ test('room is promised once, and refused in the words of Kubernetes', () => {
   expect(node.offer('g', asks(0))).toBe('Too many pods');
 });
 
-test('the same pod may ask again and again', () => {
+test("a repeated offer for the same pod is idempotent", () => {
   const { node } = promises();
   for (let time = 0; time < 5; time += 1) expect(node.offer('a', asks(1_000, 1_000, 80))).toBeUndefined();
   expect(node.used).toEqual({ cpuMillis: 1_000, memoryBytes: 1_000, pods: 1 });
 });
 
-test('a promise lapses, a commitment does not', async () => {
+test("a reservation expires, but a committed one does not", async () => {
   const { clock, node } = promises();
   node.offer('a', asks(1_000));
   await clock.advance(PROMISE_MS - 1);
@@ -57,7 +57,7 @@ test('a promise lapses, a commitment does not', async () => {
   expect(node.offer('c', asks(1))).toBeUndefined();
 });
 
-test('a refusal tells all that is lacking', () => {
+test("a refusal lists every insufficient resource", () => {
   const { all } = promises({ cpuMillis: 1_000, memoryBytes: 1_000, pods: 1 });
   all.commit('a', asks(600, 600, 80));
   const gpu = { ...asks(600, 600, 80), extended: { 'example.com/gpu': 1 } };
@@ -70,7 +70,7 @@ test('a refusal tells all that is lacking', () => {
   ]);
 });
 
-test('storage and devices are promised once, where the node says that it has some', () => {
+test("reserves ephemeral storage and extended resources if the node has them", () => {
   const clock = new ManualClock();
   const room = { cpuMillis: 1_000, memoryBytes: 1_000, pods: 9, storageBytes: 10, extended: { gpu: 2 } };
   const node = new Promises(room, clock);
@@ -82,7 +82,7 @@ test('storage and devices are promised once, where the node says that it has som
   expect(promises().all.offer('a', { ...asks(0), storageBytes: 1e15 })).toEqual([]);
 });
 
-test('pods of which one repels the other are not promised to both, whoever comes first', async () => {
+test("refuses a pod that conflicts with a reserved pod's anti-affinity, in either order", async () => {
   const repelled = [
     { namespaces: ['default'], requirements: [{ key: 'app', operator: 'in', values: ['web'] }] },
   ];
@@ -99,7 +99,7 @@ test('pods of which one repels the other are not promised to both, whoever comes
   expect(all.offer('b', asks(0), pod('db', repelled))).toEqual([]);
   expect(all.offer('a', asks(0), pod('web'))).toEqual([reason]);
   expect(all.offer('c', asks(0), pod('web', [], 'other'))).toEqual([]);
-  // What the offer said holds for the order, too, which knows less.
+  // The commit keeps the offer's anti-affinity terms, which the run request does not carry.
   expect(all.commit('b', asks(0), pod('db'))).toEqual([]);
   expect(all.commit('a', asks(0), pod('web'))).toEqual([reason]);
   await clock.advance(10 * PROMISE_MS);
@@ -108,7 +108,7 @@ test('pods of which one repels the other are not promised to both, whoever comes
   expect(all.commit('a', asks(0), pod('web'))).toEqual([]);
 });
 
-test('an order without a promise needs room', () => {
+test("a commit without a reservation must still fit", () => {
   const { node } = promises();
   node.commit('a', asks(900));
   expect(node.commit('b', asks(200))).toBe('Insufficient cpu');
@@ -129,7 +129,7 @@ test.each([
   expect(node.offer('c', udp)).toBeUndefined();
 });
 
-test('whatever is asked in whatever order, no more is promised than there is', async () => {
+test("never reserves more than the capacity, for any sequence of requests", async () => {
   for (let seed = 0; seed < 50; seed += 1) {
     const random = seededRandom(seed);
     const capacity = { cpuMillis: 1_000, memoryBytes: 500, pods: 6 };

@@ -1,7 +1,7 @@
 import type { KeptPod } from '../../../../actors/node/agent/pod/kept.ts';
 import { gracesIn } from '../../../../actors/node/agent/real/real-removal.ts';
 
-test('who is taken away with its node gets what it asks for, and no more than five seconds', () => {
+test("caps pods' grace periods at five seconds when their node is removed", () => {
   const kept = [1, 60, undefined].map((terminationGracePeriodSeconds, number) => {
     return { pod: { metadata: { uid: `u${number}` }, spec: { terminationGracePeriodSeconds } } };
   });

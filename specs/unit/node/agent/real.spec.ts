@@ -1,10 +1,10 @@
-// Pure parts of a real node: which ranges are taken, the bridge's address, the table that masquerades.
+// The pure network functions of a real node: routed CIDRs, the bridge address and the masquerade table.
 
 import { routedCidrs } from '../../../../actors/node/agent/real/real-machine.ts';
 import { gatewayOf } from '../../../../actors/node/drivers/network/gateway.ts';
 import { masqueradeTable } from '../../../../actors/node/drivers/network/masquerade.ts';
 
-test('prefixes with a route are taken, but for the default route and our own bridge’s', () => {
+test("lists routed CIDRs, except the default route and the node's own bridge", () => {
   const routes = [
     { dst: 'default', dev: 'eth0' },
     { dst: '192.0.2.0/24', dev: 'eth0' },
@@ -20,12 +20,12 @@ test('prefixes with a route are taken, but for the default route and our own bri
   ]);
 });
 
-test('the bridge has the first address of the range', () => {
+test("gives the bridge the first address of the pod CIDR", () => {
   expect(gatewayOf('10.244.3.0/24')).toBe('10.244.3.1/24');
   expect(() => gatewayOf('fd00::/64')).toThrow('"fd00::/64" is not a valid pod CIDR');
 });
 
-test('only what leaves the cluster is masqueraded', () => {
+test("masquerades only traffic that leaves the pod network", () => {
   const table = masqueradeTable({ bridge: 'troupe0', podCIDR: '10.244.3.0/24', podNetwork: '10.244.0.0/16' });
   expect(table.split('\n').map((line) => line.trim())).toContain(
     'ip saddr 10.244.3.0/24 ip daddr != 10.244.0.0/16 oifname != "troupe0" masquerade',

@@ -12,7 +12,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 
 const settings = { plural: 'configmaps', namespace: 'default', name: 'settings.v1' } as const;
 
-/** A cluster that holds at most one ConfigMap, and counts how often it is asked for it. */
+/** A fake API with at most one ConfigMap, which counts the requests for it. */
 function scene() {
   const clock = new ManualClock();
   const random = seededRandom('references');
@@ -52,7 +52,7 @@ function scene() {
   };
 }
 
-test('get gives the object, undefined when there is none, and UNAVAILABLE when the cluster is away', async () => {
+test("get returns the object, undefined if it is missing, and UNAVAILABLE if the cluster is unreachable", async () => {
   const { held, get, reachable } = scene();
   expect(await get()).toBeUndefined();
   held.version = 3;
@@ -61,7 +61,7 @@ test('get gives the object, undefined when there is none, and UNAVAILABLE when t
   await expect(get()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
-test('whoever follows hears of each fact at once, and no more after it has ended', async () => {
+test("notifies each subscriber of every fact until it unsubscribes", async () => {
   const { references, clock, announce } = scene();
   const heard: string[] = [];
   const ends = ['a', 'b'].map((who) => references.follow(settings, () => heard.push(who)));
@@ -78,7 +78,7 @@ test('whoever follows hears of each fact at once, and no more after it has ended
   expect(heard).toEqual(['a', 'b', 'b']);
 });
 
-test('a change whose fact was lost is found within 45 s, with one question for all that follow', async () => {
+test("detects a change whose fact was lost within 45 s, with one request for all subscribers", async () => {
   const { references, held, clock, get, asked } = scene();
   let heard = 0;
   const ends = [1, 2, 3].map(() => references.follow(settings, () => (heard += 1)));
@@ -100,7 +100,7 @@ test('a change whose fact was lost is found within 45 s, with one question for a
   expect(asked()).toBe(last);
 });
 
-test('one that comes later and sees a change lets all others know', async () => {
+test("notifies all subscribers when a new subscriber's get sees a change", async () => {
   const { references, held, clock, get } = scene();
   let heard = 0;
   references.follow(settings, () => (heard += 1));
@@ -114,7 +114,7 @@ test('one that comes later and sees a change lets all others know', async () => 
   references.stop();
 });
 
-test('after a reconnection it asks within seconds', async () => {
+test("polls within seconds after a reconnect", async () => {
   const { references, held, clock, get, reachable } = scene();
   let heard = 0;
   references.follow(settings, () => (heard += 1));
@@ -130,7 +130,7 @@ test('after a reconnection it asks within seconds', async () => {
   references.stop();
 });
 
-test('an immutable object is asked for once, until a fact says that it is another', async () => {
+test("fetches an immutable object once, until a fact shows that it was recreated", async () => {
   const { references, held, clock, get, asked, announce } = scene();
   Object.assign(held, { version: 1, immutable: true });
   let heard = 0;
@@ -147,7 +147,7 @@ test('an immutable object is asked for once, until a fact says that it is anothe
   references.stop();
 });
 
-test('while the cluster is away a pod gets what it read last; what it never read is refused', async () => {
+test("while the cluster is unreachable, serves cached objects and fails for uncached ones", async () => {
   const { references, held, clock, reachable } = scene();
   const [known, fresh] = [new RememberedReferences(references), new RememberedReferences(references)];
   held.version = 5;
@@ -160,7 +160,7 @@ test('while the cluster is away a pod gets what it read last; what it never read
   expect(await clock.until(known.get(settings))).toBeUndefined();
 });
 
-test('whoever waits for a change hears of one that came before the wait began, and may give up', async () => {
+test("`changed` detects a change that preceded the call, and can be aborted", async () => {
   const { references, held, clock, announce } = scene();
   const known = new RememberedReferences(references);
   await clock.until(known.get(settings));

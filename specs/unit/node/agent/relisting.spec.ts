@@ -1,7 +1,7 @@
-// What the runtime has is listed now and then; a list takes its time, and what was made meanwhile is not in it.
+// The agent relists the runtime periodically. A slow list omits sandboxes that were created while it ran.
 import { aPod, stage } from '../../../support/fake-host.ts';
 
-test('a sandbox that was made while the list was on its way is not taken for lost', async () => {
+test("does not treat a sandbox that was created during a relist as lost", async () => {
   const all = stage();
   const listed = all.runtime.listPodSandbox.bind(all.runtime);
   let takesMs = 0;

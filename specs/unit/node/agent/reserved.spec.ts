@@ -1,4 +1,4 @@
-// What of a machine is kept from pods: kubelet's flags, its complaints, and the bound on all pods together.
+// System and kube reserved resources: kubelet's flags and errors, and the cgroup limit on all pods together.
 
 import { thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
@@ -15,7 +15,7 @@ const MEBIBYTE = 2 ** 20;
 const GIBIBYTE = 2 ** 30;
 const CAPACITY = { cpuMillis: 4_000, memoryBytes: 8 * GIBIBYTE, pods: 110, storageBytes: 100 * GIBIBYTE };
 
-test('both flags together and the hard thresholds are taken off what pods may be promised', () => {
+test("subtracts both reservations and the hard eviction thresholds from allocatable", () => {
   const flags = {
     systemReserved: 'cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000',
     kubeReserved: 'cpu=0.3, memory=524Mi',
@@ -42,14 +42,14 @@ test.each([
   ['cpu=-1', 'resource quantity for "cpu" cannot be negative: -1'],
   ['memory=much', 'failed to parse quantity "much" for "memory" resource: '],
   ['memory', 'malformed pair, expect string=string'],
-])('%s is refused in the words of kubelet', (text, words) => {
+])("rejects %s with kubelet's message", (text, words) => {
   expect(() => reservedOf(text)).toThrow(words);
   expect(() => reservedFrom({ systemReserved: text }, 'node')).toThrow(
     `invalid argument ${JSON.stringify(text)} for "--system-reserved" flag: ${words}`,
   );
 });
 
-test('more than there is, is refused with what and how much', () => {
+test("rejects a reservation above capacity, naming the resource and amounts", () => {
   const capacity = { ...CAPACITY, processes: 32_768 };
   expect(reservedProblem(capacity, reservedOf('cpu=4,memory=8Gi,pid=32768'))).toBeUndefined();
   expect(reservedProblem(capacity, reservedOf('cpu=5,pid=40k'))).toBe(
@@ -59,11 +59,11 @@ test('more than there is, is refused with what and how much', () => {
   );
 });
 
-test('what both keep of one thing adds up; nothing is told of what neither keeps', () => {
+test("sums the two reservations, and omits resources that neither reserves", () => {
   expect(bothReserved(reservedOf('pid=100'), reservedOf('pid=50,cpu=0'))).toEqual({ processes: 150 });
 });
 
-test('all pods together are held to the rest, until nothing is reserved any more', async () => {
+test("limits the pods' cgroup to the unreserved capacity, and lifts the limit when nothing is reserved", async () => {
   const cgroups = new MemoryCgroups();
   const capacity = { ...CAPACITY, processes: 32_768 };
   await boundPods(cgroups, '/troupe', capacity, {});

@@ -2,7 +2,7 @@ import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/run
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
-/** A stage whose `nginx` behaves as told, and the seconds at which its containers were made. */
+/** Runs a pod whose `nginx` image behaves as given, and records the second at which each container was created. */
 async function crashing(
   run: SimulatedRun | ((attempt: number) => SimulatedRun),
   pod: Pod,
@@ -31,7 +31,7 @@ async function crashing(
 
 const mainOf = ({ host }: Stage, name = 'web') => host.lastOf(name).status.containerStatuses![0]!;
 
-test('a container that exits at once is started again after 0, 10, 20, 40 … 300 s, as by kubelet', async () => {
+test("restarts a container that exits immediately after 0, 10, 20, 40 … 300 s, like kubelet", async () => {
   const all = await crashing({ exitAfterMs: 0, exitCode: 1 }, aPod('web'));
   await all.clock.advance(920_000);
   expect(all.starts).toEqual([0, 0, 10, 30, 70, 150, 310, 610, 910]);
@@ -63,7 +63,7 @@ test('annotations tune the back-off of one pod', async () => {
   await all.end();
 });
 
-test('a run of ten minutes is forgiven what was before', async () => {
+test("resets the back-off after a run of ten minutes", async () => {
   const run = (attempt: number) => ({ exitAfterMs: attempt === 3 ? 600_000 : 0, exitCode: 1 });
   const all = await crashing(run, aPod('web'));
   await all.clock.advance(700_000);
@@ -75,7 +75,7 @@ test.each([
   ['Never', 1, 'Failed', { reason: 'Error', exitCode: 1 }],
   ['Never', 0, 'Succeeded', { reason: 'Completed', exitCode: 0 }],
   ['OnFailure', 0, 'Succeeded', { reason: 'Completed', exitCode: 0 }],
-] as const)('restart policy %s, exit code %d: %s', async (restartPolicy, exitCode, phase, terminated) => {
+] as const)("restartPolicy %s with exit code %d ends in phase %s", async (restartPolicy, exitCode, phase, terminated) => {
   const all = await crashing({ exitAfterMs: 5, exitCode }, aPod('web', {}, { restartPolicy }));
   await all.clock.advance(60_000);
   expect(all.starts).toEqual([0]);
@@ -85,7 +85,7 @@ test.each([
   await all.end();
 });
 
-test('an image that does not exist: ErrImagePull, then ImagePullBackOff, pulled again after 10, 20, 40 s', async () => {
+test("a missing image causes ErrImagePull, then ImagePullBackOff with retries after 10, 20 and 40 s", async () => {
   const all = await crashing({}, aPod('web', { image: 'nosuch' }));
   await all.clock.advance(200);
   expect(mainOf(all).state?.waiting).toMatchObject({ reason: 'ErrImagePull' });
@@ -113,7 +113,7 @@ test('an image that does not exist: ErrImagePull, then ImagePullBackOff, pulled 
   await all.end();
 });
 
-test('a disk full while pulling is said so', async () => {
+test("reports a full disk during a pull as ErrImagePull", async () => {
   const all = stage({ runtime: { images: { big: { pullError: 'diskFull' } } } });
   const agent = await all.start();
   await all.clock.until(agent.ready);
@@ -142,7 +142,7 @@ test.each([
     /lifecycle.stopSignal: not supp/,
   ],
   ['root refused', { securityContext: { runAsNonRoot: true } }, 'CreateContainerConfigError', /runAsNonRoot/],
-])('%s: the container waits and says why', async (_what, container, reason, message) => {
+])("%s: the container waits with a reason and a message", async (_what, container, reason, message) => {
   const all = await crashing({}, aPod('web', container), { uid: 0 });
   await all.clock.advance(30_000);
   expect(mainOf(all).state?.waiting).toEqual({ reason, message: expect.stringMatching(message) });
@@ -153,7 +153,7 @@ test.each([
   await all.end();
 });
 
-test('a command that cannot be run: RunContainerError, then CrashLoopBackOff with a StartError behind it', async () => {
+test("an unrunnable command causes RunContainerError, then CrashLoopBackOff with StartError as the last state", async () => {
   const all = await crashing({ startError: 'exec: "nope": executable file not found in $PATH' }, aPod('web'));
   await all.clock.advance(500);
   expect(mainOf(all)).toMatchObject({
@@ -166,7 +166,7 @@ test('a command that cannot be run: RunContainerError, then CrashLoopBackOff wit
   await all.end();
 });
 
-test('init containers run in order, each to its end, before the others', async () => {
+test("runs init containers to completion in order, before the main containers", async () => {
   const order: string[] = [];
   const all = stage({
     runtime: {
@@ -206,7 +206,7 @@ test('init containers run in order, each to its end, before the others', async (
   await agent.stop({ leavePods: true });
 });
 
-test('a failed init container fails a pod that never restarts, and its containers never start', async () => {
+test("with restartPolicy Never, a failed init container fails the pod and no main container starts", async () => {
   const pod = aPod(
     'web',
     {},
@@ -222,7 +222,7 @@ test('a failed init container fails a pod that never restarts, and its container
   await all.end();
 });
 
-test('a pod over its deadline is failed', async () => {
+test("fails a pod that exceeds activeDeadlineSeconds", async () => {
   const all = await crashing({}, aPod('web', {}, { activeDeadlineSeconds: 60 }));
   await all.clock.advance(59_000);
   expect(all.host.lastOf('web').status.phase).toBe('Running');
@@ -231,7 +231,7 @@ test('a pod over its deadline is failed', async () => {
   await all.end();
 });
 
-test('a container that does not heed the signal is killed when its grace is over; a shorter grace counts', async () => {
+test("kills a container that ignores SIGTERM after its grace period, which a later request can shorten", async () => {
   const all = await crashing({ ignoresTerm: true }, aPod('web'));
   await all.clock.advance(1_000);
   await all.clock.until(all.host.stop(aPod('web'), 600));
@@ -246,7 +246,7 @@ test('a container that does not heed the signal is killed when its grace is over
   await all.end();
 });
 
-test('a sandbox that dies is replaced, and the restart is counted', async () => {
+test("recreates a lost sandbox and counts the container restart", async () => {
   const all = await crashing({}, aPod('web'));
   await all.clock.advance(1_000);
   all.runtime.losePower();
@@ -257,7 +257,7 @@ test('a sandbox that dies is replaced, and the restart is counted', async () => 
   await all.end();
 });
 
-test('a sandbox that dies before any container was made is replaced also for a pod that never restarts', async () => {
+test("recreates a sandbox that is lost before any container starts, even with restartPolicy Never", async () => {
   const all = await crashing({}, aPod('web', {}, { restartPolicy: 'Never' }), { pullMs: 5_000 });
   await all.clock.advance(1_000);
   all.runtime.losePower();
@@ -267,7 +267,7 @@ test('a sandbox that dies before any container was made is replaced also for a p
   await all.end();
 });
 
-test('rules for exit codes win over the policy of a container that never restarts', async () => {
+test("restartPolicyRules for exit codes override the container's restartPolicy Never", async () => {
   const rules = [{ action: 'Restart', exitCodes: { operator: 'In', values: [42] } }];
   const run = (attempt: number) => ({ exitAfterMs: 1_000, exitCode: attempt === 0 ? 42 : 1 });
   const container = { restartPolicy: 'Never', restartPolicyRules: rules };
@@ -281,7 +281,7 @@ test('rules for exit codes win over the policy of a container that never restart
   await all.end();
 });
 
-test("a container's own policy wins over the pod's", async () => {
+test("a container's restartPolicy overrides the pod's", async () => {
   const all = await crashing(
     { exitAfterMs: 1_000, exitCode: 1 },
     aPod('web', { restartPolicy: 'OnFailure' }, { restartPolicy: 'Never' }),

@@ -1,4 +1,4 @@
-// A node that comes back: after being cut off, after standing still, with an empty disk, or as another machine.
+// A node that rejoins the cluster: after a partition, after a pause, with an empty disk, or as another machine.
 import { encode, HEADER } from '../../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { aPod, CLUSTER, NODE, stage } from '../../../support/fake-host.ts';
@@ -13,7 +13,7 @@ async function scene() {
   return { all, agent };
 }
 
-test('a pod that was given away while its node was cut off is stopped soon after its return', async () => {
+test("stops a pod that was deleted during a partition soon after reconnecting", async () => {
   const { all, agent } = await scene();
   all.cut('agent-1');
   await all.clock.advance(60_000);
@@ -25,7 +25,7 @@ test('a pod that was given away while its node was cut off is stopped soon after
   await agent.stop({ leavePods: true });
 });
 
-test('a report says whether the node has heard that the pod is to end', async () => {
+test("sets `ending` in reports once it has received the stop request", async () => {
   const { all, agent } = await scene();
   expect(all.host.lastOf('web')).toMatchObject({ ending: false, gone: false });
   await all.clock.until(all.host.stop(aPod('web'), 30));
@@ -34,7 +34,7 @@ test('a report says whether the node has heard that the pod is to end', async ()
   await agent.stop({ leavePods: true });
 });
 
-test('a node that was cut off for a moment does not ask for all its pods', async () => {
+test("does not resend its pod reports after a brief disconnection", async () => {
   const { all, agent } = await scene();
   const before = all.host.reportsOf('web').length;
   all.cut('agent-1');
@@ -45,7 +45,7 @@ test('a node that was cut off for a moment does not ask for all its pods', async
   await agent.stop({ leavePods: true });
 });
 
-test('when the cluster says that the node is ready again, its pods are asked for', async () => {
+test("resends its pod reports when the Node's `ready` fact is published", async () => {
   const { all, agent } = await scene();
   const before = all.host.reportsOf('web').length;
   const ready = subjectsOf(CLUSTER).fact({ plural: 'nodes', namespace: '', name: NODE }, 'ready');
@@ -56,7 +56,7 @@ test('when the cluster says that the node is ready again, its pods are asked for
   await agent.stop({ leavePods: true });
 });
 
-test('pods of which a machine with an empty disk has nothing are told as gone, ended ones are not', async () => {
+test("with an empty disk, reports its running pods as gone and skips finished ones", async () => {
   const all = stage();
   const { metadata, spec } = aPod('web');
   const over = aPod('over');
@@ -77,7 +77,7 @@ test('pods of which a machine with an empty disk has nothing are told as gone, e
   await agent.stop({ leavePods: true });
 });
 
-test('pods that are here are not missed when the agent starts again', async () => {
+test("does not report existing pods as gone after an agent restart", async () => {
   const { all, agent } = await scene();
   await agent.stop({ leavePods: true });
   const { metadata, spec } = aPod('web');
@@ -89,7 +89,7 @@ test('pods that are here are not missed when the agent starts again', async () =
   await next.stop({ leavePods: true });
 });
 
-test('an order for another machine of this name is not obeyed: one for a later is left to it, one for a former refused', async () => {
+test("ignores a request for a newer epoch, and rejects one for an older epoch", async () => {
   const { all, agent } = await scene();
   const { bus } = all.host;
   const stop = (epoch: number) => {

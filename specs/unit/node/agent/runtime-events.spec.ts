@@ -3,7 +3,7 @@ import { listen } from '../../../../actors/node/agent/runtime/runtime-events.ts'
 import { LABEL } from '../../../../actors/node/agent/scope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 
-/** Listens to a runtime that announces nothing but that it is there again, and has one container. */
+/** Listens to a runtime that has one container and emits only a `resync` event. */
 function scene() {
   const clock = new ManualClock();
   const stopping = new AbortController();
@@ -35,7 +35,7 @@ function scene() {
   return { clock, container, exited, listed, stopping, listening: listen(options) };
 }
 
-test('an exit that was announced before anybody listened, and listed only later, is soon noticed', async () => {
+test("quickly detects an exit whose event was missed and that a later relist shows", async () => {
   const { clock, container, exited, listed } = scene();
   await clock.advance(50);
   expect([listed, exited]).toEqual([[0], []]);
@@ -44,7 +44,7 @@ test('an exit that was announced before anybody listened, and listed only later,
   expect([listed, exited]).toEqual([[0, 100], ['c1']]);
 });
 
-test('all is listed ever more seldom, and no more once the agent stops', async () => {
+test("relists at growing intervals, and stops when the agent stops", async () => {
   const { clock, listed, stopping, listening } = scene();
   await clock.advance(300_000);
   expect(listed.slice(0, 4)).toEqual([0, 100, 300, 700]);

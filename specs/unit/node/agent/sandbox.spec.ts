@@ -1,7 +1,7 @@
-// What a pod's sandbox is made with.
+// The configuration of a pod's sandbox.
 import { aPod, stage } from '../../../support/fake-host.ts';
 
-test('ports of the machine lead to containers and sidecars, and not to what has ended before', async () => {
+test("maps the host ports of main containers and sidecars, but not of plain init containers", async () => {
   const all = stage();
   const made = jest.spyOn(all.runtime, 'runPodSandbox');
   const agent = await all.start();

@@ -7,13 +7,13 @@ import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
 const scope = { files: new MemoryFiles() } as unknown as NodeScope;
 
-/** What the runtime was told of the one container of a pod. */
+/** Returns the security settings that the runtime receives for a pod's only container. */
 function told(container: object, shared: object = {}, image = {}) {
   const pod = aPod('web', { securityContext: container }, { securityContext: shared });
   return securityOf(scope, pod, pod.spec!.containers[0]!, image);
 }
 
-test("the container's own settings come before the pod's", () => {
+test("the container's securityContext overrides the pod's", () => {
   expect(told({ runAsUser: 5 }, { runAsUser: 6, runAsGroup: 7 })).toMatchObject({
     runAsUser: 5,
     runAsGroup: 7,
@@ -28,7 +28,7 @@ test("the container's own settings come before the pod's", () => {
   });
 });
 
-test('a group alone goes with the user of the image', () => {
+test("runAsGroup without runAsUser uses the image's user", () => {
   expect(told({ runAsGroup: 7 })).toMatchObject({ runAsUser: 0, runAsGroup: 7 });
   expect(told({ runAsGroup: 7 }, {}, { uid: 33 })).toMatchObject({ runAsUser: 33, runAsGroup: 7 });
   expect(told({ runAsGroup: 7 }, {}, { userName: 'www-data' })).toMatchObject({
@@ -37,7 +37,7 @@ test('a group alone goes with the user of the image', () => {
   });
 });
 
-test('capabilities are known with and without their prefix', () => {
+test("accepts capabilities with and without the CAP_ prefix", () => {
   const { addCapabilities, dropCapabilities } = told({
     capabilities: { add: ['CAP_NET_ADMIN', 'sys_time'], drop: ['ALL'] },
   });
@@ -45,7 +45,7 @@ test('capabilities are known with and without their prefix', () => {
   expect(dropCapabilities).toEqual(['ALL']);
 });
 
-test('what tells about the machine is masked, unless the container is privileged', () => {
+test("masks sensitive /proc paths unless the container is privileged", () => {
   expect(told({}).maskedPaths).toContain('/proc/kcore');
   expect(told({}).readonlyPaths).toContain('/proc/sys');
   expect(told({ privileged: true }).maskedPaths).toBeUndefined();
@@ -93,7 +93,7 @@ test.each([
     [{ name: 'kernel.shm_rmid_forced', value: '1' }],
     'forbidden sysctl: "kernel.shm_rmid_forced" not allowed with host ipc enabled',
   ],
-])('a pod with unsafe sysctls is refused for good %j %j', async (more, sysctls, text) => {
+])("fails a pod with unsafe sysctls: %j %j", async (more, sysctls, text) => {
   const all = await running({ ...more, securityContext: { sysctls } });
   await all.run();
   const message = `Pod was rejected: ${text}`;
@@ -110,7 +110,7 @@ test.each([
   await all.agent.stop({ leavePods: true });
 });
 
-test('safe sysctls and privilege reach the sandbox', async () => {
+test("passes safe sysctls and the privileged flag to the sandbox", async () => {
   const sysctls = [{ name: 'net.ipv4.ip_local_port_range', value: '1024 65535' }];
   const all = await running(
     { securityContext: { sysctls, runAsGroup: 7 } },
@@ -134,7 +134,7 @@ test.each([
   ['deny.json', 'no JSON', 'it is not a JSON object with a defaultAction'],
   ['absent.json', '{}', expect.stringContaining('no such file in ')],
   ['../node.json', '{}', "the path is outside the node's seccomp profile directory"],
-])('the seccomp profile %s of the node holding %j', async (localhostProfile, content, problem) => {
+])("loads or rejects the Localhost seccomp profile %s with content %j", async (localhostProfile, content, problem) => {
   const all = await running(
     {},
     { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile } } },
@@ -157,7 +157,7 @@ test.each([
   await all.agent.stop({ leavePods: true });
 });
 
-test('the pod has its bounds while it is here, and nothing is left of them after it', async () => {
+test("sets the pod's cgroup limits, and removes the cgroup with the pod", async () => {
   const all = await running({}, { resources: { limits: { cpu: '500m', memory: '32Mi' } } });
   await all.run();
   expect(await all.cgroups.boundsOf('/troupe/poduid-web')).toMatchObject({

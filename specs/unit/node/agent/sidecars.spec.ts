@@ -1,4 +1,4 @@
-// Sidecars in the conversation: started in order with the init containers, restarted whatever the policy, ended last.
+// Sidecar containers: they start in order with the init containers, always restart, and stop last.
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
@@ -7,7 +7,7 @@ interface Told {
   readonly runs: Record<string, SimulatedRun | ((attempt: number) => SimulatedRun)>;
 }
 
-/** A stage on which each container behaves by its name; starts and ends are told with their second. */
+/** Runs a pod whose containers behave as given by name, and logs each start and exit with its second. */
 async function crew(runs: Told['runs'], spec: object, container: object = {}) {
   const log: string[] = [];
   let began = 0;
@@ -45,7 +45,7 @@ async function crew(runs: Told['runs'], spec: object, container: object = {}) {
 const init = (name: string) => ({ name, image: 'nginx' });
 const sidecar = (name: string, more: object = {}) => ({ ...init(name), restartPolicy: 'Always', ...more });
 
-test('they start in order, the next waits until one has started; all run beside the main containers', async () => {
+test("sidecars start in init order, each blocks the next until started, and they run alongside main containers", async () => {
   let isUp = false;
   const serve = () => ({ status: isUp ? 200 : 500 });
   const startupProbe = { httpGet: { port: 80 }, periodSeconds: 1, failureThreshold: 100 };
@@ -71,7 +71,7 @@ test('they start in order, the next waits until one has started; all run beside 
   await all.end();
 });
 
-test('they end after the others, the last one first, each with what is left of the one grace', async () => {
+test("sidecars stop after the main containers, in reverse order, within the same grace period", async () => {
   const initContainers = [sidecar('a'), sidecar('b')];
   const slow = { termMs: 3_000 };
   const all = await crew({ a: slow, b: slow, main: slow }, { initContainers });
@@ -83,7 +83,7 @@ test('they end after the others, the last one first, each with what is left of t
   await all.end();
 });
 
-test('its preStop hook runs at once and only once, though its turn to end comes later', async () => {
+test("a sidecar's preStop hook runs immediately and only once, although the sidecar stops later", async () => {
   const lifecycle = { preStop: { exec: { command: ['drain'] } } };
   const asked: number[] = [];
   const exec = () => {
@@ -102,7 +102,7 @@ test('its preStop hook runs at once and only once, though its turn to end comes 
   await all.end();
 });
 
-test('when the others have used up the grace, all sidecars get two seconds together', async () => {
+test("when the main containers use up the grace period, all sidecars share two more seconds", async () => {
   const initContainers = [sidecar('a'), sidecar('b')];
   const deaf = { ignoresTerm: true };
   const all = await crew({ a: deaf, b: deaf, main: deaf }, { initContainers });
@@ -113,7 +113,7 @@ test('when the others have used up the grace, all sidecars get two seconds toget
   await all.end();
 });
 
-test('without any grace nobody waits for anybody', async () => {
+test("with a grace period of zero, all containers are killed at once", async () => {
   const deaf = { ignoresTerm: true };
   const all = await crew({ a: deaf, main: deaf }, { initContainers: [sidecar('a')] });
   await all.clock.advance(1_000);
@@ -123,7 +123,7 @@ test('without any grace nobody waits for anybody', async () => {
   await all.end();
 });
 
-test('a job completes although its sidecar would run for ever, which ends after it', async () => {
+test("a pod succeeds when its main container exits, and its sidecar is then stopped", async () => {
   const spec = { restartPolicy: 'Never', initContainers: [sidecar('a')] };
   const all = await crew({ main: { exitAfterMs: 5_000 }, a: { termMs: 2_000, termExitCode: 1 } }, spec);
   await all.clock.advance(6_000);
@@ -135,7 +135,7 @@ test('a job completes although its sidecar would run for ever, which ends after 
   await all.end();
 });
 
-test('one that ends by itself is started anew whatever the policy of the pod; the pod stays initialized', async () => {
+test("restarts an exited sidecar regardless of the pod's policy, and the pod stays Initialized", async () => {
   const spec = { restartPolicy: 'Never', initContainers: [sidecar('a')] };
   const a = (attempt: number) => (attempt === 0 ? { exitAfterMs: 5_000 } : {});
   const all = await crew({ a }, spec);
@@ -150,7 +150,7 @@ test('one that ends by itself is started anew whatever the policy of the pod; th
   await all.end();
 });
 
-test('its readiness counts for the pod', async () => {
+test("a sidecar's readiness counts towards the pod's", async () => {
   let status = 500;
   const readinessProbe = { httpGet: { port: 80 }, periodSeconds: 1, failureThreshold: 1 };
   const all = await crew(
@@ -168,7 +168,7 @@ test('its readiness counts for the pod', async () => {
   await all.end();
 });
 
-test('a failed init container takes the sidecars before it along', async () => {
+test("a failed init container stops the sidecars that started before it", async () => {
   const spec = { restartPolicy: 'Never', initContainers: [sidecar('a'), init('check')] };
   const all = await crew({ check: { exitAfterMs: 1_000, exitCode: 3 } }, spec);
   await all.clock.advance(5_000);
@@ -177,7 +177,7 @@ test('a failed init container takes the sidecars before it along', async () => {
   await all.end();
 });
 
-test('an agent that comes back while a sidecar is down knows the main container all the same', async () => {
+test("a restarted agent adopts the main container while a sidecar is in back-off", async () => {
   const a = { exitAfterMs: 1_000, exitCode: 1 };
   const all = await crew({ a }, { initContainers: [init('first'), sidecar('a')] });
   all.runtime.setImage('nginx', {

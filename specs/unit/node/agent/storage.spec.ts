@@ -1,4 +1,4 @@
-// Limits on local storage, on the manual clock: what counts, and how a pod that takes more ends.
+// Ephemeral storage limits on the manual clock: which usage counts, and the eviction of pods that exceed them.
 import { problemOf } from '../../../../actors/node/agent/resources/storage.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
@@ -31,11 +31,11 @@ test.each([
     'Pod ephemeral local storage usage exceeds the total limit of containers 4Mi.',
   ],
   [[container('a')], { a: 99 * MEBIBYTE }, 0, undefined],
-])('%j using %j and %d in volumes', (containers, used, volumeBytes, problem) => {
+])("checks containers %j with usage %j and %d bytes in volumes", (containers, used, volumeBytes, problem) => {
   expect(problemOf(spec(containers), new Map(Object.entries(used)), volumeBytes)).toBe(problem);
 });
 
-test('a pod that cannot be measured does not hide the next one', async () => {
+test("a failure to measure one pod does not prevent the eviction of another", async () => {
   const all = stage({ runtime: { images: { nginx: { run: { writableBytes: 2 * MEBIBYTE } } } } });
   const agent = await all.start();
   await all.clock.until(agent.ready);
@@ -50,7 +50,7 @@ test('a pod that cannot be measured does not hide the next one', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('a pod that writes more than its limit is evicted; logs count; one without limits is not measured', async () => {
+test("evicts a pod whose writable layer and logs exceed its limit, and does not measure pods without limits", async () => {
   const all = stage({
     runtime: { images: { nginx: { run: { writableBytes: MEBIBYTE - 1_000, ignoresTerm: true } } } },
   });

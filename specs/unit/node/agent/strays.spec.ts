@@ -16,7 +16,7 @@ async function running() {
   return { ...all, agent, own: own!.id, intruder: id, ids };
 }
 
-test('a container that somebody made in our sandbox is removed after two looks; ours goes on', async () => {
+test("removes a foreign container from a pod's sandbox after two relists, and keeps the pod's own", async () => {
   const all = await running();
   await all.clock.advance(60_000);
   expect(await all.ids()).toEqual([all.own, all.intruder].sort());
@@ -26,7 +26,7 @@ test('a container that somebody made in our sandbox is removed after two looks; 
   await all.agent.stop({ leavePods: true });
 });
 
-test('two looks shortly after each other are no proof: it might be a container that is being made', async () => {
+test("does not remove a foreign container after relists in quick succession, since it may be starting", async () => {
   const all = await running();
   await all.clock.advance(50_000);
   for (let look = 0; look < 3; look += 1) {
@@ -40,7 +40,7 @@ test('two looks shortly after each other are no proof: it might be a container t
   await all.agent.stop({ leavePods: true });
 });
 
-test('it is removed after a restart of the agent, too, with the container adopted', async () => {
+test("removes a foreign container after an agent restart, and adopts the pod's own", async () => {
   const all = await running();
   await all.agent.stop({ leavePods: true });
   const second = await all.start();
@@ -50,7 +50,7 @@ test('it is removed after a restart of the agent, too, with the container adopte
   await second.stop({ leavePods: true });
 });
 
-/** A runtime that forgets to announce exits. */
+/** Wraps a runtime so that it emits no exit events. */
 function silent(runtime: Runtime): Runtime {
   async function* events(signal: AbortSignal): AsyncGenerator<RuntimeEvent> {
     for await (const event of runtime.events(signal)) if (event.type !== 'exited') yield event;
@@ -60,12 +60,12 @@ function silent(runtime: Runtime): Runtime {
   });
 }
 
-test('an exit that was never announced is noticed by the next look', async () => {
+test("detects an exit without an event at the next relist", async () => {
   const all = stage();
   const agent = await all.start({ runtime: silent(all.runtime) });
   await all.clock.until(agent.ready);
   await all.clock.until(all.host.run(aPod('web')));
-  // Looks are a minute apart by then.
+  // Relists are a minute apart by then.
   await all.clock.advance(600_000);
   const [own] = await all.runtime.listContainers();
   all.runtime.exitContainer(own!.id, 3);

@@ -1,4 +1,4 @@
-// Streams of a node on a clock that stands still: commands, attached readers, forwarded ports, and how they end.
+// A node's exec, attach and port-forward streams on the manual clock, and how they end.
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import type { ByteStream, StreamVerb } from '../../../../messaging/stream/index.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
@@ -7,7 +7,7 @@ import { EXECUTED } from '../../../support/simulated-programs.ts';
 const WEB = { uid: 'uid-web', namespace: 'default', name: 'web', container: 'main' };
 const EXEC = { ...WEB, command: ['wc', '-c'], stdin: true };
 
-/** Whether the command that lasts was killed. */
+/** Whether the long-running command was killed. */
 let killed = false;
 const RUN: SimulatedRun = {
   exec: (command) => {
@@ -50,14 +50,14 @@ async function text(source: AsyncIterable<Uint8Array>): Promise<string> {
   return whole;
 }
 
-/** Everything a command says and what it comes to. */
+/** Resolves to a command's stdout, stderr and result. */
 function outcome(all: Pick<Stage, 'clock'>, stream: ByteStream) {
   return all.clock.until(
     Promise.all([text(stream.read('stdout')), text(stream.read('stderr')), stream.done]),
   );
 }
 
-test('a command: input that ends, output, exit code', async () => {
+test("exec passes stdin until EOF, and returns the output and exit code", async () => {
   const all = await running();
   const counting = await all.open('exec', EXEC);
   await counting.write('stdin', Buffer.from('abc\n'));
@@ -69,7 +69,7 @@ test('a command: input that ends, output, exit code', async () => {
   expect(all.clock.armed).toBe(0);
 });
 
-test('a terminal hears its size', async () => {
+test("exec with a TTY receives the terminal size", async () => {
   const all = await running();
   const command = ['sh', '-c', 'read x; stty size; echo got $x >&2'];
   const stream = await all.open('exec', { ...WEB, command, stdin: true, tty: true });
@@ -81,7 +81,7 @@ test('a terminal hears its size', async () => {
 });
 
 test.each(['nonsense', '{"columns":0,"rows":1}', 'null', '{"columns":1e9,"rows":1}'])(
-  'no size: %s',
+  "rejects the invalid terminal size %s",
   async (size) => {
     const all = await running();
     const stream = await all.open('exec', { ...EXEC, tty: true });
@@ -92,7 +92,7 @@ test.each(['nonsense', '{"columns":0,"rows":1}', 'null', '{"columns":1e9,"rows":
   },
 );
 
-test('what a command is given while it does not read waits at the sender', async () => {
+test("applies backpressure to stdin while the command does not read it", async () => {
   const all = await running();
   const stream = await all.open('exec', { ...WEB, command: ['lasting'], stdin: true });
   let written = 0;
@@ -109,19 +109,19 @@ test('what a command is given while it does not read waits at the sender', async
   await all.agent.stop({ leavePods: true });
 });
 
-test('a command is ended when its client has died', async () => {
+test("kills a command when its client crashes", async () => {
   const all = await running();
   await all.open('exec', { ...WEB, command: ['lasting'] });
   await all.clock.advance(1);
   expect(killed).toBe(false);
-  // Nothing of the client is left but its silence.
+  // The client crashes without closing the stream.
   all.network.crash('host');
   await all.clock.advance(20_000);
   expect(killed).toBe(true);
   await all.agent.stop({ leavePods: true });
 });
 
-test('attached, one sees what is said, until the container ends', async () => {
+test("attach streams the container's output until it exits", async () => {
   const all = await running({}, { restartPolicy: 'Never' });
   const stream = await all.open('attach', WEB);
   const seen = outcome(all, stream);
@@ -131,7 +131,7 @@ test('attached, one sees what is said, until the container ends', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('a forwarded connection goes both ways, and a refused one says so', async () => {
+test("port-forward carries data both ways, and reports a refused connection", async () => {
   const all = await running();
   const target = { uid: 'uid-web', namespace: 'default', name: 'web' };
   const stream = await all.open('portforward', { ...target, port: 80 });
@@ -147,7 +147,7 @@ test('a forwarded connection goes both ways, and a refused one says so', async (
   await all.agent.stop({ leavePods: true });
 });
 
-test('a pod that is deleted ends its streams, and says so where the runtime does not', async () => {
+test("deleting a pod ends its streams, with NOT_FOUND if the runtime leaves one open", async () => {
   const all = await running({}, { terminationGracePeriodSeconds: 1 });
   const target = { uid: 'uid-web', namespace: 'default', name: 'web' };
   const connection = await all.open('portforward', { ...target, port: 80 });
@@ -176,7 +176,7 @@ async function* lasting(until: Promise<never>): AsyncGenerator<Uint8Array> {
   yield await until;
 }
 
-test('an agent that stops ends its streams and says so', async () => {
+test("stopping the agent ends its streams with UNAVAILABLE", async () => {
   const all = await running();
   const stream = await all.open('attach', WEB);
   await all.agent.stop({ leavePods: true });
@@ -184,7 +184,7 @@ test('an agent that stops ends its streams and says so', async () => {
   await expect(stream.done).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
-test('an opening that comes twice is served once', async () => {
+test("serves a duplicated open request only once", async () => {
   const all = await running();
   const runs = jest.spyOn(all.runtime, 'exec');
   all.network.faults = {
@@ -198,7 +198,7 @@ test('an opening that comes twice is served once', async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('one command too many is refused', async () => {
+test("refuses an exec stream over the limit", async () => {
   const all = await running({ execStreams: 1 });
   const first = await all.open('exec', EXEC);
   await expect(all.open('exec', EXEC)).rejects.toMatchObject({
@@ -224,7 +224,7 @@ test.each([
   ['attach', { ...WEB, container: 'other' }, 'NOT_FOUND', 'container not found ("other")'],
   ['portforward', { ...WEB, port: 70_000 }, 'BAD_REQUEST', /^port: Invalid value: 70000/],
   ['portforward', { ...WEB, port: 0.5 }, 'BAD_REQUEST', /^port: Invalid value/],
-] as const)('%s of %j: %s', async (verb, request, code, message) => {
+] as const)("rejects %s of %j with %s", async (verb, request, code, message) => {
   const all = await running();
   await expect(all.open(verb, request)).rejects.toMatchObject({
     code,

@@ -1,4 +1,4 @@
-// When there is too little left, whom that costs his place, and what he is told: kubelet's rules and words.
+// Eviction thresholds, pod ranking and eviction messages, following kubelet.
 
 import { messageTo, ranked, type Share } from '../../../../actors/node/agent/eviction/ranking.ts';
 import { shortagesOf, THRESHOLDS, thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
@@ -14,14 +14,14 @@ test.each([
   ['nodefs.inodesFree', 1_000, 50, 'DiskPressure', 'inodes'],
   ['imagefs.available', 1_000, 150, 'DiskPressure', 'ephemeral-storage'],
   ['imagefs.inodesFree', 1_000, 50, 'DiskPressure', 'inodes'],
-] as const)('%s of %i is short below %i', (signal, capacity, least, pressure, resource) => {
+] as const)("%s with capacity %i is under pressure below %i", (signal, capacity, least, pressure, resource) => {
   expect(shortagesOf({ [signal]: { capacity, available: least } }, THRESHOLDS)).toEqual([]);
   expect(shortagesOf({ [signal]: { capacity, available: least - 1 } }, THRESHOLDS)).toEqual([
     { signal, pressure, resource, threshold: least, available: least - 1 },
   ]);
 });
 
-test('memory comes before disks; process ids are watched when a threshold is given', () => {
+test("orders memory before disk signals, and checks PIDs only if a threshold is set", () => {
   const none = { capacity: 1_000, available: 0 };
   const levels = { 'imagefs.available': none, 'memory.available': none, 'pid.available': none };
   expect(shortagesOf(levels, THRESHOLDS).map(({ signal }) => signal)).toEqual([
@@ -35,7 +35,7 @@ test('memory comes before disks; process ids are watched when a threshold is giv
   });
 });
 
-test('thresholds are read as kubelet writes them, and others keep their defaults', () => {
+test("parses thresholds in kubelet's syntax, and keeps the defaults for other signals", () => {
   const read = thresholdsOf('memory.available<1Gi, nodefs.available<2.5%');
   expect(read.slice(0, 2)).toEqual([
     { signal: 'memory.available', amount: 1_024 * MEBIBYTE },
@@ -51,7 +51,7 @@ test('thresholds are read as kubelet writes them, and others keep their defaults
   expect(() => thresholdsOf('pid.available<1,pid.available<2')).toThrow('lists an eviction signal twice');
 });
 
-test('what has to stay free is not promised', () => {
+test("subtracts eviction thresholds from allocatable", () => {
   const capacity = { cpuMillis: 4_000, memoryBytes: 1_000 * MEBIBYTE, pods: 110, storageBytes: 1_000 };
   expect(allocatableOf(capacity, THRESHOLDS)).toEqual({
     cpuMillis: 4_000,
@@ -69,7 +69,7 @@ const share = (uid: string, used: number, requested: number, priority = 0): Shar
   containers: [{ name: 'main', used, requested }],
 });
 
-test('who uses more than he asked for goes first, then the lower priority, then the greediest', () => {
+test("ranks pods by exceeding their requests, then by lower priority, then by excess usage", () => {
   const order = ranked([
     share('modest', 50, 100),
     share('important', 900, 0, 1_000),
@@ -81,7 +81,7 @@ test('who uses more than he asked for goes first, then the lower priority, then 
   expect(order).toEqual(['lowest', 'best-effort', 'greedy', 'important', 'modest']);
 });
 
-test('the words to the pod that goes', () => {
+test("formats the eviction message like kubelet", () => {
   const shortage = {
     signal: 'memory.available',
     pressure: 'MemoryPressure',
@@ -98,7 +98,7 @@ test('the words to the pod that goes', () => {
   );
 });
 
-test('memory as the kernel tells it', () => {
+test("reads available memory from /proc/meminfo", () => {
   expect(memoryLevel('MemTotal:  100 kB\nMemFree:  5 kB\nMemAvailable:  40 kB\n')).toEqual({
     capacity: 102_400,
     available: 40_960,

@@ -1,4 +1,4 @@
-// What an agent tells of use: measured when asked, shared among those who ask together, and not measured otherwise.
+// Resource usage reported by an agent. It is measured only on request, and concurrent requests share a measurement.
 import { machineUseOf } from '../../../../actors/node/agent/real/real-machine.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 
@@ -12,7 +12,7 @@ async function running(more: object = {}) {
   return { ...all, agent, asked, usage: () => all.clock.until(all.host.order('usage', {})) };
 }
 
-test('an idle agent measures nothing; who asks together or again soon gets one measurement', async () => {
+test("measures only on request, and shares one measurement among concurrent or recent requests", async () => {
   const all = await running();
   expect(all.asked).toHaveBeenCalledTimes(0);
   const [one, other] = await Promise.all([all.usage(), all.host.order('usage', {})]);
@@ -40,7 +40,7 @@ test('an idle agent measures nothing; who asks together or again soon gets one m
   await all.agent.stop({ leavePods: true });
 });
 
-test("the machine's own counters tell the use of the node", async () => {
+test("reports node usage from the machine's own counters", async () => {
   let cpuNanos = 0;
   const machineUse = async () => {
     cpuNanos += 500_000_000;
@@ -51,7 +51,7 @@ test("the machine's own counters tell the use of the node", async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test('the counters of Linux', () => {
+test("parses /proc/stat and /proc/meminfo", () => {
   const stat = 'cpu  100 10 50 9000 20 1 2 3 0 0\ncpu0 1 2 3\n';
   const memory = 'MemTotal:        1000 kB\nMemFree:          100 kB\nMemAvailable:     400 kB\n';
   expect(machineUseOf(stat, memory)).toEqual({ cpuNanos: 1.66e9, memoryBytes: 600 * 1_024 });

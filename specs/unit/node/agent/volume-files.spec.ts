@@ -1,4 +1,4 @@
-// Volumes whose files come from objects of the cluster: made, waited for, kept current.
+// ConfigMap, Secret, projected and downward API volumes: setup, waiting for sources, and updates.
 
 import { PodVolumes } from '../../../../actors/node/agent/volumes/pod-volumes.ts';
 import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
@@ -6,7 +6,7 @@ import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { base64, contentsOf, mounted, scene } from '../../../support/volume-scene.ts';
 
-test('a ConfigMap that is not there holds the pod up, in words, until it is there', async () => {
+test("a pod waits with FailedMount Events until its ConfigMap and key exist", async () => {
   const { run, read, host, clock, stateOf, noted, agent, runtime } = await scene();
   const volumes = [{ name: 'cfg', configMap: { name: 'settings', items: [{ key: 'a', path: 'deep/a' }] } }];
   await run(aPod('web', mounted('cfg', '/etc/cfg'), { volumes }));
@@ -15,7 +15,7 @@ test('a ConfigMap that is not there holds the pod up, in words, until it is ther
   await clock.advance(100_000);
   const failures = noted('FailedMount');
   expect(failures[0]).toBe('MountVolume.SetUp failed for volume "cfg" : configmap "settings" not found');
-  // 0.5 s, doubled each time.
+  // The back-off starts at 0.5 s and doubles.
   expect(failures).toHaveLength(8);
   host.put('configmaps', 'settings', { data: { b: '1' } });
   await clock.advance(10);
@@ -40,7 +40,7 @@ test('a pod that waits for a volume can be deleted', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('files follow their objects, by news and without; parts of a volume do not', async () => {
+test("updates files when their source changes, even if the fact is lost, except in subPath mounts", async () => {
   const { run, read, host, clock, agent, noted } = await scene();
   host.put('configmaps', 'settings', { data: { a: '1' }, binaryData: { b: base64('\u0000') } });
   host.put('secrets', 'key', { data: { token: base64('s3cr3t') } });
@@ -87,7 +87,7 @@ test('files follow their objects, by news and without; parts of a volume do not'
   await agent.stop({ leavePods: true });
 });
 
-test('a Secret lies in memory alone, with its modes, and its value is told to nobody', async () => {
+test("keeps a Secret only in memory, applies its modes, and leaks its value to no Event, report or file", async () => {
   const { run, host, clock, agent, volumes, notes, files, mount } = await scene();
   host.put('secrets', 'key', { data: { token: base64('s3cr3t'), more: base64('x') } });
   const pod = aPod('web', mounted('key', '/key'), {
@@ -129,7 +129,7 @@ test('a Secret lies in memory alone, with its modes, and its value is told to no
   await agent.stop({ leavePods: true });
 });
 
-test('optional sources may be missing; projected ones come together', async () => {
+test("a projected volume merges its sources, and optional ones can be missing", async () => {
   const { run, read, host, clock, agent, stateOf } = await scene();
   host.put('configmaps', 'here', { data: { a: '1' } });
   const sources = [
@@ -186,7 +186,7 @@ test('optional sources may be missing; projected ones come together', async () =
   await agent.stop({ leavePods: true });
 });
 
-test('an agent that comes back goes on with the volumes, and keeps them current', async () => {
+test("a restarted agent keeps the volumes and continues to update them", async () => {
   const { run, read, write, host, clock, agent, start, runtime, volumes } = await scene();
   host.put('configmaps', 'settings', { data: { a: '1' } });
   const pod = aPod(
@@ -226,7 +226,7 @@ test('an agent that comes back goes on with the volumes, and keeps them current'
   await second.stop({ leavePods: true });
 });
 
-test('labels and annotations in files are those that the pod has now, by news and without', async () => {
+test("updates downward API labels and annotations, even if the fact is lost", async () => {
   const { run, read, host, clock, agent } = await scene();
   const items = [
     { path: 'labels', fieldRef: { fieldPath: 'metadata.labels' } },
@@ -244,14 +244,14 @@ test('labels and annotations in files are those that the pod has now, by news an
   host.put('pods', 'web', { metadata: { uid, labels: { a: '3' }, annotations: { team: 'y' } } }, true);
   await clock.advance(60_000);
   expect(both()).toEqual(['a="3"', 'y']);
-  // Another pod of the same name is none of its business.
+  // A different pod with the same name is ignored.
   host.put('pods', 'web', { metadata: { uid: 'other', labels: { a: 'other' } } });
   await clock.advance(100);
   expect(both()).toEqual(['a="1"', 'x']);
   await agent.stop({ leavePods: true });
 });
 
-test('an object that changes while another volume is still being made is not missed', async () => {
+test("does not miss a source change while another volume is being set up", async () => {
   const { run, read, host, clock, agent, volumes } = await scene();
   host.put('configmaps', 'settings', { data: { a: '1' } });
   const publish = volumes.publish.bind(volumes);
@@ -273,7 +273,7 @@ test('an object that changes while another volume is still being made is not mis
   await agent.stop({ leavePods: true });
 });
 
-test('volumes that several containers wait for are made once', async () => {
+test("prepares volumes once for concurrent callers", async () => {
   const volumes = new MemoryVolumes();
   const publish = jest.spyOn(volumes, 'publish');
   const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'settings' }, data: { a: '1' } };

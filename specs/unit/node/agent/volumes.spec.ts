@@ -2,7 +2,7 @@ import { encode } from '../../../../messaging/envelope.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { mounted, scene } from '../../../support/volume-scene.ts';
 
-test('containers share an emptyDir, which goes with the pod', async () => {
+test("containers share an emptyDir, which is deleted with the pod", async () => {
   const { run, read, write, volumes, host, clock, agent } = await scene();
   const pod = aPod('web', mounted('data', '/a'), {
     volumes: [{ name: 'data', emptyDir: {} }],
@@ -28,7 +28,7 @@ test('containers share an emptyDir, which goes with the pod', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('memory holds the least of its limit, the pod and the node', async () => {
+test("a memory emptyDir is capped by the smallest of sizeLimit, the pod's limit and the node's memory", async () => {
   const { run, write, agent } = await scene();
   const memory = (name: string, emptyDir: object, resources: object) =>
     aPod(
@@ -47,7 +47,7 @@ test('memory holds the least of its limit, the pod and the node', async () => {
 test.each([
   [{ type: 'Directory', path: '/no' }, 'hostPath type check failed: /no is not a directory'],
   [{ type: 'Socket', path: '/etc/hosts' }, 'hostPath type check failed: /etc/hosts is not a socket file'],
-])('hostPath %j is refused', async (hostPath, why) => {
+])("hostPath %j fails the type check", async (hostPath, why) => {
   const { run, noted, agent, stateOf } = await scene();
   await run(aPod('web', mounted('h', '/h'), { volumes: [{ name: 'h', hostPath }] }));
   expect(noted('FailedMount')[0]).toBe(`MountVolume.SetUp failed for volume "h" : ${why}`);
@@ -55,7 +55,7 @@ test.each([
   await agent.stop({ leavePods: true });
 });
 
-test('hostPath is the path itself, with its propagation', async () => {
+test("mounts a hostPath directly, with its mount propagation", async () => {
   const { run, mount, agent } = await scene();
   const container = { ...mounted('h', 'h', { mountPropagation: 'HostToContainer' }) };
   await run(
@@ -72,7 +72,7 @@ test('hostPath is the path itself, with its propagation', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('subPath and subPathExpr see a part; one that leads out is refused in words', async () => {
+test("subPath and subPathExpr mount a subdirectory, and one that escapes the volume is rejected", async () => {
   const { run, read, write, volumes, agent, stateOf, mount } = await scene();
   const pod = aPod(
     'web',
@@ -111,7 +111,7 @@ test('subPath and subPathExpr see a part; one that leads out is refused in words
   await agent.stop({ leavePods: true });
 });
 
-test('a pod that writes more than its emptyDir may hold is evicted', async () => {
+test("evicts a pod that exceeds its emptyDir sizeLimit", async () => {
   const { run, write, clock, host, noted, agent } = await scene();
   const volumes = [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }];
   await run(aPod('web', mounted('d', '/d'), { volumes }));
@@ -126,7 +126,7 @@ test('a pod that writes more than its emptyDir may hold is evicted', async () =>
   await agent.stop({ leavePods: true });
 });
 
-test('/etc/hosts names the pod and its aliases, unless a mount covers it', async () => {
+test("/etc/hosts lists the pod and its hostAliases, unless a volume is mounted there", async () => {
   const { run, read, host, agent, mount } = await scene();
   const hostAliases = [{ ip: '10.1.2.3', hostnames: ['foo.local', 'foo'] }];
   await run(aPod('web', {}, { hostAliases, hostname: 'h1', subdomain: 'sub' }));
@@ -157,7 +157,7 @@ test('/etc/hosts names the pod and its aliases, unless a mount covers it', async
   await agent.stop({ leavePods: true });
 });
 
-test('last words are the message of the end; the log instead where that is asked for', async () => {
+test("reads the termination message from its file, or from the log with FallbackToLogsOnError", async () => {
   const { run, runs, host, agent } = await scene();
   const log = Array.from({ length: 100 }, (_, line) => `line ${line}`);
   runs.main = { exitAfterMs: 10, exitCode: 3, log, writes: { '/dev/termination-log': 'x'.repeat(5_000) } };
@@ -179,7 +179,7 @@ test('last words are the message of the end; the log instead where that is asked
   await agent.stop({ leavePods: true });
 });
 
-test('volumes of pods that nobody explains go when the API has answered', async () => {
+test("removes the volumes of unknown pods once the API has listed the node's pods", async () => {
   const { start, volumes, clock, host, agent, files } = await scene();
   await agent.stop({ leavePods: true });
   await volumes.makeDirectory('pods/uid-lost/volumes/d', { mode: 0o777 });
@@ -196,7 +196,7 @@ test('volumes of pods that nobody explains go when the API has answered', async 
   await second.stop({ leavePods: true });
 });
 
-test('volumes of an ended pod go at once; its last words stay', async () => {
+test("removes a finished pod's volumes immediately, and keeps its termination message", async () => {
   const { run, runs, host, volumes, clock, agent, start } = await scene();
   runs.main = { exitAfterMs: 10, exitCode: 0, writes: { '/dev/termination-log': 'done' } };
   const pod = aPod('job', mounted('d', '/d'), {
@@ -221,14 +221,14 @@ test.each([
     'spec.volumes{v}.projected.sources[0].clusterTrustBundle: not supported',
   ],
   [{ emptyDir: { medium: 'HugePages' } }, 'spec.volumes{v}.emptyDir.medium: HugePages: not supported'],
-])('%j is refused', async (source, message) => {
+])("rejects the unsupported volume %j", async (source, message) => {
   const { run, stateOf, agent } = await scene();
   await run(aPod('web', mounted('v', '/v'), { volumes: [{ name: 'v', ...source }] }));
   expect(stateOf('web')).toEqual({ waiting: { reason: 'CreateContainerConfigError', message } });
   await agent.stop({ leavePods: true });
 });
 
-test('a pod that is being deleted is not evicted on top of that', async () => {
+test("does not evict a pod that is already being deleted", async () => {
   const { run, write, clock, host, noted, agent, runs } = await scene();
   runs.main = { ignoresTerm: true };
   const pod = aPod('web', mounted('d', '/d'), { volumes: [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }] });
@@ -242,7 +242,7 @@ test('a pod that is being deleted is not evicted on top of that', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test('a volume that cannot be measured once is measured the next time', async () => {
+test("measures a volume again after a failed measurement", async () => {
   const { run, write, volumes, clock, host, agent } = await scene();
   await run(aPod('web', mounted('d', '/d'), { volumes: [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }] }));
   write('main', '/d/f', 'x'.repeat(2_048));

@@ -1,4 +1,4 @@
-// A host that stands still is given questions all the same, for as long as its connection seems open.
+// A paused host still receives requests for as long as its NATS connection appears open.
 
 import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
@@ -26,7 +26,7 @@ test.each([
     () => clusterShape({ bus, clock }, 'dev', 'n1', new AbortController().signal),
     600,
   ],
-])('%s is asked of another host soon, as the same request', async (_, subject, ask, withinMs) => {
+])("retries %s promptly on another host with the same request ID", async (_, subject, ask, withinMs) => {
   const ids: (string | undefined)[] = [];
   const still = network.bus('still').subscribe(subject, ({ headers }) => {
     ids.push(headers[HEADER.id]);

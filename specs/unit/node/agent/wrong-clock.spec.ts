@@ -1,5 +1,5 @@
-// A machine whose time of day was put back ten minutes after its containers began, or whose runtime has another time than its
-// agent: nothing is waited for any longer than it takes.
+// Clock skew between the agent and the runtime, as when the wall clock is set back ten minutes after containers start.
+// Probe delays and back-offs must not get longer.
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { seededRandom } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
@@ -8,7 +8,9 @@ import { SetClock } from '../../../support/set-clock.ts';
 
 const TEN_MINUTES_MS = 600_000;
 
-/** The agent's clock is ten minutes behind the runtime's; `starts`: when containers were made, in seconds. */
+/**
+ * Runs a pod with the agent's clock ten minutes behind the runtime's. `starts` has container creation times in seconds.
+ */
 async function behind(run: SimulatedRun, container: object) {
   const starts: number[] = [];
   let began = 0;
@@ -40,7 +42,7 @@ async function behind(run: SimulatedRun, container: object) {
   return { ...all, starts, end: () => agent.stop({ leavePods: true }) };
 }
 
-test('a probe is asked after its initial delay', async () => {
+test("runs a probe after its initial delay despite clock skew", async () => {
   const asked: number[] = [];
   const readinessProbe = { httpGet: { port: 80 }, initialDelaySeconds: 5, periodSeconds: 60 };
   const serve = () => {
@@ -55,7 +57,7 @@ test('a probe is asked after its initial delay', async () => {
   await all.end();
 });
 
-test('a container that crashes starts again after its back-off', async () => {
+test("restarts a crashed container after its back-off despite clock skew", async () => {
   const all = await behind({ exitAfterMs: 0, exitCode: 1 }, {});
   await all.clock.advance(35_000);
   expect(all.starts).toEqual([0, 0, 10, 30]);

@@ -1,4 +1,5 @@
-// Questions as bytes: sizes, bits and rubbish; other servers' answers passed on, remembered and never mixed up.
+// DNS queries in wire format: size limits, flags and malformed input, and the forwarding and caching of upstream
+// responses.
 import { type DecodedPacket, decode, encode, type Packet } from 'dns-packet';
 import fc from 'fast-check';
 import { NameDesk } from '../../../../actors/node/agent/network/dns/desk.ts';
@@ -29,7 +30,7 @@ function desk(servers: readonly string[] = ['192.0.2.1', '192.0.2.2']) {
     const bytes = await clock.until(desk.answer(encode({ type: 'query', id: 7, ...packet }), way));
     return { bytes: bytes!, ...decode(Buffer.from(bytes!)), code: RCODE[bytes![3]! & 0xf] };
   };
-  /** A server of the world; returns what it was asked. */
+  /** Starts an upstream server and returns the list of queries that it receives. */
   const serve = async (
     address: string,
     answer: (question: DecodedPacket, way: Way) => Packet | undefined,
@@ -55,7 +56,7 @@ const edns = (udpPayloadSize: number) =>
 const many = (count: number) =>
   Array.from({ length: count }, (_, index) => `10.1.${index >> 8}.${index & 255}`);
 
-test('an answer bears the id, the question as it was asked, and that it is ours', async () => {
+test("a response echoes the ID and the question's case, and is authoritative", async () => {
   const { scene, ask } = desk();
   scene.service('web', { clusterIP: '10.96.0.1' });
   const answer = await ask({ ...question('WeB.default.svc.cluster.local'), flags: 0x0100 });
@@ -72,20 +73,20 @@ test.each([
   ['never more than survives the way', edns(65_000), 'udp', 1_232, true],
   ['less than 512 is 512', edns(100), 'udp', 512, true],
   ['TCP takes all', {}, 'tcp', 65_535, false],
-] as const)('a long answer is cut to what fits: %s', async (_what, more, way, most, isCut) => {
+] as const)("truncates a long response to the size limit: %s", async (_what, more, way, most, isCut) => {
   const { scene, ask } = desk();
   scene.service('db', { clusterIP: 'None' });
   scene.slice(sliceOf('db', many(200)));
   const answer = await ask({ ...question(at('db')), ...(more as Packet) }, way);
   expect(answer.bytes.length).toBeLessThanOrEqual(most);
   expect(truncated(answer)).toBe(isCut);
-  // As full as it can be, with names that point to the question's: 16 bytes a record.
+  // The response is as full as possible. With name compression, each record takes 16 bytes.
   const room = most - 12 - at('db').length - 6 - ('additionals' in more ? 11 : 0);
   expect(answer.answers).toHaveLength(isCut ? Math.floor(room / 16) : 200);
   expect(answer.additionals).toHaveLength('additionals' in more ? 1 : 0);
 });
 
-test('what only helps is left out without a word', async () => {
+test("drops additional records that do not fit without setting TC", async () => {
   const { scene, ask } = desk();
   scene.service('db', { clusterIP: 'None' });
   const ports = [{ name: 'p', port: 1, protocol: 'TCP' }];
@@ -102,22 +103,22 @@ test.each([
   ['two questions', { questions: [question('a').questions![0]!, question('b').questions![0]!] }, 'FORMERR'],
   ['another class', { questions: [{ name: 'version.bind', type: 'TXT', class: 'CH' }] }, 'REFUSED'],
   ['the whole zone', question('cluster.local', 'AXFR'), 'REFUSED'],
-] as const)('%s', async (_what, packet, code) => {
+] as const)("rejects a query with %s", async (_what, packet, code) => {
   expect((await desk().ask(packet as unknown as Packet)).code).toBe(code);
 });
 
-test('everything about a name is nobody’s to ask for', async () => {
+test("answers an ANY query with the RFC 8482 HINFO record", async () => {
   const answer = await desk().ask(question('example.com', 'ANY'));
   expect(answer.answers).toMatchObject([{ type: 'HINFO', data: { cpu: 'RFC8482', os: '' } }]);
 });
 
-test('a newer EDNS is answered with ours', async () => {
+test("answers a newer EDNS version with BADVERS", async () => {
   const option = { type: 'OPT', name: '.', udpPayloadSize: 1232, ednsVersion: 1, flags: 0, options: [] };
   const answer = await desk().ask({ ...question('a'), additionals: [option] } as unknown as Packet);
   expect(answer.additionals).toMatchObject([{ type: 'OPT', extendedRcode: 1, ednsVersion: 0 }]);
 });
 
-test('whatever comes in is answered as what it is, or not at all', async () => {
+test("returns a well-formed response or none for arbitrary bytes", async () => {
   const { desk: one } = desk([]);
   const valid = [...encode({ type: 'query', id: 1, ...question(at('web')), ...edns(1_232) })];
   const broken = fc
@@ -134,7 +135,7 @@ test('whatever comes in is answered as what it is, or not at all', async () => {
   await fc.assert(property, { numRuns: 500 });
 });
 
-test('other names are asked of the machine’s servers, once for as long as they hold', async () => {
+test("forwards other names to the machine's resolvers and caches them for their TTL", async () => {
   const { clock, ask, serve } = desk();
   const asked = await serve('192.0.2.1', () => ({
     answers: [{ type: 'A', name: 'example.com', ttl: 60, data: '203.0.113.1' }],
@@ -151,7 +152,7 @@ test('other names are asked of the machine’s servers, once for as long as they
   expect(asked).toHaveLength(2);
 });
 
-test('that there is no such name holds for as long as its zone says', async () => {
+test("caches NXDOMAIN for the SOA minimum", async () => {
   const { clock, ask, serve } = desk();
   const times = { serial: 1, refresh: 1, retry: 1, expire: 1, minimum: 30 };
   const data = { mname: 'ns.com', rname: 'x.com', ...times };
@@ -166,7 +167,7 @@ test('that there is no such name holds for as long as its zone says', async () =
   expect(asked).toHaveLength(2);
 });
 
-test('a server that is silent, away or cannot is passed over; where none answers it is SERVFAIL, in time', async () => {
+test("skips upstream servers that are silent, down or failing, and returns SERVFAIL in time if none answers", async () => {
   const silent = desk();
   await silent.serve('192.0.2.1', () => undefined);
   await silent.serve('192.0.2.2', () => ({
@@ -185,7 +186,7 @@ test('a server that is silent, away or cannot is passed over; where none answers
   expect(none.clock.monotonic() - since).toBeLessThanOrEqual(DNS_LIMITS.forwardMs);
 });
 
-test('an answer to another question, or with another id, is none', async () => {
+test("ignores an upstream response with a different question or ID", async () => {
   const wrong = desk(['192.0.2.1']);
   const answers = [{ type: 'A' as const, name: 'b.com', ttl: 9, data: '203.0.113.66' }];
   await wrong.serve('192.0.2.1', ({ id }) => ({ questions: question('b.com').questions, id, answers }));
@@ -195,7 +196,7 @@ test('an answer to another question, or with another id, is none', async () => {
   expect((await forged.ask(question('b.com'))).code).toBe('SERVFAIL');
 });
 
-test('it never asks itself, and what leads back to it ends', async () => {
+test("never forwards to itself, and breaks forwarding loops", async () => {
   const own = desk(['10.244.1.1']);
   const asked = await own.serve('10.244.1.1', () => ({}));
   expect((await own.ask(question('a.com'))).code).toBe('SERVFAIL');
@@ -212,7 +213,7 @@ test('it never asks itself, and what leads back to it ends', async () => {
   expect(turns).toEqual(['a.com']);
 });
 
-test('a truncated answer is passed on and not remembered; TCP asks by TCP', async () => {
+test("returns a truncated upstream response uncached, and forwards TCP queries over TCP", async () => {
   const { ask, serve } = desk(['192.0.2.1']);
   const asked = await serve('192.0.2.1', (_question, way) =>
     way === 'udp'
@@ -224,7 +225,7 @@ test('a truncated answer is passed on and not remembered; TCP asks by TCP', asyn
   expect(asked).toEqual(['udp a.com', 'tcp a.com']);
 });
 
-test('an ExternalName comes with what the world says of its target', async () => {
+test("resolves the target of an ExternalName upstream", async () => {
   const { scene, ask, serve } = desk();
   scene.service('outer', { type: 'ExternalName', externalName: 'example.com' });
   expect((await ask(question(at('outer')))).answers).toMatchObject([{ type: 'CNAME', data: 'example.com' }]);
@@ -237,7 +238,7 @@ test('an ExternalName comes with what the world says of its target', async () =>
   ]);
 });
 
-test('an ExternalName whose target’s answer is truncated says so, and has all of it over TCP', async () => {
+test("sets TC when an ExternalName's upstream response is truncated, and returns it whole over TCP", async () => {
   const { scene, ask, serve } = desk(['192.0.2.1']);
   scene.service('outer', { type: 'ExternalName', externalName: 'example.com' });
   const answers = many(30).map((data) => ({ type: 'A' as const, name: 'example.com', ttl: 60, data }));

@@ -1,5 +1,5 @@
-// How soon names follow their endpoints: a real host publishes slices, a real name server answers from them, and only
-// the clock is the spec's, so that any timer, batch or queue on the way between them shows.
+// How quickly DNS reflects endpoint changes. A real host publishes EndpointSlices and a real DNS server answers from
+// them. Only the clock is fake, so any timer, batch or queue between them shows up as latency.
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { NameServer } from '../../../../actors/node/agent/network/dns/name-server.ts';
@@ -17,7 +17,7 @@ const WITHIN_MS = 100;
 const ADDRESS = '10.244.9.1';
 const POD_COUNT = 20;
 
-test('a pod that is ready, or no more, is in its names or out of them within 100 ms', async () => {
+test("DNS reflects a change in a pod's readiness within 100 ms", async () => {
   const cluster = new KernelWorld();
   const { clock } = cluster;
   await cluster.host('h1');
@@ -48,7 +48,7 @@ test('a pod that is ready, or no more, is in its names or out of them within 100
 
   const named = () => clock.until(addressesAt(sockets, ADDRESS, 'web.default'));
   const ready = new Set<string>();
-  /** Tells that these pods are ready, or are not. */
+  /** Reports these pods as ready or not ready. */
   const tell = (some: typeof pods, isReady: boolean) => {
     for (const { made, ip } of some) {
       const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
@@ -57,7 +57,7 @@ test('a pod that is ready, or no more, is in its names or out of them within 100
       else ready.delete(ip);
     }
   };
-  // One at a time, each a little later than the last change was through, so that what waits for more to come is met.
+  // Change one pod at a time with growing gaps, to expose any batching delay.
   for (const [index, pod] of pods.entries()) {
     tell([pod], true);
     await clock.advance(WITHIN_MS);

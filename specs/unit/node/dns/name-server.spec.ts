@@ -1,4 +1,4 @@
-// A node's agent serves names: where, to whom, as endpoints change, with the cluster away, and where it cannot.
+// The agent's cluster DNS server: its address, endpoint changes, an unreachable cluster, and a port that is in use.
 import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { addressesAt } from '../../../support/dns.ts';
@@ -26,7 +26,7 @@ async function started(more: object = {}) {
 
 const addresses = (name: string) => all.clock.until(addressesAt(sockets, AT.address, name));
 
-test('pods are told the node’s own address, and find Services by it as their endpoints change', async () => {
+test("pods get the node's bridge address as their nameserver, and it follows endpoint changes", async () => {
   const { clock, host, runtime } = all;
   host.show(service('db', { clusterIP: 'None' }));
   const made = jest.spyOn(runtime, 'runPodSandbox');
@@ -49,7 +49,7 @@ test('pods are told the node’s own address, and find Services by it as their e
   expect(clock.armed).toBe(0);
 });
 
-test('with the cluster away names stay, also for an agent that starts anew', async () => {
+test("keeps resolving names while the cluster is unreachable, even after an agent restart", async () => {
   const { clock, host } = all;
   host.show(service('web', { clusterIP: '10.96.0.7' }));
   const agent = await started();
@@ -65,7 +65,7 @@ test('with the cluster away names stay, also for an agent that starts anew', asy
   await next.stop({ leavePods: true });
 });
 
-test('where the port is taken it is said, once, and names are served as soon as it is free', async () => {
+test("records one Event if the port is in use, and serves DNS once it is free", async () => {
   const { clock, host, notes } = all;
   host.show(service('web', { clusterIP: '10.96.0.7' }));
   const other = await sockets.listen(AT, async () => undefined);

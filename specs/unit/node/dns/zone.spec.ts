@@ -1,5 +1,5 @@
-// The cluster's names by the Kubernetes DNS specification 1.1.0: every kind of record, what there is none of, and what
-// becomes of an answer when a Service changes.
+// The cluster zone according to the Kubernetes DNS specification 1.1.0: every record type, negative answers, and
+// updates when a Service changes.
 
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import type { Record } from '../../../../actors/node/drivers/dns/records.ts';
@@ -113,11 +113,11 @@ test.each([
   ['nothing of the kind', 'web.default.cluster.local', 'A', ['NXDOMAIN']],
   ['a name of the world', 'example.com', 'A', ['not ours']],
   ['a name that only ends alike', 'notcluster.local', 'A', ['not ours']],
-] as const)('%s', (_what, name, type, expected) => {
+] as const)("lookup of %s", (_what, name, type, expected) => {
   expect(ask(name, type)).toEqual(expected);
 });
 
-test('with a port come the addresses of its targets', () => {
+test("an SRV response includes the addresses of its targets", () => {
   const { additionals } = zone.answer({ name: at('_http._tcp.db'), type: 'SRV' })!;
   expect(additionals!.map(textOf).sort()).toEqual([
     `${at('10-244-2-8.db')} A 10.244.2.8`,
@@ -125,7 +125,7 @@ test('with a port come the addresses of its targets', () => {
   ]);
 });
 
-test('addresses of IPv6, where a user has written endpoints that have them', () => {
+test("serves AAAA and PTR records for user-defined IPv6 endpoints", () => {
   const slice = sliceOf('db', ['fd00::1:a'], { name: 'db-six', ports: [{ ...http, port: 8080 }] });
   scene.slice({ ...slice, addressType: 'IPv6' } as typeof slice);
   const name = at('fd00--1-a.db');
@@ -139,7 +139,7 @@ test('addresses of IPv6, where a user has written endpoints that have them', () 
   expect(additionals!.map(textOf)).toContain(`${name} AAAA fd00::1:a`);
 });
 
-test('a denial says how long it holds', () => {
+test("a negative response includes the SOA with its TTL", () => {
   for (const [name, type] of [
     [at('none'), 'A'],
     [at('web'), 'AAAA'],
@@ -155,7 +155,7 @@ test('a denial says how long it holds', () => {
   }
 });
 
-test('a headless Service without ready endpoints has no name, and no port', () => {
+test("a headless Service without ready endpoints has no A or SRV records", () => {
   scene.slice(sliceOf('db', [{ addresses: ['10.244.1.7'], conditions: { ready: false } }]));
   scene.drop('db-two');
   expect(ask(at('db'))).toEqual(['NXDOMAIN']);
@@ -163,12 +163,12 @@ test('a headless Service without ready endpoints has no name, and no port', () =
   expect(ask('7.1.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
 });
 
-test('endpoints that are not ready count where the Service says so', () => {
+test("includes unready endpoints with publishNotReadyAddresses", () => {
   scene.service('db', { clusterIP: 'None', ports: [http], publishNotReadyAddresses: true });
   expect(ask(at('db-2.db'))).toEqual([`${at('db-2.db')} A 10.244.1.9`]);
 });
 
-test('what changes is heard of at once, and what is deleted is gone', () => {
+test("reflects changes and deletions immediately", () => {
   scene.slice(sliceOf('db', ['10.244.3.3'], { name: 'db-two' }));
   expect(ask(at('db'))).toEqual([`${at('db')} A 10.244.1.7`, `${at('db')} A 10.244.3.3`]);
   expect(ask('8.2.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
@@ -177,25 +177,25 @@ test('what changes is heard of at once, and what is deleted is gone', () => {
   expect(ask('10.0.96.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
 });
 
-test('of several addresses another one is first each time', () => {
+test("rotates the order of several addresses", () => {
   const firsts = [0, 1].map(
     () => (zone.answer({ name: at('db'), type: 'A' })!.answers![0] as { data: string }).data,
   );
   expect(new Set(firsts).size).toBe(2);
 });
 
-test('aliases that lead to each other end', () => {
+test("returns SERVFAIL for a CNAME loop", () => {
   scene.service('a', { type: 'ExternalName', externalName: at('b') });
   scene.service('b', { type: 'ExternalName', externalName: at('a') });
   expect(ask(at('a'))).toEqual(['code 2']);
 });
 
-test('a name too long for DNS is none', () => {
+test("returns NXDOMAIN for an ExternalName that is too long for DNS", () => {
   scene.service('long', { type: 'ExternalName', externalName: `${'a'.repeat(64)}.com` });
   expect(ask(at('long'))).toEqual(['NXDOMAIN']);
 });
 
-test('a change of one Service of a thousand looks at that one alone', () => {
+test("a change to one of 1,000 Services reads only that Service", () => {
   for (let index = 0; index < 1_000; index += 1)
     scene.service(`s${index}`, { clusterIP: `10.97.${index >> 8}.${index & 255}` });
   scene.looked = 0;
@@ -203,7 +203,7 @@ test('a change of one Service of a thousand looks at that one alone', () => {
   expect(scene.looked).toBe(1);
 });
 
-test('before the Services are known nothing is denied', () => {
+test("returns SERVFAIL instead of NXDOMAIN before the Services are synced", () => {
   scene.view.isKnown = false;
   expect(ask(at('none'))).toEqual(['code 2']);
 });

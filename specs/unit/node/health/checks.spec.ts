@@ -1,4 +1,4 @@
-// What a node answers at the healthCheckNodePort of a Service.
+// A node's responses on the healthCheckNodePort of a Service.
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { HealthChecks } from '../../../../actors/node/agent/network/health/checks.ts';
@@ -34,7 +34,7 @@ beforeEach(async () => {
 });
 afterEach(() => checks.stop());
 
-test('whether it has pods that are ready, as they come and go', async () => {
+test("reports the number of ready local endpoints, and 503 if there are none", async () => {
   expect(await doors.ask(PORT)).toMatchObject({ status: 503 });
   const at = (nodeName: string, ip: string, ready = true) => ({
     addresses: [ip],
@@ -55,13 +55,13 @@ test('whether it has pods that are ready, as they come and go', async () => {
   });
 });
 
-test('a pod that ends does not count, though all are published', async () => {
+test("does not count a terminating pod, even if it is published as ready", async () => {
   const conditions = { ready: true, serving: true, terminating: true };
   scene.slice(sliceOf('web', [{ addresses: ['10.244.1.2'], nodeName: 'n1', conditions }]));
   expect(await doors.ask(PORT)).toMatchObject({ status: 503 });
 });
 
-test('the port goes with the Service, its type or its policy', async () => {
+test("closes the port when the Service no longer needs it or the checks stop", async () => {
   scene.service('web', { ...balanced(), externalTrafficPolicy: 'Cluster' });
   await clock.advance(1);
   expect(await doors.ask(PORT)).toBeUndefined();
@@ -72,7 +72,7 @@ test('the port goes with the Service, its type or its policy', async () => {
   expect(await doors.ask(PORT + 1)).toBeUndefined();
 });
 
-test('a port that is taken is said, once, and served as soon as it is free', async () => {
+test("records one Event if the port is in use, and serves it once it is free", async () => {
   const other = await doors.open(PORT + 1, () => ({ status: 200, headers: {}, body: 'other' }));
   scene.service('api', balanced(PORT + 1));
   await clock.advance(10_000);

@@ -3,7 +3,7 @@ import { credentialsFor, readDockerConfig } from '../../../../actors/node/agent/
 const auth = (user: string, password: string) => Buffer.from(`${user}:${password}`).toString('base64');
 const config = (auths: object) => readDockerConfig(JSON.stringify({ auths }), 'dockerconfigjson');
 
-/** Each place has a user of its own name. */
+/** Returns the usernames that match a repository. Each registry entry uses its own key as the username. */
 function usersFor(repository: string, ...places: string[]): (string | undefined)[] {
   const entries = places.map((place) => [place, { username: place, password: 'p' }]);
   return credentialsFor(repository, config(Object.fromEntries(entries))).map(({ username }) => username);
@@ -26,11 +26,11 @@ test.each([
     ['registry.example', 'registry.example/team', 'registry.example/team/web'],
     ['registry.example/team/web', 'registry.example/team', 'registry.example'],
   ],
-])('for %s, of %j fit %j, in this order', (repository, places, users) => {
+])("for %s, the entries %j match as %j, in this order", (repository, places, users) => {
   expect(usersFor(repository, ...places)).toEqual(users);
 });
 
-test('several secrets for one place are tried in their order', () => {
+test("tries several Secrets for one registry in their given order", () => {
   const first = config({ 'r.example': { username: 'one', password: '1' } });
   const second = config({ 'r.example': { auth: auth('two', '2:3') } });
   expect(credentialsFor('r.example/a', [...first, ...second])).toEqual([
@@ -39,7 +39,7 @@ test('several secrets for one place are tried in their order', () => {
   ]);
 });
 
-test('auth wins over username and password, and the old form has no auths', () => {
+test("prefers auth over username and password, and reads the legacy dockercfg format", () => {
   const text = JSON.stringify({ 'r.example': { username: 'x', password: 'y', auth: auth('u', 'p') } });
   expect(readDockerConfig(text, 'dockercfg')).toEqual([
     { where: 'r.example', auth: { username: 'u', password: 'p' } },
@@ -54,7 +54,7 @@ test.each([
     `{"auths": {"r.example": {"auth": "${btoa('hunter2')}"}}}`,
     'r.example: auth must be base64 of user:password',
   ],
-])('%s is refused without a word of what it holds', (text, message) => {
+])("rejects %s without revealing its content", (text, message) => {
   expect(() => readDockerConfig(text, 'dockerconfigjson')).toThrow(
     expect.objectContaining({ code: 'BAD_REQUEST', message }),
   );

@@ -8,7 +8,7 @@ import {
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 
-/** A puller over a runtime that counts the pulls it is asked for. */
+/** A puller on a runtime that records each pull. */
 function scene(images: SimulatedRuntimeOptions['images'] = {}, limits = {}, makesRoom = false) {
   const clock = new ManualClock();
   const asked: string[] = [];
@@ -38,7 +38,7 @@ function scene(images: SimulatedRuntimeOptions['images'] = {}, limits = {}, make
   return { clock, asked, puller, pull, cleared: () => cleared };
 }
 
-test('what several want at once is pulled once, and each is told its own waiting', async () => {
+test("shares one pull among concurrent callers, and reports each caller's own wait time", async () => {
   const { clock, asked, pull, puller } = scene({ big: { pullMs: 10_000, sizeBytes: 1_000 } });
   const first = pull('big');
   await clock.advance(4_000);
@@ -53,7 +53,7 @@ test('what several want at once is pulled once, and each is told its own waiting
   expect(asked).toEqual(['big', 'big']);
 });
 
-test('other credentials are another pull: nobody gets an image by the password of somebody else', async () => {
+test("does not share a pull between callers with different credentials", async () => {
   const { clock, asked, pull } = scene({ mine: { pullMs: 1_000, password: 'right' } });
   const results = await clock.until(
     Promise.allSettled([pull('mine', 'right'), pull('mine'), pull('mine', 'right')]),
@@ -62,7 +62,7 @@ test('other credentials are another pull: nobody gets an image by the password o
   expect(asked).toEqual(['mine', 'mine']);
 });
 
-test('so many pulls are under way; the others wait in order, and one too many is refused', async () => {
+test("limits concurrent pulls, queues the rest in order, and rejects a pull when the queue is full", async () => {
   const images = Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [name, { pullMs: 1_000 }]));
   const { clock, asked, pull } = scene(images, { pullsAtOnce: 2, pullsWaiting: 2 });
   const pulls = ['a', 'b', 'c', 'd'].map((name) => pull(name));
@@ -83,7 +83,7 @@ test('so many pulls are under way; the others wait in order, and one too many is
   ]);
 });
 
-test('a pull that fails gives its place to the next, and is not remembered', async () => {
+test("a failed pull frees its slot and is not cached", async () => {
   const { clock, asked, pull } = scene({ bad: { exists: false, pullMs: 1_000 } }, { pullsAtOnce: 1 });
   const bad = expect(pull('bad')).rejects.toMatchObject({ code: 'RUNTIME' });
   const good = pull('good');
@@ -93,7 +93,7 @@ test('a pull that fails gives its place to the next, and is not remembered', asy
   expect(asked).toEqual(['bad', 'good', 'bad']);
 });
 
-test('credentials are tried one after the other; when none will do, each refusal is told once', async () => {
+test("tries credentials in order, and reports identical failures once if none works", async () => {
   const { clock, asked, pull } = scene({ mine: { password: 'right' } });
   await clock.until(pull('mine', 'wrong', 'right', 'unused'));
   expect(asked).toHaveLength(2);
@@ -105,7 +105,7 @@ test('credentials are tried one after the other; when none will do, each refusal
 test.each([
   ['room was made', true, 2, 'fulfilled'],
   ['there is nothing to remove', false, 1, 'rejected'],
-])('a full disk: %s', async (_what, makesRoom, times, outcome) => {
+])("a pull on a full disk when %s", async (_what, makesRoom, times, outcome) => {
   let full = true;
   const pullError = () => {
     const kind = full ? ('diskFull' as const) : undefined;

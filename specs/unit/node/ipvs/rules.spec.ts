@@ -1,5 +1,5 @@
-// Which adapter leads Services, and how the one by ip_vs goes about it: which programs it runs, in which order, on a
-// machine that only answers them. What comes of it in a kernel is shown by specs/kernel.
+// The choice of proxy mode, and the commands that the IPVS adapter runs, in order, against a fake machine. specs/kernel
+// tests the result in a real kernel.
 import { IpvsPacketRules } from '../../../../actors/node/drivers/network/ipvs/real-rules.ts';
 import { type ProxyChoice, packetRules } from '../../../../actors/node/drivers/network/packet-rules.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
@@ -9,7 +9,7 @@ const OWN = '10.244.1.0/24';
 const targets = [{ ip: '10.244.1.2', port: 8080, isLocal: true }];
 const web = routesById([portRoute('web', { clusterIP: '10.96.0.20', targets })]);
 
-/** A machine with what its programs answer, by their command lines; what is not here is not there. */
+/** A fake machine with canned output by command line. Any other command fails. */
 class AnsweringMachine {
   readonly answers: Record<string, string> = {
     'cat /proc/net/ip_vs': '',
@@ -24,9 +24,9 @@ class AnsweringMachine {
     'ip -j link show type dummy': JSON.stringify([{ ifname: 'trou0123456abvs', ifindex: 7 }]),
     'ip link show dev trou0123456abvs': '7: trou0123456abvs: <BROADCAST>\n',
   };
-  /** What `ipvsadm -R` complains of; it ends with 0 all the same. */
+  /** The stderr of `ipvsadm -R`, which exits with 0 even on errors. */
   complaint = '';
-  /** Programs that were told something, with what they were told. */
+  /** Each program that received input, with the first line of that input. */
   readonly told: string[] = [];
 
   readonly run = async (program: string, args: readonly string[], input?: string) => {
@@ -48,7 +48,7 @@ beforeEach(() => {
   rules = new IpvsPacketRules({ bridge: BRIDGE, scheduler: 'lc', run: machine.run });
 });
 
-test('what is the node’s, pods, the filter, the address; what has not changed is not written', async () => {
+test("writes the owned set, IPVS, the filter and the address in that order, and skips unchanged rules", async () => {
   await rules.keep(OWN, web);
   expect(machine.told).toEqual([
     `nft: add table ip ${BRIDGE}-services`,
@@ -61,21 +61,21 @@ test('what is the node’s, pods, the filter, the address; what has not changed 
   expect(machine.told).toEqual([]);
 });
 
-test('a line that ipvsadm refuses is told, and the kernel is asked what there is', async () => {
+test("reports a line that ipvsadm rejects, and rereads the kernel's state on the next sync", async () => {
   machine.complaint = 'Service not defined\n';
   await expect(rules.keep(OWN, web)).rejects.toMatchObject({
     code: 'SETUP',
     message: 'ipvsadm rejected the Service rules: Service not defined',
   });
   machine.complaint = '';
-  // The first line was taken, the second was not.
+  // The first line was applied, and the second was not.
   machine.answers['ipvsadm -L -n'] = 'TCP  10.96.0.20:80 lc\n';
   machine.told.length = 0;
   await rules.keep(OWN, web);
   expect(machine.told[1]).toBe('ipvsadm: -a -t 10.96.0.20:80 -r 10.244.1.2:8080 -m -w 1');
 });
 
-test('flows over UDP that an earlier agent led to a Service which went since are forgotten', async () => {
+test("deletes the UDP conntrack entries of Services that were removed while the agent was down", async () => {
   const flow = (to: string, port: number) =>
     `udp 17 29 src=192.0.2.9 dst=${to} sport=47 dport=${port} src=10.244.1.9 dst=192.0.2.9 sport=53 dport=47 mark=0\n`;
   const owned = 'elements = { 10.96.0.7 . udp . 53, 192.0.2.1 . udp . 30053, 10.96.0.20 . tcp . 80 }';
@@ -94,7 +94,7 @@ test('flows over UDP that an earlier agent led to a Service which went since are
   ]);
 });
 
-test('what others change is noticed', async () => {
+test("detects external changes to IPVS, the nftables table or the addresses", async () => {
   const addresses = [
     { ifname: 'eth0', addr_info: [{ local: '192.0.2.1' }] },
     { ifname: 'trou0123456abvs', addr_info: [{ local: '10.96.0.20' }] },
@@ -117,7 +117,7 @@ test('what others change is noticed', async () => {
   }
 });
 
-test('node ports follow the addresses of the node, which is no harm done by others', async () => {
+test("adds node ports for a new node address without reporting the rules as damaged", async () => {
   const address = (...ips: string[]) =>
     JSON.stringify([{ ifname: 'eth0', addr_info: ips.map((local) => ({ local })) }]);
   await rules.keep(OWN, routesById([portRoute('web', { nodePort: 30_080, targets })]));
@@ -134,14 +134,14 @@ const another = [
   { ifname: 'trou0123456abvs', ifindex: 7 },
 ];
 
-test('ip_vs has one list, which is led by the first node of a machine', async () => {
+test("refuses a second node on the same machine, because the IPVS table is shared", async () => {
   machine.answers['ip -j link show type dummy'] = JSON.stringify(another);
   await expect(rules.keep(OWN, web)).rejects.toThrow(
     'another node on this machine proxies Services with ip_vs, whose table is shared. Fix: use --proxy-mode nftables',
   );
 });
 
-describe('the choice', () => {
+describe("proxy mode selection", () => {
   const choose = async (choice: ProxyChoice) => {
     const {
       rules: chosen,
@@ -156,7 +156,7 @@ describe('the choice', () => {
   };
 
   beforeEach(() => {
-    // It has led nothing yet.
+    // The IPVS device does not exist yet.
     delete machine.answers['ip link show dev trou0123456abvs'];
   });
 
@@ -165,7 +165,7 @@ describe('the choice', () => {
     [{ mode: 'nftables' }, 'RealPacketRules', 'nftables'],
     [{ scheduler: 'sh' }, 'IpvsPacketRules', 'ip_vs (sh)'],
     [{ mode: 'ipvs' }, 'IpvsPacketRules', 'ip_vs (rr)'],
-  ])('with ip_vs in the kernel, %j: %s', async (choice, ...expected) => {
+  ])("with ip_vs in the kernel, %j selects %s", async (choice, ...expected) => {
     expect(await choose(choice)).toEqual([...expected, true]);
   });
 
@@ -181,7 +181,7 @@ describe('the choice', () => {
       (answers) => Object.assign(answers, { 'ip -j link show type dummy': JSON.stringify(another) }),
     ],
   ])(
-    'nftables leads and says why when %s; ip_vs by name is refused with the cure',
+    "falls back to nftables when %s, and rejects an explicit ipvs mode with a fix",
     async (why, cure, lacking) => {
       lacking(machine.answers);
       expect(await choose({})).toEqual(['RealPacketRules', `nftables (${why})`, true]);
@@ -193,7 +193,7 @@ describe('the choice', () => {
     },
   );
 
-  test('where others have virtual services, ip_vs leads Services only when it is asked for', async () => {
+  test("uses IPVS only on request when another program has virtual services", async () => {
     machine.answers['ipvsadm -L -n'] = 'FWM  7 rr\n';
     const why = 'another program on this machine uses ip_vs';
     expect(await choose({})).toEqual(['RealPacketRules', `nftables (${why})`, true]);

@@ -1,5 +1,5 @@
-// What ip_vs is told of Services, and what nftables is told beside it: the very text, since most kernels that run this
-// spec have no ip_vs to ask.
+// The exact ipvsadm and nftables input that is generated for Services. It is compared as text because most kernels that
+// run this spec lack ip_vs.
 import { changeText, settled } from '../../../../actors/node/drivers/network/ipvs/change.ts';
 import { addressesFrom, addressText, deviceOf } from '../../../../actors/node/drivers/network/ipvs/device.ts';
 import { filterText, ownedFrom } from '../../../../actors/node/drivers/network/ipvs/filter.ts';
@@ -21,7 +21,7 @@ const wanted = (routes: readonly PortRoute[], scheduler: Scheduler = 'rr') =>
 const nobody: ReadonlySet<string> = new Set();
 
 describe('virtual services', () => {
-  test('a Service from nothing: each of its addresses, and its port at each address of the node', () => {
+  test("a new Service gets a virtual service for each of its IPs, and for its node port on each node address", () => {
     const route = web({ nodePort: 30_080, externalIPs: ['192.0.2.7'], affinitySeconds: 600 });
     expect(changeText(new Map(), wanted([route]))).toBe(`\
 -A -t 10.96.0.20:80 -s rr -p 600
@@ -39,7 +39,7 @@ describe('virtual services', () => {
 `);
   });
 
-  test('what is to stay on the node does; where no pod is, the filter keeps out who is outside', () => {
+  test("a Local policy keeps only local pods, and without any the external IP relies on the filter", () => {
     const both = { isInsideLocal: true, isOutsideLocal: true, externalIPs: ['192.0.2.7'] };
     const targetsOf = (route: PortRoute) =>
       [...wanted([route])].map(([key, { targets }]) => [key, ...targets.keys()]);
@@ -50,7 +50,7 @@ describe('virtual services', () => {
     expect(targetsOf(web({ ...both, targets: [far] }))).toEqual([['tcp 192.0.2.7:80', '10.244.2.2:8080']]);
   });
 
-  test('one endpoint among a thousand Services is one line', () => {
+  test("changing one endpoint among 1,000 Services writes one line", () => {
     const route = (index: number, targets = [near, far]) =>
       portRoute(`s${index}`, { clusterIP: `10.96.${Math.floor(index / 250)}.${1 + (index % 250)}`, targets });
     const thousand = Array.from({ length: 1_000 }, (_, index) => route(index));
@@ -61,7 +61,7 @@ describe('virtual services', () => {
     expect(changeText(before, after)).toBe('-a -t 10.96.0.8:80 -r 10.244.3.9:80 -m -w 1\n');
   });
 
-  test('a pod that goes gets nothing new, and goes when its connections have ended', () => {
+  test("drains a removed pod with weight 0, and deletes it when its connections have closed", () => {
     const before = wanted([web()]);
     const after = wanted([web({ targets: [near] })]);
     const leaving = settled(before, after, nobody);
@@ -70,13 +70,13 @@ describe('virtual services', () => {
     expect(changeText(leaving, settled(leaving, after, busy))).toBe('');
     const gone = settled(leaving, after, nobody);
     expect(changeText(leaving, gone)).toBe('-d -t 10.96.0.20:80 -r 10.244.2.2:8080\n');
-    // It comes back meanwhile.
+    // The pod is added again while it is draining.
     expect(changeText(leaving, settled(leaving, before, busy))).toBe(
       '-e -t 10.96.0.20:80 -r 10.244.2.2:8080 -m -w 1\n',
     );
   });
 
-  test('a Service that goes lets those connections end that stand', () => {
+  test("keeps a deleted Service until its established connections have closed", () => {
     const before = wanted([web()]);
     expect(changeText(before, settled(before, new Map(), nobody))).toBe('-D -t 10.96.0.20:80\n');
     const busy = new Set(['tcp 10.96.0.20:80 10.244.2.2:8080']);
@@ -89,7 +89,7 @@ describe('virtual services', () => {
     expect(changeText(leaving, settled(leaving, new Map(), nobody))).toBe('-D -t 10.96.0.20:80\n');
   });
 
-  test('over UDP a pod goes at once, after the new one has come', () => {
+  test("for UDP, deletes a removed pod immediately, after adding the new one", () => {
     const [before, after] = [near, far].map((one) => wanted([web({ protocol: 'udp', targets: [one] })]));
     expect(changeText(before!, settled(before!, after!, nobody))).toBe(`\
 -a -u 10.96.0.20:80 -r 10.244.2.2:8080 -m -w 1
@@ -97,14 +97,14 @@ describe('virtual services', () => {
 `);
   });
 
-  test('another scheduler, another time to stay: the virtual service is edited, its pods stay', () => {
+  test("edits the virtual service in place when the scheduler or affinity timeout changes", () => {
     const before = wanted([web()]);
     expect(changeText(before, wanted([web({ affinitySeconds: 60 })], 'sh'))).toBe(
       '-E -t 10.96.0.20:80 -s sh -b sh-fallback -p 60\n',
     );
   });
 
-  test('what ipvsadm lists is read back as it was written', () => {
+  test("parses ipvsadm's listing into the form that it writes", () => {
     const text = `\
 IP Virtual Server version 1.2.1 (size=4096)
 Prot LocalAddress:Port Scheduler Flags
@@ -131,7 +131,7 @@ FWM  7 rr
   });
 });
 
-describe('the filter beside it', () => {
+describe("nftables filter for IPVS", () => {
   const options = {
     bridge: 't',
     podNetwork: '10.244.0.0/16',
@@ -143,7 +143,7 @@ describe('the filter beside it', () => {
     const addresses = addressesOf(routesById(routes), virtuals, ['10.244.1.1', '192.0.2.1']);
     return filterText(options, { routes: routesById(routes), virtuals, addresses });
   };
-  /** What becomes of who asks there. */
+  /** Returns the verdict for each address and node port of the route. */
   const verdicts = (route: PortRoute) => text(route).match(/\S.* : goto \S+(?=,| })/g);
 
   test.each<[string, Partial<PortRoute>, string[]]>([
@@ -160,7 +160,7 @@ describe('the filter beside it', () => {
       { isRestricted: true, sourceRanges: ['198.51.100.0/24'] },
       ['inside', 'bear-own', 'lb/default/web/tcp/80', 'bear-own'],
     ],
-  ])('a Service with pods %s', (_where, more, chains) => {
+  ])("verdicts for a Service with pods %s", (_where, more, chains) => {
     const at = { externalIPs: ['192.0.2.7'], balancerIPs: ['192.0.2.8'], nodePort: 30_080 };
     const [inside, external, balanced, node] = chains;
     expect(verdicts(web({ ...at, ...more }))).toEqual([
@@ -171,7 +171,7 @@ describe('the filter beside it', () => {
     ]);
   });
 
-  test('an address of the node that a Service names as external stays the node’s', () => {
+  test("does not take over a node address that a Service lists as an external IP", () => {
     const written = text(web({ externalIPs: ['192.0.2.1', '192.0.2.7'] }));
     expect(/set addresses \{[^}]+\}/.exec(written)![0].match(/\d+(\.\d+){3}/g)).toEqual([
       '10.96.0.20',
@@ -179,7 +179,7 @@ describe('the filter beside it', () => {
     ]);
   });
 
-  test('an address whose Service is gone while connections to it still stand is nobody’s for all others', () => {
+  test("drops new connections to the address of a deleted Service that is still draining", () => {
     const none = routesById([]);
     const virtuals = wanted([web()]);
     const written = filterText(options, {
@@ -192,7 +192,7 @@ describe('the filter beside it', () => {
     expect(written).toContain('    ip daddr @leaving drop\n');
   });
 
-  test('who may come in by a load balancer', () => {
+  test("enforces a load balancer's source ranges", () => {
     const more = { balancerIPs: ['192.0.2.8'], isRestricted: true, sourceRanges: ['198.51.100.0/24'] };
     expect(text(web(more))).toContain(`\
   chain lb/default/web/tcp/80 {
@@ -202,7 +202,7 @@ describe('the filter beside it', () => {
 `);
   });
 
-  test('it tells the next agent which virtual services are this node’s', () => {
+  test("reads the node's own virtual services back from the nftables set after a restart", () => {
     const listing = `table ip t {
 	set virtual-services {
 		type ipv4_addr . inet_proto . inet_service
@@ -219,7 +219,7 @@ describe('the filter beside it', () => {
   });
 });
 
-test('the device bears the addresses of Services, all others are the node’s', () => {
+test("treats the dummy device's addresses as Service IPs, and other interfaces' as the node's", () => {
   const device = deviceOf('troupe0123456ab');
   expect(device).toBe('trou0123456abvs');
   const link = (ifname: string, ...ips: string[]) => ({ ifname, addr_info: ips.map((local) => ({ local })) });

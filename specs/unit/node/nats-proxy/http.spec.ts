@@ -1,4 +1,4 @@
-// Messages as HTTP requests and answers as messages, and which pods answer for a Service.
+// Converts NATS messages to HTTP requests and responses to replies, and selects the pods that serve a Service.
 import { answerHeaders, requestOf } from '../../../../actors/node/agent/network/nats-proxy/http.ts';
 import { servedOn } from '../../../../actors/node/agent/network/nats-proxy/served.ts';
 import { orThrow } from '../../../../schemas/or-throw.ts';
@@ -32,7 +32,7 @@ test.each<[string, Record<string, string>, Uint8Array, object]>([
     new Uint8Array(),
     { headers: { Accept: 'text/html' } },
   ],
-])('a request (%#)', (rest, headers, body, expected) => {
+])("converts a message to an HTTP request (%#)", (rest, headers, body, expected) => {
   expect(request(rest, headers, body)).toMatchObject(expected);
   expect(Object.keys(request(rest, headers, body).headers)).toEqual(
     Object.keys((expected as any).headers ?? {}),
@@ -46,11 +46,11 @@ test.each([
     'Troupe-Path: Invalid value: "a": must begin with \'/\' and contain no whitespace',
   ],
   [{ 'Troupe-Path': '/a HTTP/1.1' }, 'Troupe-Path: Invalid value'],
-])('%j is refused', (headers, message) => {
+])("rejects the headers %j", (headers, message) => {
   expect(() => request('', headers)).toThrow(message);
 });
 
-test('answers: a status from 400 on is an error of the micro service', () => {
+test("converts a status of 400 or above to a NATS micro error", () => {
   const headers = { 'content-type': 'text/plain', 'transfer-encoding': 'chunked', connection: 'close' };
   expect(answerHeaders({ status: 204, headers, body: data })).toEqual({
     'content-type': 'text/plain',
@@ -108,7 +108,7 @@ test.each([
   [undefined, []],
   ['nats', [8081]],
   ['grpc', []],
-])('with %s the pods of this node that are ready answer at %j', (annotation, ports) => {
+])("with the annotation %s, ready local pods serve on ports %j", (annotation, ports) => {
   expect(servedOn('n1', service(annotation), [slice]).map(({ pod, port }) => [pod, port])).toEqual(
     ports.map((port) => ['a', port]),
   );
@@ -126,7 +126,7 @@ test.each([
     service('http', { type: 'ExternalName', externalName: 'a.b' }),
     'Forbidden: may not be set for ExternalName services',
   ],
-])('an annotation that asks for what is not there is refused (%#)', (object, message) => {
+])("rejects an invalid troupe.dev/nats annotation (%#)", (object, message) => {
   expect(() => orThrow(validate(object, { strict: true }))).toThrow(message);
   expect(() => orThrow(validate(service('http:81'), { strict: true }))).not.toThrow();
 });

@@ -1,5 +1,5 @@
-// A Service as a NATS subject, with the agent's own view of Services in memory: who is a member, what is asked and
-// answered, what ends with a pod.
+// A Service exposed as a NATS subject, with an in-memory Service view: queue group membership, requests and replies,
+// and pod removal.
 
 import { ServiceSubjects } from '../../../../actors/node/agent/network/nats-proxy/subjects.ts';
 import { memoryRequests, type PodScript } from '../../../../actors/node/drivers/nats-proxy/memory.ts';
@@ -34,7 +34,7 @@ class View {
     this.listener = listener;
     return () => {};
   }
-  /** The pods that are ready, by node and name, and what else is said of them. */
+  /** Sets the ready pods, each as node, name and extra conditions. */
   ready(...pods: [string, string, object?][]) {
     const endpoints = pods.map(([nodeName, name, more]) => ({
       addresses: [name],
@@ -91,7 +91,7 @@ afterEach(() => {
   for (const one of started.splice(0)) one.stop();
 });
 
-test('a pod that is ready answers; one that is no more does not', async () => {
+test("only ready pods of an annotated Service receive requests", async () => {
   const view = node('n1');
   view.ready(['n1', 'a'], ['n2', 'b']);
   expect(await ask()).toEqual(['200', 'a:8080 GET / ']);
@@ -106,7 +106,7 @@ test('a pod that is ready answers; one that is no more does not', async () => {
 });
 
 test.each([{ serving: false }, { terminating: true }])(
-  'a pod that is called ready only since all are published is no member: %j',
+  "excludes a pod that is ready only through publishNotReadyAddresses: %j",
   async (conditions) => {
     const view = node('n1');
     view.ready(['n1', 'a', conditions]);
@@ -116,7 +116,7 @@ test.each([{ serving: false }, { terminating: true }])(
   },
 );
 
-test('all pods have their share, on whichever node they are', async () => {
+test("spreads requests over the pods of all nodes", async () => {
   const pods: [string, string][] = [
     ['n1', 'a'],
     ['n1', 'b'],
@@ -128,7 +128,7 @@ test('all pods have their share, on whichever node they are', async () => {
   expect(heard).toEqual(new Set(['a', 'b', 'c']));
 });
 
-test('nats micro sees each of them, with what it did', async () => {
+test("NATS micro discovery lists each pod with its endpoints", async () => {
   node('n1').ready(['n1', 'a'], ['n1', 'b']);
   const heard: any[] = [];
   asker.subscribe('spec.inbox', ({ data }) => heard.push(JSON.parse(new TextDecoder().decode(data))));
@@ -190,7 +190,7 @@ test.each<[string, () => void, string, RegExp]>([
     '500',
     /^oh$/,
   ],
-])('%s', async (_name, arrange, code, text) => {
+])("replies with an error status: %s", async (_name, arrange, code, text) => {
   node('n1').ready(['n1', 'a']);
   arrange();
   const [status, body] = await ask();
@@ -198,7 +198,7 @@ test.each<[string, () => void, string, RegExp]>([
   expect(body).toMatch(text);
 });
 
-test('a sender that waits less is told sooner; nonsense is refused; the bound on requests holds', async () => {
+test("honours Troupe-Timeout, rejects an invalid method, and limits concurrent requests", async () => {
   node('n1').ready(['n1', 'a']);
   script = () => ({ status: 200, headers: {}, body: bytes(''), takesMs: 60_000 });
   expect((await ask('', '', { 'Troupe-Timeout': '70' }))[1]).toMatch(/within 70 ms/);
@@ -212,7 +212,7 @@ test('a sender that waits less is told sooner; nonsense is refused; the bound on
   expect((await ask())[0]).toBe('204');
 });
 
-test('a pod that speaks NATS gets the message itself', async () => {
+test("forwards the message unchanged to a pod that speaks NATS", async () => {
   const view = node('n1');
   view.service_ = {
     ...SERVICE,
@@ -223,7 +223,7 @@ test('a pod that speaks NATS gets the message itself', async () => {
   expect((await ask('', '7'))[1]).toBe('a:8080 NATS web 7');
 });
 
-test('what is under way when a pod stops taking connections is answered', async () => {
+test("completes in-flight requests when a pod stops being ready", async () => {
   const view = node('n1');
   view.ready(['n1', 'a']);
   script = () => ({ status: 200, headers: {}, body: bytes('late'), takesMs: 500 });

@@ -1,4 +1,4 @@
-// What the kernel's tables say of connections that a pod has not taken yet.
+// Detects, from the kernel's socket and conntrack tables, connections that a pod has not accepted yet.
 import { hasUnheard, hasWaiting, refusedIn } from '../../../../actors/node/drivers/network/real-arrivals.ts';
 
 const HEAD =
@@ -12,11 +12,11 @@ test.each([
   ['one is half open', socket('0900F40A:9C40', '03', '00000000'), true],
   ['one has data that was not read', socket('0900F40A:9C40', '01', '00000010'), false],
   ['there is nothing to read', '', false],
-])('%s', (_, sockets, expected) => {
+])("pending connections in the socket table: %s", (_, sockets, expected) => {
   expect(hasWaiting(sockets)).toBe(expected);
 });
 
-test('how often there was no room stands among the counters of TCP', () => {
+test("reads ListenDrops from the TCP counters", () => {
   const counters = 'TcpExt: SyncookiesSent ListenDrops\nTcpExt: 1 7\nIpExt: InNoRoutes\nIpExt: 0\n';
   expect([refusedIn(counters), refusedIn('')]).toEqual([7, 0]);
 });
@@ -32,7 +32,7 @@ test.each([
   ['believes to have one', flow(300, 'ESTABLISHED', 40_001), true],
   ['has had one', flow(100, 'TIME_WAIT', 40_001), false],
   ['is not there', '', false],
-])('who %s', (_, flows, expected) => {
+])("pending connections in conntrack: a client that %s", (_, flows, expected) => {
   const sockets = socket('0900F40A:9C40', '01', '00000000');
   expect(hasUnheard({ flows, sockets, stillFrom: 110 })).toBe(expected);
 });

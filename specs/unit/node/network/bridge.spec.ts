@@ -1,10 +1,13 @@
-// A node's bridge, which the network plugin makes as well when a pod is quicker.
+// Creating a node's bridge, which races with the CNI plugin when a pod starts first.
 import { makeBridge } from '../../../../actors/node/drivers/network/bridge.ts';
 import type { Run } from '../../../../actors/node/drivers/network/real-routes.ts';
 
 const BRIDGE = { bridge: 'troupe0', podCIDR: '10.244.1.0/24' };
 
-/** `others`: somebody else makes it after it was looked for. */
+/**
+ * A fake machine on which `link add` fails with `refusal`. With `others`, the CNI plugin created the bridge after the
+ * check.
+ */
 function box(others: boolean, refusal: string) {
   const done: string[] = [];
   let isThere = false;
@@ -23,13 +26,13 @@ function box(others: boolean, refusal: string) {
   return { run, done };
 }
 
-test('one that the plugin has just made is taken as it is', async () => {
+test("uses a bridge that the CNI plugin created concurrently", async () => {
   const { run, done } = box(true, 'RTNETLINK answers: File exists');
   await makeBridge(BRIDGE, run);
   expect(done).toEqual(['address replace 10.244.1.1/24 dev troupe0', 'link set dev troupe0 up']);
 });
 
-test('one that cannot be made is told', async () => {
+test("reports an error if the bridge cannot be created", async () => {
   const { run } = box(false, 'RTNETLINK answers: Operation not permitted');
   await expect(makeBridge(BRIDGE, run)).rejects.toMatchObject({
     code: 'SETUP',

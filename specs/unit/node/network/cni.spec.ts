@@ -9,7 +9,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true }));
 
-test("a bridge's name fits an interface and differs from node to node", () => {
+test("a bridge name is a valid interface name and is unique per node", () => {
   const names = ['/var/lib/troupe/a', '/var/lib/troupe/b', '/var/lib/troupe/a/'].map(bridgeName);
   expect(names[0]).toMatch(/^troupe[0-9a-f]{9}$/);
   expect(names[1]).not.toBe(names[0]);
@@ -17,7 +17,7 @@ test("a bridge's name fits an interface and differs from node to node", () => {
 });
 
 test.each(['', 'much-too-long-name', 'Upper', 'a b', '1st', '../x'])(
-  '%j cannot name a bridge',
+  "rejects %j as a bridge name",
   async (bridge) => {
     await expect(writeCni({ directory, bridge, podCIDR: '10.1.2.0/24' })).rejects.toMatchObject({
       code: 'SETUP',
@@ -26,7 +26,7 @@ test.each(['', 'much-too-long-name', 'Upper', 'a b', '1st', '../x'])(
   },
 );
 
-describe('forwarding', () => {
+describe("IP forwarding", () => {
   const places = () => ({
     switchFile: path.join(directory, 'switch'),
     memory: path.join(directory, 'run', 'memory'),
@@ -34,7 +34,7 @@ describe('forwarding', () => {
   const value = () => readFile(places().switchFile, 'utf8');
 
   test.each(['0\n', '1\n'])(
-    'stands as it stood (%j) after the last node is gone, not after the first',
+    "restores the original value %j only after the last node is removed",
     async (before) => {
       await writeFile(places().switchFile, before);
       for (const user of ['a', 'b', 'a']) await takeForwarding(user, places());

@@ -26,7 +26,7 @@ function aNode(name: string, podCIDR: string | undefined, address: string, more:
 
 const n1 = aNode('n1', '10.244.0.0/24', '192.168.77.11');
 
-test('a neighbour is the gateway to its pods, what is behind a router is reached by VXLAN', () => {
+test("routes directly to a node on the same segment, and over VXLAN to one behind a router", () => {
   const nodes = [
     aNode('n3', '10.244.2.0/24', '192.168.78.13'),
     n1,
@@ -39,7 +39,7 @@ test('a neighbour is the gateway to its pods, what is behind a router is reached
   expect(routesWanted(nodes, { ...SELF, segments: [] }).map(({ how }) => how)).toEqual(['vxlan', 'vxlan']);
 });
 
-test('no route leads to itself, to a node at its own address, or to one that has no range or address yet', () => {
+test("creates no route to itself, to a node with the same address, or to one without a CIDR or address", () => {
   const nodes = [
     n1,
     aNode('twin', '10.244.1.0/24', '192.168.77.11'),
@@ -49,7 +49,7 @@ test('no route leads to itself, to a node at its own address, or to one that has
   expect(routesWanted(nodes, SELF)).toEqual([]);
 });
 
-test('nodes of other machines at our own address are known, those of this one are not taken for such', () => {
+test("detects other machines with this node's address, and ignores nodes on the same machine", () => {
   const booted = (name: string, bootID: string | undefined, address = SELF.address) => {
     const node = aNode(name, undefined, address);
     return { ...node, status: { ...node.status, nodeInfo: { bootID } } } as Node;
@@ -59,7 +59,7 @@ test('nodes of other machines at our own address are known, those of this one ar
   expect(doubles([booted('n1', undefined), ...others], SELF)).toEqual([]);
 });
 
-test('of two that claim one range the older counts, and nobody takes ours', () => {
+test("prefers the older of two nodes with the same CIDR, and ignores CIDRs that overlap its own", () => {
   const nodes = [
     aNode('thief', '10.244.0.0/24', '192.168.77.19', { creationTimestamp: '2020-01-01T00:00:00Z' }),
     aNode('half', '10.244.0.128/25', '192.168.77.20', { creationTimestamp: '2020-01-01T00:00:00Z' }),
@@ -82,11 +82,11 @@ test.each([
   ['10.244.1.0/24', '192.168.77'],
   ['10.244.1.0/24', '0x7f.0.0.1'],
   ['10.244.1.0/24', 'fe80::1'],
-])('a node whose range is %j and whose address is %j gets no route', (podCIDR, address) => {
+])("a node with the CIDR %j and the address %j gets no route", (podCIDR, address) => {
   expect(routesWanted([n1, aNode('odd', podCIDR, address)], SELF)).toEqual([]);
 });
 
-test('what a peer must know of a VXLAN device follows from addresses and names', () => {
+test("derives the VXLAN MAC, gateway, VNI and device name from addresses and names", () => {
   expect(vxlanMac('192.168.77.12')).toBe('0a:54:c0:a8:4d:0c');
   expect(vxlanGateway('10.244.2.0/24')).toBe('10.244.2.0');
   expect(vxlanIdentifier('dev')).toBe(vxlanIdentifier('dev'));

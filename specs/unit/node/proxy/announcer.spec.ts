@@ -1,4 +1,4 @@
-// Which addresses of load balancers a node answers for: those that the cluster gives it, while it is of the cluster.
+// A node announces the load balancer IPs that are assigned to it, for as long as it is connected to the cluster.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { HELD_SECONDS, MemoryHeldAddresses } from '../../../../actors/node/drivers/network/held-addresses.ts';
 import { LIVENESS } from '../../../../actors/node/liveness.ts';
@@ -28,7 +28,7 @@ async function scene() {
   return { ...all, addressesHeld, start };
 }
 
-test('it answers for its own, also when they move', async () => {
+test("announces only its assigned IPs, and follows reassignments", async () => {
   const { clock, host, addressesHeld, start } = await scene();
   const agent = await start();
   await clock.advance(backMs);
@@ -43,7 +43,7 @@ test('it answers for its own, also when they move', async () => {
   expect([addressesHeld.held, clock.armed]).toEqual([['192.0.2.8'], 0]);
 });
 
-test('what somebody takes off the machine is put back', async () => {
+test("restores an address that another program removed", async () => {
   const { clock, addressesHeld, start } = await scene();
   const agent = await start();
   await clock.advance(backMs);
@@ -54,13 +54,13 @@ test('what somebody takes off the machine is put back', async () => {
   expect(clock.armed).toBe(0);
 });
 
-test('what a dead agent held is gone before another node has it, and not when it is only started anew', () => {
+test("a crashed agent's addresses expire before failover, but outlast a restart", () => {
   const heldMs = HELD_SECONDS * 1_000;
   expect(heldMs).toBeLessThan(LIVENESS.silentMs - heartbeatMs);
   expect(heldMs).toBeGreaterThan(2 * packetsLookMs + backMs);
 });
 
-test('cut off for long it lets go, and takes up what is still its own when it is back', async () => {
+test("releases its addresses during a long partition, and restores those still assigned to it afterwards", async () => {
   const { clock, host, addressesHeld, start, cut, mend } = await scene();
   host.show(balancer('two', 'n1', '192.0.2.8'));
   const agent = await start();
@@ -82,7 +82,7 @@ test('cut off for long it lets go, and takes up what is still its own when it is
   await agent.stop({ leavePods: true });
 });
 
-test('an agent that starts anew leaves what is held until it knows what is given to whom now', async () => {
+test("a restarted agent keeps its addresses until it has synced the assignments", async () => {
   const { clock, host, addressesHeld, start } = await scene();
   const first = await start();
   await clock.advance(10_000);
@@ -97,7 +97,7 @@ test('an agent that starts anew leaves what is held until it knows what is given
   await second.stop({ leavePods: true });
 });
 
-describe('a machine that takes no address', () => {
+describe("when the machine cannot add an address", () => {
   async function troubled() {
     const all = await scene();
     const { clock, host, addressesHeld } = all;
@@ -116,7 +116,7 @@ describe('a machine that takes no address', () => {
     return { ...all, condition, keep, stop };
   }
 
-  test('says so after a few attempts, by an Event of the Service and a condition of the node, until it does', async () => {
+  test("records a Service Event and a node condition after a few attempts, and clears the condition on success", async () => {
     const { clock, host, notes, addressesHeld, condition, keep, stop } = await troubled();
     host.show(balancer('two', 'n1', '192.0.2.8'));
     await clock.advance(10);
@@ -135,7 +135,7 @@ describe('a machine that takes no address', () => {
     await stop();
   });
 
-  test('lets go at once of what another node has then, and heals without taking any', async () => {
+  test("releases reassigned addresses immediately, and recovers even with none assigned", async () => {
     const { clock, host, addressesHeld, condition, stop } = await troubled();
     host.show(balancer('two', 'n1', '192.0.2.8'));
     await clock.advance(60_000);

@@ -1,4 +1,5 @@
-// From a Service and its slices to the routes of its ports: who takes packets, who is left out, what is said of it.
+// Compiles a Service and its EndpointSlices into port routes: which endpoints get traffic, and which problems are
+// reported.
 import { routesOf } from '../../../../actors/node/agent/network/proxy/compile.ts';
 import { RouteTable } from '../../../../actors/node/agent/network/proxy/route-table.ts';
 import type { EndpointSlice } from '../../../../schemas/service/endpoint-slice.ts';
@@ -28,7 +29,7 @@ interface End {
   ready?: boolean;
   serving?: boolean;
   terminating?: boolean;
-  /** Who is to prefer it. */
+  /** Topology hints: the zone and the node that should prefer this endpoint. */
   zone?: string;
   forNode?: string;
 }
@@ -60,7 +61,7 @@ const ips = (spec: Spec, ends: End[], zone?: string) => {
   return { targets: route!.targets.map(({ ip }) => ip), local: route!.local.map(({ ip }) => ip) };
 };
 
-test('a port of a Service leads to the ready endpoints of all its slices, each once', () => {
+test("routes a Service port to the ready endpoints of all its slices, without duplicates", () => {
   const { routes, problems } = routesOf(
     service(),
     [slice([{ ip: '10.244.1.3', node: 'n2' }, { ip: '10.244.1.2' }]), slice([{ ip: '10.244.1.2' }])],
@@ -74,13 +75,13 @@ test('a port of a Service leads to the ready endpoints of all its slices, each o
         { ip: '10.244.1.2', port: 8080, isLocal: true },
         { ip: '10.244.1.3', port: 8080, isLocal: false },
       ],
-      // Of use with a policy only.
+      // Filled only for a Local traffic policy.
       local: [],
     }),
   ]);
 });
 
-test('ports are matched by name and protocol; slices may have differing numbers', () => {
+test("matches ports by name and protocol, with a different port number per slice", () => {
   const spec: Spec = {
     ports: [
       { name: 'a', port: 80 },
@@ -136,11 +137,11 @@ test.each<[string, End[], string[]]>([
   ],
   ['not ready and staying', [{ ip: '10.244.1.2', ready: false, serving: true }], []],
   ['at no address', [{ ip: 'rubbish' }, { ip: '10.244.1.2; flush ruleset' }, { ip: '::1' }], []],
-])('takes packets: %s', (_what, ends, targets) => {
+])("selects endpoints: %s", (_what, ends, targets) => {
   expect(ips({}, ends).targets).toEqual(targets);
 });
 
-test('what is to stay on the node has its own fallback to pods on their way out', () => {
+test("a Local policy falls back to terminating local pods independently of other nodes", () => {
   const ends: End[] = [
     { ip: '10.244.1.2', ready: false, serving: true, terminating: true },
     { ip: '10.244.2.2', node: 'n2' },
@@ -204,11 +205,11 @@ test.each<[string, End[], string | undefined, string[]]>([
     undefined,
     ['10.244.1.2', '10.244.2.2'],
   ],
-])('a node prefers %s', (_what, ends, zone, targets) => {
+])("with topology hints, a node prefers %s", (_what, ends, zone, targets) => {
   expect(ips({}, ends, zone).targets).toEqual(targets);
 });
 
-test('addresses from outside, ranges, affinity and node ports', () => {
+test("compiles external IPs, load balancer IPs, source ranges, affinity and node ports", () => {
   const spec: Spec = {
     type: 'LoadBalancer',
     externalIPs: ['198.51.100.7', 'fd00::7'],
@@ -253,7 +254,7 @@ test.each<[string, Spec, object?]>([
   });
 });
 
-test('SCTP is said not to be led', () => {
+test("reports an SCTP port as unsupported", () => {
   const spec: Spec = {
     ports: [
       { name: 'a', port: 80 },
@@ -265,10 +266,10 @@ test('SCTP is said not to be led', () => {
   expect(problems).toEqual(['spec.ports: port 81/SCTP is not routed to any pod: not supported']);
 });
 
-describe('the table of routes', () => {
+describe("route table", () => {
   const compiled = (name: string, spec: Spec = {}) => routesOf(service(spec, { name }), [], 'n1');
 
-  test('tells whether anything is different, and keeps what is the same', () => {
+  test("reports whether a Service's routes changed, and reuses unchanged routes", () => {
     const table = new RouteTable();
     expect(table.set('default/a', compiled('a'))).toBe(true);
     expect(table.set('default/b', compiled('b', { clusterIP: '10.96.0.21' }))).toBe(true);
@@ -283,7 +284,7 @@ describe('the table of routes', () => {
     expect([...table.services()]).toEqual(['default/a']);
   });
 
-  test('an address or node port that two claim is one’s, until that one is gone', () => {
+  test("gives a contested external IP or node port to one Service until that Service is deleted", () => {
     const table = new RouteTable();
     const shared: Spec = {
       type: 'NodePort',
@@ -304,7 +305,7 @@ describe('the table of routes', () => {
     expect(b()).toMatchObject({ externalIPs: ['198.51.100.7'], nodePort: 30_001 });
   });
 
-  test('an address that the cluster gave is its Service’s alone, whatever others name as external', () => {
+  test("another Service cannot use a cluster IP as an external or load balancer IP", () => {
     const table = new RouteTable();
     const ports = [{ port: 80 }, { port: 81 }];
     const evil: Spec = { clusterIP: '10.96.0.66', externalIPs: ['10.96.0.20', '198.51.100.7'], ports };
@@ -328,7 +329,7 @@ describe('the table of routes', () => {
     }
   });
 
-  test('a load balancer’s address is no other’s at its ports; where it has none it may be external', () => {
+  test("a load balancer IP takes precedence on its own ports, and can be an external IP on others", () => {
     const table = new RouteTable();
     const externalIPs = ['198.51.100.8'];
     const ports = [{ port: 80 }, { port: 81 }];

@@ -1,5 +1,5 @@
-// Before a pod of a Service is told to end, every node says that it leads nothing new to it: who is waited for, for how
-// long, and that nothing which is lost on the way breaks it.
+// Before a Service's pod gets SIGTERM, every node confirms that it routes no new connections to the pod. Covers which
+// nodes are awaited, the timeouts, and message loss.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { Drain } from '../../../../actors/node/agent/network/proxy/drain.ts';
 import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
@@ -24,7 +24,7 @@ const endpoint = (uid: string, conditions: object = { ready: true }) => ({
 });
 const ENDING = { ready: false, serving: true, terminating: true };
 
-/** Nodes, each with what it knows; the pod `u1` is of the first. */
+/** Creates nodes, each with its own view of Services. The pod `u1` runs on the first. */
 function scene(names: readonly string[], onMessage?: () => MessageFate) {
   const clock = new ManualClock();
   const random = seededRandom('drain');
@@ -52,7 +52,7 @@ function scene(names: readonly string[], onMessage?: () => MessageFate) {
       hears: () => services.slice(sliceOf('web', [endpoint('u1', ENDING)])),
     };
   });
-  /** How long it takes; undefined while it does. */
+  /** Starts draining a pod. `afterMs` is set to the duration once the drain completes. */
   const leave = (uid = 'u1', mostMs = Number.POSITIVE_INFINITY) => {
     const since = clock.monotonic();
     const told: { afterMs?: number } = {};
@@ -64,7 +64,7 @@ function scene(names: readonly string[], onMessage?: () => MessageFate) {
   return { clock, nodes, leave };
 }
 
-test('it is waited until all nodes have heard, and their packets follow', async () => {
+test("waits until every node has seen the terminating endpoint and updated its rules", async () => {
   const { clock, nodes, leave } = scene(['n1', 'n2', 'n3']);
   let write = () => {};
   nodes[2]!.options.settled = () =>
@@ -84,7 +84,7 @@ test('it is waited until all nodes have heard, and their packets follow', async 
   expect(clock.armed).toBe(0);
 });
 
-test('a pod that no Service has, and one that all have left, cost nothing', async () => {
+test("does not wait for a pod that is in no Service or that all nodes have already removed", async () => {
   const { clock, nodes, leave } = scene(['n1', 'n2']);
   const other = leave('u2');
   for (const { hears } of nodes) hears();
@@ -93,7 +93,7 @@ test('a pod that no Service has, and one that all have left, cost nothing', asyn
   expect([other.afterMs, left.afterMs]).toEqual([0, 0]);
 });
 
-test('a node that does not answer is waited for once, within the bound, then shortly until it has answered', async () => {
+test("waits the full timeout for an unresponsive node once, then a short one until it responds", async () => {
   const { clock, nodes, leave } = scene(['n1', 'n2']);
   nodes[0]!.hears();
   const first = leave();
@@ -113,7 +113,7 @@ test('a node that does not answer is waited for once, within the bound, then sho
   expect(clock.armed).toBe(0);
 });
 
-test('a node that was silent is waited for fully as soon as it asks or answers anything', async () => {
+test("waits the full timeout again as soon as an unresponsive node sends any drain message", async () => {
   const { clock, nodes, leave } = scene(['n1', 'n2', 'n3']);
   const [one, two, three] = nodes as [(typeof nodes)[number], (typeof nodes)[number], (typeof nodes)[number]];
   one.hears();
@@ -131,7 +131,7 @@ test('a node that was silent is waited for fully as soon as it asks or answers a
   expect(late.afterMs).toBe(drainSilentMs - 1 + 1_000);
 });
 
-test('a node that answers late is waited for although another one is silent', async () => {
+test("waits for a slow node even though another node is unresponsive", async () => {
   const { clock, nodes, leave } = scene(['n1', 'n2', 'n3']);
   nodes[0]!.hears();
   nodes[1]!.hears();
@@ -146,7 +146,7 @@ test('a node that answers late is waited for although another one is silent', as
   expect(told.afterMs).toBe(drainSilentMs + 10);
 });
 
-test('of many Services of a pod each is looked at once, when it changes', async () => {
+test("reads each of a pod's many Services only once, when it changes", async () => {
   const { clock, nodes, leave } = scene(['n1']);
   const [{ services, hears }] = nodes as [(typeof nodes)[number]];
   const other = { ...endpoint('u2'), addresses: ['10.244.2.2'], nodeName: 'n2' };
@@ -163,7 +163,7 @@ test('of many Services of a pod each is looked at once, when it changes', async 
   expect([told.afterMs, services.looked]).toEqual([names.length - 1, names.length]);
 });
 
-test('endpoints that nobody takes away hold a pod up, and make nobody silent', async () => {
+test("times out if the endpoint is never removed, without marking any node as unresponsive", async () => {
   const { clock, nodes, leave } = scene(['n1', 'n2']);
   const first = leave();
   await clock.advance(60_000);
@@ -181,7 +181,7 @@ test.each<[string, object, object, number]>([
   ['calls all its pods ready', { publishNotReadyAddresses: true }, { ...ENDING, ready: true }, 0],
   ['has nothing unusual', {}, ENDING, 0],
 ])(
-  'a node’s only pod ends, others stay elsewhere, and the Service %s',
+  "drains a node's only pod, with others elsewhere, when the Service %s",
   async (_what, policy, ending, afterMs) => {
     const { clock, nodes, leave } = scene(['n1', 'n2']);
     const other = { ...endpoint('u2'), addresses: ['10.244.2.2'], nodeName: 'n2' };
@@ -195,7 +195,7 @@ test.each<[string, object, object, number]>([
   },
 );
 
-test('packets that are to stay on the node leave a pod as soon as another one is ready there', async () => {
+test("with a Local policy, finishes draining as soon as another local pod is ready", async () => {
   const { clock, nodes, leave } = scene(['n1']);
   const { services } = nodes[0]!;
   const other = { ...endpoint('u2'), addresses: ['10.244.2.2'], nodeName: 'n2' };
@@ -211,7 +211,7 @@ test('packets that are to stay on the node leave a pod as soon as another one is
   expect(told.afterMs).toBe(1_000);
 });
 
-test('the last pod of a Service that keeps packets on the node is not held up', async () => {
+test("does not delay the last pod of a Service with a Local policy", async () => {
   const { clock, nodes, leave } = scene(['n1']);
   const { services } = nodes[0]!;
   services.service('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }], internalTrafficPolicy: 'Local' });
@@ -221,7 +221,7 @@ test('the last pod of a Service that keeps packets on the node is not held up', 
   expect(told.afterMs).toBe(0);
 });
 
-test('questions and answers may be lost, doubled and late', async () => {
+test("tolerates lost, duplicated and delayed requests and replies", async () => {
   const random = seededRandom('fate');
   const fate = (): MessageFate => {
     const draw = random.below(3);
@@ -239,7 +239,7 @@ test.each([
   ['leads packets', true],
   ['has somebody else’s network', false],
 ])(
-  'an agent that %s tells containers to end when packets have left them; by force at once',
+  "an agent that %s stops containers after the drain, or immediately if forced",
   async (_, isLeading) => {
     const all = stage();
     const { clock, host, runtime } = all;

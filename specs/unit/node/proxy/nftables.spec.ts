@@ -1,4 +1,5 @@
-// What nftables is told: one change among a thousand Services names that change alone; flows that nobody leads any more.
+// The generated nftables input: a change to one of 1,000 Services touches only that Service. Also covers stale UDP
+// flows.
 import { changeText } from '../../../../actors/node/drivers/network/nftables/change.ts';
 import { contentOf, emptyContent } from '../../../../actors/node/drivers/network/nftables/content.ts';
 import {
@@ -23,11 +24,11 @@ function route(index: number, more: Partial<PortRoute> = {}): PortRoute {
   return portRoute(`s${index}`, { clusterIP, targets, ...more });
 }
 
-// The kernel takes it away a moment before the rule.
+// The kernel removes a rule's map slightly before the rule itself.
 test.each([
   ['dnat ip to 10.244.2.71:80', {}],
   ['goto ep/default/s7/tcp/80/10.244.2.71/80', { affinitySeconds: 60 }],
-])('a packet that finds the map of its rule empty is led all the same: %s', (end, more) => {
+])("routes a packet with a fallback rule when the map is empty: %s", (end, more) => {
   const lines = changeText('t', emptyContent(), contentOf(routesById([route(7, more)]), PLACE)).split('\n');
   const leading = lines.filter((line) => line.startsWith('add rule ip t svc/'));
   expect(leading.at(-2)).toMatch(/ v?map \{ /);
@@ -45,18 +46,18 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
       .filter(Boolean);
   };
 
-  test('nothing, when nothing has changed', () => {
+  test("writes nothing if nothing changed", () => {
     expect(change(7, { ...thousand[7]! })).toEqual([]);
   });
 
-  test('an endpoint goes: its chain alone', () => {
+  test("removing an endpoint rewrites only the Service's chain", () => {
     const lines = change(7, { ...thousand[7]!, targets: thousand[7]!.targets.slice(1) });
     expect(lines).toHaveLength(4);
     for (const line of lines) expect(line).toMatch(/^(flush chain|add rule) ip t svc\/default\/s7\/tcp\/80/);
     expect(lines.at(-2)).toContain('numgen random mod 9 map { 0 : 10.244.2.72 . 80, ');
   });
 
-  test('the last endpoint goes: its chain, and the verdict of its address', () => {
+  test("removing the last endpoint deletes the chain and rejects the address", () => {
     expect(change(7, { ...thousand[7]!, targets: [] })).toEqual([
       'delete element ip t service-ips { 10.96.0.8 . tcp . 80 }',
       'add element ip t refused-ips { 10.96.0.8 . tcp . 80 : goto refuse }',
@@ -65,7 +66,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
     ]);
   });
 
-  test('a Service goes: all that is its own', () => {
+  test("deleting a Service removes only its own elements and chain", () => {
     expect(change(7, undefined)).toEqual([
       'delete element ip t service-ips { 10.96.0.8 . tcp . 80 }',
       'delete element ip t cluster-ips { 10.96.0.8 }',
@@ -74,7 +75,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
     ]);
   });
 
-  test('a client’s time changes: sets cannot, so there are others', () => {
+  test("changing the affinity timeout replaces the sets, which cannot be modified", () => {
     const targets = [{ ip: '10.244.1.9', port: 80, isLocal: true }];
     const stay = (affinitySeconds: number) =>
       contentOf(routesById([route(1, { targets, affinitySeconds })]), PLACE);
@@ -85,20 +86,20 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
     expect(lines.at(-2)).toBe('delete set ip t stay/default/s1/tcp/80/10.244.1.9/80/10');
   });
 
-  test('much at once is written in parts of bounded length', () => {
+  test("splits a large change into statements of bounded length", () => {
     const lines = changeText('t', emptyContent(), before).split('\n');
     const elements = lines.filter((line) => line.startsWith('add element ip t service-ips'));
     expect(elements).toHaveLength(4);
   });
 });
 
-test('the hairpin is there for pods of the node, also for those of whom only the address is known', () => {
+test("adds hairpin entries for pods in the node's CIDR, even if they are not marked local", () => {
   const targets = ['10.244.1.9', '10.244.3.9'].map((ip) => ({ ip, port: 80, isLocal: false }));
   const { elements } = contentOf(routesById([route(1, { targets })]), PLACE);
   expect([...elements.hairpin.keys()]).toEqual(['10.244.1.9 . 10.244.1.9']);
 });
 
-describe('flows over UDP', () => {
+describe("stale UDP flows", () => {
   const flow = (to: string, port: number, by: string, at: number, from = '192.0.2.9') =>
     `udp      17 29 src=${from} dst=${to} sport=4711 dport=${port} [UNREPLIED] src=${by} dst=10.244.1.4 sport=${at} dport=4711 mark=0 use=1`;
   const replied = (line: string) => line.replace('[UNREPLIED] ', '');
@@ -131,7 +132,7 @@ describe('flows over UDP', () => {
     ],
     ['of somebody else', flow('10.96.0.3', 80, '10.244.1.9', 53), []],
     ['rubbish', 'conntrack v1.4.7 (conntrack-tools): 1 flow entries have been shown.', []],
-  ])('one %s', (_what, line, expected) => {
+  ])("checks a flow %s", (_what, line, expected) => {
     expect(answerers(line, [], [udp, route(2)])).toEqual(expected);
   });
 
@@ -140,7 +141,7 @@ describe('flows over UDP', () => {
     ['to its node port', flow('192.0.2.1', 30_053, '10.244.1.2', 53), ['10.244.1.2']],
     ['of a program at that port', replied(flow('192.0.2.1', 30_053, '192.0.2.1', 30_053)), []],
     ['to another that has not changed', flow('10.96.0.4', 80, '10.244.1.9', 53), []],
-  ])('one %s, of a Service that is gone', (_what, line, expected) => {
+  ])("checks a flow %s after the Service is deleted", (_what, line, expected) => {
     const other = route(3, { protocol: 'udp' });
     expect(answerers(line, [udp, other], [other])).toEqual(expected);
   });
@@ -150,7 +151,7 @@ describe('flows over UDP', () => {
     ['of a pod', '10.244.1.4', []],
     ['of the node', '192.0.2.1', []],
   ])(
-    'one %s to a pod elsewhere, by a node port that leads others to pods of the node',
+    "checks a flow %s to a remote pod through a node port with a Local policy",
     (_what, from, expected) => {
       const all = [...targets, { ip: '10.244.3.2', port: 53, isLocal: false }];
       const staying = { ...udp, targets: all, isOutsideLocal: true };
@@ -159,7 +160,7 @@ describe('flows over UDP', () => {
     },
   );
 
-  test('are looked for when a route over UDP has changed or is gone', () => {
+  test("scans flows only when a UDP route has changed or been removed", () => {
     const before = placesOf(routesById([udp, route(2)]));
     const may = (...now: PortRoute[]) => mayLeaveFlows(before, placesOf(routesById(now)));
     expect(mayLeaveFlows(new Map(), before)).toBe(true);
@@ -169,7 +170,7 @@ describe('flows over UDP', () => {
   });
 });
 
-test('in memory, too, a client stays only for its time since it came last', async () => {
+test("the in-memory rules expire session affinity after the timeout since the last packet", async () => {
   const clock = new ManualClock();
   const addresses = ['192.0.2.1'];
   const rules = new MemoryPacketRules({

@@ -1,4 +1,5 @@
-// The packets of Services follow what a node knows of them: what is written, when, and what is said when it cannot be.
+// The Service proxy syncs packet rules with the node's view of Services: what it writes, when, and how it reports
+// failures.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { ServiceProxy } from '../../../../actors/node/agent/network/proxy/proxy.ts';
 import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
@@ -53,7 +54,7 @@ function scene() {
   return { clock, services, rules, keep, said, troubles, proxy, stop };
 }
 
-test('what changes in one moment is written together, and what changes nothing is not written', async () => {
+test("batches simultaneous changes into one write, and skips changes that affect no rule", async () => {
   const { clock, services, rules, keep, proxy, stop } = scene();
   services.service('web', WEB);
   services.slice(sliceOf('web', ['10.244.1.2'], { ports: PORTS }));
@@ -82,7 +83,7 @@ test('what changes in one moment is written together, and what changes nothing i
   expect(clock.armed).toBe(0);
 });
 
-test('who asks while something is being written hears of it when that and what came since is written', async () => {
+test("`settled` waits for the write in flight and for changes made since", async () => {
   const { clock, services, rules, keep, proxy, stop } = scene();
   services.service('web', WEB);
   let end = () => {};
@@ -106,7 +107,7 @@ test('who asks while something is being written hears of it when that and what c
   stop();
 });
 
-test('a node that is moved to another zone leads packets to the pods that are near there', async () => {
+test("routes to the new zone's pods when the node's zone changes", async () => {
   const { clock, services, rules, keep, proxy, stop } = scene();
   services.service('web', WEB);
   const inZone = (ip: string, name: string) => ({ addresses: [ip], hints: { forZones: [{ name }] } });
@@ -125,7 +126,7 @@ test('a node that is moved to another zone leads packets to the pods that are ne
   stop();
 });
 
-test('before it is known which Services there are, what an earlier agent left stays', async () => {
+test("leaves a previous agent's rules in place until the Services are synced", async () => {
   const { clock, services, keep, proxy, stop } = scene();
   let tell = () => {};
   services.view.known = () =>
@@ -141,7 +142,7 @@ test('before it is known which Services there are, what an earlier agent left st
   stop();
 });
 
-test('rules that are refused are written again, ever more seldom, and it is said once', async () => {
+test("retries rejected rules with back-off, and records one Event", async () => {
   const { clock, services, rules, keep, said, troubles, proxy, stop } = scene();
   services.service('web', WEB);
   keep.mockRejectedValue(new Error('no nftables here'));
@@ -163,7 +164,7 @@ test('rules that are refused are written again, ever more seldom, and it is said
   stop();
 });
 
-test('rules that others have taken away are put back within a bounded time', async () => {
+test("restores rules that another program removed within one check interval", async () => {
   const { clock, services, rules, said, proxy, stop } = scene();
   services.service('web', WEB);
   proxy.open(OWN);
@@ -178,7 +179,7 @@ test('rules that others have taken away are put back within a bounded time', asy
   stop();
 });
 
-test('a port that no packet is led to is told to the user of the Service, once', async () => {
+test("records one Event on a Service with an unsupported port", async () => {
   const { clock, services, said, proxy, stop } = scene();
   const ports = [{ port: 9, protocol: 'SCTP' }];
   services.service('web', { ...WEB, ports });
@@ -192,7 +193,7 @@ test('a port that no packet is led to is told to the user of the Service, once',
   stop();
 });
 
-test('an agent leads packets by what it remembers while the cluster is away, and shows its trouble', async () => {
+test("an agent routes from its cached Services during a partition, and reports rule failures as a condition", async () => {
   const all = stage();
   const { clock, host } = all;
   const rules = newRules(clock);
@@ -225,7 +226,7 @@ test('an agent leads packets by what it remembers while the cluster is away, and
   expect(clock.armed).toBe(0);
 });
 
-test('an agent that starts while the cluster is away still prefers the pods of its zone', async () => {
+test("an agent that starts during a partition still prefers pods in its zone", async () => {
   const all = stage();
   const { clock, host } = all;
   const rules = newRules(clock);
@@ -238,7 +239,7 @@ test('an agent that starts while the cluster is away still prefers the pods of i
   const metadata = { name: 'web', namespace: 'default' };
   host.show({ apiVersion: 'v1', kind: 'Service', metadata, spec: WEB } as KubeObject);
   host.show(sliceOf('web', [inZone('10.244.1.2', 'east'), inZone('10.244.2.2', 'west')], { ports: PORTS }));
-  /** One agent after the other, each on the disk of the one before it. */
+  /** Runs one agent on the previous agent's files. */
   const startAndStop = async (expected: readonly string[]) => {
     const agent = await all.start({ packets: rules, routes: new MemoryPodRoutes() });
     await clock.advance(10_000);
@@ -256,7 +257,7 @@ test('an agent that starts while the cluster is away still prefers the pods of i
   await startAndStop(['10.244.1.2', '10.244.2.2']);
 });
 
-test('an agent that is stopped while its network is made leaves nothing that goes on', async () => {
+test("an agent that is stopped during network setup leaves no timers running", async () => {
   const all = stage();
   let isMade = () => {};
   const making = new Promise<void>((resolve) => {

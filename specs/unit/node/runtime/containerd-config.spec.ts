@@ -4,7 +4,7 @@ import {
   mirrorConfig,
 } from '../../../../actors/node/drivers/runtime/containerd-config.ts';
 
-test('everything lies in its own directory, and the first OCI runtime is the default', () => {
+test("keeps all state in its own directory, and makes the first OCI runtime the default", () => {
   const text = containerdConfig(containerdPaths('/n'), {
     cniConfDir: '/n/cni',
     cniBinDir: '/usr/lib/cni',
@@ -31,7 +31,7 @@ test('everything lies in its own directory, and the first OCI runtime is the def
   }
 });
 
-test('a path cannot break out of its quotes', () => {
+test("escapes quotes and newlines in paths", () => {
   const evil = '/n"\n[plugins]\\';
   const text = containerdConfig(containerdPaths(evil), {
     cniConfDir: evil,
@@ -43,7 +43,7 @@ test('a path cannot break out of its quotes', () => {
   expect(text).toContain('conf_dir = "/n\\"\\n[plugins]\\\\"');
 });
 
-test('a mirror is also the server, so that the real registry is never asked', () => {
+test("sets a mirror as the server too, so that the upstream registry is never contacted", () => {
   expect(mirrorConfig('http://127.0.0.1:5000')).toBe(
     'server = "http://127.0.0.1:5000"\n[host."http://127.0.0.1:5000"]\n  capabilities = ["pull", "resolve"]\n',
   );

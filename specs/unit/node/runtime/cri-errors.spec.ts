@@ -29,7 +29,7 @@ test.each([
   expect(runtimeErrorKind(error)).toBe(kind);
 });
 
-test('a reserved name tells its owner', () => {
+test("a name conflict includes the ID that holds the name", () => {
   const details = 'failed to reserve sandbox name "a_b_c_0": name "a_b_c_0" is reserved for "4f0a"';
   expect(runtimeError('RunPodSandbox', { code: 2, details }).details).toEqual({
     grpcCode: 2,
@@ -39,11 +39,11 @@ test('a reserved name tells its owner', () => {
   });
 });
 
-test('what is no error of a runtime has no kind', () => {
+test("an error that is not from the runtime has no kind", () => {
   expect(runtimeErrorKind(new Error('x'))).toBeUndefined();
 });
 
-test('no secret leaves through a message', () => {
+test("redacts secrets from error messages", () => {
   const details =
     'rpc error: code = Unknown desc = GET "https://joe:pw1@reg.example/token?scope=a&sig=s1gn": ' +
     'Authorization: Bearer abcdefghijkl refused hunter2';
@@ -51,6 +51,6 @@ test('no secret leaves through a message', () => {
   expect(message).toBe('GET "https://reg.example/token": Authorization: Bearer [hidden] refused [hidden]');
 });
 
-test('a message of any length is bounded', () => {
+test("truncates long error messages", () => {
   expect(runtimeError('PullImage', { code: 2, details: 'x'.repeat(100_000) }).message).toHaveLength(2_049);
 });

@@ -1,4 +1,4 @@
-// The event stream against small gRPC servers that answer as containerd, as another CRI runtime, or as neither.
+// The runtime event stream, against small gRPC servers that act as containerd, as another CRI runtime, or as neither.
 import { mkdtemp, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { loadPackageDefinition, Server, ServerCredentials } from '@grpc/grpc-js';
@@ -52,7 +52,7 @@ function bytes(message: string, value: object): Buffer {
   return type.serialize(value);
 }
 
-/** Takes `count` events, then leaves. */
+/** Reads `count` events, then closes the stream. */
 async function take(count: number, between?: (event: RuntimeEvent) => unknown): Promise<RuntimeEvent[]> {
   const runtime = connectCri({ socket, clock: systemClock() });
   const taken: RuntimeEvent[] = [];
@@ -68,7 +68,7 @@ async function take(count: number, between?: (event: RuntimeEvent) => unknown): 
   return taken;
 }
 
-/** As containerd: tells subscribers what is published, once they are subscribed. */
+/** Like containerd, delivers published events only to established subscribers. */
 function containerdEvents(after: readonly object[]) {
   const subscribers = new Set<any>();
   const requests: any[] = [];
@@ -77,7 +77,7 @@ function containerdEvents(after: readonly object[]) {
     calls: {
       subscribe(call: any) {
         requests.push({ ...call.request, namespace: call.metadata.get('containerd-namespace') });
-        // Subscribing takes its time: what is published before is lost.
+        // Subscribing is asynchronous, and events published before it completes are lost.
         setImmediate(() => subscribers.add(call));
       },
       publish(call: any, callback: any) {
@@ -92,7 +92,7 @@ function containerdEvents(after: readonly object[]) {
   };
 }
 
-test("containerd's events come after a resync that proves the subscription", async () => {
+test("emits containerd's events after a resync that confirms the subscription", async () => {
   const timestamp = { seconds: 1_000, nanos: 5_000_000 };
   const envelope = (topic: string, value: Buffer) => ({ topic, timestamp, event: { typeUrl: 'x', value } });
   const fake = containerdEvents([
@@ -114,7 +114,7 @@ test("containerd's events come after a resync that proves the subscription", asy
   expect(fake.requests[0].namespace).toEqual(['k8s.io']);
 });
 
-test('a runtime that dies and comes back: one more resync', async () => {
+test("emits another resync after the runtime restarts", async () => {
   const start = () =>
     serve({
       events: containerdEvents([
@@ -133,7 +133,7 @@ test('a runtime that dies and comes back: one more resync', async () => {
   expect(taken.map(({ type }) => type)).toEqual(['resync', 'oom', 'resync', 'oom']);
 });
 
-test("another runtime's events come from CRI", async () => {
+test("uses CRI's GetContainerEvents for other runtimes", async () => {
   await serve({
     runtime: {
       getContainerEvents(call: any) {
@@ -156,17 +156,17 @@ test("another runtime's events come from CRI", async () => {
   ]);
 });
 
-test('a listener may leave at the first resync', async () => {
+test("a consumer can stop at the first resync", async () => {
   await serve({ runtime: { getContainerEvents() {} } });
   expect(await take(1)).toEqual([{ type: 'resync' }]);
 });
 
-test('a runtime without events still tells to list again and again', async () => {
+test("emits periodic resyncs for a runtime without events", async () => {
   await serve({ runtime: {} });
   expect(await take(2)).toEqual([{ type: 'resync' }, { type: 'resync' }]);
 });
 
-test('nobody there: the stream waits, and ends with its signal', async () => {
+test("waits while the runtime is unreachable, and ends when its signal aborts", async () => {
   const runtime = connectCri({ socket, clock: systemClock() });
   const signal = AbortSignal.timeout(300);
   const taken: RuntimeEvent[] = [];

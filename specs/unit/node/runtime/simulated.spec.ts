@@ -1,4 +1,4 @@
-// What only the simulated runtime has: scripts, faults, seeds and a clock that is moved by hand.
+// Features that only the simulated runtime has: scripted containers, faults, seeds and a manual clock.
 
 import {
   SimulatedRuntime,
@@ -61,11 +61,11 @@ test.each([
   ['a@sha256:1', undefined],
   ['a b', undefined],
   ['a//b', undefined],
-])('%s is read as %s', (name, reference) => {
+])("normalizes the image name %s to %s", (name, reference) => {
   expect(imageReference(name)).toBe(reference);
 });
 
-test('addresses go round, and end', () => {
+test("allocates pod IPs round-robin until the range is exhausted", () => {
   const addresses = new PodAddresses('192.168.7.8/29');
   const all = [1, 2, 3, 4, 5].map(() => addresses.take());
   expect(all).toEqual(['192.168.7.10', '192.168.7.11', '192.168.7.12', '192.168.7.13', '192.168.7.14']);
@@ -80,7 +80,7 @@ test('addresses go round, and end', () => {
   ]);
 });
 
-test('a full range refuses the next sandbox', async () => {
+test("refuses a sandbox when the pod CIDR is exhausted", async () => {
   const { runtime } = simulated({ podCIDR: '10.1.0.0/30' });
   await runtime.runPodSandbox(pod('a'));
   await expect(runtime.runPodSandbox(pod('b'))).rejects.toMatchObject({
@@ -89,7 +89,7 @@ test('a full range refuses the next sandbox', async () => {
   });
 });
 
-test('images: pulling takes its time and fails as told', async () => {
+test("image pulls take the configured time and fail as configured", async () => {
   const { runtime, clock } = simulated({
     images: {
       slow: { pullMs: 5_000, sizeBytes: 7 },
@@ -110,7 +110,7 @@ test('images: pulling takes its time and fails as told', async () => {
   expect((await runtime.listImages()).map(({ tags }) => tags[0])).toEqual(['docker.io/library/gone:latest']);
 });
 
-test('scripts: log, exit, grace, at the times of the clock', async () => {
+test("scripted containers log, exit and handle SIGTERM at the configured times", async () => {
   const lines: [string, string][] = [];
   const { runtime, clock } = simulated({
     writeLog: (path, line) => lines.push([path, line]),
@@ -146,7 +146,7 @@ test('scripts: log, exit, grace, at the times of the clock', async () => {
   expect(clock.armed).toBe(0);
 });
 
-test('faults: an error, a delay, an answer that is lost', async () => {
+test("injects errors, delays and lost responses", async () => {
   const calls: string[] = [];
   let fault: ReturnType<NonNullable<SimulatedRuntimeOptions['fault']>>;
   const { runtime, clock } = simulated({
@@ -168,7 +168,7 @@ test('faults: an error, a delay, an answer that is lost', async () => {
   expect(calls).toEqual(['runPodSandbox default/a', 'runPodSandbox default/a', 'listPodSandbox ']);
 });
 
-test('killed while a call waits: the caller hears unavailable and nothing was done', async () => {
+test("a call in flight when the runtime is killed fails as unavailable and has no effect", async () => {
   const { runtime, clock } = simulated({ latencyMs: { runPodSandbox: 100 } });
   const waiting = runtime.runPodSandbox(pod('a')).catch((error: unknown) => error);
   runtime.kill();
@@ -178,7 +178,7 @@ test('killed while a call waits: the caller hears unavailable and nothing was do
   expect(await runtime.listPodSandbox()).toEqual([]);
 });
 
-test('events while it is away are lost, and resync says so', async () => {
+test("loses events while it is down, and emits a resync afterwards", async () => {
   const { runtime, clock } = simulated({ images: { job: { run: { exitAfterMs: 1_000 } } } });
   const events = await collect(runtime, async () => {
     const { id } = await run(runtime, 'a', 'job');
@@ -192,7 +192,7 @@ test('events while it is away are lost, and resync says so', async () => {
   expect(events.map(({ type }) => type)).toEqual(['resync', 'started', 'started', 'resync']);
 });
 
-test('a power cut: sandboxes are not ready, containers were lost, addresses are free', async () => {
+test("a power loss stops sandboxes and containers, and frees their IPs", async () => {
   const { runtime } = simulated({ podCIDR: '10.1.0.0/30' });
   const { sandbox, id } = await run(runtime, 'a');
   runtime.losePower();
@@ -205,7 +205,7 @@ test('a power cut: sandboxes are not ready, containers were lost, addresses are 
   await runtime.runPodSandbox(pod('b'));
 });
 
-test('the same seed makes the same ids; closing ends listeners and keeps what runs', async () => {
+test("the same seed gives the same IDs, and closing ends event streams but keeps containers", async () => {
   const [one, two] = [simulated(), simulated()];
   expect(await run(one.runtime, 'a')).toEqual(await run(two.runtime, 'a'));
   const listening = collect(one.runtime, () => one.clock.advance(0));
@@ -214,7 +214,7 @@ test('the same seed makes the same ids; closing ends listeners and keeps what ru
   expect(await one.runtime.listContainers()).toHaveLength(1);
 });
 
-test('5,000 pods start and go, with an event for each step', async () => {
+test("starts and removes 5,000 pods with an event for each step", async () => {
   const count = 5_000;
   const { runtime, clock } = simulated();
   const sandboxes: string[] = [];

@@ -1,4 +1,5 @@
-// What a node knows of Services: told by a real host, over cuts, and kept for an agent that starts alone.
+// A node's Service informer against a real host: updates, outages, and the cache for an agent that starts without a
+// host.
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { FollowedServices } from '../../../../actors/node/agent/network/services/follow.ts';
@@ -42,7 +43,7 @@ function follower(disk = files(), name = 'n1') {
 const addresses = ({ followed }: ReturnType<typeof follower>, key: string) =>
   followed.slices(key).flatMap(({ endpoints }) => endpoints.flatMap((one) => one.addresses));
 
-/** But for the Service that every cluster has. */
+/** The Service keys, without the `kubernetes` Service. */
 const keysOf = ({ followed }: ReturnType<typeof follower>) =>
   [...followed.keys()].filter((key) => key !== 'default/kubernetes');
 
@@ -54,7 +55,7 @@ beforeEach(async () => {
 });
 afterEach(() => ending.abort());
 
-test('it hears of every Service and slice, by the Service, and of nothing twice', async () => {
+test("notifies once per change to a Service or slice, keyed by the Service", async () => {
   await world.clock.until(client.create(service('web')));
   const one = follower();
   await world.clock.until(one.followed.known(ending.signal));
@@ -70,7 +71,7 @@ test('it hears of every Service and slice, by the Service, and of nothing twice'
   expect(one.followed.service('default/web')).toBeUndefined();
 });
 
-test('a slice that is given to another Service is of that one alone', async () => {
+test("moves a relabelled slice to its new Service", async () => {
   const one = follower();
   await world.clock.until(client.create(slice('s', 'a', '10.0.0.1')));
   await world.clock.until(client.apply(slice('s', 'b', '10.0.0.2')));
@@ -81,7 +82,7 @@ test('a slice that is given to another Service is of that one alone', async () =
   expect(one.heard).toContain('default/a');
 });
 
-test('an agent that starts alone knows what the one before it knew, and learns what has changed since', async () => {
+test("a restarted agent starts from its cache on disk, then catches up with changes", async () => {
   await world.clock.until(client.create(slice('s', 'old', '10.0.0.1')));
   await world.clock.until(client.create(slice('t', 'web', '10.0.0.2')));
   const before = follower();
@@ -102,7 +103,7 @@ test('an agent that starts alone knows what the one before it knew, and learns w
   expect(keysOf(next)).toEqual(['default/web']);
 });
 
-test('while no host answers all stays as it was; what changed meanwhile is heard afterwards', async () => {
+test("keeps its state while no host responds, and catches up afterwards", async () => {
   await world.clock.until(client.create(slice('s', 'web', '10.0.0.1')));
   const one = follower();
   await world.clock.until(one.followed.known(ending.signal));

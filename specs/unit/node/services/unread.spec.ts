@@ -1,7 +1,7 @@
-// A container that begins before anybody has told which Services there are.
+// A container that is created before the node has synced the Services.
 import { aPod, stage } from '../../../support/fake-host.ts';
 
-test('it waits, says why in kubelet’s words, and begins as soon as they are known', async () => {
+test("a container waits with kubelet's message until the Services are synced", async () => {
   const { clock, host, start } = stage();
   host.isSilent = true;
   const agent = await start();

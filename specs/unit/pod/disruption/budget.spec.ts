@@ -1,4 +1,4 @@
-// The rules of disruption budgets: how many pods have to stay, who may leave, and what is said to who may not.
+// The rules of PodDisruptionBudgets: the status counts, which evictions are granted, and the messages for refused ones.
 
 import { Stepper } from '../../../../actors/kernel/activation/step.ts';
 import {
@@ -19,7 +19,7 @@ const budget = (spec: object, generation = 1): KubeObject => ({
   spec: spec as Record<string, unknown>,
 });
 
-/** Pods `p0`, `p1`, … of which the first are healthy. */
+/** Pods `p0`, `p1`, …, the first `healthy` of which are healthy. */
 function counted(healthy: number, unhealthy = 0, revision = 5) {
   const names = Array.from({ length: healthy + unhealthy }, (_, index) => `p${index}`);
   return {
@@ -53,7 +53,7 @@ test.each([
   [{}, 3, 0, 0, 3],
   [{ minAvailable: 0 }, 0, 0, 0, 0],
 ] as [object, number, number, number, number][])(
-  '%j of %i healthy and %i others: %i have to stay, %i may leave',
+  "%j with %i healthy and %i unhealthy pods: desiredHealthy %i, disruptionsAllowed %i",
   (spec, healthy, unhealthy, desiredHealthy, disruptionsAllowed) => {
     expect(sumsOf(context(spec, healthy, unhealthy))).toEqual({
       expectedPods: healthy + unhealthy,
@@ -64,7 +64,7 @@ test.each([
   },
 );
 
-test('shares, and numbers that may be missing, are of what controllers are to have', () => {
+test("percentages and maxUnavailable use the controllers' replica counts", () => {
   const controller = (uid: string, replicas?: number) => ({ uid, replicas });
   const pods = [
     { name: 'a', controller: controller('one', 4) },
@@ -81,7 +81,7 @@ test('shares, and numbers that may be missing, are of what controllers are to ha
   expect(expectedOf({ minAvailable: 1 }, [...pods, { name: 'd' }])).toEqual({ expected: 4, fault: '' });
 });
 
-test('one that was granted to leave is not counted as healthy, and is granted it again', () => {
+test("a pod with a granted eviction is not counted as healthy, and a repeated request is granted again", () => {
   const granted = context({ minAvailable: 2 }, 3, 0, { p0: { uid: 'uid-p0', at: 1 } });
   expect(sumsOf(granted)).toMatchObject({ currentHealthy: 2, disruptionsAllowed: 0 });
   expect(verdictOn(claim('p0'), granted)).toEqual({ granted: true, free: true });
@@ -93,7 +93,7 @@ test('one that was granted to leave is not counted as healthy, and is granted it
   });
 });
 
-test('pods that are not ready may leave when enough others are, or when the budget says always', () => {
+test("allows evicting an unready pod if the budget is met or the policy is AlwaysAllow", () => {
   expect(verdictOn(claim('p2', false), context({ minAvailable: 2 }, 2, 1)).granted).toBe(true);
   expect(verdictOn(claim('p2', false), context({ minAvailable: 3 }, 2, 1)).granted).toBe(false);
   const always = { minAvailable: 3, unhealthyPodEvictionPolicy: 'AlwaysAllow' };
@@ -101,7 +101,7 @@ test('pods that are not ready may leave when enough others are, or when the budg
   expect(verdictOn(claim('p1'), context(always, 2, 1)).granted).toBe(false);
 });
 
-test('a budget that has changed since it was counted lets nobody leave', () => {
+test("refuses evictions until the budget's current generation has been counted", () => {
   const changed = { ...context({ minAvailable: 0 }, 3), object: budget({ minAvailable: 0 }, 2) };
   expect(verdictOn(claim('p0'), changed)).toMatchObject({
     granted: false,
@@ -110,13 +110,13 @@ test('a budget that has changed since it was counted lets nobody leave', () => {
   });
 });
 
-test('a grant ends when the pod leaves, is another one, or has not left in two minutes', () => {
+test("a grant expires when the pod is deleted or replaced, or after two minutes", () => {
   const disrupted = { p0: { uid: 'uid-p0', at: 0 }, p1: { uid: 'before', at: 0 }, gone: { uid: 'g', at: 0 } };
   expect(Object.keys(stillDisrupted(disrupted, counted(3), 119_000))).toEqual(['p0']);
   expect(stillDisrupted(disrupted, counted(3), 120_000)).toEqual({});
 });
 
-describe('the machine', () => {
+describe("budget state machine", () => {
   const stepper = new Stepper(budgetMachine);
   const start = () => {
     const made = stepper.start({ object: budget({ minAvailable: 2 }), disrupted: {} } as never);
@@ -124,7 +124,7 @@ describe('the machine', () => {
   };
   const claimed = { type: 'budget.claim', ...claim('p0'), at: 2_000 };
 
-  test('grants once, and watches that the pod leaves', () => {
+  test("grants one eviction, and clears the grant when the pod is deleted", () => {
     const granted = stepper.step(start(), claimed as never);
     expect([...granted.arm]).toEqual([['disruption.expired', 120_000]]);
     expect(stepper.step(granted, claimed as never).changed).toBe(false);
@@ -143,7 +143,7 @@ describe('the machine', () => {
     ]);
   });
 
-  test('a view that is behind does not bring back who has left', () => {
+  test("ignores a count from an older revision", () => {
     const now = start();
     const old = { type: 'budget.counted', counted: counted(4, 0, 4), at: 2_000 };
     expect(stepper.step(now, old as never).changed).toBe(false);
@@ -153,7 +153,7 @@ describe('the machine', () => {
     expect(stepper.step(now, same as never).changed).toBe(false);
   });
 
-  test('one that was to leave and stayed is told of, and counts again', () => {
+  test("records a NotDeleted Event and counts the pod again when a grant expires", () => {
     const granted = stepper.step(start(), claimed as never);
     const expired = stepper.step(granted, { type: 'disruption.expired', at: 122_000 } as never);
     expect(expired.effects).toEqual([
@@ -186,7 +186,7 @@ test.each([
     /spec.selector.matchExpressions\[0\].operator: Invalid/,
   ],
   [{ unhealthyPodEvictionPolicy: 'Never' }, /spec.unhealthyPodEvictionPolicy: Unsupported value: "Never"/],
-])('%j is refused', (spec, words) => {
+])("rejects the spec %j", (spec, words) => {
   const outcome: any = validate(budget(spec), { strict: true });
   expect(outcome.left?.message).toMatch(words);
 });

@@ -1,4 +1,4 @@
-// Evictions against budgets, over the whole conversation: door, budget, pod, and the count that follows the view.
+// Evictions end to end: the API, the budget and pod actors, and the budget's recount from the view.
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { BeatingWorld, conditionOf } from '../../../support/beating-world.ts';
@@ -31,7 +31,7 @@ async function scene(spec: object | undefined, pods = 3, hosts = 1) {
   return { world, status, evict };
 }
 
-test('pods leave one by one, as the budget allows, and each leaves in good order', async () => {
+test("evicts pods gracefully up to the budget, and refuses further evictions with 429", async () => {
   const { world, status, evict } = await scene({ minAvailable: 2 });
   expect(await status()).toMatchObject({
     expectedPods: 3,
@@ -61,7 +61,7 @@ test('pods leave one by one, as the budget allows, and each leaves in good order
 });
 
 test.each([1, 3])(
-  'two evictions at the same time never both get the last permission (%i hosts)',
+  "concurrent evictions never share the last allowed disruption (%i hosts)",
   async (hosts) => {
     const { world, evict, status } = await scene({ minAvailable: 3 }, 4, hosts);
     const outcomes = await Promise.all(['web-0', 'web-1', 'web-2', 'web-3'].map((name) => evict(name)));
@@ -71,7 +71,7 @@ test.each([1, 3])(
   },
 );
 
-test('an eviction says so on the pod, with its own grace', async () => {
+test("an eviction sets DisruptionTarget and applies its own grace period", async () => {
   const { world, evict } = await scene(undefined, 1);
   world.lose('n1', 'n2');
   expect(await evict('web-0', { gracePeriodSeconds: 7 })).toBe('evicted');
@@ -84,7 +84,7 @@ test('an eviction says so on the pod, with its own grace', async () => {
   });
 });
 
-test('nothing is asked for who waits, is not there, is another one, or is only tried', async () => {
+test("does not use the budget for missing, replaced or pending pods, or for dry runs", async () => {
   const { world, evict, status } = await scene({ minAvailable: 3 });
   expect(hasCode(await evict('nobody'), 'NOT_FOUND')).toBe(true);
   expect(hasCode(await evict('web-0', { preconditions: { uid: 'another' } }), 'CONFLICT')).toBe(true);
@@ -103,7 +103,7 @@ test('nothing is asked for who waits, is not there, is another one, or is only t
   expect(await world.exists('waiting')).toBe(false);
 });
 
-test('of pods that nobody would replace it cannot be said how many may be missing: none may leave', async () => {
+test("maxUnavailable allows no evictions for pods without a controller", async () => {
   const { world, evict, status } = await scene({ maxUnavailable: 1 });
   expect(await status()).toMatchObject({
     disruptionsAllowed: 0,
@@ -115,7 +115,7 @@ test('of pods that nobody would replace it cannot be said how many may be missin
   ]);
 });
 
-test('a pod of two budgets cannot be evicted, and says so', async () => {
+test("refuses to evict a pod that two budgets select", async () => {
   const { world, evict } = await scene({ minAvailable: 1 });
   const second = { ...budget({ minAvailable: 1 }), metadata: { name: 'second', namespace: 'default' } };
   await world.clock.until(world.api.create(second));
@@ -125,7 +125,7 @@ test('a pod of two budgets cannot be evicted, and says so', async () => {
   );
 });
 
-test('a budget counts on when its host is gone', async () => {
+test("a budget keeps counting after its host fails", async () => {
   const { world, status } = await scene({ minAvailable: 2 }, 3, 2);
   world.silent.add('h1');
   world.lose();
@@ -135,7 +135,7 @@ test('a budget counts on when its host is gone', async () => {
   expect(await status()).toMatchObject({ expectedPods: 2, currentHealthy: 2, disruptionsAllowed: 0 });
 });
 
-test('what is no Eviction is refused, and only pods can be evicted', async () => {
+test("rejects an invalid Eviction, and evictions of kinds other than pods", async () => {
   const { world } = await scene(undefined, 1);
   const bus = world.network.bus('raw');
   const ask = async (subject: string, body: object) => {

@@ -1,5 +1,5 @@
-// Whatever pods there are and in whatever order three hosts place them: no node is ever promised more than it has, and
-// the required rules hold in the end.
+// A property test of three hosts that schedule arbitrary pods in any order: no node is overcommitted, and required
+// affinity and spread rules hold in the end.
 import fc from 'fast-check';
 import { Promises } from '../../../../actors/node/agent/resources/promises.ts';
 import { requestsOf } from '../../../../actors/pod/requests.ts';
@@ -69,7 +69,7 @@ function podOf({ rule, cpu, memory, storage, gpus, port }: Drawn, index: number)
   return podObject(`p${index}`, { labels: { app: rule }, requests, ports, spec: RULES[rule] });
 }
 
-/** A pod takes its next step, or a host's view takes in some more. */
+/** A move runs a pod's next step, or advances a host's view. */
 const moves = fc.array(
   fc.oneof(
     { weight: 3, arbitrary: fc.record({ pod: fc.nat({ max: 11 }) }) },
@@ -82,7 +82,7 @@ const placing = fc.record({ pods: fc.array(drawn, { minLength: 2, maxLength: 12 
 
 type Move = { pod: number } | { host: number; shows: number };
 
-/** Takes the moves, then lets all come to rest; looks at the nodes after each. */
+/** Plays the moves and then runs to completion, checking node capacity after each move. */
 async function played({ pods, moves: all }: { pods: Drawn[]; moves: Move[] }): Promise<PlacingHosts> {
   const hosts = new PlacingHosts(nodes, Array(NODES).fill(ROOM), pods.map(podOf));
   for (const move of all) {
@@ -126,7 +126,7 @@ function expectNoneOversold(hosts: PlacingHosts): void {
 
 const nodeOf = ({ spec }: KubeObject) => (spec as { nodeName?: string }).nodeName;
 
-/** Where the pods of a rule are in the end, in the order of their bindings. */
+/** Returns the final zones of the pods with this rule, in binding order. */
 function settled({ pods, log }: PlacingHosts, rule: Rule) {
   return pods
     .filter(({ object, state }) => state === 'settled' && object.metadata.labels!.app === rule)
@@ -139,8 +139,8 @@ function settled({ pods, log }: PlacingHosts, rule: Rule) {
 }
 
 /**
- * How many were in the other zone at some time before this one was bound: one that gave way meanwhile may still have been
- * seen there, and counts as one that was deleted.
+ * Counts the pods that were in the other zone at any time before this binding. A pod that has yielded since may still
+ * have been observed there, so it is treated like a deleted pod.
  */
 function elsewhere({ log }: PlacingHosts, zone: string, before: number): number {
   const there = log.slice(0, before).filter(({ object }) => {
@@ -162,11 +162,11 @@ function expectFaithful(hosts: PlacingHosts): void {
 
 const holds = fc.asyncProperty(placing, async (game) => expectFaithful(await played(game as never)));
 
-test('no node is oversold, anti-affinity and skew hold', async () => {
+test("never overcommits a node, and respects anti-affinity and maxSkew", async () => {
   await fc.assert(holds, { numRuns: RUNS, seed: 1 });
 }, 60_000);
 
-test('a pod that does not look again is found', async () => {
+test("the property fails if pods skip the conflict check after binding", async () => {
   const { get } = PlacedPods.prototype;
   PlacedPods.prototype.get = () => undefined;
   try {
@@ -176,7 +176,7 @@ test('a pod that does not look again is found', async () => {
   }
 }, 60_000);
 
-test('a node that promises without counting is found', async () => {
+test("the property fails if nodes grant offers without checking capacity", async () => {
   const promises = Promises.prototype as unknown as { refusal: () => readonly string[] };
   const { refusal } = promises;
   promises.refusal = () => [];

@@ -1,25 +1,24 @@
-// Which nodes may take a pod and in which order, and what is said of the others: rooms, names, taints,
-// conditions.
+// Node filtering and ranking, and the reasons for rejected nodes: resources, names, taints and conditions.
 import { type NodeParts, nodeObject, type PodParts, podObject, SpecScene } from '../../../support/scene.ts';
 
 const GIB = 2 ** 30;
 const asking = { requests: { cpu: '500m', memory: '1Gi' } };
 const web = (parts: PodParts = {}) => podObject('web', { ...asking, ...parts });
 
-/** Fills a node with one pod that asks for so much. */
+/** A node with one pod that has these requests. */
 function filled(node: NodeParts, requests: Record<string, string>): SpecScene {
   const scene = new SpecScene(nodeObject('n', node));
   scene.bind(podObject('other', { requests }), 'n');
   return scene;
 }
 
-test('the emptier node comes first', () => {
+test("ranks the less allocated node first", () => {
   const scene = new SpecScene(nodeObject('busy'), nodeObject('free'));
   scene.bind(podObject('other', { requests: { cpu: '3', memory: '1Gi' } }), 'busy');
   expect(scene.ranked(web())).toEqual(['free', 'busy']);
 });
 
-test('pods that ask for nothing are spread, too', () => {
+test("spreads pods without requests too", () => {
   const scene = new SpecScene(nodeObject('a'), nodeObject('b'));
   scene.bind(podObject('other'), 'a');
   for (let n = 0; n < 10; n += 1) {
@@ -27,7 +26,7 @@ test('pods that ask for nothing are spread, too', () => {
   }
 });
 
-test('equal nodes take turns from pod to pod, and one pod always gets the same answer', () => {
+test("breaks ties differently for each pod, but deterministically for the same pod", () => {
   const nodes = ['a', 'b', 'c', 'd'].map((name) => nodeObject(name));
   const [scene, other] = [new SpecScene(...nodes), new SpecScene(...[...nodes].reverse())];
   const pods = Array.from({ length: 40 }, (_, n) => web({ metadata: { uid: `u${n}` } }));
@@ -81,7 +80,7 @@ test.each<[string, NodeParts, PodParts, string]>([
     {},
     'node(s) had untolerated taint {gpu: }',
   ],
-])('refused for its %s, in Kubernetes words', (_what, nodeParts, podParts, reason) => {
+])("rejects a node with Kubernetes' reason: %s", (_what, nodeParts, podParts, reason) => {
   const scene = new SpecScene(nodeObject('n', nodeParts));
   expect(scene.ranked(web(podParts))).toEqual([]);
   expect(scene.refused(web(podParts))).toEqual({ n: [reason] });
@@ -104,7 +103,7 @@ test.each<[string, NodeParts, Record<string, string>, Record<string, string>]>([
     { 'example.com/gpu': '2' },
   ],
   ['Too many pods', { allocatable: { pods: '1' } }, {}, {}],
-])('refused for %s, and others could make room', (reason, node, used, requests) => {
+])("rejects a node with %s, which preemption could resolve", (reason, node, used, requests) => {
   const scene = filled(node, used);
   const pod = podObject('web', { requests });
   expect(scene.choose(pod).refused.get('n')).toEqual({ reasons: [reason], isFull: true });
@@ -112,7 +111,7 @@ test.each<[string, NodeParts, Record<string, string>, Record<string, string>]>([
   expect(scene.ranked(pod)).toEqual(['n']);
 });
 
-test('a full node tells all that it lacks; whether others could make room depends on its size', () => {
+test("lists every insufficient resource, and preemption helps only if the pod fits the empty node", () => {
   const scene = filled({ allocatable: { pods: '1' } }, { cpu: '3600m', memory: '7680Mi' });
   const reasons = ['Too many pods', 'Insufficient cpu', 'Insufficient memory'];
   const refusalOf = (requests: Record<string, string>) =>
@@ -128,7 +127,7 @@ test('a full node tells all that it lacks; whether others could make room depend
   });
 });
 
-test('a port of the machine is had by one pod, unless the addresses differ', () => {
+test("rejects a host port conflict, unless the host IPs differ", () => {
   const port = (hostIP: string, hostPort = 80) => ({ ports: [{ containerPort: 80, hostPort, hostIP }] });
   const scene = new SpecScene(nodeObject('n'));
   scene.bind(podObject('other', port('10.0.0.1')), 'n');
@@ -147,19 +146,19 @@ test.each([
   [{ key: 'gpu', operator: 'Exists' }, true],
   [{ operator: 'Exists' }, true],
   [{ operator: 'Exists', effect: 'NoExecute' }, false],
-])('a toleration %j lets a pod onto the tainted node: %s', (toleration, fits) => {
+])("the toleration %j admits a pod to a tainted node: %s", (toleration, fits) => {
   const tainted = nodeObject('n', { spec: { taints: [{ key: 'gpu', value: 'yes', effect: 'NoSchedule' }] } });
   const pod = web({ spec: { tolerations: [toleration] } });
   expect(new SpecScene(tainted).ranked(pod)).toEqual(fits ? ['n'] : []);
 });
 
-test('a cordoned node takes a pod that bears its taint', () => {
+test("a cordoned node accepts a pod that tolerates the unschedulable taint", () => {
   const cordoned = nodeObject('n', { spec: { unschedulable: true } });
   const tolerations = [{ key: 'node.kubernetes.io/unschedulable', operator: 'Exists', effect: 'NoSchedule' }];
   expect(new SpecScene(cordoned).ranked(web({ spec: { tolerations } }))).toEqual(['n']);
 });
 
-test('a taint that only would rather have none puts a node last', () => {
+test("ranks a node with an untolerated PreferNoSchedule taint last", () => {
   const soft = { spec: { taints: [{ key: 'old', effect: 'PreferNoSchedule' }] } };
   const scene = new SpecScene(nodeObject('old', soft), nodeObject('new'));
   scene.bind(podObject('other', { requests: { cpu: '2' } }), 'new');
@@ -170,24 +169,24 @@ test('a taint that only would rather have none puts a node last', () => {
   ]);
 });
 
-test('a pod that names its node goes there and nowhere else', () => {
+test("a pod with nodeName fits only that node", () => {
   const scene = new SpecScene(nodeObject('a'), nodeObject('b', { spec: { unschedulable: true } }));
   const pod = web({ spec: { nodeName: 'b' } });
   expect(scene.ranked(pod)).toEqual(['b']);
   expect(scene.refused(pod)).toEqual({ a: ["node(s) didn't match the requested node name"] });
 });
 
-test('a node that has the image comes before one that has to pull it', () => {
+test("prefers a node that already has the image", () => {
   const images = [{ names: ['docker.io/library/nginx:latest'], sizeBytes: 800_000_000 }];
   const scene = new SpecScene(nodeObject('a'), nodeObject('b', { status: { images } }), nodeObject('c'));
   expect(scene.ranked(web())[0]).toBe('b');
-  // Not when all have it, for then the emptier one is better.
+  // When all nodes have the image, the less allocated one wins.
   for (const name of ['a', 'c']) scene.show(nodeObject(name, { status: { images } }));
   scene.bind(podObject('other', { requests: { cpu: '1' } }), 'b');
   expect(scene.ranked(web()).at(-1)).toBe('b');
 });
 
-test('a node whose processors and memory would come to their ends together is better', () => {
+test("prefers the node whose CPU and memory usage would be more balanced", () => {
   const scene = new SpecScene(nodeObject('a'), nodeObject('b'));
   scene.bind(podObject('cpu', { requests: { cpu: '2', memory: '0' } }), 'a');
   scene.bind(podObject('memory', { requests: { cpu: '0', memory: '4Gi' } }), 'b');

@@ -1,4 +1,4 @@
-// Which nodes a pod asks for by their labels and names, and which it would rather have.
+// Required and preferred node affinity, by labels and by name.
 import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
 
 const scene = new SpecScene(
@@ -26,7 +26,7 @@ test.each([
   ['a name', { matchFields: [{ key: 'metadata.name', operator: 'In', values: ['c'] }] }, ['c']],
   ['not a name', { matchFields: [{ key: 'metadata.name', operator: 'NotIn', values: ['c'] }] }, ['a', 'b']],
   ['nothing, which no node meets', {}, []],
-])('%s', (_what, term, names) => {
+])("required node affinity with %s", (_what, term, names) => {
   const pod = podObject('web', { spec: required(term) });
   expect(scene.ranked(pod).sort()).toEqual(names);
   for (const reasons of Object.values(scene.refused(pod))) {
@@ -34,7 +34,7 @@ test.each([
   }
 });
 
-test('one of the terms is enough, all of a term must hold, and the selector beside it', () => {
+test("terms are ORed, expressions in a term are ANDed, and nodeSelector must match too", () => {
   const both = {
     matchExpressions: [
       ...label('zone', 'Exists').matchExpressions,
@@ -48,7 +48,7 @@ test('one of the terms is enough, all of a term must hold, and the selector besi
   expect(scene.ranked(podObject('web', { spec }))).toEqual(['b']);
 });
 
-test('what is preferred decides by its weights', () => {
+test("ranks nodes by the weights of preferred terms", () => {
   const preferred = (...terms: [number, object][]) => ({
     affinity: {
       nodeAffinity: {

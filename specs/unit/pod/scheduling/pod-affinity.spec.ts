@@ -1,4 +1,4 @@
-// Pods near other pods and far from them: required, preferred, and the rules of those who are there already.
+// Inter-pod affinity and anti-affinity: required rules, preferred rules, and the rules of existing pods.
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
 
@@ -8,7 +8,7 @@ const NEAR = "node(s) didn't match pod affinity rules";
 const FAR = "node(s) didn't match pod anti-affinity rules";
 const UNWELCOME = "node(s) didn't satisfy existing pods anti-affinity rules";
 
-/** Two zones of two nodes, and one node that is in no zone. */
+/** Two zones with two nodes each, and one node without a zone. */
 const nodes = () => [
   nodeObject('a1', { labels: { [ZONE]: 'a' } }),
   nodeObject('a2', { labels: { [ZONE]: 'a' } }),
@@ -36,7 +36,7 @@ function ruled(
 const app = (name: string, of: string, more: object = {}) =>
   podObject(name, { labels: { app: of }, ...more });
 
-test('near: only where such a pod is, by zone', () => {
+test("required affinity fits only zones that have a matching pod", () => {
   const scene = new SpecScene(...nodes());
   const pod = ruled('web', 'web', 'podAffinity', term('db', ZONE));
   expect(scene.ranked(pod)).toEqual([]);
@@ -47,7 +47,7 @@ test('near: only where such a pod is, by zone', () => {
   expect(scene.ranked(pod)).toEqual([]);
 });
 
-test('near its own kind: the first goes anywhere that is a place, the next where the first is', () => {
+test("with self-affinity, the first pod fits any node in a zone and the next must join its zone", () => {
   const scene = new SpecScene(...nodes());
   const pod = (name: string) => ruled(name, 'web', 'podAffinity', term('web', ZONE));
   expect(scene.ranked(pod('w1')).sort()).toEqual(['a1', 'a2', 'b1', 'b2']);
@@ -56,7 +56,7 @@ test('near its own kind: the first goes anywhere that is a place, the next where
   expect(scene.ranked(pod('w2')).sort()).toEqual(['a1', 'a2']);
 });
 
-test('near two kinds: one pod must be both, as Kubernetes has it', () => {
+test("one existing pod must match all required affinity terms, as in Kubernetes", () => {
   const scene = new SpecScene(...nodes());
   const pod = ruled('web', 'web', 'podAffinity', term('db', ZONE), {
     topologyKey: HOST,
@@ -68,7 +68,7 @@ test('near two kinds: one pod must be both, as Kubernetes has it', () => {
   expect(scene.ranked(pod)).toEqual(['b1']);
 });
 
-test('far: not where such a pod is; a node that is in no such place may take it', () => {
+test("required anti-affinity excludes zones with a matching pod, but not nodes without a zone", () => {
   const scene = new SpecScene(...nodes());
   const pod = ruled('web', 'web', 'podAntiAffinity', term('web', ZONE));
   scene.bind(app('other', 'web'), 'a1');
@@ -76,7 +76,7 @@ test('far: not where such a pod is; a node that is in no such place may take it'
   expect(scene.choose(pod).refused.get('a2')).toEqual({ reasons: [FAR], isFull: true });
 });
 
-test('far, the other way round: those there keep such a pod away', () => {
+test("the anti-affinity of existing pods excludes a matching new pod", () => {
   const scene = new SpecScene(...nodes());
   scene.bind(ruled('loner', 'loner', 'podAntiAffinity', term('web', ZONE)), 'b2');
   expect(scene.ranked(app('web', 'web')).sort()).toEqual(['a1', 'a2', 'c1']);
@@ -84,7 +84,7 @@ test('far, the other way round: those there keep such a pod away', () => {
   expect(scene.ranked(app('db', 'db'))).toHaveLength(5);
 });
 
-test('three pods of one kind that repel each other by host go to three hosts, and the fourth nowhere', () => {
+test("hostname anti-affinity puts three pods on three nodes, and rejects a fourth", () => {
   const scene = new SpecScene(...['x', 'y', 'z'].map((name) => nodeObject(name)));
   const pod = (n: number) => ruled(`w${n}`, 'web', 'podAntiAffinity', term('web', HOST));
   for (let n = 0; n < 3; n += 1) scene.bind(pod(n), scene.ranked(pod(n))[0]!);
@@ -101,7 +101,7 @@ test.each([
     { namespaces: ['default'], namespaceSelector: { matchLabels: { env: 'prod' } } },
     ['c1'],
   ],
-])('namespaces: %s', (_what, more, names) => {
+])("an affinity term selects namespaces: %s", (_what, more, names) => {
   const scene = new SpecScene(...nodes(), {
     apiVersion: 'v1',
     kind: 'Namespace',
@@ -112,7 +112,7 @@ test.each([
   expect(scene.ranked(ruled('p', 'x', 'podAntiAffinity', term('web', ZONE, more))).sort()).toEqual(names);
 });
 
-test('a namespace that gets other labels is another one to the rules', () => {
+test("re-evaluates a namespaceSelector when namespace labels change", () => {
   const namespace = (env: string) => ({
     apiVersion: 'v1',
     kind: 'Namespace',
@@ -127,7 +127,7 @@ test('a namespace that gets other labels is another one to the rules', () => {
   expect(scene.ranked(pod).sort()).toEqual(['a1', 'a2', 'c1']);
 });
 
-test("matchLabelKeys and mismatchLabelKeys take the pod's own values", () => {
+test("matchLabelKeys and mismatchLabelKeys use the pod's own label values", () => {
   const scene = new SpecScene(...nodes());
   scene.bind(podObject('old', { labels: { app: 'web', version: '1' } }), 'a1');
   scene.bind(podObject('new', { labels: { app: 'web', version: '2' } }), 'b1');
@@ -144,7 +144,7 @@ test("matchLabelKeys and mismatchLabelKeys take the pod's own values", () => {
   expect(scene.ranked(pod({ mismatchLabelKeys: ['version'] })).sort()).toEqual(['b1', 'b2', 'c1']);
 });
 
-test('what is preferred: near by weight, far by weight, and what those there prefer', () => {
+test("scores preferred affinity and anti-affinity, including the preferences of existing pods", () => {
   const wishes = (how: string, weight: number, of: string) => ({
     affinity: {
       [how]: {
@@ -165,13 +165,13 @@ test('what is preferred: near by weight, far by weight, and what those there pre
   expect(zones(app('p', 'web'))).toBe('bbaa');
 });
 
-test('counts follow pods that come and go while they are kept', () => {
+test("updates cached match counts as pods are added, changed and removed", () => {
   const scene = new SpecScene(...nodes());
   const pod = ruled('web', 'web', 'podAntiAffinity', term('db', HOST));
   expect(scene.ranked(pod)).toHaveLength(5);
   for (const name of ['a1', 'a2', 'b1']) scene.bind(app(`db-${name}`, 'db'), name);
   expect(scene.ranked(pod).sort()).toEqual(['b2', 'c1']);
-  // One that changes its labels, one that has ended, one that is deleted.
+  // One pod changes its labels, one finishes, and one is deleted.
   scene.bind(podObject('db-a1', { labels: { app: 'cache' } }), 'a1');
   scene.bind(app('db-a2', 'db', { status: { phase: 'Succeeded' } }), 'a2');
   scene.remove(app('db-b1', 'db'));

@@ -8,7 +8,7 @@ const refused = new Map<string, Refusal>([
 const REASONS =
   '0/3 nodes are available: 1 Insufficient memory, 1 node(s) were unschedulable, 2 Insufficient cpu.';
 
-test('reasons are counted over the nodes, and why preemption would not help', () => {
+test("counts reasons over all nodes, and explains why preemption would not help", () => {
   expect(explain(refused, {})).toBe(
     `${REASONS} preemption: 0/3 nodes are available: 1 Preemption is not helpful for scheduling, ` +
       '2 No preemption victims found for incoming pod.',
@@ -20,7 +20,7 @@ test('reasons are counted over the nodes, and why preemption would not help', ()
   expect(explain(new Map(), {})).toBe('no nodes available to schedule pods');
 });
 
-test('a pod for which room is being made, and one that may not have any made', () => {
+test("omits the preemption part for a nominated pod, and reports preemptionPolicy Never", () => {
   expect(explain(refused, { nominated: 'a' })).toBe(REASONS);
   const words = 'not eligible due to preemptionPolicy=Never.';
   expect(explain(refused, { words })).toBe(`${REASONS} preemption: ${words}`);
@@ -33,7 +33,7 @@ test.each([
   ["node(s) didn't have free ports for the requested pod ports", true],
   ['node(s) did not answer', false],
   ['the node is leaving', false],
-])('a node that answers "%s" is full: %s', (reason, isFull) => {
+])("a node's refusal \"%s\" can be resolved by preemption: %s", (reason, isFull) => {
   expect(answered([reason])).toEqual({ reasons: [reason], isFull });
   expect(answered([reason, 'the node is leaving']).isFull).toBe(false);
 });

@@ -1,4 +1,4 @@
-// Spreading over places: how uneven is too uneven, which nodes count, and where one more is best.
+// Topology spread constraints: maxSkew, which nodes and pods are counted, and scoring.
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
 
@@ -26,7 +26,7 @@ function spread(name: string, constraint: object = {}, more: object = {}, labels
   return podObject(name, { labels: { app: 'web', ...labels }, spec });
 }
 
-/** So many pods in each zone. */
+/** A cluster with these numbers of pods in the zones a, b and c. */
 function populated(a: number, b: number, c: number): SpecScene {
   const scene = new SpecScene(...nodes());
   const put = (node: string, count: number) => {
@@ -52,7 +52,7 @@ test.each([
     { labelSelector: { matchLabels: { app: 'db' } } },
     'a1 a2 b1 c1',
   ],
-])('%s', (_what, [a, b, c], constraint, names) => {
+])("feasible nodes under maxSkew: %s", (_what, [a, b, c], constraint, names) => {
   const scene = populated(a!, b!, c!);
   const pod = spread('p', constraint);
   expect(scene.ranked(pod).sort().join(' ')).toBe(names);
@@ -63,7 +63,7 @@ test.each([
   }
 });
 
-test('pods that are being deleted, and those of other namespaces, do not count', () => {
+test("does not count terminating pods or pods in other namespaces", () => {
   const scene = populated(0, 0, 0);
   const leaving = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
   scene.bind(podObject('leaving', { labels: { app: 'web' }, ...leaving }), 'a1');
@@ -71,7 +71,7 @@ test('pods that are being deleted, and those of other namespaces, do not count',
   expect(scene.ranked(spread('p'))).toHaveLength(4);
 });
 
-test("only the nodes count that the pod's own selector allows, unless it says otherwise", () => {
+test("counts only nodes that match the pod's node affinity, unless nodeAffinityPolicy is Ignore", () => {
   const scene = populated(1, 1, 0);
   const away = {
     affinity: {
@@ -86,7 +86,7 @@ test("only the nodes count that the pod's own selector allows, unless it says ot
   expect(scene.ranked(spread('p', { nodeAffinityPolicy: 'Ignore' }, away))).toEqual([]);
 });
 
-test('nodes whose taints are not borne count, unless it says otherwise', () => {
+test("counts nodes with untolerated taints, unless nodeTaintsPolicy is Honor", () => {
   const scene = populated(1, 1, 0);
   scene.show(
     nodeObject('c1', { labels: { [ZONE]: 'c' }, spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }),
@@ -95,14 +95,14 @@ test('nodes whose taints are not borne count, unless it says otherwise', () => {
   expect(scene.ranked(spread('p', { nodeTaintsPolicy: 'Honor' })).sort()).toEqual(['a1', 'a2', 'b1']);
 });
 
-test('matchLabelKeys: only pods of the same version count', () => {
+test("matchLabelKeys counts only pods with the same label values", () => {
   const scene = populated(0, 0, 0);
   scene.bind(podObject('old', { labels: { app: 'web', version: '1' } }), 'a1');
   const pod = spread('p', { matchLabelKeys: ['version'] }, {}, { version: '2' });
   expect(scene.ranked(pod)).toHaveLength(4);
 });
 
-test('two constraints must both hold', () => {
+test("two constraints must both be satisfied", () => {
   const scene = populated(1, 1, 0);
   const hosts = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'DoNotSchedule' };
   const zones = { maxSkew: 2, topologyKey: ZONE, whenUnsatisfiable: 'DoNotSchedule' };
@@ -112,7 +112,7 @@ test('two constraints must both hold', () => {
   expect(scene.ranked(pod).sort()).toEqual(['a2', 'c1']);
 });
 
-test('where it is only wished for, the emptiest place comes first and none is refused', () => {
+test("ScheduleAnyway ranks the emptiest zone first and rejects no node", () => {
   const scene = populated(3, 1, 0);
   const pod = spread('p', { whenUnsatisfiable: 'ScheduleAnyway' });
   const [first, second] = scene.ranked(pod);
@@ -120,7 +120,7 @@ test('where it is only wished for, the emptiest place comes first and none is re
   expect(scene.refused(pod)).toEqual({});
 });
 
-test('a hundred pods, one after another, never differ by more than is allowed', () => {
+test("100 pods scheduled in sequence never exceed maxSkew", () => {
   const scene = populated(0, 0, 0);
   for (let n = 0; n < 100; n += 1) {
     const pod = spread(`p${n}`);

@@ -5,7 +5,10 @@ import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
 const clock = systemClock();
 const PODS = 200;
 
-/** What a host sees of pods that are to be spread over two nodes: each is bound, and none has been looked at yet. */
+/**
+ * A host's view of pods with a spread constraint over two nodes. All are bound, and none has been checked for
+ * conflicts.
+ */
 function bound() {
   const scene = new SpecScene(nodeObject('n0'), nodeObject('n1'));
   const labels = { app: 'web' };
@@ -40,7 +43,7 @@ function bound() {
   });
 }
 
-test('of many pods that look at once one does in a turn, and others are heard in between', async () => {
+test("checks one binding per event loop turn, so that other work runs in between", async () => {
   const pods = bound();
   let heard = 0;
   let isOn = true;
@@ -55,7 +58,7 @@ test('of many pods that look at once one does in a turn, and others are heard in
   expect(heard).toBeGreaterThanOrEqual(PODS);
 });
 
-test('an order that a later one has overtaken is left to that one', async () => {
+test("skips the check for a run request that a later one has superseded", async () => {
   const { scope, nodeName, order } = bound()[0]!;
   order(1);
   expect(await standingOf(scope, nodeName, '7/0')).toEqual({ verdict: 'overtaken' });

@@ -1,4 +1,4 @@
-// Whom a pod of higher rank could make leave: as few as possible, the least important, on the node where it costs least.
+// Preemption victim selection: as few pods as possible, with the lowest priority, on the node where it costs least.
 import fc from 'fast-check';
 import { planOf } from '../../../../actors/pod/preemption.ts';
 import { victimsOn } from '../../../../actors/pod/scheduling/victims.ts';
@@ -24,7 +24,7 @@ function plan(scene: SpecScene, pod: KubeObject) {
   return { nominated, victims: victims?.map(({ uid }) => uid.slice(4)), words };
 }
 
-test('as few as possible, and the least important of them', () => {
+test("selects the fewest victims, with the lowest priorities", () => {
   const scene = new SpecScene(nodeObject('n'));
   scene.bind(ranked('a', 5, '1'), 'n');
   scene.bind(ranked('b', 1, '1'), 'n');
@@ -37,7 +37,7 @@ test('as few as possible, and the least important of them', () => {
   });
 });
 
-test('one large pod rather than two of which one is more important', () => {
+test("preempts one large low-priority pod instead of also a higher-priority one", () => {
   const scene = new SpecScene(nodeObject('n'));
   scene.bind(ranked('large', 1, '3'), 'n');
   scene.bind(ranked('small', 2, '1'), 'n');
@@ -47,7 +47,7 @@ test('one large pod rather than two of which one is more important', () => {
 test.each([
   ['equals', 5],
   ['the more important', 6],
-])('never %s', (_what, priority) => {
+])("never preempts %s", (_what, priority) => {
   const scene = new SpecScene(nodeObject('n'));
   scene.bind(ranked('a', priority, '4'), 'n');
   expect(plan(scene, ranked('high', 5, '2'))).toEqual({
@@ -57,14 +57,14 @@ test.each([
   });
 });
 
-test('also on the last of many nodes whose pods are all more important', () => {
+test("finds a victim on the last of many nodes when all other pods have a higher priority", () => {
   const names = Array.from({ length: 200 }, (_, index) => `n${index}`);
   const scene = new SpecScene(...names.map((name) => nodeObject(name)));
   for (const name of names) scene.bind(ranked(`on-${name}`, name === 'n199' ? 1 : 20, '4'), name);
   expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['on-n199']);
 });
 
-test('not where it would not help: too small a node, a taint, a label', () => {
+test("does not preempt on a node that is too small or has an untolerated taint", () => {
   const scene = new SpecScene(
     nodeObject('small', { allocatable: { cpu: '1' } }),
     nodeObject('tainted', { spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }),
@@ -73,7 +73,7 @@ test('not where it would not help: too small a node, a taint, a label', () => {
   expect(plan(scene, ranked('high', 10, '2')).nominated).toBeUndefined();
 });
 
-test('the node whose most important victim is the least important, then the fewest, then the youngest', () => {
+test("picks the node by the lowest victim priority, then the fewest victims, then the latest start", () => {
   const scene = new SpecScene(...['x', 'y', 'z'].map((name) => nodeObject(name)));
   scene.bind(ranked('x1', 3, '4'), 'x');
   scene.bind(ranked('y1', 2, '2'), 'y');
@@ -85,7 +85,7 @@ test('the node whose most important victim is the least important, then the fewe
   expect(plan(scene, ranked('high', 10, '4')).nominated).toBe('w');
 });
 
-test('of equals the one that has run for longer stays', () => {
+test("keeps the longer-running of two pods with equal priority", () => {
   const scene = new SpecScene(nodeObject('n'));
   scene.bind(ranked('old', 1, '2', startedAt(1)), 'n');
   scene.bind(ranked('young', 1, '2', startedAt(2)), 'n');
@@ -101,7 +101,7 @@ const budget = (app: string, disruptionsAllowed: number): KubeObject =>
     status: { disruptionsAllowed },
   }) as KubeObject;
 
-test('who has a budget is spared where that is possible, and not where it is not', () => {
+test("avoids violating a disruption budget if possible, and violates it otherwise", () => {
   const scene = new SpecScene(nodeObject('n'), budget('kept', 0));
   scene.bind(ranked('kept', 1, '2', { labels: { app: 'kept' } }), 'n');
   scene.bind(ranked('free', 2, '2'), 'n');
@@ -114,7 +114,7 @@ test('who has a budget is spared where that is possible, and not where it is not
   expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['kept']);
 });
 
-test('pods that repel the newcomer can be made to leave, too', () => {
+test("preempts pods whose anti-affinity excludes the new pod", () => {
   const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'web' } } };
   const spec = { affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } };
   const scene = new SpecScene(nodeObject('n'));
@@ -123,7 +123,7 @@ test('pods that repel the newcomer can be made to leave, too', () => {
   expect(plan(scene, ranked('high', 10, '1', { labels: { app: 'web' } })).victims).toEqual(['shy']);
 });
 
-test('while they leave nobody else has to, and their room is kept from pods of no higher rank', () => {
+test("selects no more victims while they terminate, and reserves their resources against pods of no higher priority", () => {
   const scene = new SpecScene(nodeObject('n'), nodeObject('m'));
   scene.bind(ranked('a', 1, '4'), 'm');
   scene.bind(ranked('b', 2, '4', { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }), 'n');
@@ -144,7 +144,7 @@ test('while they leave nobody else has to, and their room is kept from pods of n
   expect(scene.ranked(ranked('low', 1, '2'))).toEqual(['n']);
 });
 
-test('a pod that may not preempt does not', () => {
+test("does not preempt with preemptionPolicy Never", () => {
   const scene = new SpecScene(nodeObject('n'));
   scene.bind(ranked('a', 1, '4'), 'n');
   expect(plan(scene, ranked('high', 10, '2', { spec: { preemptionPolicy: 'Never' } }))).toMatchObject({
@@ -152,7 +152,7 @@ test('a pod that may not preempt does not', () => {
   });
 });
 
-test('whatever is there: the pod fits without its victims, and would not if one of them stayed', () => {
+test("the victims are always sufficient and minimal", () => {
   const pods = fc.array(
     fc.record({ cpu: fc.integer({ min: 1, max: 40 }), priority: fc.integer({ min: 0, max: 9 }) }),
     { maxLength: 8 },
@@ -190,7 +190,7 @@ test('whatever is there: the pod fits without its victims, and would not if one 
   );
 });
 
-test('room that is being made on a node that is lost meanwhile is not waited for', () => {
+test("nominates another node when the nominated node becomes unreachable", () => {
   const scene = new SpecScene(nodeObject('lost'), nodeObject('other'));
   const leaving = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
   scene.bind(ranked('gone', 1, '3', leaving), 'lost');

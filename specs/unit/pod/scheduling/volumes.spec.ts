@@ -1,4 +1,4 @@
-// Where a pod's volumes let it go, in Kubernetes' words; and who has to leave when two got there at once.
+// Volume-aware scheduling with Kubernetes' messages, and conflicts between pods that are bound at the same time.
 import { podNamed } from '../../../support/kernel-world.ts';
 import { claim, podUsing, StorageWorld, storageClass, volume } from '../../../support/storage-world.ts';
 
@@ -19,7 +19,7 @@ const on = (name: string) => ({
 const disk = (name: string, node: string, more: object = {}) =>
   volume(name, '1Gi', { hostPath: undefined, local: { path: '/disk' }, nodeAffinity: on(node), ...more });
 
-/** Its node, or what no node was good for. */
+/** Returns the pod's node, or the reasons why it is unschedulable. */
 async function whereIs(name: string): Promise<string> {
   await world.pass(1);
   const { spec, status } = await world.read('pods', name);
@@ -33,7 +33,7 @@ async function bound(name: string, more: object = {}, modes = ['ReadWriteOnce'])
   expect(await world.stateOf(name)).toBe(`Bound pv-${name}`);
 }
 
-test('a pod goes where its volume can be reached', async () => {
+test("schedules a pod to a node that matches its volume's node affinity", async () => {
   await bound('web', { hostPath: undefined, local: { path: '/disk' }, nodeAffinity: on('n2') });
   await world.make(podUsing('a', ['web']));
   expect(await whereIs('a')).toBe('n2');
@@ -43,18 +43,18 @@ test('a pod goes where its volume can be reached', async () => {
   );
 });
 
-test('a claim that is missing, or without a volume, is waited for', async () => {
+test("a pod waits for a claim that is missing or unbound", async () => {
   await world.make(podUsing('a', ['web']));
   expect(await whereIs('a')).toBe('2 persistentvolumeclaim "web" not found.');
   await world.make(claim('web', '1Gi'));
-  // It is not woken for what does not help it; it asks again by itself.
+  // An unbound claim does not requeue the pod, so wait for its own retry.
   await world.pass(5);
   expect(await whereIs('a')).toBe('2 pod has unbound immediate PersistentVolumeClaims.');
   await world.make(volume('pv', '1Gi'));
   expect(await whereIs('a')).toMatch(/^n[12]$/);
 });
 
-test('ReadWriteOncePod: the second pod waits until the first is gone', async () => {
+test("ReadWriteOncePod: the second pod waits until the first is deleted", async () => {
   await bound('web', {}, ['ReadWriteOncePod']);
   await world.make(podUsing('a', ['web']));
   await world.make(podUsing('b', ['web']));
@@ -66,7 +66,7 @@ test('ReadWriteOncePod: the second pod waits until the first is gone', async () 
   expect(await whereIs('b')).toMatch(/^n[12]$/);
 });
 
-test('ReadWriteOnce: the second pod goes to the node of the first, or waits', async () => {
+test("ReadWriteOnce: the second pod is scheduled to the first pod's node, or waits", async () => {
   await bound('web');
   await world.make(podUsing('a', ['web'], { nodeSelector: { 'kubernetes.io/hostname': 'n1' } }));
   await world.make(podUsing('b', ['web']));
@@ -75,7 +75,7 @@ test('ReadWriteOnce: the second pod goes to the node of the first, or waits', as
   expect(await whereIs('c')).toContain('1 node(s) had volume that is exclusively attached to another node');
 });
 
-test('of two that come at once for a volume of one pod, the later gives way', async () => {
+test("ReadWriteOncePod: of several concurrently scheduled pods, only one keeps its node", async () => {
   await bound('web', {}, ['ReadWriteOncePod']);
   const names = ['a', 'b', 'c'];
   await world.clock.until(Promise.all(names.map((name) => world.api.create(podUsing(name, ['web'])))));
@@ -86,7 +86,7 @@ test('of two that come at once for a volume of one pod, the later gives way', as
   expect(running).toHaveLength(1);
 });
 
-test('WaitForFirstConsumer: only where a volume is, or can be made; of two for the last one, one waits', async () => {
+test("WaitForFirstConsumer: schedules only where a volume is available, and one of two competing pods waits", async () => {
   const late = { volumeBindingMode: 'WaitForFirstConsumer' };
   await world.make(storageClass('disks', { ...late, provisioner: 'kubernetes.io/no-provisioner' }));
   await world.make(disk('only', 'n2', { storageClassName: 'disks' }));
@@ -101,7 +101,7 @@ test('WaitForFirstConsumer: only where a volume is, or can be made; of two for t
   expect((await Promise.all(['a', 'b'].map(whereIs))).sort()).toEqual(['n1', 'n2']);
 });
 
-describe('WaitForFirstConsumer, and a pod has two claims', () => {
+describe("WaitForFirstConsumer with two claims", () => {
   const rather = {
     affinity: {
       nodeAffinity: {
@@ -118,7 +118,7 @@ describe('WaitForFirstConsumer, and a pod has two claims', () => {
     await world.make(storageClass('disks', { volumeBindingMode: 'WaitForFirstConsumer', provisioner }));
   });
 
-  test('it goes where there is a volume for each, though it had rather been elsewhere', async () => {
+  test("schedules to a node with a volume for each claim, despite a preference for another", async () => {
     for (const [name, node] of Object.entries({ a: 'n1', b: 'n2', c: 'n2' }))
       await world.make(disk(name, node, late));
     for (const name of ['x', 'y']) await world.make(claim(name, '1Gi', late));
@@ -127,19 +127,19 @@ describe('WaitForFirstConsumer, and a pod has two claims', () => {
     expect((await stateOf()).sort()).toEqual(['Bound b', 'Bound c', 'n2']);
   });
 
-  test('each gets the volume that placement has counted for it', async () => {
+  test("binds each claim to the volume that the scheduler matched for it", async () => {
     for (const [name, node] of Object.entries({ only: 'n1', b: 'n2', c: 'n2' }))
       await world.make(disk(name, node, late));
     const selector = { matchLabels: { name: 'b' } };
     await world.make(claim('x', '1Mi', { ...late, selector }));
     await world.make(claim('y', '1Gi', late));
-    // The larger claim, which may be told first, would take what is the only one for the smaller.
+    // The larger claim may be notified first, and could take the only volume that fits the smaller one.
     await world.make(podUsing('a', ['y', 'x'], rather));
     await world.pass(5);
     expect(await stateOf()).toEqual(['n2', 'Bound b', 'Bound c']);
   });
 
-  test('a volume that is large enough for both is one claim’s', async () => {
+  test("does not count one large volume for both claims", async () => {
     await world.make(disk('large', 'n1', { ...late, capacity: { storage: '9Gi' } }));
     for (const name of ['x', 'y']) await world.make(claim(name, '1Gi', late));
     await world.make(podUsing('a', ['x', 'y']));
@@ -155,7 +155,7 @@ describe('WaitForFirstConsumer, and a pod has two claims', () => {
   });
 });
 
-describe('WaitForFirstConsumer, and the volume cannot be made where the pod is', () => {
+describe("WaitForFirstConsumer when provisioning fails on the selected node", () => {
   const SELECTED = 'volume.kubernetes.io/selected-node';
   const only = { nodeSelector: { 'kubernetes.io/hostname': 'n1' } };
   const rather = {
@@ -174,7 +174,7 @@ describe('WaitForFirstConsumer, and the volume cannot be made where the pod is',
     storageOf('n1').refuse = 'no space left on device';
   });
 
-  test.each([0, 8])('the pod goes elsewhere (said after %i questions)', async (underWay) => {
+  test.each([0, 8])("reschedules the pod to another node (failure after %i in-progress replies)", async (underWay) => {
     const { storage } = world.agents.get('n1')!;
     const answer = storage.answer.bind(storage);
     let left = underWay;
@@ -186,7 +186,7 @@ describe('WaitForFirstConsumer, and the volume cannot be made where the pod is',
     expect([storageOf('n1').made.size, storageOf('n2').made.size]).toEqual([0, 1]);
   });
 
-  test('a pod that can go nowhere else waits, and is tried there again, later each time', async () => {
+  test("retries on the same node with back-off if no other node fits", async () => {
     await world.make(podUsing('a', ['web'], only));
     await world.pass(600);
     expect(await world.stateOf('web')).toBe('Pending ');
@@ -199,7 +199,7 @@ describe('WaitForFirstConsumer, and the volume cannot be made where the pod is',
     expect([await whereIs('a'), await world.stateOf('web')]).toEqual(['n1', expect.stringMatching('Bound')]);
   });
 
-  test('the next pod is free to go elsewhere, also when that node is no more', async () => {
+  test("a later pod can use another node, even after the selected node is deleted", async () => {
     await world.make(podUsing('a', ['web'], only));
     await world.pass(10);
     world.lose('n1');
@@ -211,7 +211,7 @@ describe('WaitForFirstConsumer, and the volume cannot be made where the pod is',
   });
 });
 
-test('a pod without claims is asked nothing', async () => {
+test("schedules a pod without claims normally", async () => {
   await world.make(podNamed('plain'));
   expect(await whereIs('plain')).toMatch(/^n[12]$/);
 });
