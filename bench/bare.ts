@@ -1,4 +1,4 @@
-// The baseline of a real pod: sandbox, create and start by three bare CRI calls to the same containerd.
+// The baseline for starting a real pod: three direct CRI calls (run sandbox, create, start) to the same containerd.
 import { performance } from 'node:perf_hooks';
 import { removeCgroup } from '../actors/node/drivers/runtime/cgroups.ts';
 import { IMAGE, type RealStage } from './real-stage.ts';
@@ -37,7 +37,7 @@ export async function startBare({ runtime, cgroupRoot }: RealStage, index: numbe
   return { tookMs, remove };
 }
 
-/** Starts `count` of them, so many at a time; then removes them all. Milliseconds of each, and of all together. */
+/** Starts `count` sandboxes, `inFlight` at a time, then removes them. Returns the start times and the total, in ms. */
 export async function startBares(stage: RealStage, count: number, inFlight: number) {
   const started: Bare[] = [];
   let next = 0;

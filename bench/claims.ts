@@ -1,5 +1,4 @@
-// 1,000 claims at once: each has a volume made on one real node, beside as many that find nothing; or each finds one of
-// as many volumes that are there.
+// Binds 1,000 PersistentVolumeClaims at once, either to volumes that one real node provisions or to existing volumes.
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
@@ -15,7 +14,10 @@ const LIMIT_MS = 300_000;
 const SIZE = '1Mi';
 const PROBE_MS = 20;
 
-/** `claims-bound-p50`, `-p99`, `-all`: from the first request until so many are bound; baseline: all stored. */
+/**
+ * `claims-bound-p50`, `-p99`, `-all`: the time from the first request until that share of the claims is bound.
+ * Baseline: the time to store as many claims that match no volume.
+ */
 export async function claimsBound(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const { client, world } = stage;
@@ -25,8 +27,8 @@ export async function claimsBound(): Promise<Figure[]> {
 }
 
 /**
- * `claims-found-…`: the same with volumes that are there; baseline: these are stored. `claims-found-answer`: the
- * longest that the host needed for an answer meanwhile.
+ * `claims-found-…`: the same with existing volumes. Baseline: the time to store the volumes. `claims-found-answer`: the
+ * host's longest response time during the run.
  */
 export async function claimsFound(): Promise<Figure[]> {
   await using stage = await openStage();
@@ -96,7 +98,7 @@ function figuresOf(what: string, bound: readonly number[], baseline: number): Fi
   });
 }
 
-/** Milliseconds until all are acknowledged. */
+/** Creates the objects and returns the milliseconds until all are acknowledged. */
 async function created(client: Client, make: (index: number) => KubeObject): Promise<number> {
   const since = performance.now();
   let next = 0;

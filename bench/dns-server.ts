@@ -1,5 +1,5 @@
-// The name server alone, in a thread of its own: a zone of Services of which each has endpoints, and real sockets. Says
-// to the thread that started it at which port it listens.
+// Runs the DNS server alone in a worker thread, with a zone of Services and real sockets. Posts its port to the parent
+// thread.
 import { parentPort, workerData } from 'node:worker_threads';
 import { NameDesk } from '../actors/node/agent/network/dns/desk.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';

@@ -1,5 +1,5 @@
-// Names: how many questions a second a node answers, and how late, beside a dnsmasq that is asked the same by the same
-// client in the same run.
+// Measures the query rate and latency of a node's DNS server. The baseline is dnsmasq, queried by the same client in
+// the same run.
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -24,7 +24,7 @@ interface Sample {
 const nameOf = (index: number) => `s${index}.default.svc.cluster.local`;
 const addressOf = (index: number) => `10.96.${index >> 8}.${index & 255}`;
 
-/** `dns-queries-…`: A records of Services by UDP; baseline: dnsmasq with the same names in a file of hosts. */
+/** `dns-queries-…`: A records of Services over UDP. Baseline: dnsmasq with the same names in a hosts file. */
 export async function dnsQueries(): Promise<Figure[]> {
   const ours = await withOurs(asked);
   const theirs = await withDnsmasq(asked);
@@ -63,7 +63,7 @@ async function withDnsmasq(measure: (port: number) => Promise<Sample>): Promise<
   const port = await freePort();
   const flags = ['--keep-in-foreground', '--conf-file=/dev/null', '--no-resolv', '--no-hosts', '--pid-file'];
   flags.push(`--port=${port}`, '--listen-address=127.0.0.1', '--bind-interfaces', `--addn-hosts=${hosts}`);
-  // As itself: its own user could not read the directory.
+  // Stay root, because the dnsmasq user cannot read the directory.
   flags.push('--user=root', '--local-ttl=5');
   const child = spawn('dnsmasq', flags, { stdio: 'ignore' });
   const ended = new Promise((resolve) => child.once('close', resolve));
@@ -84,11 +84,11 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-/** Keeps so many questions under way; a question that is lost is asked again after a while. */
+/** Keeps a fixed number of queries in flight, and replaces those that time out. */
 async function asked(port: number): Promise<Sample> {
   const socket = createSocket('udp4');
   await new Promise<void>((resolve) => socket.connect(port, '127.0.0.1', resolve));
-  // Where nobody listens yet the question is lost.
+  // Queries fail until the server is listening.
   socket.on('error', () => {});
   const questions = Array.from({ length: SERVICES }, (_, index) =>
     encode({ type: 'query', id: 0, flags: 0x0100, questions: [{ name: nameOf(index), type: 'A' }] }),

@@ -1,7 +1,7 @@
-// How soon everybody follows a pod that becomes ready: from the fact that it is until it stands in the slice of its
-// Service, until three nodes lead packets to it, until they resolve a name to it. 100 Services with 10 pods each; a pod
-// is replaced by another at a time. Half of the Services have an address, where packets are led; the others are
-// headless, whose names are those of their pods. NATS, host and nftables are real, what runs in pods is simulated.
+// Measures the time from a pod's `ready` fact until the pod is in its Service's EndpointSlice, until three nodes route
+// packets to it, and until they resolve a name to it. There are 100 Services with 10 pods each, and one pod is replaced
+// at a time. Half of the Services have a cluster IP and measure routing. The others are headless and measure DNS. NATS,
+// the host and nftables are real, and the containers are simulated.
 
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';
@@ -23,11 +23,11 @@ import { CLUSTER, openStage } from './worlds.ts';
 const SERVICES = 100;
 const PODS = 10;
 const CHANGES = 200;
-/** Simulated ones, which run the pods. */
+/** Simulated nodes that run the pods. */
 const NODES = '20';
 const FOLLOWERS = ['w1', 'w2', 'w3'];
 
-/** `endpoint-change-…`: in the slice, in nftables, in names; baseline: one bare change by nft(8). */
+/** `endpoint-change-…`: the delay in the EndpointSlice, nftables and DNS. Baseline: one direct change with nft(8). */
 export async function endpointChange(): Promise<Figure[]> {
   await using stage = await openStage();
   await stage.spawn('host', 'h1');
@@ -77,7 +77,7 @@ export async function endpointChange(): Promise<Figure[]> {
   });
 }
 
-/** Resolves to when it is heard that a pod is ready. */
+/** Returns a function that resolves to the time at which a pod's `ready` fact arrives. */
 async function readiness({ bus }: World): Promise<(pod: string) => Promise<number>> {
   const waiting = new Map<string, (at: number) => void>();
   bus.subscribe(`${subjectsOf(CLUSTER).root}.fact.pods.default.*.ready`, ({ subject }) => {
@@ -87,7 +87,7 @@ async function readiness({ bus }: World): Promise<(pod: string) => Promise<numbe
   return (pod) => new Promise((resolve) => waiting.set(pod, resolve));
 }
 
-/** A node as far as Services go. */
+/** Starts only the Service proxy and the DNS zone of a node. */
 async function following(world: World, node: string, rules: PacketRules, signal: AbortSignal) {
   const limits = AGENT_LIMITS;
   const subjects = subjectsOf(CLUSTER);
@@ -147,7 +147,7 @@ function serviceOf(index: number): KubeObject {
   return { apiVersion: 'v1', kind: 'Service', metadata: { name: `s${index}` }, spec };
 }
 
-/** `p207` is of the Service `s7`. */
+/** Pod `p207` belongs to Service `s7`. */
 function podOf(name: string): KubeObject {
   const labels = { app: `s${Number(name.slice(1)) % SERVICES}` };
   const spec = { containers: [{ name: 'main', image: 'nginx' }] };

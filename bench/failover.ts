@@ -1,5 +1,5 @@
-// How long nobody is answered when a part of the control plane dies: a host, or the NATS server that leads the stream
-// of objects. Killed -9 twenty times each. Baseline: the longest pause between two answers with nothing killed.
+// Measures how long writes stall when a part of the control plane dies: a host, or the NATS server that leads the
+// objects stream. Each is killed with SIGKILL 20 times. Baseline: the longest gap between two replies without a fault.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,14 +16,14 @@ import { type Figure, quantile } from './figures.ts';
 import { CLUSTER, openStage, troopOn } from './worlds.ts';
 
 const KILLS = Number(process.env.KILLS ?? 20);
-/** On a machine so busy that they take longer there are fewer of them, and the bench says so. */
+/** Time limit for all kills. On a slow machine the benchmark makes fewer kills and prints a warning. */
 const ALL_KILLS_MS = 600_000;
 const CALM_MS = 5_000;
 const LIMIT_MS = 60_000;
-/** Each loss is to be one by itself: servers are asked for another leader a few times in a row only. */
+/** Keeps the faults independent, because only a few leader elections are requested in a row. */
 const APART_MS = 20_000;
 
-/** `failover-host-*`: from the kill to the next acknowledged write on an actor that the killed host held. */
+/** `failover-host-*`: the time from the kill to the next acknowledged write to an actor that the killed host owned. */
 export async function failoverHost(): Promise<Figure[]> {
   await using stage = await openStage();
   const names = ['h1', 'h2', 'h3', 'h4'];
@@ -81,7 +81,7 @@ export async function failoverLeader(fault: 'killed' | 'paused'): Promise<Figure
   }
 }
 
-/** What each kill came to. */
+/** Repeats the kill and returns the duration of each stall. */
 async function killed(name: string, kill: () => Promise<number>): Promise<number[]> {
   const gaps: number[] = [];
   const until = performance.now() + ALL_KILLS_MS;
@@ -97,7 +97,7 @@ function figuresOf(name: string, gaps: readonly number[], baseline: number): Fig
   ];
 }
 
-/** Writes to one object again and again, each with an identity of its own, and notes when each was acknowledged. */
+/** Writes to one object in a loop, with a new request id each time, and records when writes are acknowledged. */
 class Writing {
   readonly shard: number;
   private readonly client;
@@ -136,9 +136,9 @@ class Writing {
     await this.world.clock.sleep(5);
   }
 
-  /** Milliseconds from `since` to the first answer to what was asked after it, or was on its way. */
+  /** Milliseconds from `since` to the first reply to a request that was in flight at that time or sent later. */
   async answeredAfter(since: number): Promise<number> {
-    // What was acknowledged just now may have been written before.
+    // A write that is acknowledged right after the fault may have been committed before it.
     while (this.acknowledgedAt - since < 50) {
       if (performance.now() - since > LIMIT_MS) throw new Error('nobody answers any more');
       await this.world.clock.sleep(1);
@@ -165,7 +165,7 @@ async function calm(writing: Writing): Promise<number> {
   return writing.longest();
 }
 
-/** The host that has claimed the shard. */
+/** The host that holds the shard's lease. */
 async function holderOf({ store, clock }: World, shard: number): Promise<string> {
   const bucket = await store.bucket(bucketsOf(CLUSTER).leases);
   for (const until = performance.now() + LIMIT_MS; performance.now() < until; await clock.sleep(50)) {
@@ -192,7 +192,7 @@ async function infoOf({ bus }: World, bucket: string): Promise<StreamCluster | u
   }
 }
 
-/** The index of the server that leads. */
+/** The index of the server that leads the objects stream. */
 async function leaderOf(world: World): Promise<number> {
   for (const until = performance.now() + LIMIT_MS; performance.now() < until; await world.clock.sleep(50)) {
     const leader = (await infoOf(world, bucketsOf(CLUSTER).objects))?.leader;
@@ -201,7 +201,7 @@ async function leaderOf(world: World): Promise<number> {
   throw new Error('no server leads');
 }
 
-/** Resolves when every server has all of each bucket again: what is in memory is lost with the next one otherwise. */
+/** Resolves when every replica of every bucket is current. Otherwise the next kill could lose the in-memory buckets. */
 async function wholeAgain(world: World, servers: readonly NatsServer[]): Promise<void> {
   const buckets = Object.values(bucketsOf(CLUSTER));
   for (const until = performance.now() + LIMIT_MS; performance.now() < until; await world.clock.sleep(50)) {

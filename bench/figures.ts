@@ -1,11 +1,11 @@
-// What a bench yields: named figures, each with a baseline measured in the same run. Printed one to a line, separated
-// by tabs: name, value, unit, baseline, ratio.
+// Benchmark results: named figures, each with a baseline measured in the same run. Each figure is printed as one
+// tab-separated line: name, value, unit, baseline, ratio.
 
 export interface Figure {
   readonly name: string;
   readonly value: number;
   readonly unit: string;
-  /** The same work done by the raw part underneath, in the same run and unit. */
+  /** The same work done directly on the underlying component, in the same run and unit. */
   readonly baseline?: number;
 }
 

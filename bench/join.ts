@@ -1,5 +1,4 @@
-// How long a machine takes to join, by the command as a user has it. Containers are only acted, so that what is
-// measured is the joining.
+// Measures how long a machine takes to join through the CLI. Containers are simulated, so only the join is measured.
 import { execFile, spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,12 +9,12 @@ import { type Figure, quantile } from './figures.ts';
 
 const MAIN = programPath();
 const NODES = 10;
-/** Of any command: only so that nothing hangs for ever. */
+/** Timeout of each command, so that the benchmark cannot hang. */
 const LIMIT_MS = 120_000;
 
 /**
- * `join-time`: `troupe node join` until its node is Ready and the command has ended, p50 of 10; baseline: `troupe node`
- * from its start until it says that it is ready, of the same machine once it has joined.
+ * `join-time`: the median of 10 runs of `troupe node join`, until the node is Ready and the command has exited.
+ * Baseline: the time from starting `troupe node` on the joined machine until it reports ready.
  */
 export async function joinTime(): Promise<Figure[]> {
   const directory = await mkdtemp('/tmp/troupe-bench-');
@@ -69,7 +68,7 @@ function troupe(words: readonly string[], env: Readonly<Record<string, string>> 
   });
 }
 
-/** The agent of a machine that has joined, as its supervisor starts it, until it is ready; then it is ended. */
+/** Starts the agent of a joined machine as its supervisor would, and terminates it once it is ready. */
 function startedAlone(directory: string, name: string): Promise<void> {
   const words = [
     'node',

@@ -1,4 +1,4 @@
-// The load: pods created through the public door, and the time until each is announced Running.
+// The load generator: creates pods through the NATS API and measures the time until each is announced Running.
 import { clientOf } from '../messaging/client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
@@ -11,9 +11,9 @@ const LIMIT_MS = 120_000;
 const STALL_MS = 25_000;
 
 export interface Load {
-  /** Milliseconds from the request to its acknowledgement, one a pod. */
+  /** Milliseconds from the request to its acknowledgement, for each pod. */
   readonly acked: readonly number[];
-  /** Milliseconds from the request to the fact that the pod is ready, one a pod. */
+  /** Milliseconds from the request to the `ready` fact, for each pod. */
   readonly running: readonly number[];
   readonly totalMs: number;
 }
@@ -21,15 +21,15 @@ export interface Load {
 export interface LoadOptions {
   readonly count: number;
   readonly prefix: string;
-  /** Requests under way at once. */
+  /** The number of concurrent requests. */
   readonly inFlight?: number;
-  /** True: the next is created when the former is Running. */
+  /** Waits until each pod is Running before creating the next. */
   readonly untilRunning?: boolean;
-  /** Or: this many a second, evenly. */
+  /** Creates pods at this constant rate, instead of limiting the requests in flight. */
   readonly perSecond?: number;
-  /** The fact that is waited for. Default: `ready`. */
+  /** The fact to wait for. Default: `ready`. */
   readonly fact?: string;
-  /** What is created; default: one container that a simulated node runs. */
+  /** Builds a pod. Default: one container for a simulated node. */
   readonly pod?: (name: string) => object;
 }
 

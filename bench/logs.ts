@@ -1,4 +1,4 @@
-// How fast a container's log flows to whoever follows it.
+// Measures the throughput of following a container's log.
 import { performance } from 'node:perf_hooks';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
@@ -7,10 +7,10 @@ import { openRealStage, type RealStage } from './real-stage.ts';
 
 const MEGABYTES = 256;
 const PAUSE_SECONDS = 2;
-/** Lines of 100 bytes; the pause lets the follower be there first. */
+/** Writes 100-byte lines, after a pause that lets the reader connect. */
 const WRITER = `sleep ${PAUSE_SECONDS}; yes ${'x'.repeat(99)} | head -c ${MEGABYTES * 1_000_000}`;
 
-/** `logs-follow`: `logs -f` of 256 MB in lines of 100 bytes; baseline: the same log written with nobody reading. */
+/** `logs-follow`: `logs -f` of 256 MB in 100-byte lines. Baseline: writing the same log without a reader. */
 export async function logsFollow(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const baseline = MEGABYTES / (await written(stage));
@@ -31,7 +31,7 @@ const writer = (name: string) => {
   return { ...pod, spec: { ...pod.spec, restartPolicy: 'Never' } };
 };
 
-/** Seconds from the writer's first byte until the pod has ended. */
+/** Seconds from the writer's first byte until the pod has succeeded. */
 async function written({ world, client }: RealStage): Promise<number> {
   await createPods(world, { count: 1, prefix: 'alone', pod: writer });
   const since = performance.now();

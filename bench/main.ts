@@ -1,4 +1,4 @@
-// `npm run bench [-- NAME…]`: runs the named benches, or all, and prints one tab-separated line a figure.
+// `npm run bench [-- NAME…]`: runs the named benchmarks, or all, and prints one tab-separated line per figure.
 import { claimsBound, claimsFound } from './claims.ts';
 import { coldStart } from './cold-start.ts';
 import { configChange } from './config-change.ts';

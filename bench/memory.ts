@@ -1,4 +1,4 @@
-// What a settled cluster weighs, and how soon one inside a program is there.
+// Measures the memory use of a settled cluster and the startup time of an embedded cluster.
 import { performance } from 'node:perf_hooks';
 import { startCluster } from '../index.ts';
 import { type Figure, quantile } from './figures.ts';
@@ -8,7 +8,7 @@ import { openStage } from './worlds.ts';
 
 const SETTLE_MS = 90_000;
 
-/** `host-memory-10k`: nats-server and host with 10,000 settled pods; baseline: both with none. */
+/** `host-memory-10k`: nats-server and host with 10,000 settled pods. Baseline: both without pods. */
 export async function hostMemory(): Promise<Figure[]> {
   await using stage = await openStage();
   const host = await stage.spawn('host', 'h1');
@@ -21,7 +21,7 @@ export async function hostMemory(): Promise<Figure[]> {
   return [{ name: 'host-memory-10k', value: weigh(), unit: 'MB', baseline: empty }];
 }
 
-/** `embedded-ready`: from the call to a cluster that takes pods, in this process. */
+/** `embedded-ready`: the time until an in-process cluster accepts pods. */
 export async function embeddedReady(): Promise<Figure[]> {
   const samples: number[] = [];
   for (let round = 0; round < 10; round += 1) {

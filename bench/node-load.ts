@@ -1,4 +1,4 @@
-// A node full of pods: how long until all run, and what the agent uses for it, at rest and while it probes them.
+// Fills a node with pods. Measures the time until all run, and the agent's resource use when idle and when probing.
 import { startBares } from './bare.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
@@ -8,10 +8,10 @@ import { openRealStage, type RealStage, removeAll } from './real-stage.ts';
 
 const PODS = 100;
 const WATCHED_SECONDS = 30;
-/** Time for the first round of probes and the reports of readiness to pass. */
+/** Time for the first round of probes and readiness reports to finish. */
 const SETTLE_MS = 10_000;
 
-/** `node-full-*`: 100 pods at once on one node; baselines: bare CRI calls, the same agent with no pods. */
+/** `node-full-*`: 100 pods at once on one node. Baselines: direct CRI calls, and the same agent without pods. */
 export async function nodeFull(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const pid = stage.agent.pid!;
@@ -34,7 +34,7 @@ export async function nodeFull(): Promise<Figure[]> {
   ];
 }
 
-/** Serves small files, as what answers probes does. */
+/** An HTTP server that answers the probes with small files. */
 const HTTP_SERVER = { command: ['httpd', '-f', '-p', '8080', '-h', '/etc'] };
 const PROBES: Readonly<Record<string, object>> = {
   tcp: { tcpSocket: { port: 8080 } },
@@ -42,7 +42,9 @@ const PROBES: Readonly<Record<string, object>> = {
   exec: { exec: { command: ['true'] } },
 };
 
-/** `probe-load-*`: CPU of the agent with 100 pods, each probed once a second; baseline: the same pods, not probed. */
+/**
+ * `probe-load-*`: the agent's CPU use with 100 pods, each probed once a second. Baseline: the same pods without probes.
+ */
 export async function probeLoad(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const measured = async (kind: string, probe: object) => {
@@ -61,7 +63,7 @@ export async function probeLoad(): Promise<Figure[]> {
   return figures;
 }
 
-/** Per cent of a core that the agent uses, once all has settled. */
+/** The agent's CPU use after the pods have settled, in percent of a core. */
 async function shareOfCore({ agent, world }: RealStage): Promise<number> {
   await world.clock.sleep(SETTLE_MS);
   const before = cpuSeconds(agent.pid!);

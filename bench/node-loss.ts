@@ -1,6 +1,6 @@
-// How soon a lost node is told to be lost, and its pod has to leave: what the parts add to the limits that are set.
-// The limits are a twentieth of Kubernetes': 2 s of silence for 40 s, 0.25 s to settle, half a second between
-// nodes; the pod bears a second.
+// Measures how long it takes to detect a lost node and to evict its pod, compared with the configured timeouts. The
+// timeouts are a twentieth of Kubernetes': 2 s without a heartbeat instead of 40 s, 0.25 s to settle, and 0.5 s between
+// node evictions. The pod tolerates the taint for one second.
 import { performance } from 'node:perf_hooks';
 import { startHost } from '../actors/host.ts';
 import { BRAKE } from '../actors/node/zones.ts';
@@ -21,7 +21,7 @@ const LIMITS = {
 };
 const BEARS_SECONDS = 1;
 
-/** `node-lost` and `node-evicted`, p50 and max over 20 losses; baseline: the limits themselves. */
+/** `node-lost` and `node-evicted`: p50 and max over 20 node failures. Baseline: the configured timeouts. */
 export async function nodeLoss(): Promise<Figure[]> {
   await using stage = await openStage();
   const world = await stage.connect('host');

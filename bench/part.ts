@@ -1,5 +1,5 @@
-// One process of a bench's cluster: `host NAME`, `soak-host NAME`, `nodes COUNT` or `real-node PLACE`.
-// SIGTERM terminates it.
+// One process of a benchmark cluster: `host NAME`, `soak-host NAME`, `nodes COUNT` or `real-node OPTIONS`. SIGTERM
+// terminates it.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { startHost } from '../actors/host.ts';
@@ -12,7 +12,7 @@ import { CLUSTER, connectTo, type Target } from './worlds.ts';
 const [part = '', word = ''] = process.argv.slice(2);
 const target = JSON.parse(process.env.BENCH_TARGET ?? '{}') as Target;
 process.once('SIGTERM', () => process.exit(0));
-// The bench itself is gone.
+// The parent process has exited.
 process.once('disconnect', () => process.exit(1));
 
 if (part === 'host') {

@@ -1,6 +1,5 @@
-// Placement by several hosts at once: how many pods a second find their node with three hosts, beside one
-// host doing it all in the same run. Every part is a process of its own on the same machine, so that three
-// hosts also share its processors.
+// Measures how many pods per second three hosts schedule, compared with one host in the same run. All components are
+// separate processes on the same machine, so the three hosts share its CPUs.
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { openStage } from './worlds.ts';
@@ -8,7 +7,7 @@ import { openStage } from './worlds.ts';
 const NODES = 100;
 const PODS = 1_000;
 
-/** `placement-rate`: plain pods; `placement-rate-spread`: pods that are to be spread evenly over all nodes. */
+/** `placement-rate`: plain pods. `placement-rate-spread`: pods with a topology spread constraint over all nodes. */
 export async function placementRate(): Promise<Figure[]> {
   const one = await placed(1);
   const three = await placed(3);

@@ -1,5 +1,5 @@
-// Pods on machines of a lab: how much gets from one to the other and how soon an answer comes, beside two
-// pods on one machine, whose packets only cross veths and a bridge.
+// Measures throughput and latency between pods on different lab machines. The baseline is two pods on one machine,
+// whose packets only cross veth pairs and a bridge.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,11 +28,11 @@ interface Sample {
 
 interface Place {
   readonly address: string;
-  /** Of the pod's process. */
+  /** A process in the pod. */
   readonly pid: number;
 }
 
-/** `pod-network-…`: across machines of one segment, and over VXLAN; baseline: on one machine. */
+/** `pod-network-…`: between machines on one segment, and over VXLAN. Baseline: within one machine. */
 export async function podNetwork(): Promise<Figure[]> {
   const near = await measured(1);
   const far = await measured(2);
@@ -111,7 +111,7 @@ async function placePod(client: Client, plan: LabPlan, name: string, node: strin
   return { address: status!.podIP!, pid: await processIn(group) };
 }
 
-/** Any process of a pod is in its network namespace. */
+/** Returns any process of the pod, since all share its network namespace. */
 async function processIn(group: string): Promise<number> {
   for (const folder of await cgroupFolders(group)) {
     for (const entry of readdirSync(folder, { withFileTypes: true })) {

@@ -1,4 +1,4 @@
-// Pods on simulated nodes, everything through NATS: how many a second, how soon, how soon acknowledged.
+// Measures pod throughput, startup latency and create latency on simulated nodes over a real nats-server.
 import { performance } from 'node:perf_hooks';
 import type { World } from '../messaging/ports.ts';
 import { type Figure, quantile } from './figures.ts';
@@ -19,7 +19,7 @@ export async function podsRunningRate(): Promise<Figure[]> {
   return [{ name: 'pods-running-rate', value: 5_000 / (totalMs / 1_000), unit: 'pods/s', baseline: raw }];
 }
 
-/** `pod-running-p50`, `-p99` at 20 pods a second; baseline: one raw acknowledged write. */
+/** `pod-running-p50`, `-p99` at 20 pods per second. Baseline: one raw acknowledged write. */
 export async function podRunningLatency(): Promise<Figure[]> {
   await using stage = await openStage();
   await stage.spawn('host', 'h1');
@@ -36,8 +36,8 @@ export async function podRunningLatency(): Promise<Figure[]> {
 }
 
 /**
- * `create-acked-p50`: one after another, each when the former is Running; `create-acked-busy-p50`: back to back, while
- * the former ones are still being started on the same two cores. Baseline: one raw acknowledged KV write.
+ * `create-acked-p50`: each pod is created once the previous one is Running. `create-acked-busy-p50`: pods are created
+ * back to back, while earlier ones are still starting on the same two cores. Baseline: one raw acknowledged KV write.
  */
 export async function createAcked(): Promise<Figure[]> {
   await using stage = await openStage();
@@ -56,7 +56,7 @@ export async function createAcked(): Promise<Figure[]> {
 
 const VALUE = new Uint8Array(1_500).fill(97);
 
-/** Acknowledged compare-and-set writes a second, straight to the bucket. */
+/** Acknowledged compare-and-set writes per second, directly to the bucket. */
 async function rawWrites({ store }: World, count: number, inFlight: number): Promise<number> {
   const bucket = await store.bucket('raw');
   let next = 0;
@@ -68,7 +68,7 @@ async function rawWrites({ store }: World, count: number, inFlight: number): Pro
   return count / ((performance.now() - startedAt) / 1_000);
 }
 
-/** Milliseconds of acknowledged writes, one after another. */
+/** Latencies of sequential acknowledged writes, in milliseconds. */
 async function rawLatency({ store }: World, count: number): Promise<number[]> {
   const bucket = await store.bucket('raw');
   const samples: number[] = [];

@@ -1,5 +1,5 @@
-// A stage with one real node as a process of its own: registry, host, containerd and agent, so that the agent's own CPU
-// and memory can be told from everybody else's. Everything is taken away when the stage is disposed of.
+// A benchmark cluster with one real node. The registry, host, containerd and agent are separate processes, so the
+// agent's CPU and memory can be measured alone. Disposing of it removes everything.
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';
@@ -17,18 +17,18 @@ export const NODE = 'real';
 export const IMAGE = 'docker.io/library/busybox:latest';
 
 export interface RealStage extends AsyncDisposable {
-  /** Of the node. */
+  /** The node's state directory. */
   readonly directory: string;
   readonly world: World;
   readonly client: Client;
-  /** A connection of its own to the node's containerd, for baselines. */
+  /** A separate connection to the node's containerd, for baselines. */
   readonly runtime: Runtime;
   readonly cgroupRoot: string;
   /** The process that runs the agent. */
   readonly agent: ChildProcess;
 }
 
-/** Resolves when the node takes pods and the image is on it. */
+/** Resolves when the node accepts pods and has pulled the image. */
 export async function openRealStage(): Promise<RealStage> {
   const stage = await openStage();
   const closers: (() => Promise<void>)[] = [async () => stage[Symbol.asyncDispose]()];

@@ -1,4 +1,4 @@
-// A real pod beside the bare runtime: the same container, through Troupe and by three CRI calls to the same containerd.
+// Compares starting a container through Troupe with starting it by three direct CRI calls to the same containerd.
 import { COMMAND, startBare, startBares } from './bare.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
@@ -8,7 +8,7 @@ const IN_TURN = 20;
 const PODS = 50;
 const AT_A_TIME = 10;
 
-/** A pod of one container whose image is present. */
+/** A pod with one container whose image is already on the node. */
 export function realPod(name: string, container: object = {}) {
   const main = { name: 'main', image: IMAGE, imagePullPolicy: 'IfNotPresent', command: COMMAND };
   return {
@@ -19,7 +19,9 @@ export function realPod(name: string, container: object = {}) {
   };
 }
 
-/** `real-pod-overhead-p50`: what Troupe adds to containerd's own sandbox + create + start; baseline: those alone. */
+/**
+ * `real-pod-overhead-p50`: the time that Troupe adds to containerd's sandbox, create and start. Baseline: those calls.
+ */
 export async function realPodOverhead(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const ours: number[] = [];
@@ -29,7 +31,7 @@ export async function realPodOverhead(): Promise<Figure[]> {
     await raw.remove();
     const { running } = await createPods(stage.world, { count: 1, prefix: `p${index + 2}-`, pod: realPod });
     await removeAll(stage.client);
-    // The first two warm both sides.
+    // The first two rounds are a warm-up.
     if (index < 0) continue;
     bare.push(raw.tookMs);
     ours.push(running[0]!);
@@ -42,7 +44,7 @@ export async function realPodOverhead(): Promise<Figure[]> {
   ];
 }
 
-/** `real-pods-start-p50`, `-p99`: 50 pods, 10 at a time; baseline: the same by bare CRI calls. */
+/** `real-pods-start-p50`, `-p99`: 50 pods, 10 at a time. Baseline: the same with direct CRI calls. */
 export async function realPodsStart(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const { world, client } = stage;

@@ -8,10 +8,10 @@ import { end, openStage } from './worlds.ts';
 
 const IN_FLIGHT = 200;
 const BATCH = 5_000;
-/** For each host, so that one of three has compiled as much of its code as a single one. */
+/** Per host, so that each of three hosts has JIT-compiled as much code as a single host. */
 const WARM_UP_PODS = 4_000;
 const SETTLE_MS = 30_000;
-/** Hosts take their shares of the shards in this time. */
+/** Time for the hosts to balance the shards. */
 const BALANCE_MS = 5_000;
 
 /** `host-scaling`: the busiest of three hosts. The baseline is a single host. */
@@ -37,7 +37,7 @@ export async function growth(): Promise<Figure[]> {
   return (await grow(1_000, 50_000)).map((figure, index) => ({ ...figure, baseline: small[index]!.value }));
 }
 
-/** CPU time is that of the second half of the pods, which leaves out the warm-up of the compiler. */
+/** Measures CPU time over the second half of the pods, to exclude the JIT warm-up. */
 async function grow(nodes: number, pods: number): Promise<Figure[]> {
   await using stage = await openStage();
   const host = await stage.spawn('host', 'h1');
@@ -58,7 +58,7 @@ async function grow(nodes: number, pods: number): Promise<Figure[]> {
   ];
 }
 
-/** Milliseconds of the busiest host, all its threads included. */
+/** CPU milliseconds per pod on the busiest host, including all its threads. */
 async function cpuPerPod(
   world: World,
   hosts: readonly ChildProcess[],

@@ -1,5 +1,5 @@
-// Rules for packets of Services in the kernel, in a network namespace of their own: all of 1,000 Services with 10
-// endpoints each, one change among them, and what a connection costs that they lead.
+// Measures the nftables rules of Services in a separate network namespace: loading 1,000 Services with 10 endpoints
+// each, changing one of them, and the cost of a connection that the rules route.
 import type { ChildProcess } from 'node:child_process';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
 import type { Run } from '../actors/node/drivers/network/real-routes.ts';
@@ -12,14 +12,14 @@ const BRIDGE = 'troupebench';
 const OWN = '10.244.1.0/24';
 const POD = '10.244.1.2';
 const SERVICE = '10.96.255.1';
-/** That on which `traffic` serves. */
+/** The port on which `traffic` listens. */
 const PORT = 5_201;
 const SERVICES = 1_000;
 const ENDPOINTS = 10;
 const CHANGES = 50;
 const REQUESTS = 5_000;
 
-/** `service-rules-…`: baseline: nft(8) loading the same from a file, or changing one rule of a table of its own. */
+/** `service-rules-…`. Baseline: nft(8) loading the same rules from a file, or changing one rule in a separate table. */
 export async function serviceRules(): Promise<Figure[]> {
   await using space = await openSpace('rules');
   const written: string[] = [];
@@ -54,7 +54,7 @@ export async function serviceRules(): Promise<Figure[]> {
   ];
 }
 
-/** How long each of some changes takes, and the processor time of one: this process' and that of nft(8) for it. */
+/** Measures the duration of each change, and the CPU time per change of this process and nft(8) together. */
 async function spent(work: (change: number) => Promise<unknown>) {
   const before = cpuSeconds(process.pid, true);
   const samples: number[] = [];
@@ -62,7 +62,7 @@ async function spent(work: (change: number) => Promise<unknown>) {
   return { samples, cpuMs: ((cpuSeconds(process.pid, true) - before) * 1_000) / CHANGES };
 }
 
-/** `service-requests-…`: a connection for each, from the node to a pod; baseline: straight to the pod's address. */
+/** `service-requests-…`: requests from the node to a pod, one connection each. Baseline: directly to the pod IP. */
 export async function serviceRequests(): Promise<Figure[]> {
   await using node = await openSpace('node');
   await using pod = await openSpace('pod');

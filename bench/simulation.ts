@@ -22,7 +22,7 @@ function cpuSeconds(): number {
   return (user + system) / 1e6;
 }
 
-/** CPU seconds per seed, with warm-up. The versions take turns, so that they see the same load on the machine. */
+/** CPU seconds per seed, including warm-up. The versions alternate, so that they see the same load on the machine. */
 async function costs(versions: readonly KernelSeeds[], seeds: number, swarm: object): Promise<number[]> {
   const means = versions.map(() => 0);
   for (let seed = 0; seed < seeds; seed += 1) {

@@ -1,5 +1,5 @@
-// Pod churn at the usual size and at ten times it: what the store, nats-server and the host hold once the history has
-// expired, and how long a restart takes. Each baseline is the same figure before the churn.
+// Pod churn at the normal size and at ten times that size. Measures the size of the store, nats-server and the host
+// after the history has expired, and the restart time. Each baseline is the same figure before the churn.
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { clientOf } from '../messaging/client/index.ts';

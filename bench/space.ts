@@ -1,4 +1,4 @@
-// A network namespace of a bench's own: programs and parts run in it, and it goes when the bench is done.
+// A temporary network namespace in which a benchmark runs programs. Disposing of it deletes the namespace.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import type { Run } from '../actors/node/drivers/network/real-routes.ts';
@@ -7,7 +7,7 @@ import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 export interface Space extends AsyncDisposable {
   readonly name: string;
   readonly run: Run;
-  /** A part of bench/traffic.ts in it. */
+  /** Starts bench/traffic.ts in the namespace. */
   traffic(...words: string[]): ChildProcess;
 }
 

@@ -1,5 +1,5 @@
-// The cost of metrics and traces, on an embedded cluster that rolls out a Deployment. Without NATS and containers the
-// actors' own work is nearly all there is, so the shares are upper bounds.
+// The cost of metrics and traces, on an embedded cluster that rolls out a Deployment. Without NATS and containers, the
+// actors do nearly all of the work, so the measured shares are upper bounds.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { Session } from 'node:inspector/promises';

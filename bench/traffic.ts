@@ -1,5 +1,5 @@
-// One end of a measurement between pods, a process in a pod's network namespace: `serve`, `load ADDRESS
-// MILLISECONDS`, `ping ADDRESS COUNT` or `ask ADDRESS COUNT`. What it found goes to its parent.
+// One end of a traffic measurement, run as a process in a pod's network namespace: `serve`, `load ADDRESS
+// MILLISECONDS`, `ping ADDRESS COUNT` or `ask ADDRESS COUNT`. It sends the result to its parent process.
 import { connect, createServer } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { quantile } from './figures.ts';
@@ -10,7 +10,7 @@ const PING = Buffer.from('p');
 
 const [role = '', address = '', amount = ''] = process.argv.slice(2);
 
-/** First byte `p`: everything is sent back. Anything else: everything is swallowed. */
+/** Echoes all data on a connection whose first byte is `p`, and discards the data on any other. */
 function serve(): void {
   const server = createServer((socket) => {
     socket.setNoDelay(true);
@@ -24,7 +24,7 @@ function serve(): void {
   server.listen(PORT, '0.0.0.0', () => process.send?.('ready'));
 }
 
-/** Megabits a second that the other side took. */
+/** Measures the throughput in megabits per second. */
 function load(): void {
   const socket = connect(PORT, address, () => {
     const begun = performance.now();
@@ -41,7 +41,7 @@ function load(): void {
   });
 }
 
-/** Half of the answers of one byte came within so many milliseconds. */
+/** Measures the median round-trip time of one byte, in milliseconds. */
 function ping(): void {
   const samples: number[] = [];
   const socket = connect(PORT, address, () => {
@@ -60,7 +60,7 @@ function ping(): void {
   });
 }
 
-/** Connections one after the other, each for one byte and its answer. */
+/** Opens connections sequentially, each for a one-byte request and its response. */
 async function ask(): Promise<void> {
   const samples: number[] = [];
   const begun = performance.now();

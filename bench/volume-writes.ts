@@ -1,5 +1,5 @@
-// How fast a pod writes to its volume, by each provisioner of a real node, beside a plain directory of the same disk.
-// Both write over what they have written before: a disk may take several times as long for blocks that it never had.
+// Measures a pod's write throughput to a volume of each provisioner on a real node, compared with a plain directory on
+// the same disk. Both overwrite an existing file, because the first write to a block can take several times as long.
 import { join } from 'node:path';
 import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 import type { KubeObject } from '../schemas/object.ts';
@@ -21,7 +21,7 @@ const argsFor = (file: string) => [
   'conv=fsync,notrunc',
 ];
 
-/** `volume-…-writes`: until it is on the disk; the plain directory is written to in turn with the pods. */
+/** `volume-…-writes`: throughput including fsync. Writes to the plain directory alternate with writes by pods. */
 export async function volumeWrites(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const driver = startDriver(stage);
@@ -54,7 +54,7 @@ async function writtenPlainly({ directory }: RealStage): Promise<number> {
   return rateIn(seconds);
 }
 
-/** The pod looks at the clock of the machine itself: its start and end are not counted. */
+/** The pod reads /proc/uptime before and after writing, so its startup and termination are not counted. */
 async function writtenByPod({ client }: RealStage, claimName: string): Promise<number> {
   const look = 'cut -d " " -f 1 /proc/uptime >> /dev/termination-log';
   const script = `${look}; dd ${argsFor('/data/file').join(' ')} && ${look}`;
@@ -69,7 +69,7 @@ async function writtenByPod({ client }: RealStage, claimName: string): Promise<n
   return rateIn(ended - begun);
 }
 
-/** Megabytes a second. */
+/** Megabytes per second. */
 function rateIn(seconds: number): number {
   return (MEBIBYTES * 2 ** 20) / 1e6 / seconds;
 }

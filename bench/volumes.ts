@@ -1,5 +1,5 @@
-// A pod with a volume that is made for it, by each provisioner of a real node, beside the same pod with an empty
-// directory.
+// Measures the startup time of a pod with a volume from each provisioner of a real node, compared with the same pod
+// with an emptyDir volume.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
@@ -14,7 +14,7 @@ const IN_TURN = 20;
 const SIZE = '64Mi';
 export const PROVISIONERS = ['troupe.dev/local-path', 'troupe.dev/loop', 'csi-loop.troupe.dev'];
 
-/** `volume-…-running-p50`, `-p99`: from the claim's creation to the pod that runs with it. */
+/** `volume-…-running-p50`, `-p99`: the time from creating the claim until its pod is running. */
 export async function volumesRunning(): Promise<Figure[]> {
   await using stage = await openRealStage();
   const driver = startDriver(stage);
@@ -36,7 +36,7 @@ export async function volumesRunning(): Promise<Figure[]> {
   }
 }
 
-/** Resolves to its name, which is short for that of the provisioner. */
+/** Creates a StorageClass and returns its name, which is the provisioner's name without the domain. */
 export async function makeClass(
   { client }: RealStage,
   provisioner: string,
@@ -60,7 +60,7 @@ export function startDriver({ directory }: RealStage): ChildProcess {
   return spawn(process.execPath, [script, ...places], { stdio: 'inherit' });
 }
 
-/** Milliseconds of one pod after another, each with a claim of its own, or with an empty directory. */
+/** Starts pods sequentially, each with a new claim or an emptyDir volume, and returns their startup times in ms. */
 async function timed(
   stage: RealStage,
   name: string,
@@ -81,7 +81,7 @@ async function timed(
     const { running } = await createPods(world, { count: 1, prefix: `${claimName}-`, pod });
     await removeAll(client);
     if (storageClassName !== undefined) await client.delete('persistentvolumeclaims', `default/${claimName}`);
-    // The first two warm everything.
+    // The first two rounds are a warm-up.
     if (index >= 0) samples.push(claimedMs + running[0]!);
   }
   return samples;

@@ -1,4 +1,4 @@
-// The stage for a bench: a private nats-server, connections, and the parts of a cluster as processes of their own.
+// The test environment of a benchmark: a private nats-server, connections, and cluster components as child processes.
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,7 @@ import { silentTrace, systemClock, systemRandom } from '../messaging/system/inde
 
 export const CLUSTER = 'bench';
 
-/** Only so that nothing hangs for ever. */
+/** Timeout for a child's first message, so that a benchmark cannot hang. */
 const ANSWER_MS = 120_000;
 
 export type Target = Pick<NatsOptions, 'servers' | 'user' | 'pass' | 'creds' | 'system'>;
@@ -19,11 +19,11 @@ export interface Stage extends Troop {
   readonly server: NatsServer;
 }
 
-/** Processes and connections on one NATS. */
+/** The child processes and connections that use one NATS server or cluster. */
 export interface Troop extends AsyncDisposable {
   readonly target: Target;
   readonly directory: string;
-  /** Runs a part of the cluster in a process of its own; resolves when it says that it is ready. */
+  /** Runs a cluster component in a child process, and resolves when it reports ready. */
   spawn(part: string, ...words: string[]): Promise<ChildProcess>;
   connect(name: string): Promise<World & { close(): Promise<void> }>;
 }
@@ -71,7 +71,7 @@ export async function connectTo(target: Target, name: string): Promise<World & {
   return { clock, random, trace, bus, store, close };
 }
 
-/** The first thing that a process says to this one. */
+/** Resolves to the next IPC message from a child process. */
 export function answerOf(child: ChildProcess, part: string, withinMs = ANSWER_MS): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const late = setTimeout(() => reject(new Error(`${part} says nothing within ${withinMs} ms`)), withinMs);
@@ -83,7 +83,7 @@ export function answerOf(child: ChildProcess, part: string, withinMs = ANSWER_MS
   });
 }
 
-/** Ends a part in good order; kills it when it does not heed. */
+/** Terminates a child process with SIGTERM, and with SIGKILL after 5 seconds. */
 export function end(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve();
   return new Promise((resolve) => {

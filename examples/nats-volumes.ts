@@ -1,5 +1,6 @@
-// Makes volumes as a NATS micro service: directories of a place that all machines see, such as an export that they have
-// mounted. It shows in `nats micro ls`, and a StorageClass names it by `provisioner: nats.troupe.dev/shared`.
+// A volume provisioner as a NATS micro service. Volumes are directories on storage that all machines share, such as an
+// NFS mount. It appears in `nats micro ls`, and a StorageClass selects it with `provisioner: nats.troupe.dev/shared`.
+//
 // node dist/examples/nats-volumes.js --servers nats://127.0.0.1:4222 --creds FILE --directory /mnt/shared
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -8,7 +9,7 @@ import { type Bus, connectNats, silentTrace, systemClock, systemRandom } from 't
 
 const VERBS = ['provision', 'expand', 'unprovision'];
 
-/** What comes is JSON, `{ name, sizeBytes, … }`; each order may come again. */
+/** Handles one JSON request, `{ name, sizeBytes, … }`. Requests may be repeated, so it is idempotent. */
 function carryOut(verb: string, { name, sizeBytes }: { name: string; sizeBytes: number }, directory: string) {
   if (!/^[a-z0-9][a-z0-9-]*$/.test(name))
     throw new Error(`${JSON.stringify(name)} is not a valid volume name`);

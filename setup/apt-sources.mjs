@@ -1,9 +1,9 @@
-// Reads apt's sources as files have them, in either form, and turns those of this Debian into those of another suite
-// of it. Pure: it reads no files and runs nothing.
+// Parses apt source files, in one-line or deb822 format, and rewrites the sources of this Debian release for another
+// suite. Pure: it reads no files and runs nothing.
 
 /**
- * The sources that name `codename`, for `suite` in its place; empty when none does. `files` are `{name, text}`. Who
- * else has a suite of that name is asked as well: what it does not have apt passes over.
+ * Returns the sources for `codename` rewritten to `suite`, or an empty string if there are none. `files` are `{name,
+ * text}`. Third-party sources with the same codename are included too; apt skips those that lack the suite.
  */
 export function sourcesOf({ files, codename, suite }) {
   const all = files.flatMap(({ name, text }) =>
@@ -20,7 +20,7 @@ export function sourcesOf({ files, codename, suite }) {
 
 function stanza(fields, suite) {
   const lines = ['Types: deb', `URIs: ${fields.uris}`, `Suites: ${suite}`, 'Components: main'];
-  // A key may be written out here, in lines that go on.
+  // The key may be inline, in continuation lines.
   if (fields['signed-by']) lines.push(`Signed-By: ${fields['signed-by']}`);
   if (fields.trusted) lines.push(`Trusted: ${fields.trusted}`);
   return `${lines.join('\n')}\n`;
@@ -34,7 +34,7 @@ function stanzasIn(text) {
   });
 }
 
-/** `deb [signed-by=FILE] URI SUITE COMPONENT…` */
+/** Parses the one-line format: `deb [signed-by=FILE] URI SUITE COMPONENT…` */
 function linesIn(text) {
   const lines = [
     ...text.matchAll(/^[ \t]*deb[ \t]+(?:\[([^\]]*)\][ \t]+)?(\S+)[ \t]+(\S+)[ \t]+([^#\n]*)/gm),

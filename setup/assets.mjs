@@ -1,4 +1,4 @@
-// `node setup/assets.mjs`, run by `npm run build` after the compiler: completes dist with what the compiler does not make.
+// `node setup/assets.mjs`: adds the assets and bundles to dist. `npm run build` runs it after the compiler.
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { bundle } from './bundle.mjs';

@@ -1,5 +1,5 @@
-// Compiles the sources into dist when they have changed since the last time. A stamp in dist names every
-// source by path, size and time, so that an added or removed file counts as a change too.
+// Compiles the sources into dist if they have changed since the last build. A stamp file in dist hashes the path, size
+// and modification time of every source, so an added or removed file also counts as a change.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,17 +9,14 @@ import { say, step } from './progress.mjs';
 import { run } from './run.mjs';
 import { filesUnder, sourceRoots } from './tree.mjs';
 
-/** Program files of the development tools, called by path: npx would ask the network when one is missing. */
+/** Development tools are run by path, because npx would download a missing one. */
 export const TOOLS = {
   tsc: 'node_modules/typescript/bin/tsc',
   biome: 'node_modules/@biomejs/biome/bin/biome',
   jest: 'node_modules/jest/bin/jest.js',
 };
 
-/**
- * True when dist is up to date afterwards; false when the sources do not compile, which has been shown
- * then.
- */
+/** Resolves to true if dist is up to date. If the sources do not compile, prints the errors and resolves to false. */
 export async function ensureBuilt(root) {
   const stampFile = join(root, 'dist', '.built');
   const digest = sourcesDigest(root);
@@ -27,7 +24,7 @@ export async function ensureBuilt(root) {
     existsSync(join(root, 'dist', path)),
   );
   if (complete && existsSync(stampFile) && readFileSync(stampFile, 'utf8') === digest) return true;
-  // The compiler's own record would keep it from writing files that were removed by hand.
+  // The compiler's incremental state would stop it from rewriting files that were deleted by hand.
   if (!complete) rmSync(join(root, 'dist/.tsbuildinfo'), { force: true });
   const done = step('compiling');
   const { code, output } = await run(process.execPath, [TOOLS.tsc, '-p', 'tsconfig.build.json'], {

@@ -24,7 +24,7 @@ const LIBRARY_BANNER = `"use strict";
 const __url = require("node:url").pathToFileURL(__filename).href;
 const __defer = (load, loaded) => new Proxy({}, { get: (_, name) => (loaded ??= load())[name] });`;
 
-/** Bundles sources that have compiled. */
+/** Bundles the sources. Call it after they have compiled. */
 export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
   const { build, stop } = await import('esbuild');

@@ -29,7 +29,7 @@ function programPath(program) {
   return join(prefix, 'bin', program);
 }
 
-/** Returns the reason for a failure. The prefix appears complete or not at all, also with concurrent callers. */
+/** Returns the reason for a failure. The prefix is created atomically, even with concurrent callers. */
 function install(spec, prefix) {
   const draft = `${prefix}.${process.pid}`;
   mkdirSync(dirname(prefix), { recursive: true });

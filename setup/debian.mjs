@@ -1,6 +1,5 @@
-// Installs the Debian packages of debian.json that are missing. It starts no service: while packages are
-// installed a policy-rc.d forbids it, and a service that came with a new package is left off, since Troupe
-// runs its own private ones.
+// Installs the missing Debian packages listed in debian.json. It starts no service, because Troupe runs private ones: a
+// temporary policy-rc.d blocks starts during installation, and the service of a new package is turned off.
 import { accessSync, constants, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { APT_OPTIONS, aptProblem, installArguments, installProblem, missingPackages } from './decide.mjs';
@@ -12,7 +11,7 @@ const POLICY_TEXT =
   '#!/bin/sh\n# Put here by the setup of Troupe while packages are installed; removed afterwards.\nexit 101\n';
 const ENVIRONMENT = { DEBIAN_FRONTEND: 'noninteractive', LC_ALL: 'C' };
 
-/** Makes sure that every package of the table is there. */
+/** Ensures that every package in the table is installed. */
 export async function ensurePackages(directory, table = 'debian.json') {
   const { packages } = JSON.parse(readFileSync(join(directory, table), 'utf8'));
   const provided = packages.flatMap(({ provides }) => provides).filter(isProvided);
@@ -33,7 +32,7 @@ export async function ensurePackages(directory, table = 'debian.json') {
 
 async function installedPackages(packages) {
   const names = packages.map(({ name }) => name);
-  // Exit code 1 only says that some are unknown; the output still lists the others.
+  // Exit code 1 only means that some packages are unknown; the output still lists the others.
   // biome-ignore lint/suspicious/noTemplateCurlyInString: the format is dpkg's.
   const query = ['-W', '-f', '${Package} ${db:Status-Status}\n', ...names];
   const { output } = await run('dpkg-query', query, { quiet: true, env: ENVIRONMENT });
@@ -55,10 +54,10 @@ function isProvided(program) {
 
 async function install(names) {
   const done = step(`installing Debian packages: ${names.join(' ')}`);
-  // A failed update is not the end: one broken source must not keep the others from serving.
+  // A failed update is not fatal, because one broken source must not block the others.
   const update = await run('apt-get', ['update', ...APT_OPTIONS], { quiet: true, env: ENVIRONMENT });
-  // Cut off halfway, dpkg would have to be mended by hand: so it is shielded, and finishes what was cut off
-  // before.
+  // An interrupted dpkg needs manual repair, so it is shielded from signals. It first completes any installation that
+  // was interrupted earlier.
   const shielded = { quiet: true, shielded: true, env: ENVIRONMENT };
   if ((await run('dpkg', ['--audit'], shielded)).output.trim() !== '') {
     await run('dpkg', ['--configure', '-a'], shielded);
@@ -70,8 +69,8 @@ async function install(names) {
 }
 
 /**
- * Puts up a policy-rc.d where there is none; returns the way to take it away. One left by a killed run
- * counts as ours.
+ * Creates a policy-rc.d unless the system has its own, and returns a function that removes it. A file left by a killed
+ * setup run is reused.
  */
 function forbidServices() {
   if (existsSync(POLICY) && readFileSync(POLICY, 'utf8') !== POLICY_TEXT) return () => {};

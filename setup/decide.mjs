@@ -1,11 +1,10 @@
-// The decisions of the setup, as pure functions: what is missing, what to do about it, what to tell the
-// user. They read nothing and run nothing. Written for old versions of Node too, since the check of the
-// version is among them.
+// The setup's decisions as pure functions: what is missing, how to install it, and what to report. They read nothing
+// and run nothing. The syntax must also work on old Node.js versions, because the version check is here.
 
 const NEEDED_NODE = [20, 11];
 export const COMMANDS = ['demo', 'test', 'test:system', 'bench'];
 
-/** What is wrong with this version of Node, or undefined. */
+/** Returns an error message if this Node.js version is too old, or undefined. */
 export function nodeProblem(version) {
   const [major, minor] = version.replace(/^v/, '').split('.').map(Number);
   if (major > NEEDED_NODE[0] || (major === NEEDED_NODE[0] && minor >= NEEDED_NODE[1])) return undefined;
@@ -13,7 +12,7 @@ export function nodeProblem(version) {
   return `Node.js ${needed} or newer is needed, this is ${version}; see https://nodejs.org/en/download`;
 }
 
-/** What is wrong with the command line, or undefined. */
+/** Returns an error message if the command is unknown, or undefined. */
 export function commandProblem(command) {
   if (COMMANDS.includes(command)) return undefined;
   const given = command === undefined ? 'no command given' : `unknown command "${command}"`;
@@ -21,9 +20,8 @@ export function commandProblem(command) {
 }
 
 /**
- * True when node_modules holds what the lock file says: either our stamp names this very lock file, or
- * npm's own record of what it installed (`hidden`) agrees with it. Packages that a machine may leave out
- * (optional ones) may be absent.
+ * Returns true if node_modules matches the lock file: either the stamp has this lock file's digest, or npm's hidden
+ * lock file (`hiddenText`) agrees with it. Optional packages may be absent.
  */
 export function modulesFresh({ lockText, lockDigest, stamp, hiddenText }) {
   if (hiddenText === undefined) return false;
@@ -49,10 +47,9 @@ function packagesOf(text) {
 }
 
 /**
- * The rows of the table that this machine lacks. A package is there when dpkg says `installed`, or when
- * dpkg does not have it and all it provides is there by other means, such as a vendor's own containerd,
- * which must not be replaced. What dpkg has only halfway, after an installation that was cut off, is
- * missing.
+ * Returns the packages of the table that this machine lacks. A package is present if dpkg reports `installed`. It is
+ * also present if dpkg does not have it but all its programs exist, such as a vendor's containerd, which must not be
+ * replaced. A half-installed package counts as missing.
  */
 export function missingPackages({ packages, dpkgOutput, provided }) {
   const status = new Map(dpkgOutput.split('\n').map((line) => line.trim().split(/\s+/)));
@@ -64,14 +61,14 @@ export function missingPackages({ packages, dpkgOutput, provided }) {
   });
 }
 
-/** The arguments of apt-get that install these; nothing that is on the machine may be removed for it. */
+/** Returns the apt-get arguments that install these packages without removing any others. */
 export function installArguments(names) {
   return ['install', '-y', '--no-install-recommends', '--no-remove', ...APT_OPTIONS, ...names];
 }
 
 export const APT_OPTIONS = ['-q', '-o', 'DPkg::Lock::Timeout=120', '-o', 'Acquire::Retries=2'];
 
-/** Why the missing packages cannot be installed here, with the cure; undefined when they can. */
+/** Returns why the missing packages cannot be installed here, with a fix, or undefined if they can. */
 export function installProblem({ names, root, debian }) {
   const list = names.join(' ');
   if (!debian) {
@@ -84,8 +81,8 @@ export function installProblem({ names, root, debian }) {
 }
 
 /**
- * Why apt-get had nothing. When the update before it had failed already, that is the cause: without lists
- * apt-get only says that it has never heard of the package.
+ * Returns why apt-get failed. A failed update is reported as the cause, because without package lists apt-get only
+ * reports an unknown package.
  */
 export function aptCause({ update, install }) {
   const failedUpdate = linesWith(update, /^(E: |W: Failed to fetch )/);
@@ -93,7 +90,7 @@ export function aptCause({ update, install }) {
   return failedUpdate[0] || failedInstall[failedInstall.length - 1] || 'apt-get failed';
 }
 
-/** One line for an apt-get install that failed. */
+/** Returns a one-line message for a failed apt-get install. */
 export function aptProblem({ names, update, install }) {
   const cause = aptCause({ update, install });
   const cure = OFFLINE.test(`${update}${install}`)
@@ -110,7 +107,7 @@ function linesWith(output, pattern) {
   return lines.map((line) => line.replace(/^[EW]: /, '').trim());
 }
 
-/** What npm printed, without the warnings about settings it does not know; errors always stay. */
+/** Returns npm's output without the warnings about unknown settings and deprecations. Errors are always kept. */
 export function npmOutput(output) {
   return output
     .split('\n')
@@ -119,15 +116,15 @@ export function npmOutput(output) {
     .trim();
 }
 
-/** The exit code a shell would show for a child that ended so. */
+/** Returns the exit code that a shell would report for this child process. */
 export function exitCodeOf({ code, signal }) {
   if (signal) return 128 + ({ SIGHUP: 1, SIGINT: 2, SIGKILL: 9, SIGTERM: 15 }[signal] || 1);
   return code === null || code === undefined ? 1 : code;
 }
 
 /**
- * Adds up the parts of a test run. A part is `{name, passed, failed, skipped}`. Skipped specs count as
- * failed, unless the user chose specs by arguments: a spec that is never run protects nothing.
+ * Sums the parts of a test run. A part is `{name, passed, failed, skipped}`. Skipped specs count as failed, so that
+ * none is skipped unnoticed, unless the user selected specs with arguments.
  */
 export function summaryOf(parts, chosen) {
   const sum = (field) => parts.reduce((total, part) => total + (part[field] || 0), 0);
@@ -143,7 +140,7 @@ export function summaryOf(parts, chosen) {
   return { lines, last: `${passed} passed, ${failed} failed`, code: failed === 0 && passed > 0 ? 0 : 1 };
 }
 
-/** Counts one run of jest from what the reporter wrote; `undefined` means it wrote nothing. */
+/** Counts the results of one jest run from the reporter's file. `result` is undefined if no file was written. */
 export function jestPart({ name, result, code, late }) {
   if (result === undefined) {
     return {
@@ -178,9 +175,9 @@ export function specFolders(files) {
 }
 
 /**
- * How qemu is to run a machine, by what the kernel says of its processor. A virtual machine may have /dev/kvm without a
- * processor for it: what is started there stands still for ever. Where each instruction is emulated they are its clock, so
- * that no spec runs out of time because this machine is busy.
+ * Chooses qemu's accelerator from /proc/cpuinfo. A virtual machine may have /dev/kvm without the CPU flags for it, and
+ * a guest then hangs. Under emulation the guest's clock counts instructions, so that no spec times out because this
+ * machine is busy.
  */
 export function acceleratorsOf(cpuinfo) {
   const isFit = /^flags\s*:.*\b(vmx|svm)\b/m.test(cpuinfo);

@@ -1,6 +1,6 @@
-// A lock file written where the registry offers no packages of other platforms lacks their entries, and
-// `npm ci` then refuses it everywhere. `node setup/lock.mjs` adds the entries: their versions stand in the
-// packages that ask for them.
+// If the registry offers no packages for other platforms, the generated lock file lacks their entries, and `npm ci`
+// then rejects it everywhere. `node setup/lock.mjs` adds those entries, with the versions that their dependents
+// specify.
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -21,10 +21,7 @@ const PROCESSORS = ['arm', 'arm64', 'ia32', 'loong64', 'mips64el', 'ppc64', 'ris
 const LIBRARIES = { gnu: 'glibc', gnueabihf: 'glibc', musl: 'musl', musleabihf: 'musl' };
 const EXACT = /^\d+\.\d+\.\d+(-[\w.]+)?$/;
 
-/**
- * The optional packages that locked packages ask for and the lock file does not hold: `{name, version,
- * dev}`.
- */
+/** Returns the optional dependencies that are missing from the lock file, as `{name, version, dev}`. */
 export function lockGaps(lock) {
   const gaps = new Map();
   for (const [path, entry] of Object.entries(lock.packages)) {
@@ -35,7 +32,7 @@ export function lockGaps(lock) {
   return [...gaps.values()];
 }
 
-/** The lock file with its gaps filled. Throws for a gap whose exact version or platform cannot be told. */
+/** Returns the lock file with the missing entries added. Throws if an entry's exact version or platform is unknown. */
 export function completeLock(lock) {
   const added = lockGaps(lock).map(({ name, version, dev }) => {
     const platform = platformOf(name);
@@ -52,7 +49,7 @@ export function completeLock(lock) {
   return { ...lock, packages: Object.fromEntries(rows) };
 }
 
-// As Node finds packages: in the node_modules of the package itself, then of each one around it.
+// Follows Node's resolution: the package's own node_modules first, then that of each ancestor.
 function isLocked(packages, from, name) {
   for (let at = from; ; at = at.slice(0, Math.max(0, at.lastIndexOf('node_modules/') - 1))) {
     if (packages[`${at === '' ? '' : `${at}/`}node_modules/${name}`] !== undefined) return true;

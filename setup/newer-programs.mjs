@@ -1,7 +1,7 @@
-// Brings what the specs of clusters need newer than Debian 12 has it: a nats-server, since of its own the copies of a bucket
-// may differ for ever after a cut, and a kubectl. They come from Debian's unstable suite, by the server and the keys that the
-// machine's own sources name; apt is given lists and caches of its own meanwhile, and the programs are unpacked beside the
-// npm packages: nothing is installed.
+// Downloads programs that the system specs need in newer versions than Debian 12 has: kubectl, containerd, and
+// nats-server, whose Debian 12 version can leave a bucket's replicas diverged after a partition. They come from Debian
+// unstable, with the server and keys of the machine's own apt sources. apt uses temporary lists and caches, and the
+// programs are unpacked into node_modules/.cache, so nothing is installed.
 import {
   chmodSync,
   existsSync,
@@ -24,7 +24,7 @@ const SUITE = 'sid';
 const BOUND_MS = 90_000;
 const APT = '/etc/apt';
 
-/** `name` is also the package's; `setting` names one of the user's own. */
+/** `name` is also the package name. `setting` is the environment variable that selects the user's own binary. */
 const PROGRAMS = [
   {
     name: 'nats-server',
@@ -51,8 +51,8 @@ const PROGRAMS = [
 ];
 
 /**
- * Makes sure that the programs are in `node_modules/.cache` and new enough. Resolves to what is wrong, or to undefined.
- * Who names his own in NATS_SERVER or KUBECTL gets that one.
+ * Ensures that recent enough programs are in `node_modules/.cache`. Resolves to an error message, or to undefined. A
+ * program is skipped if its variable, such as NATS_SERVER or KUBECTL, is set.
  */
 export async function ensureNewerPrograms(root) {
   const cache = join(root, 'node_modules/.cache');
@@ -64,7 +64,7 @@ export async function ensureNewerPrograms(root) {
   const done = step(`fetching a newer ${names} for the specs of clusters`);
   const directory = mkdtempSync(join(tmpdir(), 'troupe-apt-'));
   try {
-    // apt reads what it has fetched as a user of its own.
+    // apt reads its downloads as an unprivileged user.
     chmodSync(directory, 0o755);
     const problem = await fetchInto(directory, missing);
     if (problem === undefined)
@@ -78,7 +78,7 @@ export async function ensureNewerPrograms(root) {
   }
 }
 
-/** Whole or not at all, also when two fetch it at once, and from one file system to another. */
+/** Copies a program into the cache atomically, even with concurrent runs and across file systems. */
 function keep(fetched, cache, { name, companion }) {
   if (companion) keep(join(fetched, '..', companion), cache, { name: companion });
   mkdirSync(cache, { recursive: true });
@@ -87,7 +87,7 @@ function keep(fetched, cache, { name, companion }) {
   renameSync(draft, join(cache, name));
 }
 
-/** Unpacks them there; resolves to what is wrong, or to undefined. */
+/** Downloads and unpacks the programs in `directory`. Resolves to an error message, or to undefined. */
 async function fetchInto(directory, programs) {
   const sources = sourcesOf({ files: sourceFiles(), codename: codename(), suite: SUITE });
   if (sources === '') return `no source in ${APT} names this Debian`;
@@ -109,7 +109,7 @@ async function fetchInto(directory, programs) {
   return undefined;
 }
 
-/** What keeps apt off the machine's own state, and that off this. */
+/** Returns the options that isolate this apt run from the machine's own apt state. */
 function ownOptions(directory) {
   const settings = {
     'Dir::Etc::SourceList': join(directory, 'own.sources'),

@@ -1,6 +1,5 @@
-// Installs the npm packages of the lock file when node_modules is missing or does not match it. A stamp
-// inside node_modules names the lock file it was installed from, so that a second run costs a few
-// milliseconds.
+// Installs the npm packages of the lock file if node_modules is missing or out of date. A stamp file in node_modules
+// holds the digest of the installed lock file, so a second run takes a few milliseconds.
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +7,7 @@ import { modulesFresh, npmOutput } from './decide.mjs';
 import { say, step } from './progress.mjs';
 import { run, SetupProblem } from './run.mjs';
 
-/** Makes node_modules what package-lock.json says. */
+/** Ensures that node_modules matches package-lock.json. */
 export async function ensureModules(root) {
   const lockText = readFileSync(join(root, 'package-lock.json'), 'utf8');
   const lockDigest = createHash('sha256').update(lockText).digest('hex');

@@ -1,18 +1,17 @@
-// Tells the user what takes time: one line when a step starts, its seconds when it is done, and on a
-// terminal a line that ticks meanwhile. Everything goes to standard error, so that standard output stays
-// what a command promises.
+// Reports the progress of slow steps: one line when a step starts, its duration when it finishes, and on a terminal a
+// live timer in between. It writes to standard error, so that standard output holds only the command's result.
 const out = process.stderr;
 const CLEAR_LINE = '\r\x1b[K';
-/** What a ticking line ends with at most: ` … 1234 s`. */
+/** The maximum length of the timer suffix, ` … 1234 s`. */
 const TAIL_LENGTH = 10;
 let ticker;
 
-/** Announces `text`; the returned function says that it is done. */
+/** Starts a step. The returned function reports that it has finished. */
 export function step(text, { ticking = true } = {}) {
   const started = process.hrtime.bigint();
   const seconds = () => Number(process.hrtime.bigint() - started) / 1e9;
   if (ticking && out.isTTY === true) {
-    // A line that wraps could not be written over.
+    // A line that wraps cannot be overwritten.
     const short = text.slice(0, Math.max(20, (out.columns || 80) - TAIL_LENGTH));
     out.write(`${short} …`);
     ticker = setInterval(() => out.write(`${CLEAR_LINE}${short} … ${Math.round(seconds())} s`), 1000);
@@ -23,7 +22,7 @@ export function step(text, { ticking = true } = {}) {
   return (how = 'done') => say(`${text}: ${how} in ${seconds().toFixed(1)} s`);
 }
 
-/** One line to the user, in the place of one that ticked. */
+/** Prints one line, replacing the live timer if there is one. */
 export function say(text) {
   out.write(`${ticker === undefined ? '' : CLEAR_LINE}${text}\n`);
   clearInterval(ticker);

@@ -1,20 +1,21 @@
-// Prints the tables of schemas/protobuf/fields from checkouts of Kubernetes' public repositories `api` and `apimachinery`:
+// Prints the tables of schemas/protobuf/fields from checkouts of Kubernetes' public repositories `api` and
+// `apimachinery`:
 //
 //   node setup/protobuf-tables.mjs api apimachinery 'core/v1 Pod Service' 'apps/v1 Deployment'
 //
-// For whoever adds a kind or follows a new Kubernetes. Numbers and types come from generated.proto; what a field is called
-// in JSON, and whether that has it when it is empty, from the tags in types.go.
+// Run it when adding a kind or updating to a new Kubernetes version. Field numbers and types come from generated.proto.
+// JSON names and `omitempty` come from the struct tags in types.go.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const WIDTH = 108;
 const SCALARS = ['string', 'int32', 'int64', 'bool', 'bytes'];
-/** Messages that JSON writes as one word or list; fields/meta.ts has them. */
+/** Messages that JSON encodes as a scalar or a list. fields/meta.ts defines them. */
 const WORDS = ['Time', 'MicroTime', 'Quantity', 'IntOrString', 'FieldsV1', 'RawExtension', 'ExtraValue'];
 
 const [api, machinery, ...wanted] = process.argv.slice(2);
 const packages = new Map();
-/** Package → the lines of its messages, by their names. */
+/** The formatted messages, by package and then by message name. */
 const tables = new Map();
 
 for (const group of wanted) {
@@ -25,7 +26,7 @@ for (const [name, messages] of tables) {
   process.stdout.write(`\n# ${name}\n${[...messages.values()].join('\n')}\n`);
 }
 
-/** The message and all that stand in it. */
+/** Adds a message, and recursively the messages of its fields. */
 function add(home, name) {
   if (!tables.has(home)) tables.set(home, new Map());
   const table = tables.get(home);
@@ -56,7 +57,7 @@ function wrapped(name, words) {
   return lines.join('\n');
 }
 
-/** The messages of a package: name → fields. */
+/** Returns the fields of each message in a package, by message name. */
 function messagesOf(home) {
   if (packages.has(home)) return packages.get(home);
   const folder = home.startsWith('k8s.io.api.')
@@ -77,7 +78,7 @@ function messagesOf(home) {
   return messages;
 }
 
-/** `Pod 1` → what Go's tags say of that field. Its name is empty when JSON has no object of its own for it. */
+/** Parses Go's struct tags, keyed by message and field number, such as `Pod 1`. An inlined field has an empty name. */
 function tagsOf(source) {
   const tags = new Map();
   let current;

@@ -1,8 +1,8 @@
-// A jest reporter that writes how many specs passed and failed to the file named by TROUPE_SPEC_COUNTS. Jest ends when
-// nothing is open any more; when something a spec has left keeps it from that, this says what and ends it as failed.
+// A jest reporter that writes the counts of passed and failed specs to the file named by TROUPE_SPEC_COUNTS. If a
+// handle that a spec leaked keeps jest from exiting, it lists the open handles and fails the run.
 import { writeFileSync } from 'node:fs';
 
-/** Longer than Linux tries to reach an address that does not answer. */
+/** Longer than Linux's TCP connect timeout. */
 const LINGER_MS = 150_000;
 
 export default class CountReporter {
@@ -20,7 +20,7 @@ export default class CountReporter {
       brokenFiles: results.numRuntimeErrorTestSuites,
     };
     writeFileSync(process.env.TROUPE_SPEC_COUNTS, JSON.stringify(counts));
-    // By itself it keeps nothing open.
+    // The timer itself does not keep the process alive.
     setTimeout(() => this.#giveUp(), this.#lingerMs).unref();
   }
 

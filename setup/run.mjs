@@ -1,6 +1,5 @@
-// Starts programs by their argument lists, never through a shell, and passes on the signals this process
-// gets. When a signal has come no further program is started: the setup unwinds, taking away what it had
-// put up.
+// Runs programs with argument lists, never through a shell, and forwards this process's signals to them. After a signal
+// no further program starts, and the setup unwinds and removes its temporary files.
 import { spawn } from 'node:child_process';
 
 const OUTPUT_KEPT = 256 * 1024;
@@ -9,10 +8,10 @@ const PIPES_BOUND_MS = 2_000;
 const children = new Set();
 let stoppedBy;
 
-/** A problem the user can cure; shown as its message alone. */
+/** A problem that the user can fix. Only its message is printed. */
 export class SetupProblem extends Error {}
 
-/** The user or the system asked to stop. */
+/** The setup was stopped by a signal. */
 export class Stopped extends Error {
   constructor(signal) {
     super(`stopped by ${signal}`);
@@ -20,10 +19,7 @@ export class Stopped extends Error {
   }
 }
 
-/**
- * From now on SIGINT, SIGTERM and SIGHUP go to the children. A terminal sends SIGINT to all of them by
- * itself.
- */
+/** Forwards SIGINT, SIGTERM and SIGHUP to the children from now on. A terminal already sends SIGINT to all of them. */
 export function passSignals() {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
     process.on(signal, () => {
@@ -35,9 +31,9 @@ export function passSignals() {
 }
 
 /**
- * Runs a program to its end: `{code, signal, output, late}`. With `quiet` its output is kept instead of
- * shown. With `boundMs` it is ended when it takes longer, and `late` is true. `shielded` programs get no
- * signal and run to their end, as dpkg must. A program that is not there has code 127.
+ * Runs a program to completion and resolves to `{code, signal, output, late}`. With `quiet`, its output is captured
+ * instead of printed. With `boundMs`, it is terminated on timeout and `late` is true. A `shielded` program receives no
+ * signals, which dpkg requires. A missing program yields code 127.
  */
 export async function run(program, args, options) {
   const result = await runLast(program, args, options);
@@ -46,8 +42,8 @@ export async function run(program, args, options) {
 }
 
 /**
- * Like run, for the program that everything was set up for: when it was stopped, its own exit code is the
- * answer.
+ * Like `run`, for the final program of the setup. After a signal it resolves to that program's exit code instead of
+ * throwing.
  */
 export function runLast(program, args, { cwd, env, quiet = false, shielded = false, boundMs } = {}) {
   if (stoppedBy) return Promise.reject(new Stopped(stoppedBy));
@@ -55,7 +51,7 @@ export function runLast(program, args, { cwd, env, quiet = false, shielded = fal
     const child = spawn(program, args, {
       cwd,
       env: { ...process.env, ...env },
-      // A session of its own: a terminal's Ctrl-C does not reach it.
+      // In its own session, the child does not receive the terminal's Ctrl-C.
       detached: shielded,
       stdio: quiet ? ['ignore', 'pipe', 'pipe'] : 'inherit',
     });
@@ -91,7 +87,7 @@ export function runLast(program, args, { cwd, env, quiet = false, shielded = fal
       end(127, null);
     });
     child.once('close', end);
-    // A service that a package started may hold the pipes open; its installation has ended all the same.
+    // A service that a package started may hold the pipes open after the installation has finished.
     child.once('exit', (code, signal) => timers.push(setTimeout(end, PIPES_BOUND_MS, code, signal)));
   });
 }

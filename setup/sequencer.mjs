@@ -1,5 +1,5 @@
-// The order of specs where jest knows no times yet, as in a fresh clone: it begins with the largest files, and the
-// simulation and what waits for restarts, short to read and long to run, would be left to one processor at the end.
+// Orders the specs when jest has no timing data, as in a fresh clone. jest starts with the largest files, which would
+// leave the short but slow simulation and restart specs to one core at the end. This sequencer runs them first.
 import { createRequire } from 'node:module';
 
 const { default: Sequencer } = createRequire(import.meta.url)('@jest/test-sequencer');

@@ -17,10 +17,13 @@ import { filesUnder } from './tree.mjs';
 /** Time limits for all jest runs of a suite. They only catch hangs, and together fit in CI's 90 minutes. */
 const NODE_BOUND_MS = 25 * 60_000;
 const SYSTEM_BOUND_MS = 60 * 60_000;
-/** So that a run that is out of time still says what it was to do. */
+/** The minimum timeout, so that a run that is already out of time still starts and reports its name. */
 const LEAST_MS = 1_000;
 const CLUSTERS_AT_A_TIME = 2;
-/** jest by itself leaves them out, so that they never run on the machine's own kernel by mistake. */
+/**
+ * jest ignores specs/kernel by default, so that they never run on this machine's kernel by mistake. This flag includes
+ * them.
+ */
 const NONE_LEFT_OUT = '--testPathIgnorePatterns=/node_modules/';
 const LONG_SPECS = '**/*.long.spec.ts';
 
@@ -74,7 +77,7 @@ function report(checks, runs, args) {
   return summary.code;
 }
 
-/** Those of specs/kernel, also by themselves. */
+/** Runs specs/kernel in the emulated machine. Can also be called on its own. */
 export function emulatedSpecs(root, args, endsAt = performance.now() + SYSTEM_BOUND_MS) {
   const options = [NONE_LEFT_OUT, '--runInBand'];
   return jest(root, { folders: ['kernel'], options, args, endsAt, start: runJestInside });
@@ -100,7 +103,7 @@ async function jest(root, { folders, side = 'real', options = [], args, endsAt, 
   try {
     const reporters = ['--reporters=default', `--reporters=${join(root, 'setup/reporter.mjs')}`];
     const roots = ['--roots', ...folders.map((folder) => join(root, 'specs', folder))];
-    // Jest must end by itself: what a spec leaves open is a leak, and the bound makes it a failure.
+    // Jest must exit by itself: a handle that a spec leaves open is a leak, and the timeout makes it a failure.
     const all = [TOOLS.jest, ...roots, '--ci', ...reporters, ...options, '--passWithNoTests', ...args];
     const { code, late } = await start(process.execPath, all, {
       cwd: root,

@@ -1,14 +1,13 @@
-// Lists the files of the project's source folders. Shared by the build, which asks whether any of them has
-// changed, and by the copying of what the compiler leaves out.
+// Lists the files of the project's source folders. The build uses it to detect changes and to copy assets.
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The folders and files tsconfig.build.json compiles. */
+/** Returns the folders and files that tsconfig.build.json compiles. */
 export function sourceRoots(root) {
   return JSON.parse(readFileSync(join(root, 'tsconfig.build.json'), 'utf8')).include;
 }
 
-/** Paths of all files under `path`, relative to `root`, sorted. A missing path has none. */
+/** Returns the sorted paths of all files under `path`, relative to `root`. A missing path yields an empty list. */
 export function filesUnder(root, path) {
   const whole = join(root, path);
   if (!existsSync(whole)) return [];

@@ -1,4 +1,4 @@
-// Which machine has a volume: a file beside its image says so, and there is one at most.
+// Tracks the node to which a volume is attached, in a file next to its image. A volume is attached to at most one node.
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
@@ -12,7 +12,7 @@ async function holderOf(image: string): Promise<string | undefined> {
   });
 }
 
-/** Errors: VolumeProblem when another machine has it, or there is none. */
+/** Errors: VolumeProblem if the volume is attached to another node or does not exist. */
 export async function attach(image: string, node: string): Promise<void> {
   if (!existsSync(image)) throw new VolumeProblem(`path "${image}" does not exist`);
   await writeFile(fileOf(image), node, { flag: 'wx' }).catch(async (error: NodeJS.ErrnoException) => {
@@ -22,13 +22,13 @@ export async function attach(image: string, node: string): Promise<void> {
   });
 }
 
-/** Errors: VolumeProblem while a machine has it. */
+/** Errors: VolumeProblem if the volume is attached to a node. */
 export async function mustBeFree(image: string): Promise<void> {
   const holder = await holderOf(image);
   if (holder !== undefined) throw new VolumeProblem(`the volume is published at node "${holder}"`);
 }
 
-/** `node`: the machine that is to have it no more; empty: whichever has it. */
+/** Detaches the volume from `node`, or from any node if `node` is empty. */
 export async function detach(image: string, node: string): Promise<void> {
   if (node === '' || (await holderOf(image)) === node) await rm(fileOf(image), { force: true });
 }

@@ -1,5 +1,5 @@
-// Copies of images, taken while pods write to them: the files on one stand still for as long as it takes, which is next
-// to nothing where the disk shares blocks between files (XFS, Btrfs). Elsewhere only what was ever written is copied.
+// Copies volume images while pods write to them. The filesystem is frozen during the copy, which is almost instant on
+// disks that support reflinks (XFS, Btrfs). On other disks only the written blocks are copied.
 import { chmod, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -8,7 +8,9 @@ import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 
 const COPY_MS = 600_000;
 
-/** Makes a copy whole or not at all; one that is there stays as it is. It may be larger than what it is made of. */
+/**
+ * Copies an image atomically, unless the destination exists. With `sizeBytes`, the copy may be larger than the source.
+ */
 export async function copyImage(from: string, to: string, sizeBytes = 0): Promise<void> {
   if (await stat(to).catch(() => undefined)) return;
   const source = await stat(from).catch(() => undefined);
@@ -24,13 +26,13 @@ export async function copyImage(from: string, to: string, sizeBytes = 0): Promis
   } finally {
     await thaw();
   }
-  // A volume may come to need all its room; a snapshot is only read, and keeps to what it holds.
+  // A volume may need its full size, so it is enlarged. A snapshot is read-only and stays sparse.
   await chmod(made, sizeBytes > 0 ? 0o600 : 0o400);
   if (sizeBytes > 0) await enlargeImage(made, sizeBytes);
   await rename(made, to);
 }
 
-/** Whoever was interrupted may have left files standing still. */
+/** Unfreezes the filesystems that an interrupted copy left frozen. */
 export async function thawAll(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
     for (const point of await mountPoints(join(directory, name))) {
@@ -39,11 +41,11 @@ export async function thawAll(directory: string): Promise<void> {
   }
 }
 
-/** Resolves to the way to let it go on. */
+/** Freezes the image's filesystem, and returns a function that unfreezes it. */
 async function freeze(image: string): Promise<() => Promise<void>> {
   const [point] = await mountPoints(image);
   if (point === undefined) {
-    // Pods may have the device itself.
+    // Pods may use the image as a raw block device.
     for (const device of await loopDevices(image)) await succeed('blockdev', ['--flushbufs', device]);
     return async () => {};
   }

@@ -1,7 +1,7 @@
-// A small CSI driver that works: its volumes are images on this machine's disk, on loop devices, and
-// snapshots copies of them. It registers with
-// the node as kubelet's plugins do and needs nothing else of Troupe.  node dist/examples/csi-loop/driver.js --data
-// /var/lib/csi-loop --registry /var/lib/troupe/dev/node/plugins_registry
+// A small, working CSI driver. Volumes are image files on this machine's disk, attached as loop devices, and snapshots
+// are copies of these files. It registers with the node through the kubelet plugin registration protocol.
+//
+// node dist/examples/csi-loop/driver.js --data /var/lib/csi-loop --registry /var/lib/troupe/dev/node/plugins_registry
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm, stat, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -24,9 +24,9 @@ import { type Calls, type Message, serve } from './server.ts';
 
 const NAME = 'csi-loop.troupe.dev';
 const DEFAULT_BYTES = 2 ** 30;
-/** Snapshots lie among the volumes, and are called so. */
+/** The file name suffix of snapshots, which are stored in the same directory as volumes. */
 const SNAPSHOT = '.snapshot';
-/** What a pod asks for itself is made when it is published, with the attribute `size`, and goes with the pod. */
+/** An ephemeral inline volume is created at publish time, with the `size` attribute, and deleted with its pod. */
 const EPHEMERAL = 'csi.storage.k8s.io/ephemeral';
 const ownOf = ({ volumeId }: Message) => `${volumeId}.own`;
 
@@ -47,7 +47,7 @@ const identity: Calls = {
   probe: () => ({}),
 };
 
-/** Names of volumes come from outside and become names of files. */
+/** Validates the volume id, because it is untrusted input that becomes a file name. */
 function imageOf({ data }: Settings, id: string): string {
   if (!/^[A-Za-z0-9][A-Za-z0-9.-]*$/.test(id)) throw new VolumeProblem(`${JSON.stringify(id)} is no volume`);
   return join(data, id);
@@ -155,7 +155,7 @@ function node(settings: Settings): Calls {
     },
     async nodeUnstageVolume(request) {
       await pathKind.unstage(volumeOf(request), { staged: request.stagingTargetPath });
-      // Nobody says any more whether it was a device.
+      // The unstage request does not indicate whether this was a block volume, so always detach the loop device.
       await forgetImage(imageOf(settings, request.volumeId));
       return {};
     },

@@ -1,5 +1,4 @@
-// Serves gRPC on a Unix socket: each call is a function that answers or throws. What it throws becomes a status that
-// the other side can act on.
+// Serves gRPC on a Unix socket. Each handler returns a response or throws, and errors become gRPC status codes.
 import { rmSync } from 'node:fs';
 import { Server, ServerCredentials, type ServiceDefinition, status } from '@grpc/grpc-js';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
@@ -8,7 +7,7 @@ import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 export type Message = Record<string, any>;
 export type Calls = Readonly<Record<string, (request: Message) => Promise<Message> | Message>>;
 
-/** `services`: pairs of a service, as the protocol describes it, and its calls. */
+/** `services`: pairs of a gRPC service definition and its handlers. */
 export async function serve(
   socket: string,
   services: readonly (readonly [{ service: ServiceDefinition }, Calls])[],

@@ -5,7 +5,7 @@ import { assign, setup } from 'xstate';
 
 const Spec = t.type({ cents: t.number, payWithinSeconds: t.number });
 
-/** What clients may send. */
+/** The events that clients may send. */
 const Events = t.union([
   t.type({ type: t.literal('pay'), payment: t.string }),
   t.type({ type: t.literal('cancel') }),

@@ -1,5 +1,6 @@
-// The archive that a kernel starts from: busybox, the modules that reach the real machine's files, and init.sh. Written
-// in cpio's format "newc", as the kernel's own documentation describes it (driver-api/early-userspace/buffer-format).
+// Builds the initramfs of the emulated machine: busybox, the kernel modules that mount the real machine's files, and
+// init.sh. It uses cpio's "newc" format, as described in the kernel's documentation
+// (driver-api/early-userspace/buffer-format).
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
@@ -7,7 +8,7 @@ const FIRST_MODULES = ['virtio_pci', '9pnet_virtio', '9p', 'overlay'];
 const DIRECTORY = 0o40755;
 const PROGRAM = 0o100755;
 
-/** The archive for a kernel of this version, whose modules are below `modules`. */
+/** Builds the archive for this kernel version, whose modules are below `modules`. */
 export function initramfs({ modules, version }) {
   const table = join(modules, version, 'modules.dep');
   const read = (path) => readFileSync(path);
@@ -26,7 +27,7 @@ export function initramfs({ modules, version }) {
   ]);
 }
 
-/** Paths of the named modules and of all they need, from the text of modules.dep. */
+/** Returns the paths of the named modules and their dependencies, from the text of modules.dep. */
 export function withDependencies(table, names) {
   const lines = table.split('\n').map((line) => line.split(/:? /).map((path) => path.replace(/:$/, '')));
   return new Set(
@@ -41,7 +42,7 @@ function parents(path) {
 
 function entry(path, mode, content = Buffer.alloc(0)) {
   const name = Buffer.from(`${path}\0`);
-  // Of inode, mode, owner, group, links, time, size, four numbers of devices, length of the name and checksum.
+  // The fields are inode, mode, owner, group, links, time, size, four device numbers, name length and checksum.
   const numbers = [0, mode, 0, 0, 1, 0, content.length, 0, 0, 0, 0, name.length, 0];
   const head = `070701${numbers.map((number) => number.toString(16).padStart(8, '0')).join('')}`;
   return Buffer.concat([padded(Buffer.concat([Buffer.from(head), name])), padded(content)]);

@@ -1,5 +1,5 @@
-// Brings Debian's own kernel, which has what the kernel of a small virtual machine lacks: ip_vs, NFS, quotas, netem.
-// It is unpacked beside the project's modules and never installed, so that no boot loader hears of it.
+// Downloads Debian's kernel, which has features that small virtual machines lack: ip_vs, NFS, quotas and netem. It is
+// unpacked into node_modules/.cache and never installed, so the boot loader is unaffected.
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { APT_OPTIONS } from '../decide.mjs';
@@ -8,7 +8,7 @@ import { run, SetupProblem } from '../run.mjs';
 
 const NEWEST = 'linux-image-amd64';
 const quiet = { quiet: true, env: { LC_ALL: 'C', DEBIAN_FRONTEND: 'noninteractive' } };
-/** For devices that an emulated machine does not have. */
+/** Drivers for devices that an emulated machine does not have. */
 const UNUSED = [
   'sound',
   'drivers/gpu',
@@ -18,7 +18,7 @@ const UNUSED = [
   'drivers/net/wireless',
 ];
 
-/** The kernel: `{image, modules, version}`, where modules is the directory that has one of that version. */
+/** Resolves to `{image, modules, version}`. `modules` is the parent of that version's module directory. */
 export async function ensureKernel(root) {
   const caches = join(root, 'node_modules/.cache');
   const directory = join(caches, 'troupe-kernel');
@@ -27,7 +27,7 @@ export async function ensureKernel(root) {
     const unfinished = mkdtempSync(join(caches, 'troupe-kernel-'));
     try {
       await unpack(unfinished);
-      // Another run may have been quicker.
+      // A concurrent run may have finished first.
       if (!existsSync(directory)) renameSync(unfinished, directory);
     } finally {
       rmSync(unfinished, { recursive: true, force: true });
@@ -58,11 +58,11 @@ async function unpack(directory) {
   done();
 }
 
-/** The package with the kernel itself, which the one that is always the newest depends on. */
+/** Resolves the kernel metapackage to the package that contains the kernel image. */
 async function newestImage(must) {
   const dependencies = ['apt-cache', ['depends', '--important', NEWEST]];
   const found = async () => / (linux-image-\S+)$/m.exec((await run(...dependencies, quiet)).output)?.[1];
-  // A machine whose packages are all there may never have asked for the lists.
+  // A machine that already has all its packages may never have fetched the package lists.
   return (
     (await found()) ?? ((await must('apt-get', ['update', ...APT_OPTIONS])) && (await found())) ?? NEWEST
   );

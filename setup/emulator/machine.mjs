@@ -1,5 +1,6 @@
-// Runs a program in an emulated machine of its own kernel, which sees all files of this one and keeps what it writes in
-// memory. It takes some ten times as long as outside. The machine ends with its program, with this process, or at its bound.
+// Runs a program in an emulated machine with its own kernel. The guest sees all files of this machine and keeps its
+// writes in memory. It is about ten times slower. It stops when the program exits, when this process exits, or on
+// timeout.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { acceleratorsOf } from '../decide.mjs';
@@ -11,8 +12,8 @@ const MEMORY_MIB = 3072;
 const CONSOLE_LINES = 30;
 
 /**
- * Like run, inside, with the kernel of ensureKernel. `shared` is a directory that both machines see and write; nothing
- * else that is written inside is seen outside.
+ * Like `run`, but inside the guest, with the kernel from `ensureKernel`. Both machines can read and write the directory
+ * `shared`; no other write in the guest is visible outside.
  */
 export async function runInside(program, args, { kernel, shared, cwd, env = {}, boundMs }) {
   const archive = join(shared, 'initramfs');
@@ -20,7 +21,7 @@ export async function runInside(program, args, { kernel, shared, cwd, env = {}, 
   const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
   writeFileSync(join(shared, 'command'), ['-C', cwd, ...variables, program, ...args].join('\0'));
   const machine = ['qemu-system-x86_64', ...devices({ kernel, shared, archive })];
-  // Its standard input would be the terminal, whose settings it changes. It takes what time others leave.
+  // qemu would change the terminal's settings, so its standard input is /dev/null. It runs at a low priority.
   const command = ['--pdeathsig', 'KILL', 'sh', '-c', 'exec nice -n 10 "$@" < /dev/null', 'sh', ...machine];
   const { code, late } = await run('setpriv', command, { boundMs });
   const result = join(shared, 'code');

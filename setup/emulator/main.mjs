@@ -1,5 +1,5 @@
-// The emulated machine by hand: `node setup/emulator/main.mjs` runs all of specs/kernel, with arguments for jest those
-// they choose; after `--run` comes any other program, which sees the files of this machine.
+// Runs the emulated machine manually. `node setup/emulator/main.mjs` runs specs/kernel, and passes its arguments to
+// jest. With `--run`, it runs any other program, which sees the files of this machine.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
-// Runs jest in the emulated machine. What needs no other kernel is done outside first, where it is ten times as quick:
-// finding the specs, and translating their sources.
+// Runs jest in the emulated machine. Finding the specs and transpiling their sources need no special kernel, so they
+// run outside first, where they are ten times faster.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -9,17 +9,17 @@ import { ensureKernel } from './kernel.mjs';
 import { runInside } from './machine.mjs';
 
 /**
- * Seconds by the clock of the emulated machine, which goes on only as far as it gets to work. A spec that leaves a mount
- * without its server may hold jest for ever.
+ * The timeout in seconds of guest time, which advances only while the guest runs. A spec that leaves a mount without
+ * its server can block jest indefinitely.
  */
 const BOUND = ['-k', '10', '480'];
 
-/** Like run, for jest, whose counts go to the file that `env.TROUPE_SPEC_COUNTS` names. */
+/** Like `run`, for jest. The result counts are written to the file named by `env.TROUPE_SPEC_COUNTS`. */
 export async function runJestInside(program, args, options) {
   const { cwd, env } = options;
   const listed = await run(program, [...args, '--listTests'], { cwd, env, quiet: true });
   const specs = listed.output.split('\n').filter((line) => line.endsWith('.spec.ts'));
-  // Outside it finds none either, and counts that.
+  // No spec matches, so run jest outside to report the empty result.
   if (specs.length === 0) return run(program, args, options);
   await ensurePackages(import.meta.dirname);
   const kernel = await ensureKernel(cwd);
