@@ -2,7 +2,7 @@
 import type * as t from 'io-ts';
 import type { MessageRow } from '../schemas/protocols/message-row.ts';
 import { Pulling } from '../schemas/protocols/node.ts';
-import { Balanced } from './service/load-balancer/balanced.ts';
+import { BalancerAssignment } from './service/load-balancer/balanced.ts';
 import { STORAGE_FACTS } from './volume/messages.ts';
 
 const OBJECT = 'the object';
@@ -31,7 +31,7 @@ export const FACT_MESSAGES: readonly MessageRow[] = [
   fact(`${POD_FACT}.evicted`, 'Pod', 'The pod was evicted.', '`reason`'),
   fact(`${NODE_FACT}.ready`, 'Node', 'The node is registered, has a pod CIDR and sends heartbeats.'),
   fact(`${NODE_FACT}.silent`, 'Node', "The node's heartbeat stopped."),
-  fact(`${SERVICE_FACT}.balanced`, 'Service', "The Service's load balancer assignment changed.", Balanced),
+  fact(`${SERVICE_FACT}.balanced`, 'Service', "The Service's load balancer assignment changed.", BalancerAssignment),
   ...STORAGE_FACTS,
 ];
 

@@ -15,7 +15,7 @@ import { ServiceAccount } from './access/service-account/actor.ts';
 import { defaultAccount } from './access/service-account/namespace-defaults.ts';
 import { LimitRange } from './admission/limit-range.ts';
 import { ADMISSION_POLICIES } from './admission/policies/policies.ts';
-import { FIRST_CLASSES, PriorityClass } from './admission/priority/actor.ts';
+import { SYSTEM_PRIORITY_CLASSES, PriorityClass } from './admission/priority/actor.ts';
 import { ResourceQuota } from './admission/quota/actor.ts';
 import { WEBHOOK_CONFIGURATIONS } from './admission/webhooks/webhooks.ts';
 import { APIService } from './cluster/api-service/api-service.ts';
@@ -24,7 +24,7 @@ import { CustomResourceDefinition } from './cluster/definitions/actor.ts';
 import { type KindHosts, startKindHosts } from './cluster/definitions/kind-hosts.ts';
 import { registerCustomKinds } from './cluster/definitions/registration.ts';
 import { garbageCollection } from './cluster/garbage-collector.ts';
-import { FIRST_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
+import { INITIAL_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { checkedFactRetention, saveFactSetting } from './kernel/events/fact-outbox.ts';
 import { FactRelay } from './kernel/events/fact-relay.ts';
 import { Host } from './kernel/host.ts';
@@ -41,16 +41,16 @@ import { Pod } from './pod/actor.ts';
 import { PodDisruptionBudget } from './pod/disruption/actor.ts';
 import { serviceActor } from './service/actor.ts';
 import { EndpointSlice, Endpoints } from './service/endpoints/actor.ts';
-import { firstService } from './service/first.ts';
+import { kubernetesService } from './service/first.ts';
 import { Ingress, IngressClass } from './service/ingress.ts';
 import { POOL_KEY, poolConfig, poolTextIn } from './service/load-balancer/config.ts';
 import { NetworkPolicy } from './service/network-policy/actor.ts';
 import {
   networksOf,
-  rangesToSettle,
+  initialRanges,
   SERVICE_RANGES,
   type ServiceRanges,
-  settledRanges,
+  storedRanges,
 } from './service/settled.ts';
 import { PersistentVolumeClaim } from './volume/claim/actor.ts';
 import { StorageClass, VolumeSnapshotClass } from './volume/class.ts';
@@ -76,7 +76,7 @@ function definitionsFor(
   return [
     Pod,
     nodeActor(networksOf(ranges).podNetwork, liveness),
-    namespaceActor(firstService(ranges)),
+    namespaceActor(kubernetesService(ranges)),
     ConfigMap,
     Secret,
     ServiceAccount,
@@ -152,8 +152,8 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const pool = options.loadBalancerPool === undefined ? undefined : poolConfig(options.loadBalancerPool);
   const retention = checkedRetention(options.historyRetention);
   const facts = checkedFactRetention(options.factRetention);
-  const opened = await openBuckets(options, { services: rangesToSettle(options.services) });
-  const ranges = settledRanges(opened.settled, options.cluster, options.services);
+  const opened = await openBuckets(options, { services: initialRanges(options.services) });
+  const ranges = storedRanges(opened.settled, options.cluster, options.services);
   if (facts !== undefined)
     await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
   const given = options.definitions ?? [];
@@ -179,7 +179,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   new AccessService(kernel).start();
   let kinds: KindHosts;
   try {
-    await createFirst(kernel, ranges, pool, options);
+    await createInitialObjects(kernel, ranges, pool, options);
     kinds = await startKindHosts({
       ...options,
       definitions: given.filter(({ isHosted }) => isHosted),
@@ -197,13 +197,13 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
 }
 
 /** Creates the objects that every cluster starts with, unless they exist. */
-async function createFirst(
+async function createInitialObjects(
   { router, view, world }: Host,
   ranges: ServiceRanges,
   pool: KubeObject | undefined,
   { defaultStorageClass }: StartHostOptions,
 ): Promise<void> {
-  const namespaces = FIRST_NAMESPACES.map((name) => ({
+  const namespaces = INITIAL_NAMESPACES.map((name) => ({
     apiVersion: 'v1',
     kind: 'Namespace',
     metadata: { name },
@@ -222,11 +222,11 @@ async function createFirst(
   if (isNew && defaultStorageClass) await create('storageclasses', FALLBACK_CLASS);
   await Promise.all([
     ...namespaces.map((body) => create('namespaces', body)),
-    ...FIRST_CLASSES.map((body) => create('priorityclasses', body)),
+    ...SYSTEM_PRIORITY_CLASSES.map((body) => create('priorityclasses', body)),
   ]);
   await Promise.all([
-    create('services', firstService(ranges)),
-    ...(isNew ? FIRST_NAMESPACES : []).map((name) => create('serviceaccounts', defaultAccount(name))),
+    create('services', kubernetesService(ranges)),
+    ...(isNew ? INITIAL_NAMESPACES : []).map((name) => create('serviceaccounts', defaultAccount(name))),
   ]);
   if (pool === undefined) return;
   await create('configmaps', pool);

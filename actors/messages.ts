@@ -18,7 +18,7 @@ import { NodeClaim, NodeClaimAnswer } from '../schemas/protocols/node-holder.ts'
 import { NodeUse } from '../schemas/usage.ts';
 import { NamespaceEmpty } from './cluster/namespace.ts';
 import { CidrClaimed, NodeDescribed, NodeEvict, NodeHeard, NodeSilent, NodeSpare } from './node/events.ts';
-import { BudgetClaim, BudgetCounted, ClaimAnswer } from './pod/disruption/events.ts';
+import { DisruptionRequest, BudgetCounted, DisruptionReply } from './pod/disruption/events.ts';
 import {
   NodeState,
   PodEvict,
@@ -296,8 +296,8 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     subject: toBudget,
     from: 'door',
     about: 'Request permission to evict a pod.',
-    body: BudgetClaim,
-    answer: ClaimAnswer,
+    body: DisruptionRequest,
+    answer: DisruptionReply,
   },
   { subject: toPod, from: 'door', about: "The pod's eviction was granted.", body: PodEvict },
   {

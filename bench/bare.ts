@@ -1,16 +1,16 @@
 // The baseline for starting a real pod: three direct CRI calls (run sandbox, create, start) to the same containerd.
 import { performance } from 'node:perf_hooks';
 import { removeCgroup } from '../actors/node/drivers/runtime/cgroups.ts';
-import { IMAGE, type RealStage } from './real-stage.ts';
+import { IMAGE, type RealTestbed } from './real-stage.ts';
 
 export const COMMAND = ['sleep', '1000000'];
 
-export interface Bare {
+export interface BareSandbox {
   readonly tookMs: number;
   remove(): Promise<void>;
 }
 
-export async function startBare({ runtime, cgroupRoot }: RealStage, index: number): Promise<Bare> {
+export async function startBareSandbox({ runtime, cgroupRoot }: RealTestbed, index: number): Promise<BareSandbox> {
   const name = `bare${index}`;
   const cgroupParent = `${cgroupRoot}/${name}`;
   const sandbox = {
@@ -38,11 +38,11 @@ export async function startBare({ runtime, cgroupRoot }: RealStage, index: numbe
 }
 
 /** Starts `count` sandboxes, `inFlight` at a time, then removes them. Returns the start times and the total, in ms. */
-export async function startBares(stage: RealStage, count: number, inFlight: number) {
-  const started: Bare[] = [];
+export async function startBareSandboxes(testbed: RealTestbed, count: number, inFlight: number) {
+  const started: BareSandbox[] = [];
   let next = 0;
   const worker = async () => {
-    while (next < count) started.push(await startBare(stage, next++));
+    while (next < count) started.push(await startBareSandbox(testbed, next++));
   };
   const since = performance.now();
   await Promise.all(Array.from({ length: inFlight }, worker));

@@ -4,9 +4,9 @@ import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
-import { openRealStage } from './real-stage.ts';
-import { claimOf, makeClass } from './volumes.ts';
-import { CLUSTER, openStage } from './worlds.ts';
+import { openRealTestbed } from './real-stage.ts';
+import { claimOf, createStorageClass } from './volumes.ts';
+import { CLUSTER, openTestbed } from './worlds.ts';
 
 const CLAIMS = 1_000;
 const IN_FLIGHT = 200;
@@ -19,11 +19,11 @@ const PROBE_MS = 20;
  * Baseline: the time to store as many claims that match no volume.
  */
 export async function claimsBound(): Promise<Figure[]> {
-  await using stage = await openRealStage();
-  const { client, world } = stage;
-  const baseline = await created(client, (index) => claimOf(`none-${index}`, '', SIZE));
-  const name = await makeClass(stage, 'troupe.dev/local-path', 'Immediate');
-  return figuresOf('bound', await boundAt(world, client, name), baseline);
+  await using testbed = await openRealTestbed();
+  const { client, world } = testbed;
+  const baseline = await createAll(client, (index) => claimOf(`none-${index}`, '', SIZE));
+  const name = await createStorageClass(testbed, 'troupe.dev/local-path', 'Immediate');
+  return figuresOf('bound', await measureBindTimes(world, client, name), baseline);
 }
 
 /**
@@ -31,19 +31,19 @@ export async function claimsBound(): Promise<Figure[]> {
  * host's longest response time during the run.
  */
 export async function claimsFound(): Promise<Figure[]> {
-  await using stage = await openStage();
-  await stage.spawn('host', 'h1');
-  const [world, other] = [await stage.connect('load'), await stage.connect('probe')];
+  await using testbed = await openTestbed();
+  await testbed.spawn('host', 'h1');
+  const [world, other] = [await testbed.connect('load'), await testbed.connect('probe')];
   const [client, probe] = [world, other].map((one) => clientOf({ ...one, cluster: CLUSTER })) as [
     Client,
     Client,
   ];
-  const baseline = await created(client, volumeOf);
-  const ending = new AbortController();
-  const answered = longestAnswer(other, probe, ending.signal);
-  const bound = await boundAt(world, client, 'there');
-  ending.abort();
-  const longest = { name: 'claims-found-answer', value: await answered, unit: 'ms' };
+  const baseline = await createAll(client, volumeOf);
+  const controller = new AbortController();
+  const maxResponse = maxResponseMs(other, probe, controller.signal);
+  const bound = await measureBindTimes(world, client, 'there');
+  controller.abort();
+  const longest = { name: 'claims-found-answer', value: await maxResponse, unit: 'ms' };
   await Promise.all([client.close(), probe.close()]);
   return [...figuresOf('found', bound, baseline), longest];
 }
@@ -60,7 +60,7 @@ function volumeOf(index: number): KubeObject {
   return { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec };
 }
 
-async function longestAnswer({ clock }: World, client: Client, signal: AbortSignal): Promise<number> {
+async function maxResponseMs({ clock }: World, client: Client, signal: AbortSignal): Promise<number> {
   let longest = 0;
   while (!signal.aborted) {
     const since = clock.monotonic();
@@ -72,7 +72,7 @@ async function longestAnswer({ clock }: World, client: Client, signal: AbortSign
 }
 
 /** Milliseconds after the first request at which each claim was bound. */
-async function boundAt({ bus, clock }: World, client: Client, storageClass: string): Promise<number[]> {
+async function measureBindTimes({ bus, clock }: World, client: Client, storageClass: string): Promise<number[]> {
   const bound: number[] = [];
   const since = performance.now();
   const subject = `${subjectsOf(CLUSTER).root}.fact.persistentvolumeclaims.default.*.bound`;
@@ -83,7 +83,7 @@ async function boundAt({ bus, clock }: World, client: Client, storageClass: stri
     });
   });
   await bus.flush();
-  await created(client, (index) => claimOf(`${storageClass}-${index}`, storageClass, SIZE));
+  await createAll(client, (index) => claimOf(`${storageClass}-${index}`, storageClass, SIZE));
   await Promise.race([all, clock.sleep(LIMIT_MS)]);
   const { items } = await client.list('persistentvolumeclaims');
   const count = items.filter(({ status }) => status?.phase === 'Bound').length;
@@ -99,7 +99,7 @@ function figuresOf(what: string, bound: readonly number[], baseline: number): Fi
 }
 
 /** Creates the objects and returns the milliseconds until all are acknowledged. */
-async function created(client: Client, make: (index: number) => KubeObject): Promise<number> {
+async function createAll(client: Client, make: (index: number) => KubeObject): Promise<number> {
   const since = performance.now();
   let next = 0;
   const worker = async () => {

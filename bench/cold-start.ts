@@ -1,7 +1,7 @@
 // The cost of a new process that imports the package and runs one pod, as a test file does.
 import { execFileSync } from 'node:child_process';
 import { dirname } from 'node:path';
-import { ownFile } from '../messaging/system/own-files.ts';
+import { packageFile } from '../messaging/system/own-files.ts';
 import { type Figure, quantile } from './figures.ts';
 
 const ROUNDS = 9;
@@ -21,7 +21,7 @@ process.exit(0);`;
 type Sample = Record<'elapsed' | 'cpu', number>;
 
 /** `cold-start`: from process start to the first Running pod; baseline: an empty program. `root` is a built package. */
-export async function coldStart(root: string = dirname(ownFile('package.json'))): Promise<Figure[]> {
+export async function coldStart(root: string = dirname(packageFile('package.json'))): Promise<Figure[]> {
   const sample = (program: string): Sample => {
     const args = ['--input-type=module', '--eval', program + REPORT];
     return JSON.parse(execFileSync(process.execPath, args, { cwd: root, encoding: 'utf8' }));

@@ -2,14 +2,14 @@
 // mounted key does not change.
 import { type Figure, quantile } from './figures.ts';
 import { realPod } from './real.ts';
-import { openRealStage } from './real-stage.ts';
+import { openRealTestbed } from './real-stage.ts';
 
 const ROUNDS = 20;
 const LIMIT_MS = 60_000;
 
 export async function configChange(): Promise<Figure[]> {
-  await using stage = await openRealStage();
-  const { client, runtime } = stage;
+  await using testbed = await openRealTestbed();
+  const { client, runtime } = testbed;
   const write = (value: string, other: string) =>
     client.apply({
       apiVersion: 'v1',

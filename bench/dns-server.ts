@@ -1,11 +1,11 @@
 // Runs the DNS server alone in a worker thread, with a zone of Services and real sockets. Posts its port to the parent
 // thread.
 import { parentPort, workerData } from 'node:worker_threads';
-import { NameDesk } from '../actors/node/agent/network/dns/desk.ts';
+import { DnsQueryHandler } from '../actors/node/agent/network/dns/desk.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';
 import { ServiceTable } from '../actors/node/agent/network/services/table.ts';
 import { DNS_LIMITS } from '../actors/node/drivers/dns/limits.ts';
-import { RealNameSockets } from '../actors/node/drivers/dns/real-sockets.ts';
+import { RealDnsSockets } from '../actors/node/drivers/dns/real-sockets.ts';
 import { silentTrace, systemClock } from '../messaging/system/index.ts';
 import type { KubeObject } from '../schemas/object.ts';
 
@@ -21,11 +21,11 @@ const view = {
   onChange: () => () => {},
 };
 const zone = new Zone({ view, domain: 'cluster.local', address: () => undefined });
-const desk = new NameDesk({ zone, forwarder: { ask: async () => undefined }, trace: silentTrace });
-const sockets = new RealNameSockets(systemClock(), DNS_LIMITS);
+const handler = new DnsQueryHandler({ zone, forwarder: { ask: async () => undefined }, trace: silentTrace });
+const sockets = new RealDnsSockets(systemClock(), DNS_LIMITS);
 const listener = await sockets.listen(
   { address: '127.0.0.1', port: 0 },
-  (bytes, way) => desk.answer(bytes, way),
+  (bytes, transport) => handler.answer(bytes, transport),
   () => {},
 );
 parentPort!.postMessage(listener.place.port);

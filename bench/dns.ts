@@ -10,10 +10,10 @@ import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 
 const SERVICES = 1_000;
-const UNDER_WAY = 32;
+const IN_FLIGHT = 32;
 const WARM_MS = 1_000;
 const LOAD_MS = 4_000;
-const LOST_MS = 1_000;
+const QUERY_TIMEOUT_MS = 1_000;
 
 interface Sample {
   readonly rate: number;
@@ -26,8 +26,8 @@ const addressOf = (index: number) => `10.96.${index >> 8}.${index & 255}`;
 
 /** `dns-queries-…`: A records of Services over UDP. Baseline: dnsmasq with the same names in a hosts file. */
 export async function dnsQueries(): Promise<Figure[]> {
-  const ours = await withOurs(asked);
-  const theirs = await withDnsmasq(asked);
+  const ours = await withTroupeDns(sendQueries);
+  const theirs = await withDnsmasq(sendQueries);
   return [
     { name: 'dns-queries-rate', value: ours.rate, unit: '/s', baseline: theirs.rate },
     { name: 'dns-queries-p50', value: ours.p50Ms, unit: 'ms', baseline: theirs.p50Ms },
@@ -35,7 +35,7 @@ export async function dnsQueries(): Promise<Figure[]> {
   ];
 }
 
-async function withOurs(measure: (port: number) => Promise<Sample>): Promise<Sample> {
+async function withTroupeDns(measure: (port: number) => Promise<Sample>): Promise<Sample> {
   const services = Array.from({ length: SERVICES }, (_, index) => ({
     apiVersion: 'v1',
     kind: 'Service',
@@ -66,12 +66,12 @@ async function withDnsmasq(measure: (port: number) => Promise<Sample>): Promise<
   // Stay root, because the dnsmasq user cannot read the directory.
   flags.push('--user=root', '--local-ttl=5');
   const child = spawn('dnsmasq', flags, { stdio: 'ignore' });
-  const ended = new Promise((resolve) => child.once('close', resolve));
+  const exited = new Promise((resolve) => child.once('close', resolve));
   try {
     return await measure(port);
   } finally {
     child.kill();
-    await ended;
+    await exited;
     rmSync(directory, { recursive: true, force: true });
   }
 }
@@ -85,21 +85,21 @@ async function freePort(): Promise<number> {
 }
 
 /** Keeps a fixed number of queries in flight, and replaces those that time out. */
-async function asked(port: number): Promise<Sample> {
+async function sendQueries(port: number): Promise<Sample> {
   const socket = createSocket('udp4');
   await new Promise<void>((resolve) => socket.connect(port, '127.0.0.1', resolve));
   // Queries fail until the server is listening.
   socket.on('error', () => {});
-  const questions = Array.from({ length: SERVICES }, (_, index) =>
+  const queries = Array.from({ length: SERVICES }, (_, index) =>
     encode({ type: 'query', id: 0, flags: 0x0100, questions: [{ name: nameOf(index), type: 'A' }] }),
   );
   const sent = new Map<number, number>();
   const took: number[] = [];
   let next = 0;
   let since = Number.POSITIVE_INFINITY;
-  const ask = () => {
+  const sendQuery = () => {
     const id = next++ & 0xffff;
-    const bytes = Buffer.from(questions[next % SERVICES]!);
+    const bytes = Buffer.from(queries[next % SERVICES]!);
     bytes.writeUInt16BE(id, 0);
     sent.set(id, performance.now());
     socket.send(bytes);
@@ -111,17 +111,17 @@ async function asked(port: number): Promise<Sample> {
     sent.delete(id);
     const now = performance.now();
     if (at >= since) took.push(now - at);
-    ask();
+    sendQuery();
   });
-  const mend = setInterval(() => {
-    for (const [id, at] of sent) if (performance.now() - at > LOST_MS) sent.delete(id);
-    for (let missing = UNDER_WAY - sent.size; missing > 0; missing -= 1) ask();
+  const refillTimer = setInterval(() => {
+    for (const [id, at] of sent) if (performance.now() - at > QUERY_TIMEOUT_MS) sent.delete(id);
+    for (let missing = IN_FLIGHT - sent.size; missing > 0; missing -= 1) sendQuery();
   }, 50);
   await new Promise((resolve) => setTimeout(resolve, WARM_MS));
   since = performance.now();
   await new Promise((resolve) => setTimeout(resolve, LOAD_MS));
   const seconds = (performance.now() - since) / 1_000;
-  clearInterval(mend);
+  clearInterval(refillTimer);
   await new Promise<void>((resolve) => socket.close(resolve));
   return { rate: took.length / seconds, p50Ms: quantile(took, 0.5), p99Ms: quantile(took, 0.99) };
 }

@@ -6,49 +6,49 @@
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';
 import { ServiceProxy } from '../actors/node/agent/network/proxy/proxy.ts';
-import { FollowedServices } from '../actors/node/agent/network/services/follow.ts';
+import { ServiceInformer } from '../actors/node/agent/network/services/follow.ts';
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
 import type { PacketRules, PortRoutes } from '../actors/node/ports/proxy.ts';
 import { clientOf } from '../messaging/client/index.ts';
-import { sharedEnding } from '../messaging/ending.ts';
+import { sharedAbortController } from '../messaging/ending.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { openSpace } from './space.ts';
-import { CLUSTER, openStage } from './worlds.ts';
+import { createBenchNamespace } from './space.ts';
+import { CLUSTER, openTestbed } from './worlds.ts';
 
 const SERVICES = 100;
 const PODS = 10;
 const CHANGES = 200;
 /** Simulated nodes that run the pods. */
 const NODES = '20';
-const FOLLOWERS = ['w1', 'w2', 'w3'];
+const PROXY_NODES = ['w1', 'w2', 'w3'];
 
 /** `endpoint-change-…`: the delay in the EndpointSlice, nftables and DNS. Baseline: one direct change with nft(8). */
 export async function endpointChange(): Promise<Figure[]> {
-  await using stage = await openStage();
-  await stage.spawn('host', 'h1');
-  await stage.spawn('nodes', NODES);
-  const world = await stage.connect('load');
+  await using testbed = await openTestbed();
+  await testbed.spawn('host', 'h1');
+  await testbed.spawn('nodes', NODES);
+  const world = await testbed.connect('load');
   const client = clientOf({ bus: world.bus, clock: world.clock, random: world.random, cluster: CLUSTER });
   for (let index = 0; index < SERVICES; index += 1) await client.apply(serviceOf(index));
   await createPods(world, { count: SERVICES * PODS, prefix: 'p', inFlight: 20, pod: podOf });
-  await using first = await openSpace(FOLLOWERS[0]!);
-  await using second = await openSpace(FOLLOWERS[1]!);
-  await using third = await openSpace(FOLLOWERS[2]!);
-  const ending = sharedEnding();
+  await using first = await createBenchNamespace(PROXY_NODES[0]!);
+  await using second = await createBenchNamespace(PROXY_NODES[1]!);
+  await using third = await createBenchNamespace(PROXY_NODES[2]!);
+  const controller = sharedAbortController();
   const nodes = await Promise.all(
     [first, second, third].map(async ({ run }, index) => {
       const rules = new RealPacketRules({ bridge: `troupebench${index}`, run });
-      return following(await stage.connect(FOLLOWERS[index]!), FOLLOWERS[index]!, rules, ending.signal);
+      return startProxyNode(await testbed.connect(PROXY_NODES[index]!), PROXY_NODES[index]!, rules, controller.signal);
     }),
   );
-  const [sliced, led, named, bare]: number[][] = [[], [], [], []];
+  const [sliced, routed, resolved, bare]: number[][] = [[], [], [], []];
   await first.run('nft', ['-f', '-'], 'table ip bare { chain one { accept; }; }');
-  const ready = await readiness(world);
+  const ready = await watchReadiness(world);
   for (let change = 0; change < CHANGES; change += 1) {
     const pod = `p${SERVICES * PODS + change}`;
     const all = nodes.map((node) => node.until(change % SERVICES, pod));
@@ -56,13 +56,13 @@ export async function endpointChange(): Promise<Figure[]> {
     await Promise.all([client.delete('pods', `p${change}`), client.create(podOf(pod))]);
     const [seen, readyAt] = [await Promise.all(all), await since];
     sliced!.push(Math.min(...seen.map(({ slicedAt }) => slicedAt)) - readyAt);
-    const followed = isHeadless(change) ? named! : led!;
+    const followed = isHeadless(change) ? resolved! : routed!;
     followed.push(Math.max(...seen.map(({ followedAt }) => followedAt)) - readyAt);
     const begun = performance.now();
     await first.run('nft', ['-f', '-'], 'flush chain ip bare one\nadd rule ip bare one accept\n');
     bare!.push(performance.now() - begun);
   }
-  ending.abort();
+  controller.abort();
   return [0.5, 0.99].flatMap((share) => {
     const figure = (what: string, samples: readonly number[]) => ({
       name: `endpoint-change-${what}-p${share * 100}`,
@@ -71,14 +71,14 @@ export async function endpointChange(): Promise<Figure[]> {
     });
     return [
       figure('slice', sliced!),
-      { ...figure('packets', led!), baseline: quantile(bare!, share) },
-      figure('names', named!),
+      { ...figure('packets', routed!), baseline: quantile(bare!, share) },
+      figure('names', resolved!),
     ];
   });
 }
 
 /** Returns a function that resolves to the time at which a pod's `ready` fact arrives. */
-async function readiness({ bus }: World): Promise<(pod: string) => Promise<number>> {
+async function watchReadiness({ bus }: World): Promise<(pod: string) => Promise<number>> {
   const waiting = new Map<string, (at: number) => void>();
   bus.subscribe(`${subjectsOf(CLUSTER).root}.fact.pods.default.*.ready`, ({ subject }) => {
     waiting.get(subject.split('.').at(-2)!)?.(performance.now());
@@ -88,23 +88,23 @@ async function readiness({ bus }: World): Promise<(pod: string) => Promise<numbe
 }
 
 /** Starts only the Service proxy and the DNS zone of a node. */
-async function following(world: World, node: string, rules: PacketRules, signal: AbortSignal) {
+async function startProxyNode(world: World, node: string, rules: PacketRules, signal: AbortSignal) {
   const limits = AGENT_LIMITS;
   const subjects = subjectsOf(CLUSTER);
-  const services = new FollowedServices({ world, subjects, node, files: new MemoryFiles(), limits, signal });
+  const services = new ServiceInformer({ world, subjects, node, files: new MemoryFiles(), limits, signal });
   const zone = new Zone({ view: services, domain: 'cluster.local', address: () => undefined });
-  let onKept: (routes: PortRoutes) => void = () => {};
+  let onApplied: (routes: PortRoutes) => void = () => {};
   const watched: PacketRules = {
     isIntact: () => rules.isIntact(),
     async keep(own, routes) {
-      const undone = await rules.keep(own, routes);
-      onKept(routes);
-      return undone;
+      const unapplied = await rules.keep(own, routes);
+      onApplied(routes);
+      return unapplied;
     },
   };
   const { clock, trace } = world;
   const scope = { node, services, clock, trace, note: () => {}, limits, signal };
-  const proxy = new ServiceProxy({ scope, rules: watched, onTrouble: () => {} });
+  const proxy = new ServiceProxy({ scope, rules: watched, onFailure: () => {} });
   signal.addEventListener('abort', () => proxy.stop());
   services.start();
   proxy.open('10.244.1.0/24');
@@ -127,7 +127,7 @@ async function following(world: World, node: string, rules: PacketRules, signal:
       return { slicedAt, followedAt: performance.now() };
     }
     const followedAt = await new Promise<number>((resolve) => {
-      onKept = (routes) => {
+      onApplied = (routes) => {
         if (routes.get(`${key}/tcp/80`)?.targets.some((one) => one.ip === ip)) resolve(performance.now());
       };
     });

@@ -13,39 +13,39 @@ import type { World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { type Figure, quantile } from './figures.ts';
-import { CLUSTER, openStage, troopOn } from './worlds.ts';
+import { CLUSTER, openTestbed, createProcessGroup } from './worlds.ts';
 
 const KILLS = Number(process.env.KILLS ?? 20);
 /** Time limit for all kills. On a slow machine the benchmark makes fewer kills and prints a warning. */
 const ALL_KILLS_MS = 600_000;
-const CALM_MS = 5_000;
+const BASELINE_MS = 5_000;
 const LIMIT_MS = 60_000;
 /** Keeps the faults independent, because only a few leader elections are requested in a row. */
-const APART_MS = 20_000;
+const FAULT_SPACING_MS = 20_000;
 
 /** `failover-host-*`: the time from the kill to the next acknowledged write to an actor that the killed host owned. */
 export async function failoverHost(): Promise<Figure[]> {
-  await using stage = await openStage();
+  await using testbed = await openTestbed();
   const names = ['h1', 'h2', 'h3', 'h4'];
   const hosts = new Map(
-    await Promise.all(names.map(async (name) => [name, await stage.spawn('host', name)] as const)),
+    await Promise.all(names.map(async (name) => [name, await testbed.spawn('host', name)] as const)),
   );
-  const world = await stage.connect('load');
-  const writing = new Writing(world);
-  await writing.begin();
-  const baseline = await calm(writing);
+  const world = await testbed.connect('load');
+  const writer = new WriteLoop(world);
+  await writer.start();
+  const baseline = await measureBaseline(writer);
   let starting: Promise<unknown> = Promise.resolve();
-  const gaps = await killed('failover-host', async () => {
+  const gaps = await measureKills('failover-host', async () => {
     await starting;
-    const holder = await holderOf(world, writing.shard);
+    const holder = await holderOf(world, writer.shard);
     const since = performance.now();
     hosts.get(holder)!.kill('SIGKILL');
-    const gap = await writing.answeredAfter(since);
-    starting = stage.spawn('host', holder).then((child) => hosts.set(holder, child));
+    const gap = await writer.nextAckAfter(since);
+    starting = testbed.spawn('host', holder).then((child) => hosts.set(holder, child));
     return gap;
   });
   await starting;
-  await writing.end();
+  await writer.stop();
   return figuresOf('failover-host', gaps, baseline);
 }
 
@@ -56,24 +56,24 @@ export async function failoverLeader(fault: 'killed' | 'paused'): Promise<Figure
   const servers = await startNatsCluster({ directory });
   try {
     const { urls, credentials, system } = servers;
-    await using stage = troopOn({ servers: urls, ...credentials, system }, directory);
-    await stage.spawn('host', 'h1');
-    const world = await stage.connect('load');
-    const writing = new Writing(world);
-    await writing.begin();
-    const baseline = await calm(writing);
-    const gaps = await killed(name, async () => {
+    await using testbed = createProcessGroup({ servers: urls, ...credentials, system }, directory);
+    await testbed.spawn('host', 'h1');
+    const world = await testbed.connect('load');
+    const writer = new WriteLoop(world);
+    await writer.start();
+    const baseline = await measureBaseline(writer);
+    const gaps = await measureKills(name, async () => {
       const leader = servers.servers[await leaderOf(world)]!;
       const since = performance.now();
       if (fault === 'killed') await leader.kill();
       else process.kill(leader.pid, 'SIGSTOP');
       const repair = () => (fault === 'killed' ? leader.restart() : process.kill(leader.pid, 'SIGCONT'));
-      const gap = await writing.answeredAfter(since).finally(repair);
-      await wholeAgain(world, servers.servers);
-      await world.clock.sleep(APART_MS - (performance.now() - since));
+      const gap = await writer.nextAckAfter(since).finally(repair);
+      await waitForReplicas(world, servers.servers);
+      await world.clock.sleep(FAULT_SPACING_MS - (performance.now() - since));
       return gap;
     });
-    await writing.end();
+    await writer.stop();
     return figuresOf(name, gaps, baseline);
   } finally {
     await servers.stop();
@@ -82,7 +82,7 @@ export async function failoverLeader(fault: 'killed' | 'paused'): Promise<Figure
 }
 
 /** Repeats the kill and returns the duration of each stall. */
-async function killed(name: string, kill: () => Promise<number>): Promise<number[]> {
+async function measureKills(name: string, kill: () => Promise<number>): Promise<number[]> {
   const gaps: number[] = [];
   const until = performance.now() + ALL_KILLS_MS;
   while (gaps.length < KILLS && performance.now() < until) gaps.push(await kill());
@@ -98,14 +98,14 @@ function figuresOf(name: string, gaps: readonly number[], baseline: number): Fig
 }
 
 /** Writes to one object in a loop, with a new request id each time, and records when writes are acknowledged. */
-class Writing {
+class WriteLoop {
   readonly shard: number;
   private readonly client;
   private readonly world: World;
   private readonly id = { plural: 'configmaps', namespace: 'default', name: 'failover' };
   private acknowledgedAt = performance.now();
   private longestMs = 0;
-  private isOn = true;
+  private isRunning = true;
   private running: Promise<void> | undefined;
 
   constructor(world: World) {
@@ -114,10 +114,10 @@ class Writing {
     this.shard = shardOf(this.id, KERNEL_LIMITS.shards);
   }
 
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     await this.write(0);
     this.running = (async () => {
-      for (let value = 1; this.isOn; value += 1) await this.write(value);
+      for (let value = 1; this.isRunning; value += 1) await this.write(value);
     })();
   }
 
@@ -137,7 +137,7 @@ class Writing {
   }
 
   /** Milliseconds from `since` to the first reply to a request that was in flight at that time or sent later. */
-  async answeredAfter(since: number): Promise<number> {
+  async nextAckAfter(since: number): Promise<number> {
     // A write that is acknowledged right after the fault may have been committed before it.
     while (this.acknowledgedAt - since < 50) {
       if (performance.now() - since > LIMIT_MS) throw new Error('nobody answers any more');
@@ -152,17 +152,17 @@ class Writing {
     return longest;
   }
 
-  async end(): Promise<void> {
-    this.isOn = false;
+  async stop(): Promise<void> {
+    this.isRunning = false;
     await this.running;
     await this.client.close();
   }
 }
 
-async function calm(writing: Writing): Promise<number> {
-  writing.longest();
-  await new Promise((resolve) => setTimeout(resolve, CALM_MS));
-  return writing.longest();
+async function measureBaseline(writer: WriteLoop): Promise<number> {
+  writer.longest();
+  await new Promise((resolve) => setTimeout(resolve, BASELINE_MS));
+  return writer.longest();
 }
 
 /** The host that holds the shard's lease. */
@@ -202,12 +202,12 @@ async function leaderOf(world: World): Promise<number> {
 }
 
 /** Resolves when every replica of every bucket is current. Otherwise the next kill could lose the in-memory buckets. */
-async function wholeAgain(world: World, servers: readonly NatsServer[]): Promise<void> {
+async function waitForReplicas(world: World, servers: readonly NatsServer[]): Promise<void> {
   const buckets = Object.values(bucketsOf(CLUSTER));
   for (const until = performance.now() + LIMIT_MS; performance.now() < until; await world.clock.sleep(50)) {
     const infos = await Promise.all(buckets.map((bucket) => infoOf(world, bucket)));
-    const copies = infos.map((info) => info?.replicas?.filter(({ current, offline }) => current && !offline));
-    if (copies.every((found) => found?.length === servers.length - 1)) return;
+    const replicas = infos.map((info) => info?.replicas?.filter(({ current, offline }) => current && !offline));
+    if (replicas.every((found) => found?.length === servers.length - 1)) return;
   }
   throw new Error('a server does not catch up');
 }

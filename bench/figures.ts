@@ -9,7 +9,7 @@ export interface Figure {
   readonly baseline?: number;
 }
 
-export function lineOf({ name, value, unit, baseline }: Figure): string {
+export function formatFigure({ name, value, unit, baseline }: Figure): string {
   const ratio = baseline ? rounded(value / baseline) : '';
   return [name, rounded(value), unit, baseline === undefined ? '' : rounded(baseline), ratio].join('\t');
 }

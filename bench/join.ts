@@ -3,7 +3,7 @@ import { execFile, spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { machineFacts } from '../actors/node/agent/real/real-machine.ts';
+import { readMachineInfo } from '../actors/node/agent/real/real-machine.ts';
 import { programPath } from '../daemon/roles.ts';
 import { type Figure, quantile } from './figures.ts';
 
@@ -22,7 +22,7 @@ export async function joinTime(): Promise<Figure[]> {
   const names = Array.from({ length: NODES }, (_, index) => `j${index + 1}`);
   const at = (name: string) => join(directory, name);
   try {
-    const { address } = await machineFacts();
+    const { address } = await readMachineInfo();
     const simulated = ['--runtime', 'simulated'];
     await troupe([
       'up',
@@ -39,10 +39,10 @@ export async function joinTime(): Promise<Figure[]> {
     const joined: number[] = [];
     const started: number[] = [];
     for (const name of names) {
-      const words = ['node', 'join', '--name', name, '--directory', at(name), ...simulated];
-      joined.push(await timed(() => troupe(words, { TROUPE_TOKEN: token })));
+      const args = ['node', 'join', '--name', name, '--directory', at(name), ...simulated];
+      joined.push(await timed(() => troupe(args, { TROUPE_TOKEN: token })));
       await troupe(['down', '--keep-data', '--directory', at(name)]);
-      started.push(await timed(() => startedAlone(at(name), name)));
+      started.push(await timed(() => runAgentUntilReady(at(name), name)));
     }
     const [value, baseline] = [joined, started].map((samples) => quantile(samples, 0.5));
     return [{ name: 'join-time', value: value!, unit: 'ms', baseline }];
@@ -58,19 +58,19 @@ async function timed(work: () => Promise<unknown>): Promise<number> {
   return performance.now() - since;
 }
 
-function troupe(words: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
+function troupe(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
   return new Promise((resolve, reject) => {
     const options = { env: { ...process.env, ...env }, timeout: LIMIT_MS };
-    execFile(process.execPath, [MAIN, ...words], options, (error, stdout, stderr) => {
-      if (error) reject(new Error(`troupe ${words[0]}: ${stderr}`));
+    execFile(process.execPath, [MAIN, ...args], options, (error, stdout, stderr) => {
+      if (error) reject(new Error(`troupe ${args[0]}: ${stderr}`));
       else resolve(stdout);
     });
   });
 }
 
 /** Starts the agent of a joined machine as its supervisor would, and terminates it once it is ready. */
-function startedAlone(directory: string, name: string): Promise<void> {
-  const words = [
+function runAgentUntilReady(directory: string, name: string): Promise<void> {
+  const args = [
     'node',
     '--directory',
     directory,
@@ -79,22 +79,22 @@ function startedAlone(directory: string, name: string): Promise<void> {
     '--context-file',
     join(directory, 'context.json'),
   ];
-  const child = spawn(process.execPath, [MAIN, ...words], {
+  const child = spawn(process.execPath, [MAIN, ...args], {
     stdio: ['ignore', 'ignore', 'pipe'],
     timeout: LIMIT_MS,
   });
-  let said = '';
+  let output = '';
   let isReady = false;
   return new Promise((resolve, reject) => {
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      said += text;
-      if (isReady || !said.includes('node is ready')) return;
+      output += text;
+      if (isReady || !output.includes('node is ready')) return;
       isReady = true;
       resolve();
       child.kill('SIGTERM');
     });
     child.once('exit', () => {
-      if (!isReady) reject(new Error(`the agent ended: ${said}`));
+      if (!isReady) reject(new Error(`the agent ended: ${output}`));
     });
   });
 }

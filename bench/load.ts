@@ -36,7 +36,7 @@ export interface LoadOptions {
 /** Creates `count` pods and waits until all are Running. */
 export async function createPods(world: World, options: LoadOptions): Promise<Load> {
   const { count, prefix, inFlight = 1, perSecond, pod = podNamed, fact = 'ready' } = options;
-  const begun = new Map<string, number>();
+  const requestedAt = new Map<string, number>();
   const waiting = new Map<string, () => void>();
   const acked: number[] = [];
   const running: number[] = [];
@@ -44,11 +44,11 @@ export async function createPods(world: World, options: LoadOptions): Promise<Lo
   const done = new Promise<void>((resolve) => {
     allRunning = resolve;
   });
-  const heard = world.bus.subscribe(`${subjects.root}.fact.pods.default.*.${fact}`, ({ subject }) => {
+  const subscription = world.bus.subscribe(`${subjects.root}.fact.pods.default.*.${fact}`, ({ subject }) => {
     const name = subject.split('.').at(-2)!;
-    const since = begun.get(name);
+    const since = requestedAt.get(name);
     if (since === undefined) return;
-    begun.delete(name);
+    requestedAt.delete(name);
     running.push(performance.now() - since);
     waiting.get(name)?.();
     if (running.length === count) allRunning();
@@ -58,7 +58,7 @@ export async function createPods(world: World, options: LoadOptions): Promise<Lo
   const create = async (index: number) => {
     const name = `${prefix}${index}`;
     const since = performance.now();
-    begun.set(name, since);
+    requestedAt.set(name, since);
     const isRunning = new Promise<void>((resolve) => waiting.set(name, resolve));
     await client.create(pod(name) as KubeObject);
     acked.push(performance.now() - since);
@@ -85,11 +85,11 @@ export async function createPods(world: World, options: LoadOptions): Promise<Lo
     await Promise.race([done, world.clock.sleep(STALL_MS)]);
   }
   const totalMs = performance.now() - startedAt;
-  heard.unsubscribe();
-  const [late] = begun.keys();
+  subscription.unsubscribe();
+  const [late] = requestedAt.keys();
   const status = late && JSON.stringify((await client.get('pods', late)).status);
   await client.close();
-  if (late) throw new Error(`no fact "${fact}" for ${begun.size} of ${count} pods; ${late} has ${status}`);
+  if (late) throw new Error(`no fact "${fact}" for ${requestedAt.size} of ${count} pods; ${late} has ${status}`);
   return { acked, running, totalMs };
 }
 

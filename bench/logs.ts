@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { realPod } from './real.ts';
-import { openRealStage, type RealStage } from './real-stage.ts';
+import { openRealTestbed, type RealTestbed } from './real-stage.ts';
 
 const MEGABYTES = 256;
 const PAUSE_SECONDS = 2;
@@ -12,14 +12,14 @@ const WRITER = `sleep ${PAUSE_SECONDS}; yes ${'x'.repeat(99)} | head -c ${MEGABY
 
 /** `logs-follow`: `logs -f` of 256 MB in 100-byte lines. Baseline: writing the same log without a reader. */
 export async function logsFollow(): Promise<Figure[]> {
-  await using stage = await openRealStage();
-  const baseline = MEGABYTES / (await written(stage));
-  await createPods(stage.world, { count: 1, prefix: 'read', pod: writer });
+  await using testbed = await openRealTestbed();
+  const baseline = MEGABYTES / (await measureWriteSeconds(testbed));
+  await createPods(testbed.world, { count: 1, prefix: 'read', pod: writer });
   let bytes = 0;
   let since = 0;
-  for await (const piece of stage.client.logs('default/read0', { follow: true })) {
+  for await (const chunk of testbed.client.logs('default/read0', { follow: true })) {
     since ||= performance.now();
-    bytes += piece.length;
+    bytes += chunk.length;
   }
   if (bytes !== MEGABYTES * 1_000_000) throw new Error(`${bytes} bytes of the log have arrived`);
   const value = bytes / 1e6 / ((performance.now() - since) / 1_000);
@@ -32,7 +32,7 @@ const writer = (name: string) => {
 };
 
 /** Seconds from the writer's first byte until the pod has succeeded. */
-async function written({ world, client }: RealStage): Promise<number> {
+async function measureWriteSeconds({ world, client }: RealTestbed): Promise<number> {
   await createPods(world, { count: 1, prefix: 'alone', pod: writer });
   const since = performance.now();
   await client.pod('default/alone0').until(({ status }) => status?.phase === 'Succeeded', {

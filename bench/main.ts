@@ -5,7 +5,7 @@ import { configChange } from './config-change.ts';
 import { dnsQueries } from './dns.ts';
 import { endpointChange } from './endpoint-change.ts';
 import { failoverHost, failoverLeader } from './failover.ts';
-import { type Figure, lineOf } from './figures.ts';
+import { type Figure, formatFigure } from './figures.ts';
 import { joinTime } from './join.ts';
 import { logsFollow } from './logs.ts';
 import { embeddedReady, hostMemory } from './memory.ts';
@@ -63,12 +63,12 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'failover-leader-paused': () => failoverLeader('paused'),
 };
 
-const asked = process.argv.slice(2);
-if (asked.includes('--help') || asked.includes('-h')) {
+const requested = process.argv.slice(2);
+if (requested.includes('--help') || requested.includes('-h')) {
   console.log(`usage: npm run bench [-- NAME...]\nnames: ${Object.keys(BENCHES).join(', ')}`);
   process.exit(0);
 }
-const unknown = asked.filter((name) => !(name in BENCHES));
+const unknown = requested.filter((name) => !(name in BENCHES));
 if (unknown.length > 0) {
   console.error(
     `error: no bench is called ${unknown.join(', ')}; there are: ${Object.keys(BENCHES).join(', ')}`,
@@ -76,8 +76,8 @@ if (unknown.length > 0) {
   process.exit(1);
 }
 console.log(['name', 'value', 'unit', 'baseline', 'ratio'].join('\t'));
-for (const name of asked.length > 0 ? asked : Object.keys(BENCHES)) {
+for (const name of requested.length > 0 ? requested : Object.keys(BENCHES)) {
   const figures = await BENCHES[name]!();
-  for (const figure of figures) console.log(lineOf(figure));
+  for (const figure of figures) console.log(formatFigure(figure));
 }
 process.exit(0);

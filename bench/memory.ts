@@ -4,21 +4,21 @@ import { startCluster } from '../index.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
 import { residentMebibytes } from './process-usage.ts';
-import { openStage } from './worlds.ts';
+import { openTestbed } from './worlds.ts';
 
 const SETTLE_MS = 90_000;
 
 /** `host-memory-10k`: nats-server and host with 10,000 settled pods. Baseline: both without pods. */
 export async function hostMemory(): Promise<Figure[]> {
-  await using stage = await openStage();
-  const host = await stage.spawn('host', 'h1');
-  await stage.spawn('nodes', '100');
-  const world = await stage.connect('load');
-  const weigh = () => residentMebibytes(host.pid!) + residentMebibytes(stage.server.pid);
-  const empty = weigh();
+  await using testbed = await openTestbed();
+  const host = await testbed.spawn('host', 'h1');
+  await testbed.spawn('nodes', '100');
+  const world = await testbed.connect('load');
+  const residentMemory = () => residentMebibytes(host.pid!) + residentMebibytes(testbed.server.pid);
+  const empty = residentMemory();
   await createPods(world, { count: 10_000, prefix: 'p', inFlight: 50 });
   await world.clock.sleep(SETTLE_MS);
-  return [{ name: 'host-memory-10k', value: weigh(), unit: 'MB', baseline: empty }];
+  return [{ name: 'host-memory-10k', value: residentMemory(), unit: 'MB', baseline: empty }];
 }
 
 /** `embedded-ready`: the time until an in-process cluster accepts pods. */

@@ -1,10 +1,10 @@
 // Fills a node with pods. Measures the time until all run, and the agent's resource use when idle and when probing.
-import { startBares } from './bare.ts';
+import { startBareSandboxes } from './bare.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { cpuSeconds, residentMebibytes } from './process-usage.ts';
 import { realPod } from './real.ts';
-import { openRealStage, type RealStage, removeAll } from './real-stage.ts';
+import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-stage.ts';
 
 const PODS = 100;
 const WATCHED_SECONDS = 30;
@@ -13,19 +13,19 @@ const SETTLE_MS = 10_000;
 
 /** `node-full-*`: 100 pods at once on one node. Baselines: direct CRI calls, and the same agent without pods. */
 export async function nodeFull(): Promise<Figure[]> {
-  await using stage = await openRealStage();
-  const pid = stage.agent.pid!;
-  const { totalMs: bareMs } = await startBares(stage, PODS, PODS);
+  await using testbed = await openRealTestbed();
+  const pid = testbed.agent.pid!;
+  const { totalMs: bareMs } = await startBareSandboxes(testbed, PODS, PODS);
   const memoryBefore = residentMebibytes(pid);
   const cpuBefore = cpuSeconds(pid);
-  const { totalMs } = await createPods(stage.world, {
+  const { totalMs } = await createPods(testbed.world, {
     count: PODS,
     prefix: 'p',
     inFlight: PODS,
     pod: realPod,
   });
   const cpu = cpuSeconds(pid) - cpuBefore;
-  const idle = await shareOfCore(stage);
+  const idle = await agentCpuPercent(testbed);
   return [
     { name: 'node-full-running', value: totalMs / 1_000, unit: 's', baseline: bareMs / 1_000 },
     { name: 'node-full-agent-cpu', value: cpu, unit: 's' },
@@ -46,12 +46,12 @@ const PROBES: Readonly<Record<string, object>> = {
  * `probe-load-*`: the agent's CPU use with 100 pods, each probed once a second. Baseline: the same pods without probes.
  */
 export async function probeLoad(): Promise<Figure[]> {
-  await using stage = await openRealStage();
+  await using testbed = await openRealTestbed();
   const measured = async (kind: string, probe: object) => {
     const pod = (name: string) => realPod(name, { ...HTTP_SERVER, ...probe });
-    await createPods(stage.world, { count: PODS, prefix: kind, inFlight: 10, pod });
-    const share = await shareOfCore(stage);
-    await removeAll(stage.client);
+    await createPods(testbed.world, { count: PODS, prefix: kind, inFlight: 10, pod });
+    const share = await agentCpuPercent(testbed);
+    await deleteAllPods(testbed.client);
     return share;
   };
   const baseline = await measured('none', {});
@@ -64,7 +64,7 @@ export async function probeLoad(): Promise<Figure[]> {
 }
 
 /** The agent's CPU use after the pods have settled, in percent of a core. */
-async function shareOfCore({ agent, world }: RealStage): Promise<number> {
+async function agentCpuPercent({ agent, world }: RealTestbed): Promise<number> {
   await world.clock.sleep(SETTLE_MS);
   const before = cpuSeconds(agent.pid!);
   await world.clock.sleep(WATCHED_SECONDS * 1_000);

@@ -9,7 +9,7 @@ import { limitHeapGrowth } from '../daemon/heap.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
 import { CLUSTER, connectTo, type Target } from './worlds.ts';
 
-const [part = '', word = ''] = process.argv.slice(2);
+const [part = '', argument = ''] = process.argv.slice(2);
 const target = JSON.parse(process.env.BENCH_TARGET ?? '{}') as Target;
 process.once('SIGTERM', () => process.exit(0));
 // The parent process has exited.
@@ -17,13 +17,13 @@ process.once('disconnect', () => process.exit(1));
 
 if (part === 'host') {
   limitHeapGrowth();
-  const world = await connectTo(target, word);
+  const world = await connectTo(target, argument);
   // The default pod network has room for 256 nodes.
-  await startHost({ world, cluster: CLUSTER, name: word, services: { podNetwork: '10.244.0.0/14' } });
+  await startHost({ world, cluster: CLUSTER, name: argument, services: { podNetwork: '10.244.0.0/14' } });
 } else if (part === 'soak-host') {
-  const world = await connectTo(target, word);
+  const world = await connectTo(target, argument);
   const limits = { tombstoneGraceMs: 5_000, eventTtlMs: 30_000 };
-  await startHost({ world, cluster: CLUSTER, name: word, limits, historyRetention: { maxAgeMs: 30_000 } });
+  await startHost({ world, cluster: CLUSTER, name: argument, limits, historyRetention: { maxAgeMs: 30_000 } });
   setFlagsFromString('--expose-gc');
   process.on('message', () => {
     runInNewContext('gc')();
@@ -32,17 +32,17 @@ if (part === 'host') {
 } else if (part === 'nodes') {
   const world = await connectTo(target, 'nodes');
   const nodes = [];
-  for (let index = 0; index < Number(word); index += 1) {
+  for (let index = 0; index < Number(argument); index += 1) {
     const node = `n${index}`;
     nodes.push(await startSimulatedNode({ world, cluster: CLUSTER, node, shards: KERNEL_LIMITS.shards }));
   }
   await Promise.all(nodes.map(({ agent }) => agent.ready));
 } else if (part === 'real-node') {
-  const { registry, ...place } = JSON.parse(word);
+  const { registry, ...nodeOptions } = JSON.parse(argument);
   const registryMirrors = { 'docker.io': registry, 'registry.k8s.io': registry };
   const world = await connectTo(target, 'real-node');
   const { shards } = KERNEL_LIMITS;
-  const node = await startRealNode({ ...place, world, shards, version: 'bench', registryMirrors });
+  const node = await startRealNode({ ...nodeOptions, world, shards, version: 'bench', registryMirrors });
   await node.agent.ready;
 } else {
   throw new Error(`a bench has no part "${part}"`);

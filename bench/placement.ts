@@ -2,26 +2,26 @@
 // separate processes on the same machine, so the three hosts share its CPUs.
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
-import { openStage } from './worlds.ts';
+import { openTestbed } from './worlds.ts';
 
 const NODES = 100;
 const PODS = 1_000;
 
 /** `placement-rate`: plain pods. `placement-rate-spread`: pods with a topology spread constraint over all nodes. */
 export async function placementRate(): Promise<Figure[]> {
-  const one = await placed(1);
-  const three = await placed(3);
+  const one = await measurePlacement(1);
+  const three = await measurePlacement(3);
   return [
     { name: 'placement-rate', value: three.plain, unit: 'pods/s', baseline: one.plain },
     { name: 'placement-rate-spread', value: three.spread, unit: 'pods/s', baseline: one.spread },
   ];
 }
 
-async function placed(hosts: number): Promise<{ plain: number; spread: number }> {
-  await using stage = await openStage();
-  await Promise.all(Array.from({ length: hosts }, (_, index) => stage.spawn('host', `h${index + 1}`)));
-  await stage.spawn('nodes', String(NODES));
-  const world = await stage.connect('load');
+async function measurePlacement(hosts: number): Promise<{ plain: number; spread: number }> {
+  await using testbed = await openTestbed();
+  await Promise.all(Array.from({ length: hosts }, (_, index) => testbed.spawn('host', `h${index + 1}`)));
+  await testbed.spawn('nodes', String(NODES));
+  const world = await testbed.connect('load');
   const load = { inFlight: 200, fact: 'scheduled' };
   await createPods(world, { ...load, count: 500, prefix: 'warm' });
   const plain = await createPods(world, { ...load, count: PODS, prefix: 'plain' });

@@ -5,17 +5,17 @@ import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { cgroupFolders } from '../actors/node/drivers/runtime/cgroups.ts';
 import { Progress } from '../cli/up/progress.ts';
-import { connectFrom } from '../daemon/connect.ts';
-import { namesOf } from '../daemon/place.ts';
-import { foundLab } from '../lab/machines/founding.ts';
-import { type LabTools, raiseLab } from '../lab/machines/lab.ts';
-import { type LabPlan, placesOf } from '../lab/machines/plan.ts';
+import { connectWithContext } from '../daemon/connect.ts';
+import { nodeResourceNames } from '../daemon/place.ts';
+import { createLab } from '../lab/machines/founding.ts';
+import { type LabTools, startLab } from '../lab/machines/lab.ts';
+import { type LabPlan, labPaths } from '../lab/machines/plan.ts';
 import { removeLab } from '../lab/machines/removal.ts';
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import { silentTrace, systemClock } from '../messaging/system/index.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import type { Figure } from './figures.ts';
-import { answerOf } from './worlds.ts';
+import { nextChildMessage } from './worlds.ts';
 
 const LOAD_MS = 3_000;
 const PINGS = 5_000;
@@ -26,7 +26,7 @@ interface Sample {
   readonly pingMs: number;
 }
 
-interface Place {
+interface PodEndpoint {
   readonly address: string;
   /** A process in the pod. */
   readonly pid: number;
@@ -34,8 +34,8 @@ interface Place {
 
 /** `pod-network-…`: between machines on one segment, and over VXLAN. Baseline: within one machine. */
 export async function podNetwork(): Promise<Figure[]> {
-  const near = await measured(1);
-  const far = await measured(2);
+  const near = await measureLab(1);
+  const far = await measureLab(2);
   return [
     ...figures('pod-network-direct', near.across, near.within),
     ...figures('pod-network-vxlan', far.across, far.within),
@@ -49,16 +49,16 @@ function figures(name: string, sample: Sample, baseline: Sample): Figure[] {
   ];
 }
 
-async function measured(segments: number): Promise<{ across: Sample; within: Sample }> {
+async function measureLab(segments: number): Promise<{ across: Sample; within: Sample }> {
   const clock = systemClock();
   const directory = mkdtempSync('/tmp/tlab-');
   const name = `bench${process.pid}`;
   const progress = new Progress({ isTty: false, write: () => {}, drained: async () => {} }, clock);
   const tools: LabTools = { clock, progress, signal: new AbortController().signal };
-  const wishes = { name, cluster: name, directory, nodes: 2, hosts: 1, nats: 1, segments, isShared: false };
-  const plan = await foundLab(wishes, clock);
+  const labOptions = { name, cluster: name, directory, nodes: 2, hosts: 1, nats: 1, segments, isShared: false };
+  const plan = await createLab(labOptions, clock);
   try {
-    await raiseLab(plan, ['busybox'], tools);
+    await startLab(plan, ['busybox'], tools);
     return await withPods(plan, tools);
   } finally {
     await removeLab({ name, directory, clock });
@@ -69,8 +69,8 @@ async function withPods(
   plan: LabPlan,
   { clock, signal }: LabTools,
 ): Promise<{ across: Sample; within: Sample }> {
-  const contextFile = placesOf(plan.directory).context;
-  const { world, nats } = await connectFrom({
+  const contextFile = labPaths(plan.directory).context;
+  const { world, nats } = await connectWithContext({
     contextFile,
     name: 'bench',
     clock,
@@ -80,16 +80,16 @@ async function withPods(
   const client = clientOf({ ...world, cluster: plan.cluster });
   try {
     const one = await placePod(client, plan, 'one', 'n1');
-    const beside = await placePod(client, plan, 'beside', 'n1');
-    const away = await placePod(client, plan, 'away', 'n2');
-    return { within: await between(one, beside), across: await between(one, away) };
+    const sameNode = await placePod(client, plan, 'beside', 'n1');
+    const otherNode = await placePod(client, plan, 'away', 'n2');
+    return { within: await measureBetween(one, sameNode), across: await measureBetween(one, otherNode) };
   } finally {
     await client.close();
     await nats.close();
   }
 }
 
-async function placePod(client: Client, plan: LabPlan, name: string, node: string): Promise<Place> {
+async function placePod(client: Client, plan: LabPlan, name: string, node: string): Promise<PodEndpoint> {
   const main = {
     name: 'main',
     image: 'busybox',
@@ -106,8 +106,8 @@ async function placePod(client: Client, plan: LabPlan, name: string, node: strin
   const { metadata, status } = await client
     .pod(name)
     .until((now) => now.status?.phase === 'Running' && Boolean(now.status.podIP), { withinMs: WITHIN_MS });
-  const machine = placesOf(plan.directory).machine(node);
-  const group = `${namesOf(machine).cgroupRoot}/pod${metadata.uid}`;
+  const machine = labPaths(plan.directory).machine(node);
+  const group = `${nodeResourceNames(machine).cgroupRoot}/pod${metadata.uid}`;
   return { address: status!.podIP!, pid: await processIn(group) };
 }
 
@@ -123,21 +123,21 @@ async function processIn(group: string): Promise<number> {
   throw new Error(`nothing runs in ${group}`);
 }
 
-async function between(from: Place, to: Place): Promise<Sample> {
+async function measureBetween(from: PodEndpoint, to: PodEndpoint): Promise<Sample> {
   const server = traffic(to, 'serve');
   try {
-    await answerOf(server, 'traffic');
-    const ask = (...words: string[]) => answerOf(traffic(from, ...words), 'traffic') as Promise<number>;
-    const pingMs = await ask('ping', to.address, String(PINGS));
-    const megabits = await ask('load', to.address, String(LOAD_MS));
+    await nextChildMessage(server, 'traffic');
+    const measure = (...args: string[]) => nextChildMessage(traffic(from, ...args), 'traffic') as Promise<number>;
+    const pingMs = await measure('ping', to.address, String(PINGS));
+    const megabits = await measure('load', to.address, String(LOAD_MS));
     return { megabits, pingMs };
   } finally {
     server.kill('SIGKILL');
   }
 }
 
-function traffic({ pid }: Place, ...words: string[]): ChildProcess {
-  const program = [process.execPath, join(import.meta.dirname, 'traffic.js'), ...words];
+function traffic({ pid }: PodEndpoint, ...args: string[]): ChildProcess {
+  const program = [process.execPath, join(import.meta.dirname, 'traffic.js'), ...args];
   const stdio = ['ignore', 'inherit', 'inherit', 'ipc'] as const;
   return spawn('nsenter', [`--net=/proc/${pid}/ns/net`, '--', ...program], { stdio: [...stdio] });
 }

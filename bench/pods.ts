@@ -3,16 +3,16 @@ import { performance } from 'node:perf_hooks';
 import type { World } from '../messaging/ports.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { openStage } from './worlds.ts';
+import { openTestbed } from './worlds.ts';
 
 const NODES = 100;
 
 /** `pods-running-rate`: 5,000 pods over 100 nodes; baseline: raw acknowledged KV writes of the same size. */
 export async function podsRunningRate(): Promise<Figure[]> {
-  await using stage = await openStage();
-  await stage.spawn('host', 'h1');
-  await stage.spawn('nodes', String(NODES));
-  const world = await stage.connect('load');
+  await using testbed = await openTestbed();
+  await testbed.spawn('host', 'h1');
+  await testbed.spawn('nodes', String(NODES));
+  const world = await testbed.connect('load');
   await createPods(world, { count: 500, prefix: 'warm', inFlight: 100 });
   const { totalMs } = await createPods(world, { count: 5_000, prefix: 'p', inFlight: 200 });
   const raw = await rawWrites(world, 20_000, 200);
@@ -21,10 +21,10 @@ export async function podsRunningRate(): Promise<Figure[]> {
 
 /** `pod-running-p50`, `-p99` at 20 pods per second. Baseline: one raw acknowledged write. */
 export async function podRunningLatency(): Promise<Figure[]> {
-  await using stage = await openStage();
-  await stage.spawn('host', 'h1');
-  await stage.spawn('nodes', String(NODES));
-  const world = await stage.connect('load');
+  await using testbed = await openTestbed();
+  await testbed.spawn('host', 'h1');
+  await testbed.spawn('nodes', String(NODES));
+  const world = await testbed.connect('load');
   await createPods(world, { count: 500, prefix: 'warm', inFlight: 50 });
   await createPods(world, { count: 60, prefix: 'slow', perSecond: 20 });
   const { running } = await createPods(world, { count: 400, prefix: 'p', perSecond: 20 });
@@ -40,10 +40,10 @@ export async function podRunningLatency(): Promise<Figure[]> {
  * back to back, while earlier ones are still starting on the same two cores. Baseline: one raw acknowledged KV write.
  */
 export async function createAcked(): Promise<Figure[]> {
-  await using stage = await openStage();
-  await stage.spawn('host', 'h1');
-  await stage.spawn('nodes', '20');
-  const world = await stage.connect('load');
+  await using testbed = await openTestbed();
+  await testbed.spawn('host', 'h1');
+  await testbed.spawn('nodes', '20');
+  const world = await testbed.connect('load');
   await createPods(world, { count: 1_000, prefix: 'warm', inFlight: 20 });
   const quiet = await createPods(world, { count: 400, prefix: 'p', untilRunning: true });
   const busy = await createPods(world, { count: 300, prefix: 'b' });

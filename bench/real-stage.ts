@@ -5,18 +5,18 @@ import { join } from 'node:path';
 import { realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';
 import { connectCri } from '../actors/node/drivers/runtime/cri.ts';
 import type { Runtime } from '../actors/node/ports/runtime.ts';
-import { namesOf } from '../daemon/place.ts';
+import { nodeResourceNames } from '../daemon/place.ts';
 import { pushImage } from '../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../lab/registry/images.ts';
 import { startRegistry } from '../lab/registry/registry.ts';
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import type { World } from '../messaging/ports.ts';
-import { CLUSTER, end, openStage } from './worlds.ts';
+import { CLUSTER, terminateChild, openTestbed } from './worlds.ts';
 
 export const NODE = 'real';
 export const IMAGE = 'docker.io/library/busybox:latest';
 
-export interface RealStage extends AsyncDisposable {
+export interface RealTestbed extends AsyncDisposable {
   /** The node's state directory. */
   readonly directory: string;
   readonly world: World;
@@ -29,25 +29,25 @@ export interface RealStage extends AsyncDisposable {
 }
 
 /** Resolves when the node accepts pods and has pulled the image. */
-export async function openRealStage(): Promise<RealStage> {
-  const stage = await openStage();
-  const closers: (() => Promise<void>)[] = [async () => stage[Symbol.asyncDispose]()];
+export async function openRealTestbed(): Promise<RealTestbed> {
+  const testbed = await openTestbed();
+  const closers: (() => Promise<void>)[] = [async () => testbed[Symbol.asyncDispose]()];
   const dispose = async () => {
     for (let close = closers.pop(); close; close = closers.pop()) await close();
   };
   try {
-    const registry = await startRegistry({ directory: join(stage.directory, 'registry') });
+    const registry = await startRegistry({ directory: join(testbed.directory, 'registry') });
     closers.push(() => registry.stop());
-    const busybox = await buildBusybox(join(stage.directory, 'busybox'));
+    const busybox = await buildBusybox(join(testbed.directory, 'busybox'));
     await pushImage(registry.url, 'library/busybox', 'latest', busybox);
-    await pushImage(registry.url, 'pause', '3.6', await buildPause(join(stage.directory, 'pause')));
-    await stage.spawn('host', 'h1');
-    const world = await stage.connect('load');
-    const directory = join(stage.directory, 'node');
-    const place = { directory, cluster: CLUSTER, node: NODE, ...namesOf(stage.directory) };
-    closers.push(() => removeRealNode({ ...place, clock: world.clock }));
-    const agent = await stage.spawn('real-node', JSON.stringify({ ...place, registry: registry.url }));
-    closers.push(() => end(agent));
+    await pushImage(registry.url, 'pause', '3.6', await buildPause(join(testbed.directory, 'pause')));
+    await testbed.spawn('host', 'h1');
+    const world = await testbed.connect('load');
+    const directory = join(testbed.directory, 'node');
+    const nodeOptions = { directory, cluster: CLUSTER, node: NODE, ...nodeResourceNames(testbed.directory) };
+    closers.push(() => removeRealNode({ ...nodeOptions, clock: world.clock }));
+    const agent = await testbed.spawn('real-node', JSON.stringify({ ...nodeOptions, registry: registry.url }));
+    closers.push(() => terminateChild(agent));
     const socket = join(realNodePaths(directory).containerd, 'containerd.sock');
     const runtime = connectCri({ socket, clock: world.clock });
     closers.push(async () => runtime.close());
@@ -55,9 +55,9 @@ export async function openRealStage(): Promise<RealStage> {
     const client = clientOf({ ...world, cluster: CLUSTER });
     closers.push(
       () => client.close(),
-      () => removeAll(client),
+      () => deleteAllPods(client),
     );
-    const { cgroupRoot } = place;
+    const { cgroupRoot } = nodeOptions;
     return { directory, world, client, runtime, cgroupRoot, agent, [Symbol.asyncDispose]: dispose };
   } catch (error) {
     await dispose();
@@ -66,7 +66,7 @@ export async function openRealStage(): Promise<RealStage> {
 }
 
 /** Deletes every pod and resolves when none is left. */
-export async function removeAll(client: Client): Promise<void> {
+export async function deleteAllPods(client: Client): Promise<void> {
   const { items } = await client.list('pods');
   let left = items.length;
   if (left === 0) return;

@@ -1,12 +1,12 @@
 // Compares starting a container through Troupe with starting it by three direct CRI calls to the same containerd.
-import { COMMAND, startBare, startBares } from './bare.ts';
+import { COMMAND, startBareSandbox, startBareSandboxes } from './bare.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { IMAGE, openRealStage, removeAll } from './real-stage.ts';
+import { IMAGE, openRealTestbed, deleteAllPods } from './real-stage.ts';
 
-const IN_TURN = 20;
+const ROUNDS = 20;
 const PODS = 50;
-const AT_A_TIME = 10;
+const IN_FLIGHT = 10;
 
 /** A pod with one container whose image is already on the node. */
 export function realPod(name: string, container: object = {}) {
@@ -23,14 +23,14 @@ export function realPod(name: string, container: object = {}) {
  * `real-pod-overhead-p50`: the time that Troupe adds to containerd's sandbox, create and start. Baseline: those calls.
  */
 export async function realPodOverhead(): Promise<Figure[]> {
-  await using stage = await openRealStage();
+  await using testbed = await openRealTestbed();
   const ours: number[] = [];
   const bare: number[] = [];
-  for (let index = -2; index < IN_TURN; index += 1) {
-    const raw = await startBare(stage, index + 2);
+  for (let index = -2; index < ROUNDS; index += 1) {
+    const raw = await startBareSandbox(testbed, index + 2);
     await raw.remove();
-    const { running } = await createPods(stage.world, { count: 1, prefix: `p${index + 2}-`, pod: realPod });
-    await removeAll(stage.client);
+    const { running } = await createPods(testbed.world, { count: 1, prefix: `p${index + 2}-`, pod: realPod });
+    await deleteAllPods(testbed.client);
     // The first two rounds are a warm-up.
     if (index < 0) continue;
     bare.push(raw.tookMs);
@@ -46,14 +46,14 @@ export async function realPodOverhead(): Promise<Figure[]> {
 
 /** `real-pods-start-p50`, `-p99`: 50 pods, 10 at a time. Baseline: the same with direct CRI calls. */
 export async function realPodsStart(): Promise<Figure[]> {
-  await using stage = await openRealStage();
-  const { world, client } = stage;
-  await createPods(world, { count: AT_A_TIME, prefix: 'warm', inFlight: AT_A_TIME, pod: realPod });
-  await removeAll(client);
-  const load = { count: PODS, prefix: 'p', inFlight: AT_A_TIME, untilRunning: true, pod: realPod };
+  await using testbed = await openRealTestbed();
+  const { world, client } = testbed;
+  await createPods(world, { count: IN_FLIGHT, prefix: 'warm', inFlight: IN_FLIGHT, pod: realPod });
+  await deleteAllPods(client);
+  const load = { count: PODS, prefix: 'p', inFlight: IN_FLIGHT, untilRunning: true, pod: realPod };
   const { running } = await createPods(world, load);
-  await removeAll(client);
-  const { samples } = await startBares(stage, PODS, AT_A_TIME);
+  await deleteAllPods(client);
+  const { samples } = await startBareSandboxes(testbed, PODS, IN_FLIGHT);
   return [0.5, 0.99].map((share) => ({
     name: `real-pods-start-p${share * 100}`,
     value: quantile(running, share),

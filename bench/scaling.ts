@@ -4,7 +4,7 @@ import type { World } from '../messaging/ports.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { cpuSeconds, residentMebibytes } from './process-usage.ts';
-import { end, openStage } from './worlds.ts';
+import { terminateChild, openTestbed } from './worlds.ts';
 
 const IN_FLIGHT = 200;
 const BATCH = 5_000;
@@ -21,11 +21,11 @@ export async function hostScaling(): Promise<Figure[]> {
 }
 
 async function busiestOf(count: number): Promise<number> {
-  await using stage = await openStage();
+  await using testbed = await openTestbed();
   const hosts: ChildProcess[] = [];
-  while (hosts.length < count) hosts.push(await stage.spawn('host', `h${hosts.length}`));
-  await stage.spawn('nodes', '200');
-  const world = await stage.connect('load');
+  while (hosts.length < count) hosts.push(await testbed.spawn('host', `h${hosts.length}`));
+  await testbed.spawn('nodes', '200');
+  const world = await testbed.connect('load');
   await world.clock.sleep(BALANCE_MS);
   await cpuPerPod(world, hosts, 'warm', WARM_UP_PODS * count);
   return await cpuPerPod(world, hosts, 'p', BATCH);
@@ -39,17 +39,17 @@ export async function growth(): Promise<Figure[]> {
 
 /** Measures CPU time over the second half of the pods, to exclude the JIT warm-up. */
 async function grow(nodes: number, pods: number): Promise<Figure[]> {
-  await using stage = await openStage();
-  const host = await stage.spawn('host', 'h1');
-  await stage.spawn('nodes', String(nodes));
-  const world = await stage.connect('load');
+  await using testbed = await openTestbed();
+  const host = await testbed.spawn('host', 'h1');
+  await testbed.spawn('nodes', String(nodes));
+  const world = await testbed.connect('load');
   await cpuPerPod(world, [host], 'a', pods / 2);
   const cpu = await cpuPerPod(world, [host], 'b', pods / 2);
   await world.clock.sleep(SETTLE_MS);
-  const memory = residentMebibytes(host.pid!) + residentMebibytes(stage.server.pid);
-  await end(host);
+  const memory = residentMebibytes(host.pid!) + residentMebibytes(testbed.server.pid);
+  await terminateChild(host);
   const since = performance.now();
-  await stage.spawn('host', 'h1');
+  await testbed.spawn('host', 'h1');
   await createPods(world, { count: 1, prefix: 'restarted' });
   return [
     { name: 'growth-cpu', value: cpu, unit: 'CPU ms/pod' },

@@ -6,10 +6,10 @@ import type { Run } from '../actors/node/drivers/network/real-routes.ts';
 import type { PortRoute, Target } from '../actors/node/ports/proxy.ts';
 import { type Figure, quantile } from './figures.ts';
 import { cpuSeconds } from './process-usage.ts';
-import { openSpace } from './space.ts';
+import { createBenchNamespace } from './space.ts';
 
 const BRIDGE = 'troupebench';
-const OWN = '10.244.1.0/24';
+const NODE_POD_CIDR = '10.244.1.0/24';
 const POD = '10.244.1.2';
 const SERVICE = '10.96.255.1';
 /** The port on which `traffic` listens. */
@@ -21,29 +21,29 @@ const REQUESTS = 5_000;
 
 /** `service-rules-…`. Baseline: nft(8) loading the same rules from a file, or changing one rule in a separate table. */
 export async function serviceRules(): Promise<Figure[]> {
-  await using space = await openSpace('rules');
+  await using netns = await createBenchNamespace('rules');
   const written: string[] = [];
   const run: Run = (program, args, input) => {
     if (input !== undefined) written.push(input);
-    return space.run(program, args, input);
+    return netns.run(program, args, input);
   };
   const rules = new RealPacketRules({ bridge: BRIDGE, run });
   const routes = new Map(Array.from({ length: SERVICES }, (_, index) => [`s${index}`, routeOf(index, 0)]));
-  const full = await timed(() => rules.keep(OWN, routes));
+  const full = await timed(() => rules.keep(NODE_POD_CIDR, routes));
   const [text] = written;
-  await space.run('nft', ['flush', 'ruleset']);
-  const raw = await timed(() => space.run('nft', ['-f', '-'], text));
-  const looked = await timed(() => rules.isIntact());
-  const changed = await spent(async (change) => {
+  await netns.run('nft', ['flush', 'ruleset']);
+  const raw = await timed(() => netns.run('nft', ['-f', '-'], text));
+  const checkMs = await timed(() => rules.isIntact());
+  const changed = await measureChanges(async (change) => {
     routes.set(`s${change}`, routeOf(change, change));
-    await rules.keep(OWN, new Map(routes));
+    await rules.keep(NODE_POD_CIDR, new Map(routes));
   });
-  await space.run('nft', ['-f', '-'], 'table ip bare { chain one { accept; }; }');
+  await netns.run('nft', ['-f', '-'], 'table ip bare { chain one { accept; }; }');
   const line = 'flush chain ip bare one\nadd rule ip bare one accept\n';
-  const bare = await spent(() => space.run('nft', ['-f', '-'], line));
+  const bare = await measureChanges(() => netns.run('nft', ['-f', '-'], line));
   return [
     { name: 'service-rules-full', value: full, unit: 'ms', baseline: raw },
-    { name: 'service-rules-look', value: looked, unit: 'ms' },
+    { name: 'service-rules-look', value: checkMs, unit: 'ms' },
     ...[0.5, 0.99].map((share) => ({
       name: `service-rules-change-p${share * 100}`,
       value: quantile(changed.samples, share),
@@ -55,7 +55,7 @@ export async function serviceRules(): Promise<Figure[]> {
 }
 
 /** Measures the duration of each change, and the CPU time per change of this process and nft(8) together. */
-async function spent(work: (change: number) => Promise<unknown>) {
+async function measureChanges(work: (change: number) => Promise<unknown>) {
   const before = cpuSeconds(process.pid, true);
   const samples: number[] = [];
   for (let change = 1; change <= CHANGES; change += 1) samples.push(await timed(() => work(change)));
@@ -64,8 +64,8 @@ async function spent(work: (change: number) => Promise<unknown>) {
 
 /** `service-requests-…`: requests from the node to a pod, one connection each. Baseline: directly to the pod IP. */
 export async function serviceRequests(): Promise<Figure[]> {
-  await using node = await openSpace('node');
-  await using pod = await openSpace('pod');
+  await using node = await createBenchNamespace('node');
+  await using pod = await createBenchNamespace('pod');
   const link = `link add ${BRIDGE} type veth peer name eth0 netns ${pod.name}`;
   const lines = [link, `address add 10.244.1.1/24 dev ${BRIDGE}`, `link set ${BRIDGE} up`, 'link set lo up'];
   await node.run('ip', ['-batch', '-'], `${lines.join('\n')}\nroute add default dev ${BRIDGE}\n`);
@@ -75,16 +75,16 @@ export async function serviceRequests(): Promise<Figure[]> {
   const own = routeOf(SERVICES, 0);
   const target: Target = { ip: POD, port: PORT, isLocal: true };
   routes.set(own.id, { ...own, port: PORT, clusterIP: SERVICE, targets: [target] });
-  await new RealPacketRules({ bridge: BRIDGE, run: node.run }).keep(OWN, routes);
+  await new RealPacketRules({ bridge: BRIDGE, run: node.run }).keep(NODE_POD_CIDR, routes);
   const server = pod.traffic('serve');
-  await answerOf(server);
+  await nextMessage(server);
   try {
-    const ask = async (address: string) =>
-      (await answerOf(node.traffic('ask', address, String(REQUESTS)))) as { rate: number; p99Ms: number };
-    const [led, straight] = [await ask(SERVICE), await ask(POD)];
+    const measure = async (address: string) =>
+      (await nextMessage(node.traffic('ask', address, String(REQUESTS)))) as { rate: number; p99Ms: number };
+    const [routed, direct] = [await measure(SERVICE), await measure(POD)];
     return [
-      { name: 'service-requests-rate', value: led.rate, unit: '/s', baseline: straight.rate },
-      { name: 'service-requests-p99', value: led.p99Ms, unit: 'ms', baseline: straight.p99Ms },
+      { name: 'service-requests-rate', value: routed.rate, unit: '/s', baseline: direct.rate },
+      { name: 'service-requests-p99', value: routed.p99Ms, unit: 'ms', baseline: direct.p99Ms },
     ];
   } finally {
     server.kill();
@@ -119,7 +119,7 @@ async function timed(work: () => Promise<unknown>): Promise<number> {
   return performance.now() - since;
 }
 
-function answerOf(child: ChildProcess): Promise<unknown> {
+function nextMessage(child: ChildProcess): Promise<unknown> {
   return new Promise((resolve, reject) => {
     child.once('message', resolve);
     child.once('exit', (code) => reject(new Error(`a part ended with ${code} before it answered`)));

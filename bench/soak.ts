@@ -8,7 +8,7 @@ import { bucketsOf } from '../messaging/subjects.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { residentMebibytes } from './process-usage.ts';
-import { answerOf, CLUSTER, end, openStage } from './worlds.ts';
+import { nextChildMessage, CLUSTER, terminateChild, openTestbed } from './worlds.ts';
 
 const USUAL_PODS = 2_000;
 const WAVE_PODS = 200;
@@ -22,28 +22,28 @@ export async function soak(): Promise<Figure[]> {
 }
 
 async function soakOf(pods: number): Promise<Figure[]> {
-  await using stage = await openStage();
-  let host = await stage.spawn('soak-host', 'h1');
+  await using testbed = await openTestbed();
+  let host = await testbed.spawn('soak-host', 'h1');
   const restart = async () => {
-    await end(host);
+    await terminateChild(host);
     const since = performance.now();
-    await stage.server.restart();
-    host = await stage.spawn('soak-host', 'h1');
+    await testbed.server.restart();
+    host = await testbed.spawn('soak-host', 'h1');
     return performance.now() - since;
   };
   const emptyRestartMs = await restart();
-  await stage.spawn('nodes', '10');
-  const world = await stage.connect('soak');
+  await testbed.spawn('nodes', '10');
+  const world = await testbed.connect('soak');
   const bucket = await world.store.bucket(bucketsOf(CLUSTER).objects);
   const measure = async (): Promise<Figure[]> => {
     const { keys, sizeBytes } = await bucket.usage();
     host.send('heap');
     return [
-      { name: 'host-heap', unit: 'MiB', value: Number(await answerOf(host, 'host')) / MIB },
+      { name: 'host-heap', unit: 'MiB', value: Number(await nextChildMessage(host, 'host')) / MIB },
       { name: 'subjects', unit: 'subjects', value: keys },
       { name: 'stream', unit: 'MiB', value: sizeBytes / MIB },
-      { name: 'disk', unit: 'MiB', value: diskBytes(stage.directory) / MIB },
-      { name: 'nats-memory', unit: 'MiB', value: residentMebibytes(stage.server.pid) },
+      { name: 'disk', unit: 'MiB', value: diskBytes(testbed.directory) / MIB },
+      { name: 'nats-memory', unit: 'MiB', value: residentMebibytes(testbed.server.pid) },
     ];
   };
   const before = await measure();
@@ -51,7 +51,7 @@ async function soakOf(pods: number): Promise<Figure[]> {
   let peakBytes = 0;
   for (let done = 0; done < pods; done += WAVE_PODS) {
     await churn(world, `p${done}-`);
-    peakBytes = Math.max(peakBytes, diskBytes(stage.directory));
+    peakBytes = Math.max(peakBytes, diskBytes(testbed.directory));
   }
   const churnedAt = performance.now();
   // One more key than at the start: the compaction mark.

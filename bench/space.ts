@@ -4,24 +4,24 @@ import { join } from 'node:path';
 import type { Run } from '../actors/node/drivers/network/real-routes.ts';
 import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 
-export interface Space extends AsyncDisposable {
+export interface BenchNamespace extends AsyncDisposable {
   readonly name: string;
   readonly run: Run;
   /** Starts bench/traffic.ts in the namespace. */
-  traffic(...words: string[]): ChildProcess;
+  traffic(...argv: string[]): ChildProcess;
 }
 
-export async function openSpace(part: string): Promise<Space> {
-  const name = `troupe-bench-${process.pid}-${part}`;
-  const inside = (words: readonly string[]) => [`--net=/run/netns/${name}`, ...words];
+export async function createBenchNamespace(suffix: string): Promise<BenchNamespace> {
+  const name = `troupe-bench-${process.pid}-${suffix}`;
+  const inside = (argv: readonly string[]) => [`--net=/run/netns/${name}`, ...argv];
   const run: Run = (program, args, input) => runProgram('nsenter', inside([program, ...args]), input);
   const { exitCode, stderr } = await runProgram('ip', ['netns', 'add', name]);
   if (exitCode !== 0) throw new Error(`ip netns add ${name}: ${stderr}`);
   return {
     name,
     run,
-    traffic: (...words) =>
-      spawn('nsenter', inside([process.execPath, join(import.meta.dirname, 'traffic.js'), ...words]), {
+    traffic: (...argv) =>
+      spawn('nsenter', inside([process.execPath, join(import.meta.dirname, 'traffic.js'), ...argv]), {
         stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
       }),
     async [Symbol.asyncDispose]() {

@@ -27,11 +27,11 @@ function serve(): void {
 /** Measures the throughput in megabits per second. */
 function load(): void {
   const socket = connect(PORT, address, () => {
-    const begun = performance.now();
+    const startedAt = performance.now();
     const pump = () => {
-      if (performance.now() - begun >= Number(amount)) {
+      if (performance.now() - startedAt >= Number(amount)) {
         const bits = (socket.bytesWritten - socket.writableLength) * 8;
-        process.send?.(bits / 1_000 / (performance.now() - begun), () => process.exit(0));
+        process.send?.(bits / 1_000 / (performance.now() - startedAt), () => process.exit(0));
         return;
       }
       if (socket.write(CHUNK)) setImmediate(pump);
@@ -63,7 +63,7 @@ function ping(): void {
 /** Opens connections sequentially, each for a one-byte request and its response. */
 async function ask(): Promise<void> {
   const samples: number[] = [];
-  const begun = performance.now();
+  const startedAt = performance.now();
   while (samples.length < Number(amount)) {
     const since = performance.now();
     await new Promise<void>((resolve, reject) => {
@@ -76,7 +76,7 @@ async function ask(): Promise<void> {
     });
     samples.push(performance.now() - since);
   }
-  const rate = (samples.length / (performance.now() - begun)) * 1_000;
+  const rate = (samples.length / (performance.now() - startedAt)) * 1_000;
   process.send?.({ rate, p99Ms: quantile(samples, 0.99) }, () => process.exit(0));
 }
 

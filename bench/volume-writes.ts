@@ -5,11 +5,11 @@ import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { realPod } from './real.ts';
-import { openRealStage, type RealStage, removeAll } from './real-stage.ts';
-import { claimOf, makeClass, PROVISIONERS, startDriver } from './volumes.ts';
-import { end } from './worlds.ts';
+import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-stage.ts';
+import { claimOf, createStorageClass, PROVISIONERS, startDriver } from './volumes.ts';
+import { terminateChild } from './worlds.ts';
 
-const TIMES = 5;
+const ROUNDS = 5;
 const MEBIBYTES = 256;
 const WITHIN = { withinMs: 120_000 };
 
@@ -23,17 +23,17 @@ const argsFor = (file: string) => [
 
 /** `volume-…-writes`: throughput including fsync. Writes to the plain directory alternate with writes by pods. */
 export async function volumeWrites(): Promise<Figure[]> {
-  await using stage = await openRealStage();
-  const driver = startDriver(stage);
+  await using testbed = await openRealTestbed();
+  const driver = startDriver(testbed);
   try {
     const figures: Figure[] = [];
     for (const provisioner of PROVISIONERS) {
-      const name = await makeClass(stage, provisioner);
-      await stage.client.create(claimOf(name, name, '512Mi'));
+      const name = await createStorageClass(testbed, provisioner);
+      await testbed.client.create(claimOf(name, name, '512Mi'));
       const [ours, plain]: [number[], number[]] = [[], []];
-      for (let index = 0; index <= TIMES; index += 1) {
-        plain.push(await writtenPlainly(stage));
-        ours.push(await writtenByPod(stage, name));
+      for (let index = 0; index <= ROUNDS; index += 1) {
+        plain.push(await measureDirectWrite(testbed));
+        ours.push(await measurePodWrite(testbed, name));
       }
       for (const rates of [plain, ours]) rates.shift();
       const [value, baseline] = [quantile(ours, 0.5), quantile(plain, 0.5)];
@@ -41,11 +41,11 @@ export async function volumeWrites(): Promise<Figure[]> {
     }
     return figures;
   } finally {
-    await end(driver);
+    await terminateChild(driver);
   }
 }
 
-async function writtenPlainly({ directory }: RealStage): Promise<number> {
+async function measureDirectWrite({ directory }: RealTestbed): Promise<number> {
   const file = join(directory, 'plain');
   const since = performance.now();
   const { exitCode, stderr } = await runProgram('dd', argsFor(file));
@@ -55,18 +55,18 @@ async function writtenPlainly({ directory }: RealStage): Promise<number> {
 }
 
 /** The pod reads /proc/uptime before and after writing, so its startup and termination are not counted. */
-async function writtenByPod({ client }: RealStage, claimName: string): Promise<number> {
-  const look = 'cut -d " " -f 1 /proc/uptime >> /dev/termination-log';
-  const script = `${look}; dd ${argsFor('/data/file').join(' ')} && ${look}`;
+async function measurePodWrite({ client }: RealTestbed, claimName: string): Promise<number> {
+  const logUptime = 'cut -d " " -f 1 /proc/uptime >> /dev/termination-log';
+  const script = `${logUptime}; dd ${argsFor('/data/file').join(' ')} && ${logUptime}`;
   const container = { command: ['sh', '-c', script], volumeMounts: [{ name: 'data', mountPath: '/data' }] };
   const { spec, ...pod } = realPod('writer', container);
   const volumes = [{ name: 'data', persistentVolumeClaim: { claimName } }];
   await client.create({ ...pod, spec: { ...spec, restartPolicy: 'Never', volumes } } as KubeObject);
   const { status } = await client.pod('writer').until((one) => one.status?.phase === 'Succeeded', WITHIN);
-  await removeAll(client);
-  const said = status?.containerStatuses?.[0]?.state?.terminated?.message ?? '';
-  const [begun = 0, ended = Number.NaN] = said.trim().split('\n').map(Number);
-  return rateIn(ended - begun);
+  await deleteAllPods(client);
+  const message = status?.containerStatuses?.[0]?.state?.terminated?.message ?? '';
+  const [startSeconds = 0, endSeconds = Number.NaN] = message.trim().split('\n').map(Number);
+  return rateIn(endSeconds - startSeconds);
 }
 
 /** Megabytes per second. */

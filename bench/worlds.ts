@@ -11,44 +11,44 @@ import { silentTrace, systemClock, systemRandom } from '../messaging/system/inde
 export const CLUSTER = 'bench';
 
 /** Timeout for a child's first message, so that a benchmark cannot hang. */
-const ANSWER_MS = 120_000;
+const MESSAGE_TIMEOUT_MS = 120_000;
 
 export type Target = Pick<NatsOptions, 'servers' | 'user' | 'pass' | 'creds' | 'system'>;
 
-export interface Stage extends Troop {
+export interface Testbed extends ProcessGroup {
   readonly server: NatsServer;
 }
 
 /** The child processes and connections that use one NATS server or cluster. */
-export interface Troop extends AsyncDisposable {
+export interface ProcessGroup extends AsyncDisposable {
   readonly target: Target;
   readonly directory: string;
   /** Runs a cluster component in a child process, and resolves when it reports ready. */
-  spawn(part: string, ...words: string[]): Promise<ChildProcess>;
+  spawn(part: string, ...args: string[]): Promise<ChildProcess>;
   connect(name: string): Promise<World & { close(): Promise<void> }>;
 }
 
-export async function openStage(): Promise<Stage> {
+export async function openTestbed(): Promise<Testbed> {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
   const server = await startNatsServer({ directory: join(directory, 'nats') });
   const target = { servers: server.url, ...server.credentials };
-  const troop = troopOn(target, directory);
+  const group = createProcessGroup(target, directory);
   const dispose = async () => {
-    await troop[Symbol.asyncDispose]();
+    await group[Symbol.asyncDispose]();
     await server.stop();
     rmSync(directory, { recursive: true, force: true });
   };
-  return { ...troop, server, [Symbol.asyncDispose]: dispose };
+  return { ...group, server, [Symbol.asyncDispose]: dispose };
 }
 
-export function troopOn(target: Target, directory: string): Troop {
+export function createProcessGroup(target: Target, directory: string): ProcessGroup {
   const children: ChildProcess[] = [];
   const closers: (() => Promise<void>)[] = [];
-  const spawn = async (part: string, ...words: string[]) => {
+  const spawn = async (part: string, ...args: string[]) => {
     const env = { ...process.env, BENCH_TARGET: JSON.stringify(target) };
-    const child = fork(join(import.meta.dirname, 'part.js'), [part, ...words], { env });
+    const child = fork(join(import.meta.dirname, 'part.js'), [part, ...args], { env });
     children.push(child);
-    await answerOf(child, part);
+    await nextChildMessage(child, part);
     return child;
   };
   const connect = async (name: string) => {
@@ -58,7 +58,7 @@ export function troopOn(target: Target, directory: string): Troop {
   };
   const dispose = async () => {
     for (const close of closers) await close().catch(() => {});
-    await Promise.all(children.map(end));
+    await Promise.all(children.map(terminateChild));
   };
   return { target, directory, spawn, connect, [Symbol.asyncDispose]: dispose };
 }
@@ -72,19 +72,19 @@ export async function connectTo(target: Target, name: string): Promise<World & {
 }
 
 /** Resolves to the next IPC message from a child process. */
-export function answerOf(child: ChildProcess, part: string, withinMs = ANSWER_MS): Promise<unknown> {
+export function nextChildMessage(child: ChildProcess, part: string, withinMs = MESSAGE_TIMEOUT_MS): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    const late = setTimeout(() => reject(new Error(`${part} says nothing within ${withinMs} ms`)), withinMs);
+    const timer = setTimeout(() => reject(new Error(`${part} says nothing within ${withinMs} ms`)), withinMs);
     child.once('message', resolve);
     child.once('error', reject);
     child.once('exit', (code) => reject(new Error(`${part} ended with ${code} before it said anything`)));
-    child.once('message', () => clearTimeout(late));
-    child.once('exit', () => clearTimeout(late));
+    child.once('message', () => clearTimeout(timer));
+    child.once('exit', () => clearTimeout(timer));
   });
 }
 
 /** Terminates a child process with SIGTERM, and with SIGKILL after 5 seconds. */
-export function end(child: ChildProcess): Promise<void> {
+export function terminateChild(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve();
   return new Promise((resolve) => {
     child.once('exit', () => resolve());

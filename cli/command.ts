@@ -35,7 +35,7 @@ interface RawCommand extends Command {
 /**
  * A `preAction` hook that sets the option `dashed` to the arguments after `--`, or to undefined if there is no `--`.
  */
-export function noteDashed(_parent: Command, command: Command): void {
+export function captureDashedArgs(_parent: Command, command: Command): void {
   const { rawArgs } = rootOf(command);
   const at = rawArgs.indexOf('--');
   command.setOptionValue('dashed', at < 0 ? undefined : rawArgs.slice(at + 1));
@@ -46,6 +46,6 @@ function rootOf(command: Command): RawCommand {
 }
 
 /** Collects the values of a repeatable option. */
-export function several(value: string, before: string[] | undefined): string[] {
+export function collectRepeated(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value];
 }

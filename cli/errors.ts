@@ -8,8 +8,8 @@ import { ERRORS, hasCode, TroupeError } from '../schemas/errors.ts';
 export { UsageError };
 
 /** Signals that the error was already printed, and only the exit code remains to be set. */
-export class Told extends Error {
-  override readonly name = 'Told';
+export class AlreadyReportedError extends Error {
+  override readonly name = 'AlreadyReportedError';
 }
 
 /** Formats `Error from server (NotFound): pods "x" not found`. `what` names the failed operation, as in kubectl. */

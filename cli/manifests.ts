@@ -61,18 +61,18 @@ export async function forEachManifest(
 /** `The Pod "web" is invalid: web.yaml:7: spec.containers[0].image: Required value`. */
 export function manifestErrorText(error: unknown, manifest: Manifest, doing: string): string {
   if (!(error instanceof TroupeError)) return errorText(error);
-  const place = `${manifest.file}:${manifest.line}`;
+  const location = `${manifest.file}:${manifest.line}`;
   const causes = error.details.causes ?? [];
   if (causes.length === 0) {
     if (error.code === 'UNSUPPORTED') return unknownKindText(error, manifest);
-    return serverErrorText(error, `error when ${doing} "${place}"`);
+    return serverErrorText(error, `error when ${doing} "${location}"`);
   }
   const lines = locate(error, manifest).message.split('\n');
   const shown = lines.length === 1 ? lines[0]! : ['', ...lines.map((line) => `* ${line}`)].join('\n');
   if (error.code === 'INVALID') {
     return `The ${error.details.kind} "${error.details.name ?? ''}" is invalid: ${shown}`;
   }
-  return serverErrorText(new TroupeError(error.code, shown), `error when ${doing} "${place}"`);
+  return serverErrorText(new TroupeError(error.code, shown), `error when ${doing} "${location}"`);
 }
 
 function unknownKindText(error: TroupeError, { value, file, line }: Manifest): string {
@@ -83,11 +83,11 @@ function unknownKindText(error: TroupeError, { value, file, line }: Manifest): s
 
 /** Rejects an object whose namespace differs from `--namespace`. */
 export function checkNamespace(session: Session, object: KubeObject): void {
-  const wanted = session.globals.namespace;
+  const expected = session.globals.namespace;
   const given = object.metadata?.namespace;
-  if (!wanted || !given || wanted === given) return;
+  if (!expected || !given || expected === given) return;
   throw new UsageError(
-    `the namespace from the provided object "${given}" does not match the namespace "${wanted}". ` +
+    `the namespace from the provided object "${given}" does not match the namespace "${expected}". ` +
       `You must pass '--namespace=${given}' to perform this operation.`,
   );
 }

@@ -1,7 +1,7 @@
 // Selects nodes by name or label from a command line, and cordons and uncordons them.
 import { type Client, kindNamed } from '../messaging/client/index.ts';
 import type { Node } from '../schemas/node.ts';
-import { dryRunOf, marked } from './change/dry-run.ts';
+import { parseDryRun, markDryRun } from './change/dry-run.ts';
 import type { CommandDefinition } from './command.ts';
 import { UsageError } from './errors.ts';
 import type { Session } from './session.ts';
@@ -11,7 +11,7 @@ export interface NodeSelection {
 }
 
 /** `node/n1` and `n1` name the same node. */
-export async function nodesOf(
+export async function selectNodes(
   client: Client,
   verb: string,
   names: readonly string[],
@@ -25,10 +25,10 @@ export async function nodesOf(
   }
   if (selector !== undefined)
     return (await client.list('nodes', { labelSelector: selector })).items as Node[];
-  return Promise.all(names.map(async (name) => (await client.get('nodes', nameOf(name))) as Node));
+  return Promise.all(names.map(async (name) => (await client.get('nodes', parseNodeName(name))) as Node));
 }
 
-function nameOf(word: string): string {
+function parseNodeName(word: string): string {
   const [kind, name, ...more] = word.split('/');
   if (name === undefined) return word;
   if (more.length > 0 || kindNamed(kind!).plural !== 'nodes') {
@@ -48,12 +48,12 @@ export async function setSchedulable(
   const { name } = metadata;
   const word = isSchedulable ? 'uncordoned' : 'cordoned';
   if ((spec?.unschedulable === true) !== isSchedulable) {
-    session.print(marked(`node/${name} already ${word}`, dryRun));
+    session.print(markDryRun(`node/${name} already ${word}`, dryRun));
     return;
   }
   const patch = { spec: { unschedulable: isSchedulable ? null : true } };
   await client.patch('nodes', name, patch, { dryRun });
-  session.print(marked(`node/${name} ${word}`, dryRun));
+  session.print(markDryRun(`node/${name} ${word}`, dryRun));
 }
 
 export interface SchedulingOptions extends NodeSelection {
@@ -61,13 +61,13 @@ export interface SchedulingOptions extends NodeSelection {
 }
 
 /** Builds `troupe cordon` and `troupe uncordon`. */
-export function schedulingCommand(words: {
+export function schedulingCommand(definition: {
   readonly verb: string;
   readonly nodes: string;
   readonly example: string;
   readonly isSchedulable: boolean;
 }): CommandDefinition<SchedulingOptions> {
-  const { verb, nodes, example, isSchedulable } = words;
+  const { verb, nodes, example, isSchedulable } = definition;
   return {
     declare(command) {
       command
@@ -78,9 +78,9 @@ export function schedulingCommand(words: {
         .addHelpText('after', ['', 'Examples:', `  # ${example}`, `  troupe ${verb} n1`].join('\n'));
     },
     async run(session, names, options) {
-      const dryRun = dryRunOf(options.dryRun);
+      const dryRun = parseDryRun(options.dryRun);
       const client = await session.client();
-      for (const node of await nodesOf(client, verb, names, options)) {
+      for (const node of await selectNodes(client, verb, names, options)) {
         await setSchedulable(session, client, node, isSchedulable, dryRun);
       }
     },

@@ -9,7 +9,7 @@ import type { Session } from './session.ts';
 /**
  * Gets a pod, and throws if it has completed. `doing` is the verb in `cannot exec into a container in a completed pod`.
  */
-export async function livingPod(client: Client, path: string, doing: string): Promise<Pod> {
+export async function getActivePod(client: Client, path: string, doing: string): Promise<Pod> {
   const pod = (await client.get('pods', path)) as Pod;
   const phase = pod.status?.phase;
   if (!isTerminalPhase(phase)) return pod;
@@ -17,13 +17,13 @@ export async function livingPod(client: Client, path: string, doing: string): Pr
 }
 
 /** Returns the named container or the pod's default one. Prints a notice if it chose the default among several. */
-export function containerOf(session: Session, pod: Pod, asked: string | undefined, isQuiet = false): string {
+export function chooseContainer(session: Session, pod: Pod, requested: string | undefined, isQuiet = false): string {
   const { all, default: chosen } = containerNamesOf(pod);
-  const name = asked ?? chosen;
+  const name = requested ?? chosen;
   if (name === undefined || !all.includes(name)) {
     throw new UsageError(`container ${name} is not valid for pod ${pod.metadata.name}`);
   }
-  if (asked === undefined && all.length > 1 && !isQuiet) {
+  if (requested === undefined && all.length > 1 && !isQuiet) {
     const inits = new Set((pod.spec?.initContainers ?? []).map((each) => each.name));
     const listed = all.map((each) => (inits.has(each) ? `${each} (init)` : each));
     session.warn(`Defaulted container "${name}" out of: ${listed.join(', ')}`);

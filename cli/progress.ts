@@ -5,8 +5,8 @@ import type { Timer } from '../messaging/ports.ts';
 import { CLEAR_LINE } from './print/printable.ts';
 import type { Session } from './session.ts';
 
-const FIRST_MS = 1_000;
-const EVERY_MS = 1_000;
+const INITIAL_DELAY_MS = 1_000;
+const REFRESH_MS = 1_000;
 
 /** Awaits `work`, and meanwhile shows `what` and the elapsed seconds on stderr. */
 export async function withProgress<T>(session: Session, what: () => string, work: Promise<T>): Promise<T> {
@@ -20,9 +20,9 @@ export async function withProgress<T>(session: Session, what: () => string, work
     const seconds = Math.round((clock.monotonic() - startedMs) / 1_000);
     io.stderr.write(CLEAR_LINE);
     io.stderr.write(`${what()} (${seconds}s)`);
-    timer = clock.after(EVERY_MS, show);
+    timer = clock.after(REFRESH_MS, show);
   };
-  timer = clock.after(FIRST_MS, show);
+  timer = clock.after(INITIAL_DELAY_MS, show);
   try {
     return await work;
   } finally {

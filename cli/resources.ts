@@ -18,21 +18,21 @@ export async function kindsFor(session: Session, words: readonly string[]): Prom
   return isBuiltIn ? BUILT_IN : (await session.client()).kinds.refresh();
 }
 
-/** Like `selectionsOf`, but also resolves the cluster's custom kinds. */
+/** Like `parseSelections`, but also resolves the cluster's custom kinds. */
 export async function discoverSelections(
   session: Session,
   args: readonly string[],
   verb: string,
 ): Promise<Selection[]> {
   const typed = args.filter((arg) => arg.includes('/')).map((arg) => arg.split('/')[0]!);
-  return selectionsOf(
+  return parseSelections(
     args,
     verb,
     await kindsFor(session, typed.length > 0 ? typed : (args[0] ?? '').split(',')),
   );
 }
 
-export function selectionsOf(args: readonly string[], verb: string, table = BUILT_IN): Selection[] {
+export function parseSelections(args: readonly string[], verb: string, table = BUILT_IN): Selection[] {
   const [first, ...rest] = args;
   if (first === undefined) {
     throw new UsageError(
@@ -41,18 +41,18 @@ export function selectionsOf(args: readonly string[], verb: string, table = BUIL
     );
   }
   if (!args.some((arg) => arg.includes('/'))) {
-    return kindsOf(first, table).map((kind) => ({ kind, names: rest }));
+    return resolveKindList(first, table).map((kind) => ({ kind, names: rest }));
   }
   const selections: { kind: Kind; names: string[] }[] = [];
   for (const arg of args) {
     const [word, name, ...more] = arg.split('/');
-    if (name === undefined) throw new UsageError(mixedForms(verb));
+    if (name === undefined) throw new UsageError(mixedFormsMessage(verb));
     if (!word || !name || more.length > 0) {
       throw new UsageError(
         'arguments in resource/name form must have a single resource and name, as in pod/web',
       );
     }
-    const kind = kindOfWord(word, table);
+    const kind = resolveKindName(word, table);
     const last = selections.at(-1);
     if (last?.kind === kind) last.names.push(name);
     else selections.push({ kind, names: [name] });
@@ -60,7 +60,7 @@ export function selectionsOf(args: readonly string[], verb: string, table = BUIL
   return selections;
 }
 
-function mixedForms(verb: string): string {
+function mixedFormsMessage(verb: string): string {
   return (
     'there is no need to specify a resource type as a separate argument when passing arguments in ' +
     'resource/name ' +
@@ -70,15 +70,15 @@ function mixedForms(verb: string): string {
 }
 
 /** Resolves a list such as `pods,nodes`, or a category such as `all`. */
-function kindsOf(words: string, table: KindTable): Kind[] {
+function resolveKindList(words: string, table: KindTable): Kind[] {
   const kinds = words.split(',').flatMap((word) => {
     const members = table.preferred.filter(({ categories }) => categories.includes(word));
-    return members.length > 0 ? members : [kindOfWord(word, table)];
+    return members.length > 0 ? members : [resolveKindName(word, table)];
   });
   return [...new Set(kinds)];
 }
 
-export function kindOfWord(word: string, table = BUILT_IN): Kind {
+export function resolveKindName(word: string, table = BUILT_IN): Kind {
   try {
     return kindNamed(word, table);
   } catch (error) {
@@ -88,7 +88,7 @@ export function kindOfWord(word: string, table = BUILT_IN): Kind {
 }
 
 /** Returns an object's path for the client: `default/web`, or `n1` for a cluster-scoped kind. */
-export function pathOf(kind: Kind, namespace: string, name: string): string {
+export function clientPath(kind: Kind, namespace: string, name: string): string {
   return kind.namespaced ? `${namespace}/${name}` : name;
 }
 
@@ -96,7 +96,7 @@ export function pathOf(kind: Kind, namespace: string, name: string): string {
  * Returns the paths of the named objects, or else of those in the namespace that the selector or `all` matches. Returns
  * undefined if none of these is given. Errors: a UsageError for names together with a selector.
  */
-export async function pathsOf(
+export async function resolveClientPaths(
   session: Session,
   client: Client,
   { kind, names }: Selection,
@@ -105,16 +105,16 @@ export async function pathsOf(
   if (names.length > 0 && selector !== undefined) {
     throw new UsageError('name cannot be provided when a selector is specified');
   }
-  if (names.length > 0) return names.map((name) => pathOf(kind, session.namespace, name));
+  if (names.length > 0) return names.map((name) => clientPath(kind, session.namespace, name));
   if (!selector && !all) return undefined;
   const { items } = await client.list(kind.plural, { namespace: session.namespace, labelSelector: selector });
-  return items.map(({ metadata }) => pathOf(kind, metadata.namespace ?? '', metadata.name));
+  return items.map(({ metadata }) => clientPath(kind, metadata.namespace ?? '', metadata.name));
 }
 
 /**
  * Runs `work` on each item in turn. A failure is reported and does not stop the other items. Resolves to the exit code.
  */
-export async function withEach<T>(
+export async function runForEach<T>(
   session: Session,
   items: readonly T[],
   work: (item: T) => Promise<void>,

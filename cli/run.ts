@@ -5,7 +5,7 @@ import { Command, CommanderError, Option } from 'commander';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
 import { checkConnectionFlags, declareConnectionFlags } from './connection-flags.ts';
-import { errorText, Told, UsageError, unreachableText } from './errors.ts';
+import { errorText, AlreadyReportedError, UsageError, unreachableText } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
@@ -21,13 +21,13 @@ export async function run(
   const outcome = { code: 0, errorCode: () => 1 };
   const { stderr } = world.io;
   try {
-    const program = await programOf(argv, world, rows, outcome);
-    await program.parseAsync(argv.length === 0 ? ['--help'] : spelledOut(argv, program), { from: 'user' });
+    const program = await buildProgram(argv, world, rows, outcome);
+    await program.parseAsync(argv.length === 0 ? ['--help'] : expandOptionalValues(argv, program), { from: 'user' });
   } catch (error) {
-    if (error instanceof Told) return outcome.errorCode();
+    if (error instanceof AlreadyReportedError) return outcome.errorCode();
     if (error instanceof CommanderError) {
       if (error.exitCode === 0) return 0;
-      stderr.write(`${errorText(usageOf(error, argv, rows))}\n`);
+      stderr.write(`${errorText(toUsageError(error, argv, rows))}\n`);
       return outcome.errorCode();
     }
     stderr.write(`${errorText(error)}\n`);
@@ -37,22 +37,22 @@ export async function run(
 }
 
 /** As in kubectl, an optional flag value must follow `=`. In `--wait pod/web`, the pod is not the flag's value. */
-function spelledOut(argv: readonly string[], { commands }: Command): string[] {
+function expandOptionalValues(argv: readonly string[], { commands }: Command): string[] {
   const named = argv.find((word) => commands.some((command) => command.name() === word));
   const options = commands.find((command) => command.name() === named)?.options ?? [];
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length;
   return argv.map((word, i) => {
-    const option = i < end && options.find((one) => isAlone(one) && [one.short, one.long].includes(word));
+    const option = i < end && options.find((one) => hasOptionalValue(one) && [one.short, one.long].includes(word));
     return option ? `${option.long}=true` : word;
   });
 }
 
 /** commander marks `<address[:port]>` as both optional and required. Such a flag needs a value. */
-function isAlone({ optional, required }: Option): boolean {
+function hasOptionalValue({ optional, required }: Option): boolean {
   return optional && !required;
 }
 
-async function programOf(
+async function buildProgram(
   argv: readonly string[],
   world: CliWorld,
   rows: readonly CommandRow[],
@@ -69,13 +69,13 @@ async function programOf(
     })
     .addHelpText('after', "\nUse 'troupe <command> --help' for more information about a command.");
   addGlobals(program);
-  settle(program, world);
+  configureCommand(program, world);
   const grouped = groupCommands(rows).flatMap(([heading, members]) =>
     members.map((row) => ({ heading, row })),
   );
   for (const { heading, row } of grouped) {
     const command = program.command(row.name).description(row.about).helpGroup(`${heading}:`);
-    settle(command, world);
+    configureCommand(command, world);
     // Only the invoked command is loaded. The others are registered by name.
     if (!argv.includes(row.name)) continue;
     const { command: definition } = await row.load();
@@ -87,7 +87,7 @@ async function programOf(
       const globals = program.opts<GlobalOptions>();
       checkConnectionFlags(row.name, globals);
       const session = new Session(world, globals);
-      outcome.code = await guarded(session, () =>
+      outcome.code = await runInSession(session, () =>
         definition.run(session, args, { ...parsed.opts(), ...command.opts() }),
       );
     };
@@ -112,7 +112,7 @@ function addGlobals(program: Command): void {
   declareConnectionFlags(program);
 }
 
-function settle(command: Command, { io }: CliWorld): void {
+function configureCommand(command: Command, { io }: CliWorld): void {
   command
     .exitOverride()
     .helpOption('-h, --help', 'display help')
@@ -126,7 +126,7 @@ function settle(command: Command, { io }: CliWorld): void {
 }
 
 /** Runs `work` and always closes the session. Reports an unreachable cluster with its name and a hint. */
-async function guarded(session: Session, work: () => ReturnType<Action<unknown>>): Promise<number> {
+async function runInSession(session: Session, work: () => ReturnType<Action<unknown>>): Promise<number> {
   const { signal } = session.io;
   // Ctrl-C cancels all requests in flight.
   const onAbort = () => void session.close();
@@ -138,7 +138,7 @@ async function guarded(session: Session, work: () => ReturnType<Action<unknown>>
     const text = session.server && unreachableText(session.cluster, session.server, error);
     if (!text) throw error;
     session.warn(text);
-    throw new Told();
+    throw new AlreadyReportedError();
   } finally {
     signal.removeEventListener('abort', onAbort);
     await session.close();
@@ -153,7 +153,7 @@ function isAbort(error: unknown): boolean {
 }
 
 /** Converts commander's errors to kubectl's messages. */
-function usageOf(error: CommanderError, argv: readonly string[], rows: readonly CommandRow[]): UsageError {
+function toUsageError(error: CommanderError, argv: readonly string[], rows: readonly CommandRow[]): UsageError {
   const named = argv.find((word) => rows.some(({ name }) => name === word));
   const subject = /'([^']*)'/.exec(error.message)?.[1] ?? '';
   switch (error.code) {

@@ -45,7 +45,7 @@ export class Session {
   #context: Context | undefined;
   #connection: Promise<Connection> | undefined;
   #closed: Promise<void> | undefined;
-  #toldWaiting = false;
+  #hasWarnedWaiting = false;
 
   constructor(world: CliWorld, globals: GlobalOptions) {
     this.io = world.io;
@@ -90,7 +90,7 @@ export class Session {
       this.#connection = this.#world.connect(this.#context, {
         requestTimeoutMs,
         onWarning: (warning) => this.warn(`Warning: ${warning}`),
-        onRepeat: () => this.#tellWaiting(),
+        onRepeat: () => this.#warnWaiting(),
       });
     }
     return this.#connection;
@@ -106,9 +106,9 @@ export class Session {
   }
 
   /** Prints once, on a terminal, that the command is waiting for the cluster. */
-  #tellWaiting(): void {
-    if (this.#toldWaiting || !this.io.stderr.isTty) return;
-    this.#toldWaiting = true;
+  #warnWaiting(): void {
+    if (this.#hasWarnedWaiting || !this.io.stderr.isTty) return;
+    this.#hasWarnedWaiting = true;
     this.warn(`Waiting for the cluster "${this.cluster}" to respond; press Ctrl-C to cancel`);
   }
 

@@ -28,7 +28,7 @@ async function* read(signal: AbortSignal): AsyncGenerator<Uint8Array> {
   if (signal.aborted) return stop();
   signal.addEventListener('abort', stop);
   try {
-    for await (const piece of stdin) yield piece as Buffer;
+    for await (const chunk of stdin) yield chunk as Buffer;
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {

@@ -4,32 +4,32 @@ import type { Output } from '../daemon/reporting.ts';
 import type { RemoteProcess } from '../messaging/client/index.ts';
 import type { Io } from './io.ts';
 
-export interface JoinOptions {
+export interface TerminalPipeOptions {
   readonly stdin: boolean;
   readonly tty: boolean;
 }
 
 /** Resolves to the exit code. With a TTY, every key is sent to the process and terminal resizes are forwarded. */
-export async function joinTerminal(
+export async function pipeTerminal(
   io: Io,
   remote: RemoteProcess,
-  { stdin, tty }: JoinOptions,
+  { stdin, tty }: TerminalPipeOptions,
 ): Promise<number> {
-  const over = new AbortController();
-  const tellSize = () => {
+  const finished = new AbortController();
+  const sendSize = () => {
     const size = io.stdin.size();
     if (size) remote.resize(size).catch(() => {});
   };
-  const stopResize = tty ? io.stdin.onResize(tellSize) : () => {};
+  const stopResize = tty ? io.stdin.onResize(sendSize) : () => {};
   const isRaw = tty && stdin;
   if (isRaw) io.stdin.raw(true);
   try {
-    if (tty) tellSize();
-    if (stdin) pumpInput(io, remote, over.signal).catch(() => remote.close());
+    if (tty) sendSize();
+    if (stdin) pumpInput(io, remote, finished.signal).catch(() => remote.close());
     await Promise.all([print(remote.stdout, io.stdout), print(remote.stderr, io.stderr)]);
     return await remote.exit;
   } finally {
-    over.abort();
+    finished.abort();
     stopResize();
     if (isRaw) io.stdin.raw(false);
     await remote.close();

@@ -27,35 +27,35 @@ type Values = Map<string, Uint8Array>;
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
-export async function configMapOf(name: string, options: ValueOptions, io: Io): Promise<KubeObject> {
-  const values = await gather(`ConfigMap "${name}"`, options, io);
+export async function generateConfigMap(name: string, options: ValueOptions, io: Io): Promise<KubeObject> {
+  const values = await collectValues(`ConfigMap "${name}"`, options, io);
   const [data, binaryData]: Record<string, string>[] = [{}, {}];
   for (const [key, bytes] of values) {
     if (isUtf8(bytes)) data![key] = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
     else binaryData![key] = toBase64(bytes);
   }
-  return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, ...some({ data, binaryData }) };
+  return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, ...omitEmpty({ data, binaryData }) };
 }
 
-export async function genericSecretOf(name: string, options: ValueOptions, io: Io): Promise<KubeObject> {
-  return secretOf(name, options.type, await gather(`Secret "${name}"`, options, io));
+export async function generateGenericSecret(name: string, options: ValueOptions, io: Io): Promise<KubeObject> {
+  return buildSecret(name, options.type, await collectValues(`Secret "${name}"`, options, io));
 }
 
-export async function tlsSecretOf(name: string, { cert, key }: ValueOptions, io: Io): Promise<KubeObject> {
+export async function generateTlsSecret(name: string, { cert, key }: ValueOptions, io: Io): Promise<KubeObject> {
   if (!cert || !key) throw new UsageError('key and cert must be specified');
   const values: Values = new Map([
-    ['tls.crt', await fileAt(io, cert)],
-    ['tls.key', await fileAt(io, key)],
+    ['tls.crt', await readOneFile(io, cert)],
+    ['tls.key', await readOneFile(io, key)],
   ]);
-  checkPair(values.get('tls.crt')!, values.get('tls.key')!);
-  return secretOf(name, SECRET_TYPE.tls, values);
+  checkKeyPair(values.get('tls.crt')!, values.get('tls.key')!);
+  return buildSecret(name, SECRET_TYPE.tls, values);
 }
 
-export async function dockerSecretOf(name: string, options: ValueOptions, io: Io): Promise<KubeObject> {
+export async function generateDockerSecret(name: string, options: ValueOptions, io: Io): Promise<KubeObject> {
   const key = '.dockerconfigjson';
   if (options.fromFile?.length) {
-    const values = await gather(`Secret "${name}"`, options, io);
-    return secretOf(name, SECRET_TYPE.dockerConfigJson, values);
+    const values = await collectValues(`Secret "${name}"`, options, io);
+    return buildSecret(name, SECRET_TYPE.dockerConfigJson, values);
   }
   const {
     dockerServer = 'https://index.docker.io/v1/',
@@ -74,26 +74,26 @@ export async function dockerSecretOf(name: string, options: ValueOptions, io: Io
     auth: toBase64(`${dockerUsername}:${dockerPassword}`),
   };
   const text = JSON.stringify({ auths: { [dockerServer]: login } });
-  return secretOf(name, SECRET_TYPE.dockerConfigJson, new Map([[key, bytesOf(text)]]));
+  return buildSecret(name, SECRET_TYPE.dockerConfigJson, new Map([[key, bytesOf(text)]]));
 }
 
-function secretOf(name: string, type: string | undefined, values: Values): KubeObject {
+function buildSecret(name: string, type: string | undefined, values: Values): KubeObject {
   const data = Object.fromEntries([...values].map(([key, bytes]) => [key, toBase64(bytes)]));
   return {
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: { name },
-    ...some({ data }),
+    ...omitEmpty({ data }),
     ...(type ? { type } : {}),
   };
 }
 
-function some(fields: Readonly<Record<string, object | undefined>>): Record<string, object> {
+function omitEmpty(fields: Readonly<Record<string, object | undefined>>): Record<string, object> {
   const filled = Object.entries(fields).filter(([, value]) => Object.keys(value ?? {}).length > 0);
   return Object.fromEntries(filled) as Record<string, object>;
 }
 
-async function gather(owner: string, options: ValueOptions, io: Io): Promise<Values> {
+async function collectValues(owner: string, options: ValueOptions, io: Io): Promise<Values> {
   const { fromLiteral = [], fromFile = [], fromEnvFile = [] } = options;
   if (fromEnvFile.length > 0 && fromLiteral.length + fromFile.length > 0) {
     throw new UsageError('from-env-file cannot be combined with from-file or from-literal');
@@ -124,7 +124,7 @@ async function gather(owner: string, options: ValueOptions, io: Io): Promise<Val
     }
     for (const { name, bytes } of files) add(key ?? name, bytes);
   }
-  for (const path of fromEnvFile) addVariables(await fileAt(io, path), path, io, add);
+  for (const path of fromEnvFile) addVariables(await readOneFile(io, path), path, io, add);
   return values;
 }
 
@@ -149,14 +149,14 @@ function addVariables(
   }
 }
 
-async function fileAt(io: Io, path: string): Promise<Uint8Array> {
+async function readOneFile(io: Io, path: string): Promise<Uint8Array> {
   const [file, ...more] = await io.files(path);
   if (!file || more.length > 0) throw new UsageError(`"${path}" must be a file`);
   return file.bytes;
 }
 
 /** The crypto library's errors may quote the key, so they are replaced with fixed messages. */
-function checkPair(cert: Uint8Array, key: Uint8Array): void {
+function checkKeyPair(cert: Uint8Array, key: Uint8Array): void {
   const read = <Value>(what: string, parse: () => Value): Value => {
     try {
       return parse();

@@ -22,7 +22,7 @@ import { processInput } from './stdin.ts';
 const MANIFEST = /\.(ya?ml|json)$/;
 const CONNECT_TIMEOUT_MS = 5_000;
 /** The maximum size of one object. */
-const MOST_VALUE_BYTES = 1_048_576;
+const MAX_VALUE_BYTES = 1_048_576;
 
 /** Builds the CLI's dependencies from this process. */
 export function processWorld(version: string): CliWorld {
@@ -39,8 +39,8 @@ export function processWorld(version: string): CliWorld {
 
 function processIo(stop: AbortController): Io {
   return {
-    stdout: outputOf(process.stdout, stop),
-    stderr: outputOf(process.stderr, stop),
+    stdout: wrapStream(process.stdout, stop),
+    stderr: wrapStream(process.stderr, stop),
     stdin: processInput(),
     env: process.env,
     sources,
@@ -51,7 +51,7 @@ function processIo(stop: AbortController): Io {
 }
 
 /** A closed pipe, as with `| head`, stops the command without an error. */
-function outputOf(stream: NodeJS.WriteStream, stop: AbortController): Output {
+function wrapStream(stream: NodeJS.WriteStream, stop: AbortController): Output {
   let broken = false;
   stream.on('error', () => {
     broken = true;
@@ -84,7 +84,7 @@ export async function files(path: string): Promise<{ name: string; bytes: Uint8A
   };
   const read = async (one: string) => {
     const { size } = await stat(one);
-    if (size > MOST_VALUE_BYTES) throw new UsageError(`error reading ${one}: it has more than 1 MiB`);
+    if (size > MAX_VALUE_BYTES) throw new UsageError(`error reading ${one}: it has more than 1 MiB`);
     return { name: basename(one), bytes: new Uint8Array(await readFile(one)) };
   };
   try {
@@ -105,7 +105,7 @@ export async function sources(path: string, recursive: boolean): Promise<SourceT
     if (cause.code === 'ENOENT') throw new UsageError(`the path "${path}" does not exist`);
     throw new UsageError(`the path "${path}" cannot be accessed: ${cause.code}`);
   });
-  const files = found.isDirectory() ? await filesOf(path, recursive) : [path];
+  const files = found.isDirectory() ? await listManifestFiles(path, recursive) : [path];
   if (files.length === 0) {
     const text = 'error reading';
     throw new UsageError(`${text} [${path}]: recognized file extensions are [.json .yaml .yml]`);
@@ -123,13 +123,13 @@ function sourceOf(name: string, bytes: Uint8Array): SourceText {
   };
 }
 
-async function filesOf(directory: string, recursive: boolean): Promise<string[]> {
+async function listManifestFiles(directory: string, recursive: boolean): Promise<string[]> {
   const entries = await readdir(directory, { withFileTypes: true });
   const files: string[] = [];
   for (const entry of entries.sort((left, right) => (left.name < right.name ? -1 : 1))) {
     const path = join(directory, entry.name);
     if (entry.isDirectory()) {
-      if (recursive) files.push(...(await filesOf(path, true)));
+      if (recursive) files.push(...(await listManifestFiles(path, true)));
     } else if (MANIFEST.test(entry.name)) files.push(path);
   }
   return files;

@@ -13,8 +13,8 @@ import { type Context, loadContext } from './context.ts';
 import { systemCredsBeside } from './join/signed.ts';
 import { systemCreds } from './nats-server/index.ts';
 
-const FIRST_WAIT_MS = 50;
-const MOST_WAIT_MS = 2_000;
+const FIRST_RETRY_MS = 50;
+const MAX_RETRY_MS = 2_000;
 
 export interface ConnectedWorld {
   readonly world: World;
@@ -46,7 +46,7 @@ export interface ConnectOptions {
 }
 
 /** Errors: `SETUP` without a context file, `UNAUTHORIZED`; `UNAVAILABLE` on timeout or when `signal` is aborted. */
-export async function connectFrom(options: ConnectOptions): Promise<ConnectedWorld> {
+export async function connectWithContext(options: ConnectOptions): Promise<ConnectedWorld> {
   const {
     contextFile,
     name,
@@ -80,13 +80,13 @@ export async function connectFrom(options: ConnectOptions): Promise<ConnectedWor
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE') || clock.monotonic() >= until || signal.aborted) throw error;
     }
-    await clock.sleep(backOff(attempt, FIRST_WAIT_MS, MOST_WAIT_MS), signal);
+    await clock.sleep(backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
   }
 }
 
 function systemUser({ creds, system }: Context, natsDirectory: string | undefined): Login | undefined {
-  const places = [natsDirectory, creds && dirname(creds)].filter((place) => place !== undefined);
-  const own = places.map(systemCreds).find((path) => path !== undefined);
+  const directories = [natsDirectory, creds && dirname(creds)].filter((directory) => directory !== undefined);
+  const own = directories.map(systemCreds).find((path) => path !== undefined);
   if (own !== undefined) return { creds: own };
   // COMPAT(0.1.0): supports hosts that joined without a system credential.
   // A host that joined before there was one gets it there with its next renewal.

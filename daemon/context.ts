@@ -32,7 +32,7 @@ export const DIRECTORY_HELP =
   'the state directory (default: /var/lib/troupe/<cluster>; without root, in ~/.local/state)';
 
 /** The default state directory of a cluster. A user who owns the directory in /var/lib keeps using it. */
-export function stateDirectory(cluster: string, env: Env, uid = process.getuid?.()): string {
+export function defaultStateDirectory(cluster: string, env: Env, uid = process.getuid?.()): string {
   if (env.XDG_STATE_HOME) return join(env.XDG_STATE_HOME, 'troupe', cluster);
   const system = join('/var/lib/troupe', cluster);
   if (uid === 0 || !env.HOME || (existsSync(system) && statSync(system).uid === uid)) return system;
@@ -40,7 +40,7 @@ export function stateDirectory(cluster: string, env: Env, uid = process.getuid?.
 }
 
 export function contextPath(cluster: string, env: Env): string {
-  return join(stateDirectory(cluster, env), 'context.json');
+  return join(defaultStateDirectory(cluster, env), 'context.json');
 }
 
 /** Writes the file atomically, readable only by its owner. */
@@ -78,10 +78,10 @@ export async function loadContext(path: string): Promise<Context | undefined> {
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
     throw new TroupeError('SETUP', `the context file ${path} cannot be read: ${code}`, { cause: error });
   }
-  return contextOf(text, path);
+  return parseContext(text, path);
 }
 
-function contextOf(text: string, path: string): Context {
+function parseContext(text: string, path: string): Context {
   let value: Partial<Context> | undefined;
   try {
     value = JSON.parse(text) as Partial<Context>;

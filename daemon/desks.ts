@@ -1,18 +1,18 @@
 // The request handlers of a host that holds the cluster's signing keys: they admit joining machines, renew and revoke
 // credentials, and sign tokens. Hosts without the keys do not run them.
-import { JoinDesk } from '../actors/cluster/joining/desk.ts';
-import type { Revoked } from '../actors/cluster/joining/revocation.ts';
-import { TrustDesk } from '../actors/cluster/joining/trust-desk.ts';
-import { spreadClaims } from '../messaging/nats/index.ts';
-import { sealed, systemJwt, trustTexts, userJwt } from '../messaging/nats/trust.ts';
+import { JoinHandler } from '../actors/cluster/joining/desk.ts';
+import type { RevocationEntry } from '../actors/cluster/joining/revocation.ts';
+import { TrustHandler } from '../actors/cluster/joining/trust-desk.ts';
+import { pushAccountClaims } from '../messaging/nats/index.ts';
+import { sealText, systemJwt, buildTrustConfig, userJwt } from '../messaging/nats/trust.ts';
 import { HOST_SYSTEM_PERMISSIONS, type Member, permissionsOf } from '../messaging/permissions.ts';
 import type { Bucket, World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { Context } from './context.ts';
-import { readSeeds, systemCredsIn } from './nats-server/index.ts';
-import { placeOf } from './place.ts';
+import { readSeeds, ensureSystemCreds } from './nats-server/index.ts';
+import { statePaths } from './place.ts';
 
-export interface DesksOptions {
+export interface SigningHandlerOptions {
   /** The state directory that may contain the keys. */
   readonly directory: string | undefined;
   readonly host: string;
@@ -22,14 +22,14 @@ export interface DesksOptions {
 }
 
 /** Returns undefined if this host has no signing keys. Errors: `SETUP` if they cannot be read. */
-export function openDesks({
+export function startSigningHandlers({
   directory,
   host,
   context,
   world,
   bucket,
-}: DesksOptions): { stop(): void } | undefined {
-  const nats = directory === undefined ? undefined : placeOf(directory).nats;
+}: SigningHandlerOptions): { stop(): void } | undefined {
+  const nats = directory === undefined ? undefined : statePaths(directory).nats;
   const seeds = nats === undefined ? undefined : readSeeds(nats);
   if (!nats || !seeds) return undefined;
   const { cluster, server, ca } = context;
@@ -40,23 +40,23 @@ export function openDesks({
   };
   const signSystem = ({ role, name }: Member, publicKey: string, expiresAt: number) =>
     systemJwt(seeds, { name: `${role}-${name}`, publicKey, permissions: HOST_SYSTEM_PERMISSIONS, expiresAt });
-  const spread = async (revoked: readonly Revoked[]) => {
+  const publishRevocations = async (revoked: readonly RevocationEntry[]) => {
     const upTo = Object.fromEntries(revoked.map((one) => [one.publicKey, one.upTo]));
-    const { account, systemAccount, accounts } = await trustTexts(seeds, cluster, upTo);
+    const { account, systemAccount, accounts } = await buildTrustConfig(seeds, cluster, upTo);
     // Only hosts are users of the system account.
-    const isHostAmong = revoked.some(({ role }) => role === 'host');
-    const changed = isHostAmong ? [account, systemAccount] : [account];
-    const options = { ...world, servers, ca, name: 'host (revoking)', creds: await systemCredsIn(nats) };
-    return spreadClaims(
+    const includesHost = revoked.some(({ role }) => role === 'host');
+    const changed = includesHost ? [account, systemAccount] : [account];
+    const options = { ...world, servers, ca, name: 'host (revoking)', creds: await ensureSystemCreds(nats) };
+    return pushAccountClaims(
       options,
       changed.map((key) => accounts[key]!),
     );
   };
-  const shared = { ...world, host, subjects: subjectsOf(cluster), bucket, sign, spread, servers };
-  const share = (sealTo: string) => sealed(JSON.stringify(seeds), sealTo);
-  const desks = [new JoinDesk({ ...shared, signSystem, share }), new TrustDesk(shared)];
+  const shared = { ...world, host, subjects: subjectsOf(cluster), bucket, sign, spread: publishRevocations, servers };
+  const share = (sealTo: string) => sealText(JSON.stringify(seeds), sealTo);
+  const handlers = [new JoinHandler({ ...shared, signSystem, share }), new TrustHandler(shared)];
   const stop = () => {
-    for (const desk of desks) desk.stop();
+    for (const handler of handlers) handler.stop();
   };
   return { stop };
 }

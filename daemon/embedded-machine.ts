@@ -7,15 +7,15 @@ import { join } from 'node:path';
 import { type RealNode, type RealNodeOptions, startRealNode } from '../actors/node/agent/real/real.ts';
 import { removeRealNode } from '../actors/node/agent/real/real-removal.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
-import { ownFile } from '../messaging/system/index.ts';
+import { packageFile } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { preflight } from './checks/preflight.ts';
-import { makePlace, namesOf, type Place, type Plan, placeOf, readPlan, writePlan } from './place.ts';
+import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, statePaths, readPlan, writePlan } from './place.ts';
 import { checkNamesAreFree, stateFiles } from './state-files.ts';
 
 const READY_MS = 60_000;
 
-export interface MachineOptions extends Partial<Pick<Plan, 'registryMirrors' | 'services'>> {
+export interface MachineOptions extends Partial<Pick<ClusterPlan, 'registryMirrors' | 'services'>> {
   readonly directory: string;
   readonly cluster: string;
   /** The store is in memory, so the pods of an earlier run belong to no cluster. */
@@ -28,7 +28,7 @@ export interface EmbeddedMachine {
   readonly natsDirectory: string;
   startNode(options: Pick<RealNodeOptions, 'world' | 'shards' | 'note' | 'podNetwork'>): Promise<RealNode>;
   /** Applies a timeout to the wait for the node. Errors: `TIMEOUT`. */
-  inTime(ready: Promise<void>): Promise<void>;
+  withReadyTimeout(ready: Promise<void>): Promise<void>;
   /** Removes containers, containerd and the pod network. Images and persistent volumes stay. */
   close(): Promise<void>;
 }
@@ -39,10 +39,10 @@ export async function openMachine(options: MachineOptions): Promise<EmbeddedMach
     throw new TroupeError('SETUP', 'runtime: "containerd" requires root on Linux');
   }
   const { cluster, clock, trace, services, registryMirrors = {} } = options;
-  const { version } = JSON.parse(await readFile(ownFile('package.json'), 'utf8')) as { version: string };
-  const place = placeOf(options.directory);
-  const shared = { ...namesOf(place.directory), cluster, node: 'n1', registryMirrors };
-  const plan: Plan = {
+  const { version } = JSON.parse(await readFile(packageFile('package.json'), 'utf8')) as { version: string };
+  const paths = statePaths(options.directory);
+  const shared = { ...nodeResourceNames(paths.directory), cluster, node: 'n1', registryMirrors };
+  const plan: ClusterPlan = {
     ...shared,
     services,
     runtime: 'containerd',
@@ -50,31 +50,31 @@ export async function openMachine(options: MachineOptions): Promise<EmbeddedMach
     privateServer: true,
     syncAlways: false,
   };
-  const node = { ...shared, directory: place.node };
+  const node = { ...shared, directory: paths.node };
   const removeNode = () => removeRealNode({ ...node, clock, keepImages: true });
-  const lock = await lockDirectory(place, plan);
+  const lock = await lockDirectory(paths, plan);
   try {
-    const former = readPlan(place);
-    checkOwner(place, plan, former);
-    if (former && options.isEphemeral) {
+    const previous = readPlan(paths);
+    checkOwner(paths, plan, previous);
+    if (previous && options.isEphemeral) {
       await removeNode();
-      const stale = stateFiles(place.directory, former).own.filter((path) => path.startsWith('node/agent/'));
-      for (const path of stale) await rm(join(place.directory, path), { recursive: true, force: true });
+      const stale = stateFiles(paths.directory, previous).own.filter((path) => path.startsWith('node/agent/'));
+      for (const path of stale) await rm(join(paths.directory, path), { recursive: true, force: true });
     }
-    for (const warning of await preflight(place.directory, plan, clock)) trace.log('warn', warning);
-    writePlan(makePlace(place.directory), plan);
+    for (const warning of await preflight(paths.directory, plan, clock)) trace.log('warn', warning);
+    writePlan(createStateDirectory(paths.directory), plan);
   } catch (error) {
     lock.close();
     throw error;
   }
   let isStarted = false;
   return {
-    natsDirectory: place.nats,
+    natsDirectory: paths.nats,
     startNode(given) {
       isStarted = true;
       return startRealNode({ ...given, ...node, version: `v${version}` });
     },
-    inTime: (ready) =>
+    withReadyTimeout: (ready) =>
       new Promise((resolve, reject) => {
         const message = `node ${plan.node} was not Ready within ${READY_MS} ms; run "troupe doctor"`;
         const timer = clock.after(READY_MS, () => reject(new TroupeError('TIMEOUT', message)));
@@ -91,16 +91,16 @@ export async function openMachine(options: MachineOptions): Promise<EmbeddedMach
   };
 }
 
-function checkOwner({ directory }: Place, plan: Plan, former: Plan | undefined): void {
-  if (!former) checkNamesAreFree(directory, plan);
-  else if (!former.embedded || former.cluster !== plan.cluster) {
-    const owner = former.embedded ? `the cluster "${former.cluster}"` : 'a cluster of the troupe command';
+function checkOwner({ directory }: StateDirectory, plan: ClusterPlan, previous: ClusterPlan | undefined): void {
+  if (!previous) checkNamesAreFree(directory, plan);
+  else if (!previous.embedded || previous.cluster !== plan.cluster) {
+    const owner = previous.embedded ? `the cluster "${previous.cluster}"` : 'a cluster of the troupe command';
     throw new TroupeError('SETUP', `${directory} belongs to ${owner}: choose another directory`);
   }
 }
 
 /** The lock is an abstract socket, which the kernel releases when the process exits. */
-async function lockDirectory({ directory }: Place, { bridge }: Plan): Promise<Server> {
+async function lockDirectory({ directory }: StateDirectory, { bridge }: ClusterPlan): Promise<Server> {
   const server = createServer((socket) => socket.destroy()).unref();
   await once(server.listen({ path: `\0troupe-embedded-${bridge}`, exclusive: true }), 'listening').catch(
     (cause: NodeJS.ErrnoException) => {

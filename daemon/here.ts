@@ -2,25 +2,25 @@
 // enough: it may still describe the previous agent process until that one's heartbeat times out.
 import { readFileSync, rmSync } from 'node:fs';
 import { writePrivate } from './nats-server/index.ts';
-import type { Place } from './place.ts';
+import type { StateDirectory } from './place.ts';
 import { roleProcesses } from './roles.ts';
 
 /** Call when the agent starts, because a previous process may have had the same pid. */
-export function nothingSaid({ ready }: Place): void {
+export function clearReadyMarker({ ready }: StateDirectory): void {
   rmSync(ready, { force: true });
 }
 
-export function sayReady({ ready }: Place): void {
+export function writeReadyMarker({ ready }: StateDirectory): void {
   writePrivate(ready, `${process.pid}\n`);
 }
 
 /** Returns true if the agent process that is running now has reported ready. */
-export function isReadyHere({ ready, directory }: Place): boolean {
-  const pid = numberIn(ready);
+export function isLocalAgentReady({ ready, directory }: StateDirectory): boolean {
+  const pid = readPid(ready);
   return pid !== undefined && roleProcesses(directory).some((one) => one.role === 'node' && one.pid === pid);
 }
 
-function numberIn(path: string): number | undefined {
+function readPid(path: string): number | undefined {
   try {
     return Number(readFileSync(path, 'utf8'));
   } catch {

@@ -8,12 +8,12 @@ import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { ServiceRanges } from '../actors/service/settled.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
-import { durabilityCure } from './checks/durability-cure.ts';
-import { connectFrom } from './connect.ts';
-import { openDesks } from './desks.ts';
-import { keepCredential } from './join/renewal.ts';
+import { durabilityFix } from './checks/durability-cure.ts';
+import { connectWithContext } from './connect.ts';
+import { startSigningHandlers } from './desks.ts';
+import { keepCredentialRenewed } from './join/renewal.ts';
 import { diskGauge } from './nats-server/room.ts';
-import { type Plan, placeOf, readPlan } from './place.ts';
+import { type ClusterPlan, statePaths, readPlan } from './place.ts';
 import { startTracing } from './tracing/start.ts';
 
 /** The time limit for handing over shards. After it, another host takes them over anyway. */
@@ -35,9 +35,9 @@ export interface HostProcessOptions {
   /** The ranges from which Service IPs and node ports are allocated. Default: the cluster's current ranges. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
-  readonly limits?: Plan['clusterLimits'];
+  readonly limits?: ClusterPlan['clusterLimits'];
   /** The address of the Kubernetes API. Default: that in the directory's plan. */
-  readonly apiListen?: Plan['apiListen'];
+  readonly apiListen?: ClusterPlan['apiListen'];
   readonly clock: Clock;
   readonly trace: Trace;
   /** Aborted to shut down gracefully. */
@@ -50,13 +50,13 @@ export interface HostProcessOptions {
 export async function runHost(options: HostProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal } = options;
   const { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool } = options;
-  const natsDirectory = options.directory === undefined ? undefined : placeOf(options.directory).nats;
+  const natsDirectory = options.directory === undefined ? undefined : statePaths(options.directory).nats;
   const own = { asksServers: true, natsDirectory };
-  const { nats, context, ...connected } = await connectFrom({ ...options, ...own, name: `host ${name}` });
+  const { nats, context, ...connected } = await connectWithContext({ ...options, ...own, name: `host ${name}` });
   const tracing = await startTracing({ role: 'host', name, cluster: context.cluster, clock, trace });
   const world = { ...connected.world, tracer: tracing?.tracer };
   const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
-  const ending = new AbortController();
+  const stopping = new AbortController();
   try {
     await checkSameStore(world, context.cluster);
     const host = await startHost({
@@ -68,8 +68,8 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       ...given,
     });
     const { directory } = options;
-    const desks = openDesks({ directory, host: name, context, world, bucket: host.kernel.bucket });
-    void keepCredential({
+    const signing = startSigningHandlers({ directory, host: name, context, world, bucket: host.kernel.bucket });
+    void keepCredentialRenewed({
       context,
       contextFile,
       member: { role: 'host', name },
@@ -77,27 +77,27 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       clock,
       trace,
       // Renewal sleeps for hours, and would otherwise keep a failed process alive.
-      signal: AbortSignal.any([signal, ending.signal]),
+      signal: AbortSignal.any([signal, stopping.signal]),
     });
     const { warnings } = await world.store.durability();
-    for (const warning of warnings) trace.log('warn', warning, { cure: durabilityCure(warning) });
+    for (const warning of warnings) trace.log('warn', warning, { cure: durabilityFix(warning) });
     trace.log('info', 'host is ready', { name, cluster: context.cluster, shards: host.kernel.shardCount });
     // The gateway and its dependencies load only now, so that the host's actors start first.
     const { openGateway } = await import('./gateway/open.ts');
     const served = { directory, cluster: context.cluster, listen: options.apiListen };
-    const gateway = openGateway({ ...served, world, signal: ending.signal });
+    const gateway = openGateway({ ...served, world, signal: stopping.signal });
     const { replaced } = host.kernel;
     await untilAborted(AbortSignal.any([signal, replaced]));
     replaced.throwIfAborted();
     trace.log('info', 'the host is exiting');
-    desks?.stop();
+    signing?.stop();
     const closed = gateway?.stop();
     // Stop the gateway first, because this host may have to serve its last requests.
-    await within(clock, GATEWAY_FIRST_MS, Promise.resolve(closed));
-    await within(clock, STOP_MS, Promise.all([closed, host.stop()]));
+    await waitAtMost(clock, GATEWAY_FIRST_MS, Promise.resolve(closed));
+    await waitAtMost(clock, STOP_MS, Promise.all([closed, host.stop()]));
   } finally {
-    ending.abort();
-    await within(clock, STOP_MS, nats.close());
+    stopping.abort();
+    await waitAtMost(clock, STOP_MS, nats.close());
     await tracing?.stop();
   }
 }
@@ -106,7 +106,7 @@ function storeOf({
   directory,
   clock,
 }: HostProcessOptions): Pick<HostOptions, 'freeDiskBytes' | 'isStoreExternal'> {
-  const place = directory === undefined ? undefined : placeOf(directory);
+  const place = directory === undefined ? undefined : statePaths(directory);
   const plan = place && readPlan(place);
   return place && plan?.privateServer
     ? { freeDiskBytes: diskGauge(place.nats, clock) }
@@ -119,8 +119,8 @@ export function untilAborted(signal: AbortSignal): Promise<void> {
 }
 
 /** Resolves when `work` settles or after `ms`, whichever comes first. Leaves no timer running. */
-export async function within(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
+export async function waitAtMost(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
   const done = new AbortController();
-  const ended = work.catch(() => {}).finally(() => done.abort());
-  await Promise.race([ended, clock.sleep(ms, done.signal)]);
+  const settled = work.catch(() => {}).finally(() => done.abort());
+  await Promise.race([settled, clock.sleep(ms, done.signal)]);
 }

@@ -3,26 +3,26 @@
 import { join, resolve } from 'node:path';
 import { TroupeError } from '../schemas/errors.ts';
 import { loadContext, saveContext } from './context.ts';
-import { keepKeys, readSeeds, serverPaths, writePrivate } from './nats-server/index.ts';
-import type { Place, Plan } from './place.ts';
+import { saveSigningKeys, readSeeds, serverPaths, writePrivate } from './nats-server/index.ts';
+import type { StateDirectory, ClusterPlan } from './place.ts';
 import { UsageError } from './usage-error.ts';
 
-export interface GivenKeys {
+export interface ClusterKeyDirectory {
   readonly directory: string;
   readonly cluster: string;
-  readonly servers: NonNullable<Plan['servers']>;
+  readonly servers: NonNullable<ClusterPlan['servers']>;
 }
 
 /** The context file next to the keys identifies their cluster. Users can also connect with it. */
 const contextIn = (directory: string) => join(directory, 'context.json');
 
-export async function labelKeys({ directory, cluster, servers }: GivenKeys): Promise<void> {
+export async function saveKeyContext({ directory, cluster, servers }: ClusterKeyDirectory): Promise<void> {
   const creds = serverPaths(directory).creds('admin');
   await saveContext(contextIn(directory), { cluster, server: servers.url, creds, ca: servers.ca });
 }
 
 /** Errors: `SETUP` if the directory contains no keys. */
-export async function keysIn(given: string): Promise<GivenKeys> {
+export async function readKeyDirectory(given: string): Promise<ClusterKeyDirectory> {
   const directory = resolve(given);
   const context = await loadContext(contextIn(directory));
   if (!context?.ca || !readSeeds(directory)) {
@@ -36,15 +36,15 @@ export async function keysIn(given: string): Promise<GivenKeys> {
  * Errors: a UsageError if the state directory has different keys, because replacing them would lock out joined
  * machines.
  */
-export async function takeKeys(
-  { directory, servers }: GivenKeys,
-  { directory: own, nats }: Place,
+export async function importClusterKeys(
+  { directory, servers }: ClusterKeyDirectory,
+  { directory: own, nats }: StateDirectory,
 ): Promise<void> {
-  const [given, kept] = [readSeeds(directory)!, readSeeds(nats)];
-  if (kept && kept.operator !== given.operator) {
-    const cure = 'run troupe down first, or choose another --directory';
-    throw new UsageError(`${own} has the keys of another cluster: ${cure}`, 'up');
+  const [given, existing] = [readSeeds(directory)!, readSeeds(nats)];
+  if (existing && existing.operator !== given.operator) {
+    const fix = 'run troupe down first, or choose another --directory';
+    throw new UsageError(`${own} has the keys of another cluster: ${fix}`, 'up');
   }
-  await keepKeys(nats, JSON.stringify(given, null, 2));
+  await saveSigningKeys(nats, JSON.stringify(given, null, 2));
   writePrivate(serverPaths(nats).authority, servers.ca);
 }

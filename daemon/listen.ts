@@ -1,21 +1,21 @@
 // Parses `--listen` and similar flags: the address at which other machines reach a server on this one. A wildcard is
 // rejected, because the address is advertised to them and named in the server's certificate.
 import { isIP } from 'node:net';
-import type { Plan } from './place.ts';
+import type { ClusterPlan } from './place.ts';
 import { UsageError } from './usage-error.ts';
 
 const HOST = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
 
 /** Parses `10.0.0.1`, `10.0.0.1:4222`, `[fd00::1]:4222` or `n1.example`. */
-export function listenOf(text: string, flag = 'listen', command = 'up'): NonNullable<Plan['listen']> {
-  const wrong = (why: string) => new UsageError(`invalid --${flag} "${text}": ${why}`, command);
-  const bare = isIP(text) === 6 ? [text, text, undefined] : /^(\[[^\]]+\]|[^:]+)(?::(\d+))?$/.exec(text);
-  if (!bare) throw wrong('use ADDRESS or ADDRESS:PORT');
-  const address = bare[1]!.replace(/^\[|\]$/g, '');
-  if (!isIP(address) && !HOST.test(address)) throw wrong('use ADDRESS or ADDRESS:PORT');
+export function parseListenFlag(text: string, flag = 'listen', command = 'up'): NonNullable<ClusterPlan['listen']> {
+  const usageError = (why: string) => new UsageError(`invalid --${flag} "${text}": ${why}`, command);
+  const parts = isIP(text) === 6 ? [text, text, undefined] : /^(\[[^\]]+\]|[^:]+)(?::(\d+))?$/.exec(text);
+  if (!parts) throw usageError('use ADDRESS or ADDRESS:PORT');
+  const address = parts[1]!.replace(/^\[|\]$/g, '');
+  if (!isIP(address) && !HOST.test(address)) throw usageError('use ADDRESS or ADDRESS:PORT');
   if (address === '0.0.0.0' || address === '::')
-    throw wrong('specify an address that other machines can reach');
-  const port = bare[2] === undefined ? undefined : Number(bare[2]);
-  if (port !== undefined && (port < 1 || port > 65_535)) throw wrong('the port must be between 1 and 65535');
+    throw usageError('specify an address that other machines can reach');
+  const port = parts[2] === undefined ? undefined : Number(parts[2]);
+  if (port !== undefined && (port < 1 || port > 65_535)) throw usageError('the port must be between 1 and 65535');
   return { address, port };
 }

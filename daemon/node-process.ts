@@ -1,20 +1,20 @@
 // `troupe node`: runs the node agent in the foreground until it is signalled to stop. It reads the runtime settings
 // from the plan that `up` wrote, and logs to standard error.
 
-import { Notes } from '../actors/kernel/events/notes.ts';
+import { EventRecorder } from '../actors/kernel/events/notes.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startAgent } from '../actors/node/agent/agent.ts';
-import { eventsAtDoor } from '../actors/node/agent/api/events-at-door.ts';
+import { apiEventBucket } from '../actors/node/agent/api/events-at-door.ts';
 import { Wire } from '../actors/node/agent/api/wire.ts';
 import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
 import { startRealNode } from '../actors/node/agent/real/real.ts';
-import { machineFacts } from '../actors/node/agent/real/real-machine.ts';
+import { readMachineInfo } from '../actors/node/agent/real/real-machine.ts';
 import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
-import { joinedWorld } from '../actors/node/agent/registration/joined-world.ts';
-import type { Reserved } from '../actors/node/agent/resources/reserved.ts';
-import type { Note } from '../actors/node/agent/scope.ts';
+import { joinWorld } from '../actors/node/agent/registration/joined-world.ts';
+import type { ReservedResources } from '../actors/node/agent/resources/reserved.ts';
+import type { RecordEvent } from '../actors/node/agent/scope.ts';
 import { LABEL } from '../actors/node/agent/scope.ts';
 import { openFiles } from '../actors/node/drivers/files/real.ts';
 import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts';
@@ -24,17 +24,17 @@ import { defaultImage, type SimulatedRun } from '../actors/node/drivers/simulate
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
 import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
-import { sharedEnding } from '../messaging/ending.ts';
+import { sharedAbortController } from '../messaging/ending.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { connectFrom } from './connect.ts';
+import { connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
-import { nothingSaid, sayReady } from './here.ts';
-import { untilAborted, within } from './host-process.ts';
-import { keepCredential } from './join/renewal.ts';
+import { clearReadyMarker, writeReadyMarker } from './here.ts';
+import { untilAborted, waitAtMost } from './host-process.ts';
+import { keepCredentialRenewed } from './join/renewal.ts';
 import type { NodeLimits } from './place.ts';
-import { makePlace, namesOf, type Place, type Plan, readPlan } from './place.ts';
+import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, readPlan } from './place.ts';
 import { startTracing } from './tracing/start.ts';
 
 const STOP_MS = 5_000;
@@ -53,14 +53,14 @@ export interface NodeProcessOptions {
   readonly limits?: NodeLimits;
   readonly imageThresholds?: ImageThresholds;
   readonly evictionHard?: readonly Threshold[];
-  readonly reserved?: Reserved;
+  readonly reserved?: ReservedResources;
   readonly proxy?: ProxyChoice;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly signal: AbortSignal;
 }
 
-interface Part {
+interface RunningAgent {
   readonly ready: Promise<void>;
   stop(drain: boolean): Promise<void>;
 }
@@ -68,23 +68,23 @@ interface Part {
 /** Runs pods until `signal` is aborted. Errors: those of connecting and starting. */
 export async function runNode(options: NodeProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal, drain = false } = options;
-  const place = makePlace(options.directory);
-  nothingSaid(place);
+  const paths = createStateDirectory(options.directory);
+  clearReadyMarker(paths);
   const context = await loadContext(contextFile);
   if (!context) throw new TroupeError('SETUP', `there is no context file ${contextFile}`);
   const { cluster } = context;
   const tracing = await startTracing({ role: 'node', name, cluster, clock, trace });
-  const ending = sharedEnding();
+  const stopping = sharedAbortController();
   // Long waits must be aborted if the agent fails to start. They would keep the process alive and prevent its restart.
-  const whileOn = AbortSignal.any([signal, ending.signal]);
-  const connecting = connectFrom({ ...options, name: `node ${name}`, signal: whileOn });
+  const lifetime = AbortSignal.any([signal, stopping.signal]);
+  const connecting = connectWithContext({ ...options, name: `node ${name}`, signal: lifetime });
   // The code that awaits the connection reports the error.
   connecting.catch(() => {});
   try {
-    const files = await openFiles(realNodePaths(place.node).files);
-    const ways = { clock, random: systemRandom(), trace, signal, files };
-    const joined = await joinedWorld({
-      ...ways,
+    const files = await openFiles(realNodePaths(paths.node).files);
+    const ports = { clock, random: systemRandom(), trace, signal, files };
+    const joined = await joinWorld({
+      ...ports,
       connecting: connecting.then((one) => one.world),
       cluster,
       node: name,
@@ -93,9 +93,9 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     const { shards, podNetwork, refused } = joined;
     const world = { ...joined.world, tracer: tracing?.tracer };
     const member = { role: 'node', name } as const;
-    void keepCredential({ context, contextFile, member, bus: world.bus, clock, trace, signal: whileOn });
-    const note = notesOf(world, cluster, name);
-    const node = await startPart({ ...options, place, world, cluster, shards, podNetwork, note });
+    void keepCredentialRenewed({ context, contextFile, member, bus: world.bus, clock, trace, signal: lifetime });
+    const note = createEventRecorder(world, cluster, name);
+    const node = await startNodeAgent({ ...options, paths, world, cluster, shards, podNetwork, note });
     // If the agent fails to start, the process exits and the supervisor restarts it.
     const failed = Promise.race([node.ready.then(() => untilAborted(signal)), refused]).catch(
       async (error: unknown) => {
@@ -105,17 +105,17 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     );
     void node.ready.then(
       () => {
-        sayReady(place);
+        writeReadyMarker(paths);
         trace.log('info', 'node is ready', { name, cluster });
       },
       () => {},
     );
     await Promise.race([failed, untilAborted(signal)]);
     trace.log('info', drain ? 'node drains' : 'the agent is exiting; its containers keep running');
-    await within(clock, drain ? DRAIN_MS : STOP_MS, node.stop(drain));
+    await waitAtMost(clock, drain ? DRAIN_MS : STOP_MS, node.stop(drain));
   } finally {
-    ending.abort();
-    await within(
+    stopping.abort();
+    await waitAtMost(
       clock,
       STOP_MS,
       connecting.then(({ nats }) => nats.close()),
@@ -124,24 +124,24 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   }
 }
 
-interface PartOptions extends NodeProcessOptions {
-  readonly place: Place;
+interface AgentStartOptions extends NodeProcessOptions {
+  readonly paths: StateDirectory;
   readonly world: World;
   readonly cluster: string;
   readonly shards: number;
   readonly podNetwork: string;
-  readonly note: Note;
+  readonly note: RecordEvent;
 }
 
-async function startPart(options: PartOptions): Promise<Part> {
-  const { place, cluster, name, world, shards, note, version } = options;
-  const plan: Partial<Plan> = readPlan(place) ?? {};
+async function startNodeAgent(options: AgentStartOptions): Promise<RunningAgent> {
+  const { paths, cluster, name, world, shards, note, version } = options;
+  const plan: Partial<ClusterPlan> = readPlan(paths) ?? {};
   const limits = { ...plan.limits, ...options.limits };
   const nodeIp = options.nodeIp ?? plan.nodeIp;
-  if (plan.runtime === 'simulated') return simulatedPart({ ...options, limits, nodeIp }, place.node);
+  if (plan.runtime === 'simulated') return startSimulatedAgent({ ...options, limits, nodeIp }, paths.node);
   const node = await startRealNode({
-    ...namesOf(place.directory),
-    directory: place.node,
+    ...nodeResourceNames(paths.directory),
+    directory: paths.node,
     criSocket: options.criSocket ?? plan.criSocket,
     nodeIp,
     podNetwork: options.podNetwork,
@@ -165,10 +165,10 @@ async function startPart(options: PartOptions): Promise<Part> {
 /**
  * Simulated containers stop with this process. Init containers and Jobs complete, so that charts with hooks install.
  */
-async function simulatedPart(options: PartOptions, directory: string): Promise<Part> {
+async function startSimulatedAgent(options: AgentStartOptions, directory: string): Promise<RunningAgent> {
   const { cluster, name, world, shards, note, version, limits, nodeIp } = options;
   const { clock, random } = world;
-  const facts = await machineFacts(nodeIp);
+  const facts = await readMachineInfo(nodeIp);
   const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => ({
     exitAfterMs: completionMs(agent.pod(labels[LABEL.podUid]!), name),
   });
@@ -204,11 +204,11 @@ async function simulatedPart(options: PartOptions, directory: string): Promise<P
 }
 
 /** Records Events through the NATS API, like every other write from a node. */
-function notesOf(world: World, cluster: string, node: string): Note {
+function createEventRecorder(world: World, cluster: string, node: string): RecordEvent {
   const { clock, trace } = world;
   const wire = new Wire({ world, cluster, node, shards: 1, limits: AGENT_LIMITS });
   const { notesInFlight: inFlight } = KERNEL_LIMITS;
-  const bucket = eventsAtDoor(wire);
-  const notes = new Notes({ bucket, clock, trace, component: 'kubelet', instance: node, inFlight });
-  return (involved, occurrence) => notes.note(involved, occurrence);
+  const bucket = apiEventBucket(wire);
+  const recorder = new EventRecorder({ bucket, clock, trace, component: 'kubelet', instance: node, inFlight });
+  return (involved, occurrence) => recorder.note(involved, occurrence);
 }

@@ -8,67 +8,67 @@ import type { Clock } from '../messaging/ports.ts';
 import { MAX_LOG_BYTES } from './log-rotation.ts';
 import { type NatsServer, startNatsServer } from './nats-server/index.ts';
 import { spawnTracked } from './nats-server/tracked-process.ts';
-import type { Place, Plan } from './place.ts';
+import type { StateDirectory, ClusterPlan } from './place.ts';
 import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
 import type { PrivateStore } from './store/maintenance.ts';
 import { ensurePrepared } from './store/private-store.ts';
 import { CheckpointRecorder } from './store/recorder.ts';
-import { StoreWatch } from './store-watch.ts';
+import { StoreProbe } from './store-watch.ts';
 
-const LOOK_MS = 200;
+const POLL_MS = 200;
 /** How often the server's certificate is checked for renewal. */
 const RENEW_MS = 86_400_000;
 
-export interface Part {
+export interface SupervisedProcess {
   readonly name: string;
   readonly pid: number | undefined;
   /** Starts the process, or adopts the running one. */
   start(): Promise<void>;
   /** Resolves to the reason when the process exits, or earlier if `signal` is aborted. */
-  ended(signal: AbortSignal): Promise<string>;
+  waitForExit(signal: AbortSignal): Promise<string>;
 }
 
-const UNASKED = 'exited unexpectedly';
+const UNEXPECTED_EXIT = 'exited unexpectedly';
 
 /** A Troupe host or agent, in its own process group and with its own log file. */
-export class RolePart implements Part {
+export class SupervisedRole implements SupervisedProcess {
   readonly name: Role;
   pid: number | undefined;
-  readonly #place: Place;
+  readonly #paths: StateDirectory;
   readonly #clock: Clock;
-  readonly #words: readonly string[];
-  #spawned: Spawned | undefined;
+  readonly #args: readonly string[];
+  #spawned: SpawnedProcess | undefined;
 
-  constructor(name: Role, words: readonly string[], place: Place, clock: Clock) {
+  constructor(name: Role, args: readonly string[], paths: StateDirectory, clock: Clock) {
     this.name = name;
-    this.#words = words;
-    this.#place = place;
+    this.#args = args;
+    this.#paths = paths;
     this.#clock = clock;
   }
 
   async start(): Promise<void> {
-    const { directory } = this.#place;
+    const { directory } = this.#paths;
     this.#spawned = undefined;
     this.pid = roleProcesses(directory).find(({ role }) => role === this.name)?.pid;
     if (this.pid !== undefined) return;
-    this.#spawned = spawnRole(this.name, this.#words, this.#place);
+    this.#spawned = spawnRole(this.name, this.#args, this.#paths);
     this.pid = this.#spawned.pid;
   }
 
-  async ended(signal: AbortSignal): Promise<string> {
+  async waitForExit(signal: AbortSignal): Promise<string> {
     if (this.#spawned) {
       await unlessAborted(this.#spawned.exit, signal);
       this.#spawned.release();
-      return UNASKED;
+      return UNEXPECTED_EXIT;
     }
     while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
-      await this.#clock.sleep(LOOK_MS, signal);
+      await this.#clock.sleep(POLL_MS, signal);
     }
-    return UNASKED;
+    return UNEXPECTED_EXIT;
   }
 }
 
-export interface Spawned {
+export interface SpawnedProcess {
   readonly pid: number | undefined;
   readonly exit: Promise<void>;
   /** Lets this process exit while the child keeps running. */
@@ -79,11 +79,11 @@ export interface Spawned {
 const SECRETS = ['TROUPE_PASSWORD', 'TROUPE_SYSTEM_PASSWORD', 'TROUPE_TOKEN'];
 
 /** Starts a detached Troupe process, with its output in its log file. */
-export function spawnRole(role: Role, words: readonly string[], place: Place): Spawned {
-  const log = openLog(place.log(role));
+export function spawnRole(role: Role, args: readonly string[], paths: StateDirectory): SpawnedProcess {
+  const log = openLog(paths.log(role));
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SECRETS.includes(name)));
-  const child = spawnTracked(place.directory, role, (stdin) =>
-    spawn(process.execPath, roleArguments(role, place.directory, words), {
+  const child = spawnTracked(paths.directory, role, (stdin) =>
+    spawn(process.execPath, roleArguments(role, paths.directory, args), {
       detached: true,
       cwd: '/',
       stdio: [stdin, log, log],
@@ -100,7 +100,7 @@ export function spawnRole(role: Role, words: readonly string[], place: Place): S
 }
 
 /** Returns the members that run on this machine: a host and a node on the first machine, otherwise the joined role. */
-export function membersOf({ node, joined }: Plan): readonly Member[] {
+export function localMembers({ node, joined }: ClusterPlan): readonly Member[] {
   if (joined) return [joined];
   return [
     { role: 'host', name: `${node}-host` },
@@ -109,19 +109,19 @@ export function membersOf({ node, joined }: Plan): readonly Member[] {
 }
 
 /** The private nats-server. It is restarted with the same port, credentials and store. */
-export class ServerPart implements Part {
+export class SupervisedNatsServer implements SupervisedProcess {
   readonly name = 'nats-server';
-  readonly #place: Place;
-  readonly #plan: Plan;
+  readonly #paths: StateDirectory;
+  readonly #plan: ClusterPlan;
   readonly #clock: Clock;
   readonly #store: PrivateStore;
   readonly #log: (line: string) => void;
   #server: NatsServer | undefined;
 
-  constructor(place: Place, plan: Plan, clock: Clock, log: (line: string) => void) {
-    this.#store = { directory: place.nats, cluster: plan.cluster, clock };
+  constructor(paths: StateDirectory, plan: ClusterPlan, clock: Clock, log: (line: string) => void) {
+    this.#store = { directory: paths.nats, cluster: plan.cluster, clock };
     this.#log = log;
-    this.#place = place;
+    this.#paths = paths;
     this.#plan = plan;
     this.#clock = clock;
   }
@@ -137,28 +137,28 @@ export class ServerPart implements Part {
   async start(): Promise<void> {
     for (const warning of await ensurePrepared(this.#store)) this.#log(`WARNING: ${warning}`);
     this.#server = await startNatsServer({
-      directory: this.#place.nats,
+      directory: this.#paths.nats,
       name: `troupe-${this.#plan.cluster}`,
       detached: true,
       host: this.#plan.listen?.address,
       port: this.#plan.listen?.port,
-      trust: { cluster: this.#plan.cluster, members: membersOf(this.#plan) },
+      trust: { cluster: this.#plan.cluster, members: localMembers(this.#plan) },
       syncAlways: this.#plan.syncAlways,
       clock: this.#clock,
     });
   }
 
-  async ended(signal: AbortSignal): Promise<string> {
+  async waitForExit(signal: AbortSignal): Promise<string> {
     const recorder = new CheckpointRecorder(this.#store, this.#server!, this.#log);
     return this.#monitor(signal).finally(() => recorder.stop(signal.aborted));
   }
 
   /** After a full disk the server keeps running with an unresponsive store, so it is terminated and then restarted. */
   async #monitor(signal: AbortSignal): Promise<string> {
-    const store = new StoreWatch(this.#clock);
+    const store = new StoreProbe(this.#clock);
     let renewAtMs = this.#clock.monotonic() + RENEW_MS;
     while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
-      await this.#clock.sleep(LOOK_MS, signal);
+      await this.#clock.sleep(POLL_MS, signal);
       if (this.#clock.monotonic() >= renewAtMs) {
         renewAtMs += RENEW_MS;
         await this.#server!.renew();
@@ -167,7 +167,7 @@ export class ServerPart implements Part {
       await this.#server!.stop();
       return 'was terminated: its store stopped working, possibly after a full disk';
     }
-    return UNASKED;
+    return UNEXPECTED_EXIT;
   }
 }
 

@@ -16,7 +16,7 @@ import type { Retention } from '../actors/kernel/store/retention.ts';
 import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
 import type { AgentLimits } from '../actors/node/agent/limits.ts';
-import type { Reserved } from '../actors/node/agent/resources/reserved.ts';
+import type { ReservedResources } from '../actors/node/agent/resources/reserved.ts';
 import { bridgeName } from '../actors/node/drivers/network/cni.ts';
 import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
@@ -27,10 +27,10 @@ import { stateFiles } from './state-files.ts';
 /**
  * containerd's longest socket path below the directory, plus its NUL byte, must fit the kernel's limit of 108 bytes.
  */
-const LONGEST_DIRECTORY = 108 - '/node/containerd/containerd.sock.ttrpc'.length - 1;
+const MAX_DIRECTORY_BYTES = 108 - '/node/containerd/containerd.sock.ttrpc'.length - 1;
 
 /** Returns the paths in a state directory. The container runtime's files are below `node`. */
-export function placeOf(directory: string) {
+export function statePaths(directory: string) {
   const at = (name: string) => join(resolve(directory), name);
   return {
     directory: resolve(directory),
@@ -52,10 +52,10 @@ export function placeOf(directory: string) {
   };
 }
 
-export type Place = ReturnType<typeof placeOf>;
+export type StateDirectory = ReturnType<typeof statePaths>;
 
 /** The settings with which `up` started the cluster. Contains no secrets. */
-export interface Plan {
+export interface ClusterPlan {
   readonly cluster: string;
   readonly node: string;
   /** True if this machine runs a private nats-server from the state directory. */
@@ -89,7 +89,7 @@ export interface Plan {
   readonly imageThresholds?: ImageThresholds;
   readonly evictionHard?: readonly Threshold[];
   /** Resources that are reserved for the system and not allocatable to pods. */
-  readonly reserved?: Reserved;
+  readonly reserved?: ReservedResources;
   /** The Service proxy's backend and IPVS scheduler. */
   readonly proxy?: ProxyChoice;
   /** When hosts consider a node unreachable. */
@@ -115,79 +115,79 @@ export interface Plan {
 }
 
 /** The part of a plan that comes from flags alone. */
-export type Settings = Omit<
-  Plan,
+export type PlanSettings = Omit<
+  ClusterPlan,
   'cluster' | 'node' | 'privateServer' | 'servers' | 'joined' | 'syncAlways' | 'bridge' | 'cgroupRoot'
 >;
 
 /** True for a cluster that was started with `--server`. */
-export function usesExternalServer({ privateServer, servers, joined }: Plan): boolean {
+export function usesExternalServer({ privateServer, servers, joined }: ClusterPlan): boolean {
   return !privateServer && !servers && !joined;
 }
 
 /** Returns names that are unique to this directory, so that several clusters can run on one machine. */
-export function namesOf(directory: string): Pick<Plan, 'bridge' | 'cgroupRoot'> {
+export function nodeResourceNames(directory: string): Pick<ClusterPlan, 'bridge' | 'cgroupRoot'> {
   const bridge = bridgeName(join(resolve(directory), 'node', 'cni'));
   return { bridge, cgroupRoot: `/${bridge}` };
 }
 
 /** Creates the private state directory. Errors: `SETUP` if that fails, or if its path is too long for sockets. */
-export function makePlace(directory: string): Place {
-  const place = placeOf(directory);
-  const tooLong = Buffer.byteLength(place.directory) - LONGEST_DIRECTORY;
+export function createStateDirectory(directory: string): StateDirectory {
+  const paths = statePaths(directory);
+  const tooLong = Buffer.byteLength(paths.directory) - MAX_DIRECTORY_BYTES;
   if (tooLong > 0) {
     throw new TroupeError(
       'SETUP',
-      `${place.directory}: the path is too long for sockets by ${tooLong} bytes. Choose a shorter --directory.`,
+      `${paths.directory}: the path is too long for sockets by ${tooLong} bytes. Choose a shorter --directory.`,
     );
   }
   try {
-    mkdirSync(place.directory, { recursive: true, mode: 0o700 });
-    restrictAccess(place);
+    mkdirSync(paths.directory, { recursive: true, mode: 0o700 });
+    restrictAccess(paths);
   } catch (cause) {
     const why = (cause as Error).message;
-    throw new TroupeError('SETUP', `${place.directory} cannot be used: ${why}. Choose another --directory.`, {
+    throw new TroupeError('SETUP', `${paths.directory} cannot be used: ${why}. Choose another --directory.`, {
       cause,
     });
   }
-  return place;
+  return paths;
 }
 
 /** A directory that also holds the user's files stays readable; Troupe's files in it are private. */
-function restrictAccess(place: Place): void {
-  const { uid, mode } = statSync(place.directory);
+function restrictAccess(paths: StateDirectory): void {
+  const { uid, mode } = statSync(paths.directory);
   if (uid !== process.getuid?.()) throw new Error('it is owned by another user');
   if ((mode & 0o777) === 0o700) return;
-  const isShared = stateFiles(place.directory, readPlan(place) ?? {}).foreign.some(
+  const isShared = stateFiles(paths.directory, readPlan(paths) ?? {}).foreign.some(
     (name) => name !== 'lost+found',
   );
   if (isShared && mode & 0o002) throw new Error('it holds other files and every user can write to it');
-  chmodSync(place.directory, isShared ? mode & 0o7755 : 0o700);
-  for (const folder of [place.nats, place.node]) if (existsSync(folder)) chmodSync(folder, 0o700);
+  chmodSync(paths.directory, isShared ? mode & 0o7755 : 0o700);
+  for (const folder of [paths.nats, paths.node]) if (existsSync(folder)) chmodSync(folder, 0o700);
 }
 
-export function writePlan(place: Place, plan: Plan): void {
-  const draft = `${place.plan}.new`;
+export function writePlan(paths: StateDirectory, plan: ClusterPlan): void {
+  const draft = `${paths.plan}.new`;
   rmSync(draft, { force: true });
   writeFileSync(draft, `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600, flag: 'wx' });
-  renameSync(draft, place.plan);
+  renameSync(draft, paths.plan);
 }
 
 /** Returns undefined if nothing was started from this directory. Errors: `SETUP` if Troupe did not write the file. */
-export function readPlan(place: Place): Plan | undefined {
+export function readPlan(paths: StateDirectory): ClusterPlan | undefined {
   let text: string;
   try {
-    text = readFileSync(place.plan, 'utf8');
+    text = readFileSync(paths.plan, 'utf8');
   } catch {
     return undefined;
   }
   try {
-    const plan = JSON.parse(text) as Plan;
+    const plan = JSON.parse(text) as ClusterPlan;
     if (typeof plan.cluster === 'string' && typeof plan.bridge === 'string') return plan;
   } catch {
     // Reported below.
   }
-  throw new TroupeError('SETUP', `${place.plan} cannot be read; it was not written by troupe up`);
+  throw new TroupeError('SETUP', `${paths.plan} cannot be read; it was not written by troupe up`);
 }
 
 export type NodeLimits = Partial<

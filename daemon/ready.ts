@@ -8,23 +8,23 @@ import { silentTrace } from '../messaging/system/index.ts';
 import { findCondition, isConditionTrue } from '../schemas/conditions.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Node } from '../schemas/node.ts';
-import { type ConnectedWorld, connectFrom } from './connect.ts';
+import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
-import { isReadyHere } from './here.ts';
-import type { Place, Plan } from './place.ts';
+import { isLocalAgentReady } from './here.ts';
+import type { StateDirectory, ClusterPlan } from './place.ts';
 import type { Progress } from './reporting.ts';
 
 /** A first start builds and pulls nothing, so a longer wait indicates a failure. */
 export const READY_WITHIN_MS = 60_000;
-const LOOK_MS = 50;
-const TRY_MS = 2_000;
+const POLL_MS = 50;
+const REQUEST_TIMEOUT_MS = 2_000;
 /** This many unexpected exits during startup count as a crash loop. */
-const MOST_DEATHS = 5;
-const LAST_LINES = 4;
+const MAX_CRASHES = 5;
+const LOG_TAIL_LINES = 4;
 
 export interface ReadyOptions {
-  readonly place: Place;
-  readonly plan: Plan;
+  readonly paths: StateDirectory;
+  readonly plan: ClusterPlan;
   readonly clock: Clock;
   readonly progress: Progress;
   readonly signal: AbortSignal;
@@ -34,24 +34,24 @@ export interface ReadyOptions {
 }
 
 /** Resolves when the node is Ready. Errors: `TIMEOUT`, naming the pending step; `SETUP` if the supervisor exits. */
-export async function untilReady(options: ReadyOptions): Promise<Node> {
-  const { place, plan, clock, progress, signal, withinMs = READY_WITHIN_MS } = options;
+export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node> {
+  const { paths, plan, clock, progress, signal, withinMs = READY_WITHIN_MS } = options;
   const until = clock.monotonic() + withinMs;
   const step = progress.step('waiting for nats-server');
   let waiting = 'nats-server';
   let connected: ConnectedWorld | undefined;
   try {
     while (clock.monotonic() < until && !signal.aborted) {
-      if (!options.isSupervised()) throw ended(place);
-      if (deathsIn(place) >= MOST_DEATHS) throw dying(place);
-      connected ??= await connection(place, clock, signal);
+      if (!options.isSupervised()) throw supervisorExitedError(paths);
+      if (countCrashes(paths) >= MAX_CRASHES) throw crashLoopError(paths);
+      connected ??= await tryConnect(paths, clock, signal);
       if (connected) {
-        const node = await nodeOf(connected, plan);
-        if (node && isReady(node) && isReadyHere(place)) return node;
+        const node = await fetchNode(connected, plan);
+        if (node && isReady(node) && isLocalAgentReady(paths)) return node;
         waiting = node === undefined ? 'the API' : node === null ? `node ${plan.node}` : readiness(node);
-        step.note(`waiting for ${waiting}`);
+        step.update(`waiting for ${waiting}`);
       }
-      await clock.sleep(LOOK_MS, signal);
+      await clock.sleep(POLL_MS, signal);
     }
   } finally {
     step.done();
@@ -60,26 +60,26 @@ export async function untilReady(options: ReadyOptions): Promise<Node> {
   if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
   throw new TroupeError(
     'TIMEOUT',
-    `not ready within ${withinMs / 1_000} s, still waiting for ${waiting}${lastWords(place)}`,
+    `not ready within ${withinMs / 1_000} s, still waiting for ${waiting}${logTails(paths)}`,
   );
 }
 
-async function connection(
-  place: Place,
+async function tryConnect(
+  paths: StateDirectory,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<ConnectedWorld | undefined> {
-  if (!(await loadContext(place.context))) return undefined;
+  if (!(await loadContext(paths.context))) return undefined;
   const options = { name: 'troupe up', clock, trace: silentTrace, signal, withinMs: 0 };
-  return connectFrom({ ...options, contextFile: place.context }).catch((error: unknown) => {
+  return connectWithContext({ ...options, contextFile: paths.context }).catch((error: unknown) => {
     if (hasCode(error, 'UNAVAILABLE')) return undefined;
     throw error;
   });
 }
 
 /** Resolves to the Node, to null if it does not exist yet, or to undefined if no host replies. */
-async function nodeOf({ world, context }: ConnectedWorld, { node }: Plan): Promise<Node | null | undefined> {
-  await using client: Client = clientOf({ ...world, cluster: context.cluster, requestTimeoutMs: TRY_MS });
+async function fetchNode({ world, context }: ConnectedWorld, { node }: ClusterPlan): Promise<Node | null | undefined> {
+  await using client: Client = clientOf({ ...world, cluster: context.cluster, requestTimeoutMs: REQUEST_TIMEOUT_MS });
   try {
     return (await client.get('nodes', node)) as Node;
   } catch (error) {
@@ -101,35 +101,35 @@ function readiness(node: Node): string {
 }
 
 /** Counts the unexpected process exits since the supervisor started. */
-function deathsIn(place: Place): number {
-  const log = textOf(place.log('up'));
-  const begun = Math.max(0, log.lastIndexOf('supervising cluster'));
-  return log.slice(begun).split('exited unexpectedly').length - 1;
+function countCrashes(paths: StateDirectory): number {
+  const log = readLog(paths.log('up'));
+  const start = Math.max(0, log.lastIndexOf('supervising cluster'));
+  return log.slice(start).split('exited unexpectedly').length - 1;
 }
 
-function dying(place: Place): TroupeError {
-  return new TroupeError('SETUP', `a cluster process keeps exiting${lastWords(place)}`);
+function crashLoopError(paths: StateDirectory): TroupeError {
+  return new TroupeError('SETUP', `a cluster process keeps exiting${logTails(paths)}`);
 }
 
-function ended(place: Place): TroupeError {
-  return new TroupeError('SETUP', `the cluster exited during startup${lastWords(place)}`);
+function supervisorExitedError(paths: StateDirectory): TroupeError {
+  return new TroupeError('SETUP', `the cluster exited during startup${logTails(paths)}`);
 }
 
 /** Returns the last lines of the logs, which contain no secrets. */
-export function lastWords(place: Place): string {
+export function logTails(paths: StateDirectory): string {
   const parts = ['up', 'host', 'node'].flatMap((part) => {
-    const lines = tailOf(place.log(part));
-    return lines.length === 0 ? [] : [`\n${place.log(part)}:`, ...lines.map((line) => `\n  ${line}`)];
+    const lines = tailOf(paths.log(part));
+    return lines.length === 0 ? [] : [`\n${paths.log(part)}:`, ...lines.map((line) => `\n  ${line}`)];
   });
   return parts.join('');
 }
 
 function tailOf(path: string): string[] {
-  const lines = textOf(path).trimEnd().split('\n');
-  return lines.slice(-LAST_LINES).filter((line) => line !== '');
+  const lines = readLog(path).trimEnd().split('\n');
+  return lines.slice(-LOG_TAIL_LINES).filter((line) => line !== '');
 }
 
-function textOf(path: string): string {
+function readLog(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

@@ -11,17 +11,17 @@ export interface Output {
 
 export interface Step {
   /** Replaces the text of the step. */
-  note(text: string): void;
+  update(text: string): void;
   /** Finishes the step, and prints `text` if it is given. */
   done(text?: string): void;
 }
 
 export interface Progress {
-  say(line: string): void;
+  log(line: string): void;
   /** Starts a step. `text` describes what the operation is waiting for. */
   step(text: string): Step;
 }
 
-export function sayWarnings(progress: Progress, warnings: readonly string[]): void {
-  for (const warning of warnings) progress.say(`WARNING: ${warning}`);
+export function logWarnings(progress: Progress, warnings: readonly string[]): void {
+  for (const warning of warnings) progress.log(`WARNING: ${warning}`);
 }

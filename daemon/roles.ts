@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Clock } from '../messaging/ports.ts';
-import { ownFile } from '../messaging/system/index.ts';
+import { packageFile } from '../messaging/system/index.ts';
 import { isRunning } from '../messaging/system/process-state.ts';
 import { HAS_PROC, isTrackedAlive, trackedPids } from './nats-server/tracked-process.ts';
 
@@ -17,19 +17,19 @@ export interface RoleProcess {
 
 const ROLES: readonly Role[] = ['up', 'host', 'node', 'demo'];
 /** Marks a process as part of the cluster of a directory; see {@link roleArguments}. */
-const MARK = '--directory';
+const DIRECTORY_FLAG = '--directory';
 /** The flag that runs `up` as the supervisor. */
 export const SUPERVISE = '--supervise';
 const POLL_MS = 20;
 
 /** Returns the path of this package's CLI, which runs every role. */
 export function programPath(): string {
-  return join(dirname(ownFile('package.json')), 'dist/bin/main.js');
+  return join(dirname(packageFile('package.json')), 'dist/bin/main.js');
 }
 
 /** Returns the Node.js arguments that start a role. */
 export function roleArguments(role: Role, directory: string, more: readonly string[]): string[] {
-  return [programPath(), role, MARK, directory, ...more];
+  return [programPath(), role, DIRECTORY_FLAG, directory, ...more];
 }
 
 /** Returns the running processes of the cluster in `directory`, except this one. */
@@ -42,20 +42,20 @@ export function roleProcesses(directory: string): RoleProcess[] {
   for (const name of readdirSync('/proc')) {
     const pid = Number(name);
     if (!Number.isInteger(pid) || pid === process.pid) continue;
-    const role = roleOf(commandLineOf(pid), directory);
+    const role = roleOfCommandLine(commandLineOf(pid), directory);
     if (role !== undefined) found.push({ role, pid });
   }
   return found;
 }
 
 /** Returns the role that a command line runs. Exported for its spec. */
-export function roleOf(words: readonly string[], directory: string): Role | undefined {
-  const at = words.findIndex((word) => basename(word) === 'main.js');
-  if (at < 0 || basename(words[0] ?? '') !== basename(process.execPath)) return undefined;
-  const role = ROLES.find((known) => words[at + 1] === known);
-  const isMarked = words[at + 2] === MARK && words[at + 3] === directory;
+export function roleOfCommandLine(argv: readonly string[], directory: string): Role | undefined {
+  const at = argv.findIndex((word) => basename(word) === 'main.js');
+  if (at < 0 || basename(argv[0] ?? '') !== basename(process.execPath)) return undefined;
+  const role = ROLES.find((known) => argv[at + 1] === known);
+  const isMarked = argv[at + 2] === DIRECTORY_FLAG && argv[at + 3] === directory;
   // A user's own `troupe up` is not a role: it only waits for the supervisor and prints its log.
-  return isMarked && (role !== 'up' || words.includes(SUPERVISE)) ? role : undefined;
+  return isMarked && (role !== 'up' || argv.includes(SUPERVISE)) ? role : undefined;
 }
 
 /** Finds the nats-server that runs from the directory `nats`, without using its pid file. */
@@ -66,8 +66,8 @@ export function serverProcesses(nats: string): number[] {
     .map(Number)
     .filter((pid) => {
       if (!Number.isInteger(pid)) return false;
-      const words = commandLineOf(pid);
-      return basename(words[0] ?? '') === 'nats-server' && words.includes(configuration);
+      const argv = commandLineOf(pid);
+      return basename(argv[0] ?? '') === 'nats-server' && argv.includes(configuration);
     });
 }
 
@@ -84,22 +84,22 @@ export function isAlive(pid: number): boolean {
   return HAS_PROC ? isRunning(pid) : isTrackedAlive(pid);
 }
 
-export interface EndOptions {
+export interface TerminateOptions {
   readonly clock: Clock;
   /** The grace period between SIGTERM and SIGKILL. */
   readonly withinMs: number;
 }
 
 /** Terminates processes with SIGTERM, then SIGKILL after the grace period. Ignores those that have already exited. */
-export async function endProcesses(pids: readonly number[], options: EndOptions): Promise<void> {
+export async function terminateProcesses(pids: readonly number[], options: TerminateOptions): Promise<void> {
   const { clock, withinMs } = options;
   for (const pid of pids) signal(pid, 'SIGTERM');
-  if (await gone(pids, clock, withinMs)) return;
+  if (await waitForExit(pids, clock, withinMs)) return;
   for (const pid of pids) signal(pid, 'SIGKILL');
-  await gone(pids, clock, 5_000);
+  await waitForExit(pids, clock, 5_000);
 }
 
-async function gone(pids: readonly number[], clock: Clock, withinMs: number): Promise<boolean> {
+async function waitForExit(pids: readonly number[], clock: Clock, withinMs: number): Promise<boolean> {
   const until = clock.monotonic() + withinMs;
   while (pids.some(isAlive)) {
     if (clock.monotonic() >= until) return false;

@@ -3,7 +3,7 @@ import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import { containerdPaths } from '../actors/node/drivers/runtime/containerd-config.ts';
 import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
 import { loadContext, saveContext } from './context.ts';
-import { type Place, type Plan, placeOf, readPlan, usesExternalServer, writePlan } from './place.ts';
+import { type StateDirectory, type ClusterPlan, statePaths, readPlan, usesExternalServer, writePlan } from './place.ts';
 import { roleProcesses, serverProcesses } from './roles.ts';
 import { removeStateFiles, stateFiles } from './state-files.ts';
 import { type StopOptions, stopCluster, terminateRoles } from './take-down.ts';
@@ -13,33 +13,33 @@ export type Rollback = (supervisor: number | undefined) => Promise<void>;
 
 /** Call before anything in the directory is changed. */
 export async function prepareRollback(options: StopOptions): Promise<Rollback> {
-  const place = placeOf(options.directory);
-  const former = readPlan(place);
-  const context = former && usesExternalServer(former) ? await loadContext(place.context) : undefined;
-  const { own: existing } = stateFiles(place.directory, former);
-  const wasRunning = roleProcesses(place.directory).length + serverProcesses(place.nats).length > 0;
-  const hadContainers = former !== undefined && mayHaveContainers(place, former);
+  const paths = statePaths(options.directory);
+  const previous = readPlan(paths);
+  const context = previous && usesExternalServer(previous) ? await loadContext(paths.context) : undefined;
+  const { own: existing } = stateFiles(paths.directory, previous);
+  const wasRunning = roleProcesses(paths.directory).length + serverProcesses(paths.nats).length > 0;
+  const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
   return async (supervisor) => {
     // A concurrent `up` has won.
-    if (roleProcesses(place.directory).some(({ role, pid }) => role === 'up' && pid !== supervisor)) return;
+    if (roleProcesses(paths.directory).some(({ role, pid }) => role === 'up' && pid !== supervisor)) return;
     if (supervisor !== undefined && !wasRunning)
       await (hadContainers ? terminateRoles : stopCluster)(options);
-    if (context) await saveContext(place.context, context);
-    if (former) writePlan(place, former);
+    if (context) await saveContext(paths.context, context);
+    if (previous) writePlan(paths, previous);
     else if (!wasRunning) {
       // The files of a restored store belong together, including those that this start added.
       const hadStore = existing.some((path) => path.startsWith('nats/'));
-      const plan = readPlan(place);
-      const store = stateFiles(place.directory, plan).own.filter((path) =>
+      const plan = readPlan(paths);
+      const store = stateFiles(paths.directory, plan).own.filter((path) =>
         /^(nats\/|node\/persistent$)/.test(path),
       );
-      await removeStateFiles(place.directory, plan, hadStore ? [...existing, ...store] : existing);
+      await removeStateFiles(paths.directory, plan, hadStore ? [...existing, ...store] : existing);
     }
   };
 }
 
 /** Containers outlive Troupe's own processes. */
-function mayHaveContainers({ node }: Place, { runtime, criSocket }: Plan): boolean {
+function mayHaveContainers({ node }: StateDirectory, { runtime, criSocket }: ClusterPlan): boolean {
   if (runtime !== 'containerd') return false;
   return (
     criSocket !== undefined || shimsOf(containerdPaths(realNodePaths(node).containerd).socket).length > 0

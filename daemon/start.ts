@@ -7,25 +7,25 @@ import { bucketsOf } from '../messaging/subjects.ts';
 import { silentTrace } from '../messaging/system/index.ts';
 import type { Node } from '../schemas/node.ts';
 import { preflight } from './checks/preflight.ts';
-import { connectFrom } from './connect.ts';
+import { connectWithContext } from './connect.ts';
 import { type Context, loadContext, saveContext } from './context.ts';
-import { notServedYet, untilServed } from './gateway/served.ts';
-import { type GivenKeys, takeKeys } from './keys.ts';
-import { type Spawned, spawnRole } from './parts.ts';
+import { removeStaleKubeconfig, waitForGateway } from './gateway/served.ts';
+import { type ClusterKeyDirectory, importClusterKeys } from './keys.ts';
+import { type SpawnedProcess, spawnRole } from './parts.ts';
 import {
-  makePlace,
-  namesOf,
-  type Place,
-  type Plan,
-  placeOf,
+  createStateDirectory,
+  nodeResourceNames,
+  type StateDirectory,
+  type ClusterPlan,
+  statePaths,
   readPlan,
-  type Settings,
+  type PlanSettings,
   usesExternalServer,
   writePlan,
 } from './place.ts';
-import { untilReady } from './ready.ts';
+import { waitUntilClusterReady } from './ready.ts';
 import type { Progress } from './reporting.ts';
-import { sayWarnings } from './reporting.ts';
+import { logWarnings } from './reporting.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './roles.ts';
 import { prepareRollback } from './rollback.ts';
 import { checkNamesAreFree } from './state-files.ts';
@@ -40,9 +40,9 @@ export interface UpOptions {
   /** The user's own NATS. Default: a private nats-server. */
   readonly external?: Pick<Context, 'server' | 'user' | 'pass' | 'system'>;
   /** The keys of a cluster whose NATS servers run on separate machines. */
-  readonly keys?: GivenKeys;
+  readonly keys?: ClusterKeyDirectory;
   readonly syncAlways?: boolean;
-  readonly settings?: Partial<Settings>;
+  readonly settings?: Partial<PlanSettings>;
   readonly store?: StoreFlags;
   readonly clock: Clock;
   readonly progress: Progress;
@@ -52,9 +52,9 @@ export interface UpOptions {
 
 type PlanOptions = Omit<UpOptions, 'clock' | 'progress' | 'signal'>;
 
-export interface Up {
-  readonly place: Place;
-  readonly plan: Plan;
+export interface StartedCluster {
+  readonly paths: StateDirectory;
+  readonly plan: ClusterPlan;
   readonly node: Node;
   /** True if the cluster was already running, so nothing was started. */
   readonly already: boolean;
@@ -66,43 +66,43 @@ export interface Up {
 }
 
 /** Errors: `SETUP`, `TIMEOUT`, `UNAUTHORIZED`. */
-export async function bringUp(options: UpOptions): Promise<Up> {
-  const running = supervisorOf(options.directory);
-  const former = readPlan(placeOf(options.directory));
-  if (running !== undefined && former) {
-    await applyStoreFlags(options, former, true);
-    return arrived(options, former, running, true);
+export async function bringUp(options: UpOptions): Promise<StartedCluster> {
+  const running = supervisorPid(options.directory);
+  const previous = readPlan(statePaths(options.directory));
+  if (running !== undefined && previous) {
+    await applyStoreFlags(options, previous, true);
+    return waitUntilUp(options, previous, running, true);
   }
-  const place = placeOf(options.directory);
-  const plan = planOf(options, former);
-  checkPlan(place, plan, former);
-  const external = usesExternalServer(plan) ? (options.external ?? (await savedServer(place))) : undefined;
-  sayWarnings(options.progress, await preflight(options.directory, plan, options.clock));
-  makePlace(place.directory);
+  const paths = statePaths(options.directory);
+  const plan = buildClusterPlan(options, previous);
+  checkPlan(paths, plan, previous);
+  const external = usesExternalServer(plan) ? (options.external ?? (await savedServer(paths))) : undefined;
+  logWarnings(options.progress, await preflight(options.directory, plan, options.clock));
+  createStateDirectory(paths.directory);
   const rollBack = await prepareRollback(options);
-  let supervisor: Spawned | undefined;
+  let supervisor: SpawnedProcess | undefined;
   try {
-    writePlan(place, plan);
+    writePlan(paths, plan);
     await applyStoreFlags(options, plan);
-    if (options.keys) await takeKeys(options.keys, place);
-    if (external) await saveContext(place.context, { ...external, cluster: plan.cluster });
-    notServedYet(place);
-    supervisor = spawnRole('up', [SUPERVISE], place);
+    if (options.keys) await importClusterKeys(options.keys, paths);
+    if (external) await saveContext(paths.context, { ...external, cluster: plan.cluster });
+    removeStaleKubeconfig(paths);
+    supervisor = spawnRole('up', [SUPERVISE], paths);
     supervisor.release();
-    return await arrived(options, plan, supervisor.pid, false);
+    return await waitUntilUp(options, plan, supervisor.pid, false);
   } catch (error) {
     await rollBack(supervisor?.pid).catch(({ message }: Error) =>
-      sayWarnings(options.progress, [`the start could not be rolled back: ${message}`]),
+      logWarnings(options.progress, [`the start could not be rolled back: ${message}`]),
     );
     throw error;
   }
 }
 
-function checkPlan({ directory }: Place, plan: Plan, former: Plan | undefined): void {
-  if (former?.embedded)
+function checkPlan({ directory }: StateDirectory, plan: ClusterPlan, previous: ClusterPlan | undefined): void {
+  if (previous?.embedded)
     throw new UsageError(`${directory} belongs to an embedded cluster: choose another --directory`, 'up');
-  if (former?.joined) {
-    const { role, name } = former.joined;
+  if (previous?.joined) {
+    const { role, name } = previous.joined;
     throw new UsageError(
       `${directory} belongs to ${role} "${name}": start it with "troupe ${role} join"`,
       role,
@@ -113,62 +113,62 @@ function checkPlan({ directory }: Place, plan: Plan, former: Plan | undefined): 
       '--listen applies only to a private nats-server, and this cluster uses external servers',
       'up',
     );
-  if (former) checkSameRuntime(directory, plan, former);
+  if (previous) checkSameRuntime(directory, plan, previous);
   else checkNamesAreFree(directory, plan);
 }
 
 /** Errors: a UsageError. */
-export function checkSameRuntime(directory: string, { runtime }: Settings, former: Plan): void {
-  if (runtime === former.runtime) return;
-  const how = `${directory} belongs to a cluster with the ${former.runtime} runtime`;
+export function checkSameRuntime(directory: string, { runtime }: PlanSettings, previous: ClusterPlan): void {
+  if (runtime === previous.runtime) return;
+  const how = `${directory} belongs to a cluster with the ${previous.runtime} runtime`;
   throw new UsageError(`${how}: run troupe down first, or choose another --directory`, 'down');
 }
 
-async function savedServer(place: Place): Promise<Context> {
-  const context = await loadContext(place.context);
+async function savedServer(paths: StateDirectory): Promise<Context> {
+  const context = await loadContext(paths.context);
   if (context) return context;
-  throw new UsageError(`the cluster in ${place.directory} uses your own NATS: pass --server`, 'up');
+  throw new UsageError(`the cluster in ${paths.directory} uses your own NATS: pass --server`, 'up');
 }
 
-async function arrived(
+async function waitUntilUp(
   options: UpOptions,
-  plan: Plan,
+  plan: ClusterPlan,
   supervisor: number | undefined,
   already: boolean,
-): Promise<Up> {
-  const place = placeOf(options.directory);
+): Promise<StartedCluster> {
+  const paths = statePaths(options.directory);
   // The supervisor of a concurrent `up` may have replaced ours.
   const isSupervised = () =>
-    (supervisor !== undefined && isAlive(supervisor)) || supervisorOf(place.directory) !== undefined;
-  const node = await untilReady({ ...options, place, plan, isSupervised });
-  const durability = await durabilityOf(place, plan, options);
-  const isServed = await untilServed(place, options.clock, options.signal);
-  const unserved = `the Kubernetes API is not served yet: see ${place.log('host')}`;
+    (supervisor !== undefined && isAlive(supervisor)) || supervisorPid(paths.directory) !== undefined;
+  const node = await waitUntilClusterReady({ ...options, paths, plan, isSupervised });
+  const durability = await durabilityOf(paths, plan, options);
+  const isServed = await waitForGateway(paths, options.clock, options.signal);
+  const unserved = `the Kubernetes API is not served yet: see ${paths.log('host')}`;
   const warnings = isServed ? durability.warnings : [...durability.warnings, unserved];
-  return { place, plan, node, already, supervisor, warnings, durability: durabilityLine(durability) };
+  return { paths, plan, node, already, supervisor, warnings, durability: durabilityLine(durability) };
 }
 
 /** Builds the plan from the options and the previous plan. Exported for its spec. */
-export function planOf(options: PlanOptions, former: Plan | undefined): Plan {
+export function buildClusterPlan(options: PlanOptions, previous: ClusterPlan | undefined): ClusterPlan {
   const { external, keys } = options;
   // A cluster that was started with `--nats-keys` keeps using those servers.
-  const servers = external ? undefined : (keys?.servers ?? former?.servers);
+  const servers = external ? undefined : (keys?.servers ?? previous?.servers);
   return {
     runtime: 'containerd',
     registryMirrors: {},
     ...options.settings,
     cluster: options.cluster,
-    node: options.node ?? former?.node ?? machineName(),
-    privateServer: !external && !servers && !(former && usesExternalServer(former)),
+    node: options.node ?? previous?.node ?? machineName(),
+    privateServer: !external && !servers && !(previous && usesExternalServer(previous)),
     servers,
     syncAlways: options.syncAlways ?? false,
-    ...namesOf(options.directory),
+    ...nodeResourceNames(options.directory),
   };
 }
 
 /** Returns the pid of the supervisor of `directory`, if it is running. */
-export function supervisorOf(directory: string): number | undefined {
-  return roleProcesses(placeOf(directory).directory).find(({ role }) => role === 'up')?.pid;
+export function supervisorPid(directory: string): number | undefined {
+  return roleProcesses(statePaths(directory).directory).find(({ role }) => role === 'up')?.pid;
 }
 
 /** Returns this machine's hostname as a valid object name. */
@@ -180,17 +180,17 @@ export function machineName(): string {
   return name || 'node';
 }
 
-async function durabilityOf(place: Place, plan: Plan, { clock, signal }: UpOptions): Promise<Durability> {
+async function durabilityOf(paths: StateDirectory, plan: ClusterPlan, { clock, signal }: UpOptions): Promise<Durability> {
   const syncAlways = plan.privateServer ? plan.syncAlways : undefined;
-  const { world, nats } = await connectFrom({
-    contextFile: place.context,
+  const { world, nats } = await connectWithContext({
+    contextFile: paths.context,
     name: 'troupe up',
     clock,
     trace: silentTrace,
     signal,
     syncAlways,
     asksServers: true,
-    natsDirectory: place.nats,
+    natsDirectory: paths.nats,
     withinMs: 5_000,
   });
   try {
@@ -201,6 +201,6 @@ async function durabilityOf(place: Place, plan: Plan, { clock, signal }: UpOptio
 }
 
 /** Loads the context file that later commands use. */
-export async function contextOf(place: Place): Promise<Context> {
-  return (await loadContext(place.context))!;
+export async function savedContext(paths: StateDirectory): Promise<Context> {
+  return (await loadContext(paths.context))!;
 }

@@ -3,7 +3,7 @@
 import type { Clock } from '../messaging/ports.ts';
 import { storeKey } from './nats-server/encryption.ts';
 import { isServing } from './nats-server/nats-server.ts';
-import { type Plan, placeOf } from './place.ts';
+import { type ClusterPlan, statePaths } from './place.ts';
 import type { Progress } from './reporting.ts';
 import { type PrepareOptions, prepareStore } from './store/private-store.ts';
 import { UsageError } from './usage-error.ts';
@@ -18,7 +18,7 @@ interface StoreOptions {
 }
 
 /** Checks the store, applies the flags and prints the warnings. Errors: `SETUP`. */
-export async function applyStoreFlags(options: StoreOptions, plan: Plan, isRunning = false): Promise<void> {
+export async function applyStoreFlags(options: StoreOptions, plan: ClusterPlan, isRunning = false): Promise<void> {
   const { directory, store = {}, clock, progress } = options;
   const hasFlags = store.acceptDataLoss || store.encryptionKeyFile !== undefined;
   if (hasFlags && !plan.privateServer)
@@ -27,7 +27,7 @@ export async function applyStoreFlags(options: StoreOptions, plan: Plan, isRunni
       'up',
     );
   if (!plan.privateServer || (isRunning && !hasFlags)) return;
-  const target = { directory: placeOf(directory).nats, cluster: plan.cluster, clock };
+  const target = { directory: statePaths(directory).nats, cluster: plan.cluster, clock };
   // The supervisor owns the store, even while it refuses to restart the server.
   if (
     isRunning &&
@@ -35,5 +35,5 @@ export async function applyStoreFlags(options: StoreOptions, plan: Plan, isRunni
       (store.encryptionKeyFile && !storeKey(target.directory, store.encryptionKeyFile)))
   )
     throw new UsageError('the store cannot be changed while the cluster runs: run "troupe stop" first', 'up');
-  for (const warning of await prepareStore(target, store)) progress.say(`WARNING: ${warning}`);
+  for (const warning of await prepareStore(target, store)) progress.log(`WARNING: ${warning}`);
 }

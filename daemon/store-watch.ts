@@ -6,10 +6,10 @@ import type { Clock } from '../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../messaging/system/index.ts';
 import type { NatsServer } from './nats-server/index.ts';
 
-const EVERY_MS = 5_000;
-const WITHIN_MS = 3_000;
+const PROBE_INTERVAL_MS = 5_000;
+const PROBE_TIMEOUT_MS = 3_000;
 /** With the intervals this takes about half a minute, longer than a busy machine would stall. */
-const MISSES = 4;
+const MAX_FAILED_PROBES = 4;
 const INFO = '$JS.API.INFO';
 const HEALTH = '$SYS.REQ.SERVER.PING.HEALTHZ';
 
@@ -20,14 +20,14 @@ interface Reply {
   readonly data?: { readonly error?: string };
 }
 
-export class StoreWatch {
+export class StoreProbe {
   readonly #clock: Clock;
   #nextMs: number;
-  #misses = 0;
+  #failures = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#nextMs = clock.monotonic() + EVERY_MS;
+    this.#nextMs = clock.monotonic() + PROBE_INTERVAL_MS;
   }
 
   /** Checks if a check is due. True if the store reports a write error, or has not replied for too long. */
@@ -37,9 +37,9 @@ export class StoreWatch {
       this.#request(server, INFO),
       this.#request(server, HEALTH, { creds: server.creds('system') }),
     ]);
-    this.#misses = info && !info.error ? 0 : this.#misses + 1;
-    this.#nextMs = this.#clock.monotonic() + EVERY_MS;
-    return this.#misses >= MISSES || /write error/.test(health?.data?.error ?? '');
+    this.#failures = info && !info.error ? 0 : this.#failures + 1;
+    this.#nextMs = this.#clock.monotonic() + PROBE_INTERVAL_MS;
+    return this.#failures >= MAX_FAILED_PROBES || /write error/.test(health?.data?.error ?? '');
   }
 
   /** Undefined without a reply. */
@@ -51,10 +51,10 @@ export class StoreWatch {
         ...credentials,
         ...login,
         clock: this.#clock,
-        connectTimeoutMs: WITHIN_MS,
+        connectTimeoutMs: PROBE_TIMEOUT_MS,
       });
       try {
-        const { data } = await nats.bus.request(subject, new Uint8Array(0), { timeoutMs: WITHIN_MS });
+        const { data } = await nats.bus.request(subject, new Uint8Array(0), { timeoutMs: PROBE_TIMEOUT_MS });
         return JSON.parse(new TextDecoder().decode(data)) as Reply;
       } finally {
         await nats.close();

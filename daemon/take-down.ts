@@ -6,9 +6,9 @@ import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node
 import { checkVolumesUnmounted } from '../actors/node/drivers/storage/real.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';
-import { type Plan, placeOf, readPlan, usesExternalServer } from './place.ts';
+import { type ClusterPlan, statePaths, readPlan, usesExternalServer } from './place.ts';
 import type { Progress } from './reporting.ts';
-import { endProcesses, roleProcesses, serverProcesses } from './roles.ts';
+import { terminateProcesses, roleProcesses, serverProcesses } from './roles.ts';
 import { removeStateFiles } from './state-files.ts';
 
 const SUPERVISOR_MS = 3_000;
@@ -18,7 +18,7 @@ const SERVER_MS = 10_000;
 export interface StopOptions {
   readonly directory: string;
   readonly clock: Clock;
-  readonly progress: Pick<Progress, 'say' | 'step'>;
+  readonly progress: Pick<Progress, 'log' | 'step'>;
 }
 
 export interface TakeDownOptions extends StopOptions {
@@ -30,45 +30,45 @@ export interface TakeDownOptions extends StopOptions {
 
 /** Terminates processes and containers and keeps the data. Resolves to false if there is no cluster. */
 export async function stopCluster(options: StopOptions): Promise<boolean> {
-  const place = placeOf(options.directory);
-  const plan = readPlan(place);
-  if (!plan && roleProcesses(place.directory).length === 0) return false;
+  const paths = statePaths(options.directory);
+  const plan = readPlan(paths);
+  if (!plan && roleProcesses(paths.directory).length === 0) return false;
   const step = options.progress.step('terminating processes');
   try {
     await terminateRoles(options);
-    step.note('removing containers and their network');
-    if (plan) await removeNode(place.node, plan, options);
+    step.update('removing containers and their network');
+    if (plan) await removeNode(paths.node, plan, options);
   } finally {
     step.done();
   }
   if (!plan) return true;
   // The next start writes these again. Otherwise the context is the only record of how to connect.
-  if (!plan.joined && !usesExternalServer(plan)) await removeContext(place.context);
-  if (plan.joined?.role !== 'node') await rm(place.kubeconfig, { force: true });
+  if (!plan.joined && !usesExternalServer(plan)) await removeContext(paths.context);
+  if (plan.joined?.role !== 'node') await rm(paths.kubeconfig, { force: true });
   return true;
 }
 
 /** Terminates the supervisor, host, node and nats-server. Containers keep running. */
 export async function terminateRoles({ directory, clock }: StopOptions): Promise<void> {
-  const place = placeOf(directory);
-  await endProcesses(pidsOf(place.directory, ['up']), { clock, withinMs: SUPERVISOR_MS });
-  await endProcesses(pidsOf(place.directory, ['host', 'node', 'demo']), { clock, withinMs: PROCESS_MS });
-  await endProcesses(serverProcesses(place.nats), { clock, withinMs: SERVER_MS });
+  const paths = statePaths(directory);
+  await terminateProcesses(pidsOf(paths.directory, ['up']), { clock, withinMs: SUPERVISOR_MS });
+  await terminateProcesses(pidsOf(paths.directory, ['host', 'node', 'demo']), { clock, withinMs: PROCESS_MS });
+  await terminateProcesses(serverProcesses(paths.nats), { clock, withinMs: SERVER_MS });
 }
 
 /** Resolves to false if there was nothing to take down. */
 export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   const { keepData, keepVolumes } = options;
-  const place = placeOf(options.directory);
+  const paths = statePaths(options.directory);
   const existed = await stopCluster(options);
   if (keepData) return existed;
   // A cluster that was taken down before may have left its volumes.
-  const hasVolumes = persistentVolumes(place.node).length > 0;
+  const hasVolumes = persistentVolumes(paths.node).length > 0;
   if (!existed && (keepVolumes || !hasVolumes)) return false;
-  const { persistent } = realNodePaths(place.node);
+  const { persistent } = realNodePaths(paths.node);
   if (!keepVolumes) await checkVolumesUnmounted(persistent);
-  const volumes = relative(place.directory, persistent);
-  await removeStateFiles(place.directory, readPlan(place), keepVolumes && hasVolumes ? [volumes] : []);
+  const volumes = relative(paths.directory, persistent);
+  await removeStateFiles(paths.directory, readPlan(paths), keepVolumes && hasVolumes ? [volumes] : []);
   return true;
 }
 
@@ -78,11 +78,11 @@ function pidsOf(directory: string, roles: readonly string[]): number[] {
     .map(({ pid }) => pid);
 }
 
-async function removeNode(directory: string, plan: Plan, options: StopOptions): Promise<void> {
+async function removeNode(directory: string, plan: ClusterPlan, options: StopOptions): Promise<void> {
   if (plan.runtime !== 'containerd' || plan.joined?.role === 'host') return;
   const { clock, progress } = options;
   const { bridge, cgroupRoot, criSocket, cluster, node } = plan;
-  const log = (line: string) => progress.say(line);
+  const log = (line: string) => progress.log(line);
   await removeRealNode({
     directory,
     bridge,

@@ -4,13 +4,13 @@ import {
   CREDENTIALS,
   type Credential,
   credentialGroup,
-  credentialIn,
+  credentialFromRecord,
   credentialKey,
   credentialRecord,
   tokenText,
 } from '../actors/access/credentials.ts';
 import type { SignedToken } from '../actors/cluster/joining/trust-desk.ts';
-import { changeKept, deleteKept, listKept, writeKept } from '../actors/kernel/store/kept.ts';
+import { updatePlainRecord, deletePlainRecord, listPlainRecords, writePlainRecord } from '../actors/kernel/store/kept.ts';
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import { credsText, newUser } from '../messaging/nats/trust.ts';
 import type { Bucket, World } from '../messaging/ports.ts';
@@ -19,7 +19,7 @@ import { sha256 } from '../messaging/system/digest.ts';
 import { RBAC_API_VERSION } from '../schemas/access/rbac.ts';
 import { hasCode } from '../schemas/errors.ts';
 import type { Context } from './context.ts';
-import { askSigner } from './join/signer.ts';
+import { requestSigner } from './join/signer.ts';
 
 /** An expired credential stays in the list for this long. */
 const KEEP_EXPIRED_MS = 7 * 86_400_000;
@@ -58,24 +58,24 @@ export class UserCredentials {
     const { secret, ...proof } = isNats ? await this.signNatsUser(base) : newToken(base);
     const credential = { ...base, ...proof };
     await this.bind(credential);
-    await writeKept(await this.bucket(), credentialKey(credential.id), credentialRecord(credential), 0);
+    await writePlainRecord(await this.bucket(), credentialKey(credential.id), credentialRecord(credential), 0);
     return { credential, secret };
   }
 
   /** Oldest first. */
   async list(): Promise<Credential[]> {
-    const records = await listKept(await this.bucket(), CREDENTIALS);
-    return records.map(credentialIn).sort((a, b) => a.issuedAt - b.issuedAt);
+    const records = await listPlainRecords(await this.bucket(), CREDENTIALS);
+    return records.map(credentialFromRecord).sort((a, b) => a.issuedAt - b.issuedAt);
   }
 
   /** Hosts refuse the credential after the first step. Safe to repeat. */
   async revoke(credential: Credential): Promise<void> {
     const { id, publicKey } = credential;
-    await changeKept(await this.bucket(), credentialKey(id), () =>
+    await updatePlainRecord(await this.bucket(), credentialKey(id), () =>
       credentialRecord({ ...credential, isRevoked: true }),
     );
     if (publicKey)
-      await askSigner({ ...this.world, context: this.context }, 'revoke', { role: 'user', name: id });
+      await requestSigner({ ...this.world, context: this.context }, 'revoke', { role: 'user', name: id });
     await this.unbind(credential);
   }
 
@@ -85,7 +85,7 @@ export class UserCredentials {
 
   private async signNatsUser({ id, expiresAt }: Credential): Promise<{ secret: string; publicKey: string }> {
     const { publicKey, seed } = newUser();
-    const signed = await askSigner({ ...this.world, context: this.context }, 'user', {
+    const signed = await requestSigner({ ...this.world, context: this.context }, 'user', {
       id,
       publicKey,
       expiresAt,
@@ -119,7 +119,7 @@ export class UserCredentials {
     for (const credential of await this.list()) {
       if (credential.expiresAt + KEEP_EXPIRED_MS > this.world.clock.now()) continue;
       await this.unbind(credential);
-      await deleteKept(await this.bucket(), credentialKey(credential.id), credential.id).catch(ignoreMissing);
+      await deletePlainRecord(await this.bucket(), credentialKey(credential.id), credential.id).catch(ignoreMissing);
     }
   }
 }

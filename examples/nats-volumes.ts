@@ -10,7 +10,7 @@ import { type Bus, connectNats, silentTrace, systemClock, systemRandom } from 't
 const VERBS = ['provision', 'expand', 'unprovision'];
 
 /** Handles one JSON request, `{ name, sizeBytes, … }`. Requests may be repeated, so it is idempotent. */
-function carryOut(verb: string, { name, sizeBytes }: { name: string; sizeBytes: number }, directory: string) {
+function handleRequest(verb: string, { name, sizeBytes }: { name: string; sizeBytes: number }, directory: string) {
   if (!/^[a-z0-9][a-z0-9-]*$/.test(name))
     throw new Error(`${JSON.stringify(name)} is not a valid volume name`);
   const path = join(directory, name);
@@ -39,11 +39,11 @@ export async function serveVolumes(bus: Bus, cluster: string, name: string, dire
   const description = `Makes directories in ${directory}`;
   return bus.serve({ name, version: '1.0.0', description, endpoints }, (message, verb) => {
     try {
-      const order = JSON.parse(new TextDecoder().decode(message.data));
-      message.respond(new TextEncoder().encode(JSON.stringify(carryOut(verb, order, directory))));
+      const request = JSON.parse(new TextDecoder().decode(message.data));
+      message.respond(new TextEncoder().encode(JSON.stringify(handleRequest(verb, request, directory))));
     } catch (error) {
-      const refusal = { 'Nats-Service-Error': String(error), 'Nats-Service-Error-Code': '500' };
-      message.respond(new Uint8Array(0), refusal);
+      const errorHeaders = { 'Nats-Service-Error': String(error), 'Nats-Service-Error-Code': '500' };
+      message.respond(new Uint8Array(0), errorHeaders);
     }
   });
 }

@@ -8,9 +8,9 @@ import { TroupeError } from '../schemas/errors.ts';
 import type { GatewayLimits } from './limits.ts';
 import type { ServerResponse } from './server.ts';
 
-export type Answer = ValueAnswer | TextAnswer | LiveAnswer | OwnAnswer;
+export type GatewayResponse = JsonResponse | TextResponse | StreamingResponse | RawResponse;
 
-export interface ValueAnswer {
+export interface JsonResponse {
   /** Default 200. */
   readonly status?: number;
   /** An API object, serialized as JSON. */
@@ -23,7 +23,7 @@ export interface ValueAnswer {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export interface TextAnswer {
+export interface TextResponse {
   readonly status?: number;
   readonly text: string;
   /** Default `text/plain`. */
@@ -31,14 +31,14 @@ export interface TextAnswer {
 }
 
 /** A response whose body is streamed. */
-export interface LiveAnswer {
+export interface StreamingResponse {
   readonly type: string;
   /** Resolves when the body is complete. If it throws, the response is aborted. */
-  live(outlet: Outlet): Promise<void>;
+  live(outlet: ResponseStream): Promise<void>;
 }
 
 /** A response that writes its own status, headers and body. */
-export interface OwnAnswer {
+export interface RawResponse {
   own(response: ServerResponse): Promise<void>;
 }
 
@@ -46,52 +46,52 @@ export interface OwnAnswer {
  * The destination of a streamed body. Both methods throw `STREAM_BROKEN` once the client has disconnected or stopped
  * reading.
  */
-export interface Outlet {
+export interface ResponseStream {
   /** Applies backpressure: resolves when the buffer has room for more. */
   send(chunk: string | Uint8Array): Promise<void>;
   /** For sources that cannot be paused. A client that lags too far behind is disconnected. */
   push(chunk: string | Uint8Array): void;
 }
 
-export interface Written {
+export interface WriteContext {
   readonly response: ServerResponse;
   readonly acceptEncoding: string | string[] | undefined;
   readonly clock: Clock;
   readonly limits: GatewayLimits;
 }
 
-const compressed = promisify(gzip);
+const gzipAsync = promisify(gzip);
 /** The number of bytes written between backpressure checks. */
 const CHUNK_BYTES = 256 * 1_024;
 /** A body up to this size fits in the socket's buffer, and is sent with its headers in one write. */
 const SMALL_BYTES = 16 * 1_024;
 
 /** Errors: `STREAM_BROKEN` if the client has disconnected or is not reading. */
-export async function write(answer: Answer, to: Written): Promise<void> {
-  const { response } = to;
-  if ('own' in answer) return answer.own(response);
-  if ('live' in answer) {
-    response.writeHead(200, { 'Content-Type': answer.type, 'Cache-Control': 'no-cache, private' });
+export async function writeResponse(result: GatewayResponse, context: WriteContext): Promise<void> {
+  const { response } = context;
+  if ('own' in result) return result.own(response);
+  if ('live' in result) {
+    response.writeHead(200, { 'Content-Type': result.type, 'Cache-Control': 'no-cache, private' });
     response.flushHeaders();
-    await answer.live(outletOf(to));
+    await result.live(responseStream(context));
     response.end();
     return;
   }
-  if ('text' in answer) {
-    const { status = 200, type = 'text/plain; charset=utf-8' } = answer;
+  if ('text' in result) {
+    const { status = 200, type = 'text/plain; charset=utf-8' } = result;
     response.writeHead(status, { 'Content-Type': type });
-    response.end(answer.text);
+    response.end(result.text);
     return;
   }
-  await writeValue(answer, to);
+  await writeJson(result, context);
 }
 
-async function writeValue(answer: ValueAnswer, to: Written): Promise<void> {
-  const { status = 200, value, type, warnings, headers = {} } = answer;
-  const { response, acceptEncoding, limits } = to;
-  const whole = answer.json ?? Buffer.from(JSON.stringify(value));
-  const isCompressed = whole.length >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
-  const body = isCompressed ? await compressed(whole, { level: 1 }) : whole;
+async function writeJson(result: JsonResponse, context: WriteContext): Promise<void> {
+  const { status = 200, value, type, warnings, headers = {} } = result;
+  const { response, acceptEncoding, limits } = context;
+  const json = result.json ?? Buffer.from(JSON.stringify(value));
+  const isCompressed = json.length >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
+  const body = isCompressed ? await gzipAsync(json, { level: 1 }) : json;
   response.setHeader('Content-Type', type ?? 'application/json');
   response.setHeader('Cache-Control', 'no-cache, private');
   response.setHeader('Content-Length', body.length);
@@ -100,18 +100,18 @@ async function writeValue(answer: ValueAnswer, to: Written): Promise<void> {
   if (warnings && warnings.length > 0) response.setHeader('Warning', warnings.map(warningOf));
   response.writeHead(status);
   if (body.length <= SMALL_BYTES) return void response.end(body);
-  const { send } = outletOf(to);
+  const { send } = responseStream(context);
   for (let at = 0; at < body.length; at += CHUNK_BYTES) await send(body.subarray(at, at + CHUNK_BYTES));
   response.end();
 }
 
 /** Converts any error to a Status response. The details of an unexpected error go only to the log. */
-export function refusalOf(error: unknown): ValueAnswer {
-  const told = error instanceof TroupeError ? error : new TroupeError('INTERNAL', 'Internal error occurred');
-  const { message = '', ...rest } = statusOf(told);
+export function statusResponse(error: unknown): JsonResponse {
+  const reported = error instanceof TroupeError ? error : new TroupeError('INTERNAL', 'Internal error occurred');
+  const { message = '', ...cleanup } = statusOf(reported);
   // NATS subjects mean nothing to an HTTP client, so the subject in a message is replaced.
-  const cause = told.code === 'TOO_LARGE' ? 'the object is too large:' : 'the cluster is not responding:';
-  const status = { ...rest, message: message.replace(/^troupe\.\S+:/, cause) };
+  const cause = reported.code === 'TOO_LARGE' ? 'the object is too large:' : 'the cluster is not responding:';
+  const status = { ...cleanup, message: message.replace(/^troupe\.\S+:/, cause) };
   const seconds = Number(status.details?.retryAfterSeconds);
   return {
     status: status.code,
@@ -128,9 +128,9 @@ function warningOf(text: string): string {
   return `299 - "${plain.replace(/["\\]/g, '\\$&')}"`;
 }
 
-function outletOf({ response, clock, limits }: Written): Outlet {
+function responseStream({ response, clock, limits }: WriteContext): ResponseStream {
   const put = (chunk: string | Uint8Array): boolean => {
-    if (response.destroyed || response.writableEnded) throw gone('the client disconnected');
+    if (response.destroyed || response.writableEnded) throw streamBroken('the client disconnected');
     return response.write(chunk);
   };
   return {
@@ -139,7 +139,7 @@ function outletOf({ response, clock, limits }: Written): Outlet {
     },
     push(chunk) {
       put(chunk);
-      if (response.writableLength > limits.unreadBytes) throw gone('the client is not reading the response');
+      if (response.writableLength > limits.unreadBytes) throw streamBroken('the client is not reading the response');
     },
   };
 }
@@ -147,24 +147,24 @@ function outletOf({ response, clock, limits }: Written): Outlet {
 /** Resolves when the buffer drains or the connection closes. After a close, the next write throws. */
 function drained(response: ServerResponse, clock: Clock, withinMs: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    const rest = () => {
+    const cleanup = () => {
       timer.cancel();
       response.off('drain', done);
       response.off('close', done);
     };
     const done = () => {
-      rest();
+      cleanup();
       resolve();
     };
     const timer = clock.after(withinMs, () => {
-      rest();
-      reject(gone('the client is not reading the response'));
+      cleanup();
+      reject(streamBroken('the client is not reading the response'));
     });
     response.on('drain', done);
     response.on('close', done);
   });
 }
 
-function gone(why: string): TroupeError {
+function streamBroken(why: string): TroupeError {
   return new TroupeError('STREAM_BROKEN', why);
 }

@@ -8,7 +8,7 @@ const VERBS: Readonly<Record<string, string>> = { HEAD: 'get', POST: 'create', P
 const CONNECTIONS = ['exec', 'attach', 'portforward'];
 
 /** Errors: `BAD_REQUEST`. */
-export function unescaped(text: string): string {
+export function unescapeUrl(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
@@ -17,15 +17,15 @@ export function unescaped(text: string): string {
 }
 
 /** Errors: `BAD_REQUEST` for an ambiguous path. */
-export function attributesOf(method: string, path: string, query: URLSearchParams): Attributes {
-  const segments = path.replace(/\/$/, '').split('/').slice(1).map(unescaped);
+export function requestAttributes(method: string, path: string, query: URLSearchParams): Attributes {
+  const segments = path.replace(/\/$/, '').split('/').slice(1).map(unescapeUrl);
   const [root, ...rest] = segments;
   const group = root === 'apis' ? rest.shift() : '';
-  const words = root === 'api' || root === 'apis' ? rest.slice(1) : [];
-  const isOwnPart = words.length === 3 && ['status', 'finalize'].includes(words[2]!);
-  const namespace = words[0] === 'namespaces' && words.length > 2 && !isOwnPart ? words.splice(0, 2)[1] : '';
+  const resourcePath = root === 'api' || root === 'apis' ? rest.slice(1) : [];
+  const isNamespaceSubresource = resourcePath.length === 3 && ['status', 'finalize'].includes(resourcePath[2]!);
+  const namespace = resourcePath[0] === 'namespaces' && resourcePath.length > 2 && !isNamespaceSubresource ? resourcePath.splice(0, 2)[1] : '';
   // The segments after a subresource are a path on the proxy's target.
-  const [resource, name, subresource, ...tail] = words;
+  const [resource, name, subresource, ...tail] = resourcePath;
   const isAmbiguous =
     !/^\/[^#]*$/.test(path) ||
     segments.some((segment) => segment === '.' || segment === '..') ||

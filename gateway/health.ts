@@ -2,10 +2,10 @@
 // `/readyz` also reports that it can serve a consistent read.
 import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.ts';
 import type { Client } from '../messaging/client/index.ts';
-import { answerOf } from '../messaging/envelope.ts';
+import { decodeReply } from '../messaging/envelope.ts';
 import { hasCode } from '../schemas/errors.ts';
-import type { TextAnswer } from './answers.ts';
-import { unserved } from './objects/target.ts';
+import type { TextResponse } from './answers.ts';
+import { resourceNotFound } from './objects/target.ts';
 
 /** The result of each check, by name. */
 export type Checks = Readonly<Record<string, boolean>>;
@@ -29,7 +29,7 @@ async function probe({ door }: Client): Promise<Checks> {
   let readiness: Readiness | undefined;
   try {
     const reply = await bus.request(subject, new Uint8Array(), { timeoutMs: READINESS_MS + 1_000 });
-    readiness = answerOf(reply) as Readiness;
+    readiness = decodeReply(reply) as Readiness;
   } catch (error) {
     // COMPAT(0.2.0): tolerates hosts without the readiness request.
     // During an upgrade: an older host serves requests, but cannot report on them.
@@ -40,14 +40,14 @@ async function probe({ door }: Client): Promise<Checks> {
 }
 
 /** With `only`, responds with the result of that one check. Errors: `NOT_FOUND` if there is no such check. */
-export function healthAnswer(
+export function healthResponse(
   name: string,
   checks: Checks,
   query: URLSearchParams,
   only?: string,
-): TextAnswer {
+): TextResponse {
   if (only !== undefined) {
-    if (!Object.hasOwn(checks, only)) throw unserved();
+    if (!Object.hasOwn(checks, only)) throw resourceNotFound();
     return checks[only] ? { text: 'ok' } : { status: 500, text: `internal server error: ${only} failed\n` };
   }
   const excluded = new Set(query.getAll('exclude').flatMap((names) => names.split(',')));

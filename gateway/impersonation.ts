@@ -1,7 +1,7 @@
 // Reads the `Impersonate-*` headers, which `kubectl --as` sends.
 import type { UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { unescaped } from './attributes.ts';
+import { unescapeUrl } from './attributes.ts';
 import type { IncomingMessage } from './server.ts';
 
 const EXTRA = 'impersonate-extra-';
@@ -17,7 +17,7 @@ export function impersonatedUser(request: IncomingMessage): UserInfo | undefined
   if (!username) throw new TroupeError('BAD_REQUEST', 'requested impersonation without impersonating a user');
   const extra = names
     .filter((name) => name.startsWith(EXTRA))
-    .map((name) => [unescaped(name.slice(EXTRA.length)), values(name)]);
+    .map((name) => [unescapeUrl(name.slice(EXTRA.length)), values(name)]);
   return {
     username,
     uid: values('impersonate-uid')[0],

@@ -1,16 +1,16 @@
 // The gateway serves the Kubernetes API over HTTPS, for kubectl and other Kubernetes clients. It is stateless: it
 // translates each request into one or a few requests to the cluster's NATS API, so any number of gateways can run.
 import type { Client } from '../messaging/client/index.ts';
-import { sharedEnding } from '../messaging/ending.ts';
+import { sharedAbortController } from '../messaging/ending.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
 import type { Tracer } from '../messaging/telemetry/tracer.ts';
-import { exchange } from './exchange.ts';
+import { handleHttpRequest } from './exchange.ts';
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts';
 import { Aggregation } from './proxy/aggregation.ts';
-import { routesOf } from './routes.ts';
+import { createRoutes } from './routes.ts';
 import { listen, type Tls } from './server.ts';
 import { GatewayTelemetry } from './telemetry.ts';
-import { upgrade } from './upgrades.ts';
+import { handleUpgrade } from './upgrades.ts';
 
 export { ADMINISTRATORS } from '../schemas/access/user.ts';
 export type { Tls } from './server.ts';
@@ -49,11 +49,11 @@ export interface Gateway {
 export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const { client, address, port, tls, clock, random, trace } = options;
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
-  const ending = sharedEnding();
+  const shutdown = sharedAbortController();
   const aggregation = new Aggregation({ client, random }, tls.proxyClient);
   const telemetry = new GatewayTelemetry(client, options.tracer);
-  const routes = routesOf({ client, clock, random, limits }, aggregation, telemetry);
-  const world = { client, routes, clock, trace, limits, ending: ending.signal };
+  const routes = createRoutes({ client, clock, random, limits }, aggregation, telemetry);
+  const world = { client, routes, clock, trace, limits, shutdown: shutdown.signal };
   const server = await listen({
     address,
     port,
@@ -63,10 +63,10 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     limits,
     onRequest: (request, response) =>
       void telemetry.observe(request, response, (own) =>
-        exchange(request, response, { ...world, client: own }),
+        handleHttpRequest(request, response, { ...world, client: own }),
       ),
     onUpgrade: (request, socket, head) =>
-      void upgrade({ client, random, aggregation, signal: ending.signal }, request, socket, head),
+      void handleUpgrade({ client, random, aggregation, signal: shutdown.signal }, request, socket, head),
   });
   const host = address.includes(':') ? `[${address}]` : address;
   return {
@@ -77,7 +77,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       server.renew(next);
     },
     close: () => {
-      ending.abort();
+      shutdown.abort();
       return server.close();
     },
   };

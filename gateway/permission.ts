@@ -9,26 +9,26 @@ import {
 } from '../messaging/access.ts';
 import { Client } from '../messaging/client/index.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../schemas/access/user.ts';
-import { attributesOf } from './attributes.ts';
+import { requestAttributes } from './attributes.ts';
 import { credentialsOf } from './identity.ts';
 import { impersonatedUser } from './impersonation.ts';
-import { partsOf } from './request.ts';
+import { splitUrl } from './request.ts';
 import type { IncomingMessage } from './server.ts';
 
 /** Probes and load balancers have no credentials. */
 const PUBLIC = /^\/(healthz|livez|readyz)\/?$/;
 
 /** An authorized request. */
-export interface Caller {
+export interface AuthorizedCaller {
   /** Undefined for a public path. */
-  readonly who: UserInfo | undefined;
+  readonly user: UserInfo | undefined;
   /** A client that attributes its writes to the user. It does not authorize them again. */
   readonly client: Client;
   /** Must be called when the request has ended. */
   release?(): void;
 }
 
-export async function askAccess(
+export async function sendAccessRequest(
   { door }: Client,
   operation: 'check' | 'review',
   body: AccessCheck | ReviewRequest,
@@ -38,36 +38,36 @@ export async function askAccess(
 
 /** Authorizes a user or token for a resource or a non-resource URL. Errors: `UNAUTHORIZED`, `FORBIDDEN`. */
 export function checkAccess(client: Client, check: AccessCheck): Promise<UserInfo> {
-  return askAccess(client, 'check', check) as Promise<UserInfo>;
+  return sendAccessRequest(client, 'check', check) as Promise<UserInfo>;
 }
 
 /** Errors: `UNAUTHORIZED`, `FORBIDDEN`, `BAD_REQUEST`. */
-export async function authorizeRequest(client: Client, request: IncomingMessage): Promise<Caller> {
-  if (PUBLIC.test(request.url?.split('?', 1)[0] ?? '')) return { who: undefined, client };
+export async function authorizeRequest(client: Client, request: IncomingMessage): Promise<AuthorizedCaller> {
+  if (PUBLIC.test(request.url?.split('?', 1)[0] ?? '')) return { user: undefined, client };
   const { user, token } = credentialsOf(request);
   const impersonate = impersonatedUser(request);
   const ended = new AbortController();
-  let who = user;
-  if (!who || impersonate || !isAdministrator(who)) {
-    const { path, query } = partsOf(request);
+  let identity = user;
+  if (!identity || impersonate || !isAdministrator(identity)) {
+    const { path, query } = splitUrl(request);
     const check = {
       user,
       token,
       impersonate,
-      attributes: attributesOf(request.method ?? 'GET', path, query),
+      attributes: requestAttributes(request.method ?? 'GET', path, query),
     };
-    who = await checkAccess(client, check);
+    identity = await checkAccess(client, check);
     // As in Kubernetes, a request outlives the service account token that opened it.
-    const again =
-      user || token?.startsWith(ISSUED_TOKEN_PREFIX) ? check : { user: who, attributes: check.attributes };
-    void untilRevoked(client.clock, () => checkAccess(client, again), ended.signal).then(
+    const recheck =
+      user || token?.startsWith(ISSUED_TOKEN_PREFIX) ? check : { user: identity, attributes: check.attributes };
+    void untilRevoked(client.clock, () => checkAccess(client, recheck), ended.signal).then(
       (error) => error && request.socket.destroy(),
     );
-  } else if (who.username === ADMINISTRATOR.username) return { who, client };
-  const own = new Client({ ...client.door.requester, cluster: client.cluster, onBehalfOf: who });
+  } else if (identity.username === ADMINISTRATOR.username) return { user: identity, client };
+  const own = new Client({ ...client.door.requester, cluster: client.cluster, onBehalfOf: identity });
   const release = () => {
     ended.abort();
     void own.close();
   };
-  return { who, client: Object.assign(own, { kinds: client.kinds }), release };
+  return { user: identity, client: Object.assign(own, { kinds: client.kinds }), release };
 }

@@ -7,13 +7,13 @@ import { TroupeError } from '../schemas/errors.ts';
 import { decodeBody } from './bodies/decode.ts';
 import type { IncomingMessage } from './server.ts';
 
-export interface Asked {
+export interface GatewayRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
   readonly headers: IncomingMessage['headers'];
   /** Undefined only for public paths. */
-  readonly who: UserInfo | undefined;
+  readonly user: UserInfo | undefined;
   /** A client that attributes its writes to the user. */
   readonly client: Client;
   /** Aborted when the client disconnects or the gateway shuts down. */
@@ -26,9 +26,9 @@ export interface Asked {
   body(): Promise<unknown>;
 }
 
-export interface AskedBy {
+export interface GatewayRequestInit {
   readonly request: IncomingMessage;
-  readonly who: UserInfo | undefined;
+  readonly user: UserInfo | undefined;
   readonly client: Client;
   /** Called on first use. */
   readonly signal: () => AbortSignal;
@@ -37,11 +37,11 @@ export interface AskedBy {
   readonly bodyBytes: number;
 }
 
-export function askedBy({ request, who, client, signal, clock, bodyBytes }: AskedBy): Asked {
+export function createGatewayRequest({ request, user, client, signal, clock, bodyBytes }: GatewayRequestInit): GatewayRequest {
   const { method = 'GET', headers } = request;
-  const { path, query } = partsOf(request);
+  const { path, query } = splitUrl(request);
   const body = async () => {
-    const bytes = await bytesOf(request, bodyBytes);
+    const bytes = await readBody(request, bodyBytes);
     return bytes.length === 0 ? undefined : decodeBody(bytes, headers['content-type']);
   };
   return {
@@ -49,7 +49,7 @@ export function askedBy({ request, who, client, signal, clock, bodyBytes }: Aske
     path,
     query,
     headers,
-    who,
+    user,
     client,
     clock,
     body,
@@ -59,7 +59,7 @@ export function askedBy({ request, who, client, signal, clock, bodyBytes }: Aske
   };
 }
 
-export function partsOf({ url = '/' }: IncomingMessage): { path: string; query: URLSearchParams } {
+export function splitUrl({ url = '/' }: IncomingMessage): { path: string; query: URLSearchParams } {
   const at = url.indexOf('?');
   return at < 0
     ? { path: url, query: new URLSearchParams() }
@@ -67,16 +67,16 @@ export function partsOf({ url = '/' }: IncomingMessage): { path: string; query: 
 }
 
 /** The media type of a body or a patch, without its parameters. */
-export function mediaTypeOf({ headers }: Pick<Asked, 'headers'>): string {
+export function mediaTypeOf({ headers }: Pick<GatewayRequest, 'headers'>): string {
   return (headers['content-type'] ?? 'application/json').split(';')[0]!.trim().toLowerCase();
 }
 
-async function bytesOf(request: IncomingMessage, most: number): Promise<Buffer> {
+async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
   const encoding = request.headers['content-encoding'] ?? 'identity';
   if (encoding !== 'identity')
     throw new TroupeError('BAD_REQUEST', `unsupported content encoding ${encoding}`);
   const declared = Number(request.headers['content-length'] ?? 0);
-  if (declared > most) throw tooLarge(most);
+  if (declared > maxBytes) throw tooLarge(maxBytes);
   // A small body arrives with its headers.
   if (declared > 0 && request.readableLength === declared) return request.read() as Buffer;
   const chunks: Buffer[] = [];
@@ -84,7 +84,7 @@ async function bytesOf(request: IncomingMessage, most: number): Promise<Buffer> 
   try {
     for await (const chunk of request) {
       length += chunk.length;
-      if (length > most) throw tooLarge(most);
+      if (length > maxBytes) throw tooLarge(maxBytes);
       chunks.push(chunk);
     }
   } catch (error) {
@@ -94,6 +94,6 @@ async function bytesOf(request: IncomingMessage, most: number): Promise<Buffer> 
   return Buffer.concat(chunks);
 }
 
-function tooLarge(most: number): TroupeError {
-  return new TroupeError('TOO_LARGE', `Request entity too large: limit is ${most}`);
+function tooLarge(maxBytes: number): TroupeError {
+  return new TroupeError('TOO_LARGE', `Request entity too large: limit is ${maxBytes}`);
 }

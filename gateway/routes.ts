@@ -5,35 +5,35 @@ import type { Discovery } from '../messaging/client/discovery.ts';
 import { REVIEWS } from '../schemas/access/reviews.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';
-import type { Answer } from './answers.ts';
-import { groupDocument, groupsAnswer, resourcesDocument, versionDocument } from './discovery/documents.ts';
+import type { GatewayResponse } from './answers.ts';
+import { groupDocument, groupsResponse, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { resourcesFor } from './discovery/resources.ts';
-import { healthAnswer, LIVE, readinessProbe } from './health.ts';
-import { answerObjects } from './objects/answer.ts';
-import { answerMetrics } from './objects/metrics.ts';
-import { answerBinding } from './objects/pod-parts.ts';
-import { answerReview } from './objects/reviews.ts';
-import { methodNotAllowed, unserved, type Words } from './objects/target.ts';
+import { healthResponse, LIVE, readinessProbe } from './health.ts';
+import { handleObjectRequest } from './objects/answer.ts';
+import { handleMetrics } from './objects/metrics.ts';
+import { handleBinding } from './objects/pod-parts.ts';
+import { handleReview } from './objects/reviews.ts';
+import { methodNotAllowed, resourceNotFound, type PathParams } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
 import { openapiIndex, openapiOf } from './openapi/documents.ts';
 import { openapiV2 } from './openapi/v2.ts';
 import type { Aggregation } from './proxy/aggregation.ts';
 import { withProxies } from './proxy/routes.ts';
-import type { Asked } from './request.ts';
+import type { GatewayRequest } from './request.ts';
 import { serveLogs } from './streams/index.ts';
 import type { GatewayTelemetry } from './telemetry.ts';
 
-type Route = (asked: Asked, words: Words) => Promise<Answer> | Answer;
+type Route = (request: GatewayRequest, params: PathParams) => Promise<GatewayResponse> | GatewayResponse;
 
 /** Errors: `NOT_FOUND`. */
-export type Routes = (asked: Asked) => Promise<Answer>;
+export type Routes = (request: GatewayRequest) => Promise<GatewayResponse>;
 
 const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
 /** The longest Kubernetes name, with every character percent-encoded. */
-const LONGEST_WORD = 3 * 253;
+const MAX_PARAM_LENGTH = 3 * 253;
 
-export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry: GatewayTelemetry): Routes {
-  const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: LONGEST_WORD });
+export function createRoutes(world: WatchWorld, aggregation: Aggregation, telemetry: GatewayTelemetry): Routes {
+  const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: MAX_PARAM_LENGTH });
   const on = (methods: readonly (typeof METHODS)[number][], path: string, route: Route) =>
     router.on([...methods], path, () => {}, route);
   /** Rejects the other methods, which would otherwise reach the generic object route and get a 404. */
@@ -47,7 +47,7 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
   };
   const probes = { healthz: () => LIVE, livez: () => LIVE, readyz: readinessProbe(world.client) };
   for (const [name, probe] of Object.entries(probes)) {
-    const health: Route = async ({ query }, { check }) => healthAnswer(name, await probe(), query, check);
+    const health: Route = async ({ query }, { check }) => healthResponse(name, await probe(), query, check);
     for (const path of [`/${name}`, `/${name}/:check`]) on(['GET'], path, health);
   }
   on(['GET'], '/version', () => ({ value: versionDocument() }));
@@ -55,25 +55,25 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
   const { kinds } = world.client;
   const served = async () => aggregation.withResources(resourcesFor((await kinds.refresh()).all));
   const core = resourcesFor(SERVED_KINDS);
-  on(['GET'], '/api', ({ headers }) => groupsAnswer(core, true, headers.accept));
-  on(['GET'], '/apis', async ({ headers }) => groupsAnswer(await served(), false, headers.accept));
-  on(['GET'], '/apis/:group', async (_asked, { group }) => found(groupDocument(await served(), group!)));
-  on(['GET'], '/api/:version', (_asked, { version }) => found(resourcesDocument(core, version!)));
-  on(['GET'], '/apis/:group/:version', async (_asked, { group, version }) =>
+  on(['GET'], '/api', ({ headers }) => groupsResponse(core, true, headers.accept));
+  on(['GET'], '/apis', async ({ headers }) => groupsResponse(await served(), false, headers.accept));
+  on(['GET'], '/apis/:group', async (_request, { group }) => found(groupDocument(await served(), group!)));
+  on(['GET'], '/api/:version', (_request, { version }) => found(resourcesDocument(core, version!)));
+  on(['GET'], '/apis/:group/:version', async (_request, { group, version }) =>
     found(resourcesDocument(await served(), `${group}/${version}`)),
   );
   on(['GET'], '/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discovered(kinds)) }));
-  on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) => documentAnswer(kinds, version!, query));
+  on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) => openapiResponse(kinds, version!, query));
   on(['GET'], '/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
-    documentAnswer(kinds, `${group}/${version}`, query),
+    openapiResponse(kinds, `${group}/${version}`, query),
   );
   on(['GET'], '/openapi/v2', ({ headers }) => openapiV2(SERVED_KINDS, headers.accept));
-  const objects: Route = (asked, words) => answerObjects(world, asked, words);
+  const objects: Route = (request, params) => handleObjectRequest(world, request, params);
   for (const base of ['/api/:version', '/apis/:group/:version']) {
     for (const path of pathsBelow(base)) on(METHODS, path, objects);
   }
-  only('POST', '/api/v1/namespaces/:namespace/bindings', (asked, { namespace }) =>
-    answerBinding(asked, namespace!),
+  only('POST', '/api/v1/namespaces/:namespace/bindings', (request, { namespace }) =>
+    handleBinding(request, namespace!),
   );
   const pod = '/api/v1/namespaces/:namespace/pods/:name';
   only('GET', `${pod}/log`, ({ query, signal }, { namespace, name }) => ({
@@ -88,22 +88,22 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
     });
   }
   for (const path of pathsBelow('/apis/metrics.k8s.io/v1beta1').filter((one) => !one.endsWith(':part'))) {
-    on(['GET'], path, (asked, words) => answerMetrics(world.client, asked, words));
+    on(['GET'], path, (request, params) => handleMetrics(world.client, request, params));
   }
   for (const { kind, apiVersion, resource, namespaced } of REVIEWS) {
     const path = `/apis/${apiVersion}${namespaced ? '/namespaces/:namespace' : ''}/${resource}`;
-    only('POST', path, (asked, { namespace }) => answerReview(asked, kind, namespace));
+    only('POST', path, (request, { namespace }) => handleReview(request, kind, namespace));
   }
-  return withProxies(world, aggregation, async (asked) => {
-    const route = router.find(asked.method as (typeof METHODS)[number], asked.path);
-    if (!route) throw unserved();
-    return (route.store as Route)(asked, route.params);
+  return withProxies(world, aggregation, async (request) => {
+    const route = router.find(request.method as (typeof METHODS)[number], request.path);
+    if (!route) throw resourceNotFound();
+    return (route.store as Route)(request, route.params);
   });
 }
 
-function found(value: object | undefined): Answer {
+function found(value: object | undefined): GatewayResponse {
   if (value) return { value };
-  throw unserved();
+  throw resourceNotFound();
 }
 
 async function discovered(kinds: Discovery): Promise<Kind[]> {
@@ -111,15 +111,15 @@ async function discovered(kinds: Discovery): Promise<Kind[]> {
 }
 
 /** A document's URL changes with its content, so clients can cache it. */
-async function documentAnswer(
+async function openapiResponse(
   kinds: Discovery,
   groupVersion: string,
   query: URLSearchParams,
-): Promise<Answer> {
+): Promise<GatewayResponse> {
   const custom = (await discovered(kinds)).filter(({ apiVersion }) => apiVersion === groupVersion);
   const described = await Promise.all(custom.map((kind) => kinds.withSchema(kind)));
   const value = openapiOf(groupVersion, SERVED_KINDS, described.flat());
-  if (!value) throw unserved();
+  if (!value) throw resourceNotFound();
   const headers = query.has('hash') ? { 'Cache-Control': 'public, max-age=31536000, immutable' } : undefined;
   return { value, headers };
 }

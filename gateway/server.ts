@@ -68,23 +68,23 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
   });
-  const underWay = new UnderWay();
+  const inFlight = new InFlightResponses();
   server.on('request', (request, response) => {
-    underWay.add(response);
+    inFlight.add(response);
     onRequest(request, response);
   });
   server.on('upgrade', (request, socket, head) => {
     // The client can disconnect before the handler has added an error listener.
     socket.on('error', () => {});
-    underWay.add(socket);
+    inFlight.add(socket);
     onUpgrade(request, socket, head);
   });
   server.on('tlsClientError', (error) => trace.log('debug', 'no TLS connection', { message: error.message }));
-  await bound(server, address, port);
+  await bind(server, address, port);
   return {
     port: (server.address() as AddressInfo).port,
     renew: (next) => server.setSecureContext({ ...contextOf(next), minVersion: 'TLSv1.2' }),
-    close: () => end(server, sockets, underWay, options),
+    close: () => shutDown(server, sockets, inFlight, options),
   };
 }
 
@@ -92,7 +92,7 @@ function contextOf({ certificate, key, clientAuthority }: Tls) {
   return { cert: certificate, key, ca: clientAuthority };
 }
 
-function bound(server: Server, address: string, port: number): Promise<void> {
+function bind(server: Server, address: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const why = cause.code === 'EADDRINUSE' ? 'address already in use' : cause.message;
@@ -108,43 +108,43 @@ function bound(server: Server, address: string, port: number): Promise<void> {
 }
 
 /** Tracks the responses and upgraded sockets that are in flight. */
-class UnderWay {
-  private readonly answers = new Set<ServerResponse | Duplex>();
-  private readonly none = new AbortController();
-  private isLast = false;
+class InFlightResponses {
+  private readonly responses = new Set<ServerResponse | Duplex>();
+  private readonly idle = new AbortController();
+  private isDraining = false;
 
-  add(answer: ServerResponse | Duplex): void {
-    this.answers.add(answer);
-    answer.once('close', () => {
-      this.answers.delete(answer);
-      this.look();
+  add(exchange: ServerResponse | Duplex): void {
+    this.responses.add(exchange);
+    exchange.once('close', () => {
+      this.responses.delete(exchange);
+      this.abortIfDrained();
     });
   }
 
   /** Returns a signal that is aborted as soon as nothing is in flight. */
-  ended(): AbortSignal {
-    this.isLast = true;
-    this.look();
-    return this.none.signal;
+  drained(): AbortSignal {
+    this.isDraining = true;
+    this.abortIfDrained();
+    return this.idle.signal;
   }
 
-  private look(): void {
-    if (this.isLast && this.answers.size === 0) this.none.abort();
+  private abortIfDrained(): void {
+    if (this.isDraining && this.responses.size === 0) this.idle.abort();
   }
 }
 
-async function end(
+async function shutDown(
   server: Server,
   sockets: ReadonlySet<Duplex>,
-  underWay: UnderWay,
+  inFlight: InFlightResponses,
   { clock, limits }: ServerOptions,
 ): Promise<void> {
   // The server's own `close` would discard data that is written but not yet sent.
-  await clock.sleep(limits.endMs, underWay.ended());
+  await clock.sleep(limits.endMs, inFlight.drained());
   for (const socket of sockets) socket.end();
-  const over = new AbortController();
-  const closed = new Promise<void>((resolve) => server.close(() => resolve())).then(() => over.abort());
-  await clock.sleep(limits.endMs, over.signal);
+  const allClosed = new AbortController();
+  const closed = new Promise<void>((resolve) => server.close(() => resolve())).then(() => allClosed.abort());
+  await clock.sleep(limits.endMs, allClosed.signal);
   for (const socket of sockets) socket.destroy();
   await closed;
 }

@@ -7,18 +7,18 @@ import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';
 import { isTraceparent, NOT_SAMPLED, type Span, type Tracer } from '../messaging/telemetry/tracer.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { BUILT_IN } from '../schemas/kinds.ts';
-import type { Answer } from './answers.ts';
-import { attributesOf } from './attributes.ts';
-import type { Words } from './objects/target.ts';
-import { type Asked, partsOf } from './request.ts';
+import type { GatewayResponse } from './answers.ts';
+import { requestAttributes } from './attributes.ts';
+import type { PathParams } from './objects/target.ts';
+import { type GatewayRequest, splitUrl } from './request.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
 
 const READS = ['get', 'list', 'watch'];
 const WRITES = ['create', 'update', 'patch', 'delete', 'deletecollection'];
 /** The client closed the connection before the response. */
-const CLOSED = 499;
+const CLIENT_CLOSED_REQUEST = 499;
 
-interface Target {
+interface RequestLabels {
   readonly verb: string;
   readonly resource: string;
   readonly isStream: boolean;
@@ -47,8 +47,8 @@ export class GatewayTelemetry {
     this.inFlight += 1;
     await serve(client ?? this.client);
     this.inFlight -= 1;
-    const code = response.headersSent ? response.statusCode : CLOSED;
-    const { verb, resource, isStream } = targetOf(request, code);
+    const code = response.headersSent ? response.statusCode : CLIENT_CLOSED_REQUEST;
+    const { verb, resource, isStream } = requestLabels(request, code);
     this.requests.count(verb, resource, code, isStream ? undefined : clock.monotonic() - startedAt);
     span?.set({ 'http.response.status_code': code });
     if (code >= 500) span?.fail(undefined);
@@ -57,7 +57,7 @@ export class GatewayTelemetry {
   }
 
   /** GET routes by path. */
-  routes(): Record<string, (asked: Asked, words: Words) => Promise<Answer>> {
+  routes(): Record<string, (apiRequest: GatewayRequest, params: PathParams) => Promise<GatewayResponse>> {
     const { requester } = this.client.door;
     const metrics = (text: string) => ({ text, type: METRICS_TYPE });
     const inFlight = () =>
@@ -65,13 +65,13 @@ export class GatewayTelemetry {
     return {
       '/metrics': async () =>
         metrics(render([...this.requests.families('gateway', 'the HTTPS API'), inFlight()])),
-      '/metrics/hosts': async (asked) =>
-        targets(asked, await discoverHosts(requester), (name) => `/metrics/hosts/${name}`),
-      '/metrics/nodes': async (asked) => {
-        const names = (await asked.client.list('nodes')).items.map(({ metadata }) => metadata.name);
-        return targets(asked, names, (name) => `/api/v1/nodes/${name}/proxy/metrics`);
+      '/metrics/hosts': async (apiRequest) =>
+        targets(apiRequest, await discoverHosts(requester), (name) => `/metrics/hosts/${name}`),
+      '/metrics/nodes': async (apiRequest) => {
+        const names = (await apiRequest.client.list('nodes')).items.map(({ metadata }) => metadata.name);
+        return targets(apiRequest, names, (name) => `/api/v1/nodes/${name}/proxy/metrics`);
       },
-      '/metrics/hosts/:name': async (_asked, { name }) => metrics(await scrape(requester, 'host', name!)),
+      '/metrics/hosts/:name': async (_request, { name }) => metrics(await scrape(requester, 'host', name!)),
       '/api/v1/nodes/:name/proxy/*': async ({ client }, { name, '*': path }) => {
         if (path !== 'metrics')
           throw new TroupeError('NOT_FOUND', 'the proxy subresource of a node serves only /metrics');
@@ -85,9 +85,9 @@ export class GatewayTelemetry {
     if (!this.tracer) return {};
     const given = request.headers[HEADER.traceparent];
     const parent = isTraceparent(given) ? given : undefined;
-    const { verb, resource, isStream } = targetOf(request, 0);
+    const { verb, resource, isStream } = requestLabels(request, 0);
     if (isStream || (!parent && !WRITES.includes(verb))) return {};
-    const attributes = { 'http.request.method': request.method, 'url.path': partsOf(request).path };
+    const attributes = { 'http.request.method': request.method, 'url.path': splitUrl(request).path };
     const span = this.tracer.start(`gateway ${verb} ${resource}`.trim(), {
       parent,
       kind: 'server',
@@ -104,7 +104,7 @@ export class GatewayTelemetry {
 }
 
 /** Targets behind this gateway, in the format of Prometheus' HTTP service discovery. */
-function targets({ headers }: Asked, names: readonly string[], pathOf: (name: string) => string): Answer {
+function targets({ headers }: GatewayRequest, names: readonly string[], pathOf: (name: string) => string): GatewayResponse {
   const labelsOf = (name: string) => ({
     instance: name,
     __metrics_path__: pathOf(name),
@@ -117,10 +117,10 @@ function targets({ headers }: Asked, names: readonly string[], pathOf: (name: st
  * Derives the metric labels. Clients can send any path, so a resource is labeled only if it is built in or the request
  * succeeded.
  */
-function targetOf(request: IncomingMessage, code: number): Target {
-  const { path, query } = partsOf(request);
+function requestLabels(request: IncomingMessage, code: number): RequestLabels {
+  const { path, query } = splitUrl(request);
   try {
-    const target = attributesOf(request.method ?? 'GET', path, query);
+    const target = requestAttributes(request.method ?? 'GET', path, query);
     const { resource = '', subresource } = target;
     const isNamed =
       (code >= 200 && code < 300) || (code !== 401 && BUILT_IN.find(resource)?.plural === resource);

@@ -1,17 +1,17 @@
 // Authorizes and routes a protocol upgrade: a stream into a pod, or a proxied connection.
-import { unserved } from './objects/target.ts';
+import { resourceNotFound } from './objects/target.ts';
 import { authorizeRequest } from './permission.ts';
 import type { Aggregation } from './proxy/aggregation.ts';
 import { forwardUpgrade } from './proxy/forward.ts';
 import { PROXY_PATH, type ProxyWorld, proxyUpstream } from './proxy/subresource.ts';
-import { partsOf } from './request.ts';
+import { splitUrl } from './request.ts';
 import type { Duplex, IncomingMessage, TLSSocket } from './server.ts';
 import { refuseUpgrade, serveUpgrade } from './streams/index.ts';
 
 const PATH = /^\/api\/v1\/namespaces\/([^/%]+)\/pods\/([^/%]+)\/(exec|attach|portforward)$/;
 
 /** `signal` ends the stream. Never rejects. */
-export async function upgrade(
+export async function handleUpgrade(
   {
     client: shared,
     random,
@@ -24,19 +24,19 @@ export async function upgrade(
 ): Promise<void> {
   const socket = connection as TLSSocket;
   try {
-    const { path, query } = partsOf(request);
-    const { who, client, release = () => {} } = await authorizeRequest(shared, request);
+    const { path, query } = splitUrl(request);
+    const { user, client, release = () => {} } = await authorizeRequest(shared, request);
     if (socket.destroyed) return release();
     socket.once('close', release);
     const upstream = await (PROXY_PATH.test(path)
       ? proxyUpstream({ client, random }, path, signal)
-      : who && aggregation.upstream(path, who, signal));
+      : user && aggregation.upstream(path, user, signal));
     if (upstream) {
       socket.unshift(head);
       return await forwardUpgrade(upstream, request, socket, signal);
     }
     const [, namespace, name, verb] = PATH.exec(path) ?? [];
-    if (!namespace || !name || !verb) throw unserved();
+    if (!namespace || !name || !verb) throw resourceNotFound();
     await serveUpgrade({ client, namespace, name, verb, query, signal }, request, socket, head);
   } catch (error) {
     refuseUpgrade(socket, error);

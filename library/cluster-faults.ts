@@ -8,7 +8,7 @@ import {
   RuleSet,
 } from '../messaging/memory/fault-rules.ts';
 import type { MemoryNetwork, MessageFate, NetworkFaults } from '../messaging/memory/index.ts';
-import { covers } from '../messaging/memory/subject-tree.ts';
+import { subjectMatches } from '../messaging/memory/subject-tree.ts';
 import {
   atLeast,
   checkArgument,
@@ -147,7 +147,7 @@ export class ClusterFaults {
     checkArgument(fields({ subject: text, percent: percentRule }), options, `faults.${method}`);
     const pattern = options.subject ? `troupe.${this.#ports.cluster}.${options.subject}` : '>';
     const isDrawn = chance(this.#network.random, options.percent ?? 100);
-    const isAffected = (subject: string): boolean => covers(pattern, subject) && isDrawn();
+    const isAffected = (subject: string): boolean => subjectMatches(pattern, subject) && isDrawn();
     return this.#inject(messageRule(isAffected, () => fate));
   }
 

@@ -10,7 +10,7 @@ import {
   type SimulatedRun,
 } from '../actors/node/drivers/simulated/runtime-images.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
-import { rangesToSettle, type ServiceRanges } from '../actors/service/settled.ts';
+import { initialRanges, type ServiceRanges } from '../actors/service/settled.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
 import {
@@ -151,7 +151,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
 /** Errors: `BAD_REQUEST`, which names the option. */
 export function checkClusterOptions(options: ClusterOptions): void {
   checkArgument(fields(RULES), options, 'options');
-  rangesToSettle(options.services);
+  initialRanges(options.services);
   if (options.loadBalancerPool !== undefined) poolConfig(options.loadBalancerPool);
   const { time, clock, seed, nats = 'memory', nodes = 1 } = options;
   const isReal = options.runtime === 'containerd';

@@ -240,7 +240,7 @@ async function startMembers(
   const shared = { cluster, shards: kernel.limits.shards, note };
   const untilReady = async (started: readonly { agent: Agent }[]): Promise<void> => {
     await Promise.all(started.map(({ agent }) => agent.ready));
-    await Promise.all(hosts.map((host) => seenReady(host.kernel.view, started)));
+    await Promise.all(hosts.map((host) => untilNodesReady(host.kernel.view, started)));
   };
   if (machine) {
     const real = await machine.startNode({
@@ -249,7 +249,7 @@ async function startMembers(
       world: await worldOf('n1'),
     });
     closers.push(() => real.stop({ drain: false }));
-    await machine.inTime(untilReady([real]));
+    await machine.withReadyTimeout(untilReady([real]));
     return { hosts, nodes: [] };
   }
   const nodes: SimulatedNode[] = [];
@@ -272,7 +272,7 @@ async function startMembers(
 }
 
 /** Resolves when a host's view shows every node Ready, so that the first pod can be scheduled. */
-async function seenReady(view: View, nodes: readonly { agent: Agent }[]): Promise<void> {
+async function untilNodesReady(view: View, nodes: readonly { agent: Agent }[]): Promise<void> {
   const missing = () => nodes.filter(({ agent }) => !isReady(view, agent.node));
   if (missing().length === 0) return;
   await new Promise<void>((resolve) => {

@@ -1,8 +1,8 @@
 // A simulated node: the real agent on an in-memory container runtime and disk. Only the machine is simulated.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/resources/promises.ts';
-import type { Note } from '../actors/node/agent/scope.ts';
-import { MemoryNameSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
+import type { RecordEvent } from '../actors/node/agent/scope.ts';
+import { MemoryDnsSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
 import { memoryRequests } from '../actors/node/drivers/nats-proxy/memory.ts';
 import {
@@ -13,7 +13,7 @@ import {
 import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
-import type { PodAnswer, PodRequest } from '../actors/node/ports/pod-requests.ts';
+import type { PodResponse, PodRequest } from '../actors/node/ports/pod-requests.ts';
 import type { Prober } from '../actors/node/ports/prober.ts';
 import type { World } from '../messaging/ports.ts';
 
@@ -32,7 +32,7 @@ export interface SimulatedNodeOptions {
   readonly images?: Readonly<Record<string, SimulatedImage>>;
   readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
-  readonly note?: Note;
+  readonly note?: RecordEvent;
   /** The machine of a previous agent of this node, whose containers the new agent adopts. */
   readonly machine?: SimulatedMachine;
 }
@@ -43,7 +43,7 @@ export interface SimulatedMachine {
   readonly files: MemoryFiles;
   readonly volumes: MemoryVolumes;
   /** The simulated network on which the node's DNS server listens. */
-  readonly names: MemoryNameSockets;
+  readonly names: MemoryDnsSockets;
 }
 
 export interface SimulatedNode {
@@ -54,7 +54,7 @@ export interface SimulatedNode {
 /** Starts a simulated node. It is ready when {@link Agent.ready} resolves. */
 export async function startSimulatedNode(options: SimulatedNodeOptions): Promise<SimulatedNode> {
   const { world, cluster, node, shards, note, labels } = options;
-  const machine = options.machine ?? machineOf(options);
+  const machine = options.machine ?? createSimulatedMachine(options);
   const drivers = simulatedDrivers({ ...options, machine });
   return { agent: await startAgent({ ...drivers, world, cluster, node, shards, note, labels }), machine };
 }
@@ -66,7 +66,7 @@ export function simulatedDrivers(
   options: DriverOptions,
 ): Omit<AgentOptions, 'world' | 'cluster' | 'node' | 'shards'> {
   const { world, node } = options;
-  const { runtime, files, volumes, names } = options.machine ?? machineOf(options);
+  const { runtime, files, volumes, names } = options.machine ?? createSimulatedMachine(options);
   const address = options.address ?? '127.0.0.1';
   return {
     runtime,
@@ -75,7 +75,7 @@ export function simulatedDrivers(
     storage: new MemoryStorage(volumes),
     prober: runtime.prober,
     names,
-    requests: memoryRequests(world.clock, (asked) => simulatedAnswer(runtime.prober, asked)),
+    requests: memoryRequests(world.clock, (request) => simulatedAnswer(runtime.prober, request)),
     capacity: options.capacity ?? SIMULATED_CAPACITY,
     addresses: [
       { type: 'InternalIP', address },
@@ -88,14 +88,14 @@ export function simulatedDrivers(
 }
 
 /** Simulated containers answer requests as they answer probes, whatever the method and the body. */
-async function simulatedAnswer(prober: Prober, asked: PodRequest): Promise<PodAnswer | undefined> {
-  const headers = Object.entries(asked.headers).map(([name, value]) => ({ name, value }));
-  const answer = await prober.http({ ...asked, scheme: 'HTTP', headers });
+async function simulatedAnswer(prober: Prober, request: PodRequest): Promise<PodResponse | undefined> {
+  const headers = Object.entries(request.headers).map(([name, value]) => ({ name, value }));
+  const answer = await prober.http({ ...request, scheme: 'HTTP', headers });
   if ('failure' in answer) return undefined;
   return { status: answer.status, headers: {}, body: new TextEncoder().encode(answer.body) };
 }
 
-function machineOf({ world, images, latencyMs, fault }: DriverOptions): SimulatedMachine {
+function createSimulatedMachine({ world, images, latencyMs, fault }: DriverOptions): SimulatedMachine {
   const { clock, random } = world;
   const files = new MemoryFiles();
   const volumes = new MemoryVolumes();
@@ -112,5 +112,5 @@ function machineOf({ world, images, latencyMs, fault }: DriverOptions): Simulate
     writeLog,
     writeFile,
   });
-  return { runtime, files, volumes, names: new MemoryNameSockets(clock) };
+  return { runtime, files, volumes, names: new MemoryDnsSockets(clock) };
 }

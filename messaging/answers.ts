@@ -12,7 +12,7 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 const EMPTY = new Uint8Array(0);
 
 /** Sends the request when the iteration starts, and publishes to `<reply>.cancel` if the iteration exits early. */
-export async function* answers(
+export async function* streamReplies(
   bus: Bus,
   clock: Clock,
   subject: string,
@@ -20,19 +20,19 @@ export async function* answers(
   options: StreamOptions,
 ): AsyncGenerator<Message> {
   if (options.signal?.aborted) return;
-  const waiting = new BoundedQueue<Message>(MAX_WAITING, MAX_WAITING_BYTES);
+  const unread = new BoundedQueue<Message>(MAX_WAITING, MAX_WAITING_BYTES);
   let failure: TroupeError | undefined;
   let ended = false;
   let wake: (() => void) | undefined;
-  let heardAt = clock.monotonic();
+  let lastReplyAt = clock.monotonic();
   const fail = (error: TroupeError) => {
     failure ??= error;
     wake?.();
   };
   const stop = () => wake?.();
-  const take = (message: Message) => {
-    heardAt = clock.monotonic();
-    if (!waiting.push(message, message.data.length))
+  const onReply = (message: Message) => {
+    lastReplyAt = clock.monotonic();
+    if (!unread.push(message, message.data.length))
       fail(
         new TroupeError(
           'TOO_MANY_REQUESTS',
@@ -41,12 +41,12 @@ export async function* answers(
       );
     wake?.();
   };
-  const channel = bus.channel(subject, data, options.headers, take, fail);
+  const channel = bus.channel(subject, data, options.headers, onReply, fail);
   options.signal?.addEventListener('abort', stop);
   try {
     channel.send();
     while (!options.signal?.aborted) {
-      const message = waiting.shift();
+      const message = unread.shift();
       if (message) {
         if (isEnd(message)) {
           ended = true;
@@ -57,7 +57,7 @@ export async function* answers(
         throw failure;
       } else {
         await new Promise<void>((resolve) => {
-          const timer = silence(clock, heardAt, subject, options.idleMs, fail);
+          const timer = startIdleTimer(clock, lastReplyAt, subject, options.idleMs, fail);
           wake = () => {
             timer?.cancel();
             resolve();
@@ -73,15 +73,15 @@ export async function* answers(
   }
 }
 
-function silence(
+function startIdleTimer(
   clock: Clock,
-  heardAt: number,
+  lastReplyAt: number,
   subject: string,
   idleMs: number,
   fail: (error: TroupeError) => void,
 ): Timer | undefined {
   if (idleMs <= 0) return undefined;
-  const leftMs = Math.max(0, heardAt + idleMs - clock.monotonic());
+  const leftMs = Math.max(0, lastReplyAt + idleMs - clock.monotonic());
   return clock.after(leftMs, () =>
     fail(new TroupeError('TIMEOUT', `${subject}: no message received for ${idleMs} ms`)),
   );

@@ -1,9 +1,9 @@
 // A Bus whose connection is still pending. It behaves as a disconnected bus until the connection exists, and then
 // delegates to it. This lets a component start before the cluster is reachable.
 import { TroupeError } from '../schemas/errors.ts';
-import { answers } from './answers.ts';
+import { streamReplies } from './answers.ts';
 import type {
-  AnswerChannel,
+  ReplyChannel,
   Bus,
   BusStatus,
   Clock,
@@ -27,10 +27,10 @@ export class AwaitedBus implements Bus {
   private readonly waiting = new Set<(bus: Bus) => void>();
 
   /** The caller must handle a rejection of the pending connection. */
-  constructor(coming: Promise<Bus>, clock: Clock) {
+  constructor(pending: Promise<Bus>, clock: Clock) {
     this.clock = clock;
-    coming.then(
-      (bus) => this.arrive(bus),
+    pending.then(
+      (bus) => this.onConnected(bus),
       () => {},
     );
   }
@@ -53,7 +53,7 @@ export class AwaitedBus implements Bus {
   }
 
   stream(subject: string, data: Uint8Array, options: StreamOptions): AsyncIterable<Message> {
-    return this.bus?.stream(subject, data, options) ?? answers(this, this.clock, subject, data, options);
+    return this.bus?.stream(subject, data, options) ?? streamReplies(this, this.clock, subject, data, options);
   }
 
   channel(
@@ -62,7 +62,7 @@ export class AwaitedBus implements Bus {
     headers: Headers | undefined,
     onMessage: (message: Message) => void,
     onFailure: (error: TroupeError) => void,
-  ): AnswerChannel {
+  ): ReplyChannel {
     if (this.bus) return this.bus.channel(subject, data, headers, onMessage, onFailure);
     onFailure(offline(subject));
     return { reply: '', send() {}, close() {} };
@@ -115,19 +115,19 @@ export class AwaitedBus implements Bus {
     await this.bus?.close();
   }
 
-  private arrive(bus: Bus): void {
+  private onConnected(bus: Bus): void {
     if (this.isClosed) {
       void bus.close();
       return;
     }
     this.bus = bus;
-    const tell = (status: BusStatus) => {
+    const notify = (status: BusStatus) => {
       for (const listener of [...this.listeners]) listener(status);
     };
-    bus.onStatus(tell);
+    bus.onStatus(notify);
     for (const begin of this.waiting) begin(bus);
     this.waiting.clear();
-    tell(bus.status);
+    notify(bus.status);
   }
 }
 

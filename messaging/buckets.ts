@@ -6,7 +6,7 @@ import type { BucketOptions, Entry } from './ports.ts';
 export const MAX_HISTORY = 64;
 
 /** The expected revision for a key that has no entry at all, not even a delete marker. */
-export const NEVER = -1;
+export const NO_ENTRY = -1;
 
 export interface BucketSettings {
   readonly history: number;
@@ -16,7 +16,7 @@ export interface BucketSettings {
 }
 
 /** Returns the settings with defaults applied. */
-export function settingsOf(options: BucketOptions): BucketSettings {
+export function bucketSettings(options: BucketOptions): BucketSettings {
   return {
     history: options.history ?? MAX_HISTORY,
     storage: options.storage ?? 'file',
@@ -26,18 +26,18 @@ export function settingsOf(options: BucketOptions): BucketSettings {
 }
 
 /** Throws CONFLICT if a given option differs from the bucket's existing setting. */
-export function checkSettings(name: string, has: BucketSettings, options: BucketOptions): void {
+export function checkSettings(name: string, actual: BucketSettings, options: BucketOptions): void {
   for (const option of ['history', 'storage', 'maxAgeMs', 'replicas'] as const) {
     const wanted = options[option];
-    if (wanted === undefined || wanted === has[option]) continue;
-    const text = `bucket "${name}" has ${option} ${has[option]}, not ${wanted}`;
+    if (wanted === undefined || wanted === actual[option]) continue;
+    const text = `bucket "${name}" has ${option} ${actual[option]}, not ${wanted}`;
     throw new TroupeError('CONFLICT', text);
   }
 }
 
 /** Throws BAD_REQUEST for invalid settings. */
 export function checkOptions(name: string, options: BucketOptions): void {
-  const { history } = settingsOf(options);
+  const { history } = bucketSettings(options);
   if (Number.isInteger(history) && history >= 1 && history <= MAX_HISTORY) return;
   throw new TroupeError('BAD_REQUEST', `bucket "${name}": history must be from 1 to ${MAX_HISTORY}`);
 }
@@ -49,9 +49,9 @@ export function canTrim(newest: Entry | undefined, revision: number): boolean {
 }
 
 export function staleRevision(bucket: string, key: string, expected: number, revision?: number): TroupeError {
-  const has = revision === undefined ? 'another revision' : `revision ${revision}`;
+  const actual = revision === undefined ? 'another revision' : `revision ${revision}`;
   const details = { bucket, key, expected, ...(revision === undefined ? {} : { revision }) };
-  return new TroupeError('STALE_REVISION', `${key}: expected revision ${expected}, has ${has}`, { details });
+  return new TroupeError('STALE_REVISION', `${key}: expected revision ${expected}, has ${actual}`, { details });
 }
 
 export function missingBucket(name: string): TroupeError {

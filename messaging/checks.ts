@@ -59,7 +59,7 @@ const MAX_REPLY = MAX_SUBJECT - 64;
  * this process publishes to it. A reply must not become a request to the server (`$JS.API.…` executes whatever it
  * receives) or to one of Troupe's own subjects.
  */
-export function replyOf(subject: string | undefined): string | undefined {
+export function safeReplySubject(subject: string | undefined): string | undefined {
   if (!subject || subject.length > MAX_REPLY || !isPlain(subject)) return undefined;
   return subject.startsWith('$') || subject.startsWith(`${PREFIX}.`) ? undefined : subject;
 }

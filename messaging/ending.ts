@@ -2,8 +2,8 @@
 import { setMaxListeners } from 'node:events';
 
 /** Disables Node's leak warning for more than ten listeners. Many are expected here, and each removes itself. */
-export function sharedEnding(): AbortController {
-  const ending = new AbortController();
-  setMaxListeners(0, ending.signal);
-  return ending;
+export function sharedAbortController(): AbortController {
+  const controller = new AbortController();
+  setMaxListeners(0, controller.signal);
+  return controller;
 }

@@ -81,7 +81,7 @@ export function decode(data: Uint8Array): unknown {
 }
 
 /** Decodes a reply. A failed Status is thrown as its TroupeError. */
-export function answerOf(message: Message): unknown {
+export function decodeReply(message: Message): unknown {
   const value = decode(message.data);
   if (isFailure(value)) throw fromStatus(value);
   return value;
@@ -104,14 +104,14 @@ export function statusOf(error: TroupeError): Status {
   const { causes, ...others } = all!;
   const shown = causes?.slice(0, MAX_CAUSES).map((cause) => ({
     reason: cause.reason,
-    message: cut(cause.message),
-    field: cut(cause.field),
+    message: truncate(cause.message),
+    field: truncate(cause.field),
   }));
   const small = JSON.stringify(others).length <= MAX_TEXT ? others : { troupeCode: error.code };
-  return { ...status, message: cut(error.message), details: { ...small, ...(shown && { causes: shown }) } };
+  return { ...status, message: truncate(error.message), details: { ...small, ...(shown && { causes: shown }) } };
 }
 
-function cut(text: string): string {
+function truncate(text: string): string {
   return text.length <= MAX_TEXT ? text : `${text.slice(0, MAX_TEXT)}…`;
 }
 

@@ -2,7 +2,7 @@
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { decode, encode } from './envelope.ts';
 import type { Fact } from './fact.ts';
-import { type ApiError, REFUSAL, Refused, refusalToError } from './nats/refusals.ts';
+import { type ApiError, JS_ERROR, JetStreamError, fromJetStreamError } from './nats/refusals.ts';
 import type { StreamInfo } from './nats/stream-api.ts';
 import type { Bus, Headers } from './ports.ts';
 import { bucketsOf, factStreamOf, type Subjects, subjectsOf } from './subjects.ts';
@@ -114,8 +114,8 @@ export class FactLog {
     const response = decode(reply.data) as (T & { error?: ApiError }) | undefined;
     if (!response?.error) return response;
     const code = response.error.err_code;
-    if (code === REFUSAL.streamNotFound || code === REFUSAL.messageNotFound) return undefined;
-    throw refusalToError(new Refused(response.error), `stream ${this.name}`);
+    if (code === JS_ERROR.streamNotFound || code === JS_ERROR.messageNotFound) return undefined;
+    throw fromJetStreamError(new JetStreamError(response.error), `stream ${this.name}`);
   }
 }
 

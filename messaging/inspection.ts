@@ -29,7 +29,7 @@ export interface Statechart {
   readonly transitions: readonly ChartTransition[];
 }
 
-export interface ActorMessage {
+export interface LoggedMessage {
   /** Epoch milliseconds by the host's clock. The fraction orders the messages of one host. */
   readonly atMs: number;
   /** `request`: from an actor to a node's agent. */
@@ -65,7 +65,7 @@ export interface ActorInspection {
     /** Absent while the actor is not in memory. */
     readonly activation?: { readonly mailbox: number; readonly effects: number; readonly failures: number };
     /** Oldest first, and complete since `recordedSinceMs`. */
-    readonly messages: readonly ActorMessage[];
+    readonly messages: readonly LoggedMessage[];
     readonly recordedSinceMs: number;
   };
   /** Absent if the object does not exist. */

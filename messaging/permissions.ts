@@ -21,7 +21,7 @@ export interface Permissions {
 }
 
 /** The kinds whose facts a node subscribes to in order to run its pods. Facts contain no object data. */
-const FOLLOWED = ['pods', 'configmaps', 'secrets', 'persistentvolumeclaims', 'nodes'];
+const NODE_FACT_KINDS = ['pods', 'configmaps', 'secrets', 'persistentvolumeclaims', 'nodes'];
 
 /**
  * The permissions of a system account user: query the servers, push revocations and trigger elections. It gets no more,
@@ -44,7 +44,7 @@ export const HOST_SYSTEM_PERMISSIONS: Permissions = {
 /** Undefined means full access to the account. */
 export function permissionsOf({ role, name }: Member, cluster: string): Permissions | undefined {
   const subjects = subjectsOf(cluster);
-  const inbox = `${inboxOf({ role, name })}.>`;
+  const inbox = `${inboxPrefixOf({ role, name })}.>`;
   switch (role) {
     case 'admin':
     case 'host':
@@ -54,11 +54,11 @@ export function permissionsOf({ role, name }: Member, cluster: string): Permissi
         // A node may publish to requesters' inboxes, whose names are unguessable. NATS' `allow_responses` would be
         // unsafe: the node could send itself a request with any reply subject, and then publish there. It also
         // publishes under its own inbox, to cancel a stream of replies.
-        publish: [subjects.fromNode(name).all, subjects.beat(name), `${ASKERS}.>`, inbox],
+        publish: [subjects.fromNode(name).all, subjects.beat(name), `${PRIVILEGED_INBOX}.>`, inbox],
         subscribe: [
           `${subjects.nodeAll(name).slice(0, -1)}>`,
-          ...FOLLOWED.map((plural) => subjects.facts(plural)),
-          ...serving(subjects.services),
+          ...NODE_FACT_KINDS.map((plural) => subjects.facts(plural)),
+          ...serviceSubscriptions(subjects.services),
           subjects.fromNodes.drain,
           subjects.fromNodes.drained(name),
           inbox,
@@ -75,15 +75,15 @@ export function permissionsOf({ role, name }: Member, cluster: string): Permissi
  * The subscriptions for serving Service subjects: only in the queue group, so that a node never sees all requests, and
  * NATS micro discovery.
  */
-function serving(services: string): string[] {
+function serviceSubscriptions(services: string): string[] {
   return [`${services} ${SERVICE_GROUP}`, '$SRV.>'];
 }
 
 /** The inbox prefix of the users that may send requests to nodes. */
-const ASKERS = '_INBOX';
+const PRIVILEGED_INBOX = '_INBOX';
 
 /** A user's inbox prefix. Each restricted user has its own, so that it cannot receive another user's replies. */
-export function inboxOf({ role, name }: Member): string {
+export function inboxPrefixOf({ role, name }: Member): string {
   if (role === 'user') return userInbox(name);
-  return role === 'admin' || role === 'host' ? ASKERS : `_INBOX_${role}_${toToken(name)}`;
+  return role === 'admin' || role === 'host' ? PRIVILEGED_INBOX : `_INBOX_${role}_${toToken(name)}`;
 }

@@ -70,7 +70,7 @@ export interface StreamOptions {
 }
 
 /** A request with its own reply subject, on which any number of replies can arrive. */
-export interface AnswerChannel {
+export interface ReplyChannel {
   /** The reply subject. */
   readonly reply: string;
   /** Sends the request, or calls the channel's `onFailure`. */
@@ -122,7 +122,7 @@ export interface Bus {
     headers: Headers | undefined,
     onMessage: (message: Message) => void,
     onFailure: (error: TroupeError) => void,
-  ): AnswerChannel;
+  ): ReplyChannel;
   /** `*` matches a token, a trailing `>` the rest. With `queue` each message reaches one member of the group. */
   subscribe(
     subject: string,
@@ -249,7 +249,7 @@ export interface Bucket {
 }
 
 /** The properties that one NATS server reports. */
-export interface ServerFacts {
+export interface StoreServerInfo {
   readonly name: string;
   readonly version: string;
   /** True if it syncs each write to disk before acknowledging it; undefined if it does not report this. */
@@ -258,7 +258,7 @@ export interface ServerFacts {
   readonly syncEveryMs?: number;
 }
 
-export interface BucketFacts {
+export interface BucketInfo {
   readonly name: string;
   readonly replicas: number;
   readonly storage: 'file' | 'memory';
@@ -267,8 +267,8 @@ export interface BucketFacts {
 /** The durability of writes, as the servers report it. */
 export interface Durability {
   /** The servers that responded, sorted by name. */
-  readonly servers: readonly ServerFacts[];
-  readonly buckets: readonly BucketFacts[];
+  readonly servers: readonly StoreServerInfo[];
+  readonly buckets: readonly BucketInfo[];
   /** The lowest replica count among the file buckets. */
   readonly replicas: number;
   /** The servers whose replicas are currently offline or lagging. */

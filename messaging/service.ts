@@ -45,10 +45,10 @@ class Endpoint {
   counted(message: Message, clock: Clock): Message {
     this.#requests += 1;
     const since = clock.monotonic();
-    let answered = false;
+    let hasReplied = false;
     const count = (headers: Headers | undefined) => {
-      if (!answered) this.#busyMs += clock.monotonic() - since;
-      answered = true;
+      if (!hasReplied) this.#busyMs += clock.monotonic() - since;
+      hasReplied = true;
       const error = headers?.[HEADER.serviceError];
       if (error === undefined) return;
       this.#errors += 1;
@@ -69,7 +69,7 @@ class Endpoint {
   }
 }
 
-export function serveOver(
+export function serveMicroService(
   bus: Bus,
   world: { clock: Clock; random: Random },
   service: ServiceDescription,
@@ -80,7 +80,7 @@ export function serveOver(
   const identity = { name, id, version, metadata: service.metadata ?? {} };
   const started = new Date(world.clock.now()).toISOString();
   const endpoints = service.endpoints.map((endpoint) => new Endpoint(endpoint));
-  const answers = {
+  const responses = {
     PING: () => ({ type: 'io.nats.micro.v1.ping_response', ...identity }),
     INFO: () => ({
       type: 'io.nats.micro.v1.info_response',
@@ -96,9 +96,9 @@ export function serveOver(
     }),
   };
   const open: Subscription[] = [];
-  for (const [verb, answer] of Object.entries(answers)) {
+  for (const [verb, response] of Object.entries(responses)) {
     for (const subject of [`$SRV.${verb}`, `$SRV.${verb}.${name}`, `$SRV.${verb}.${name}.${id}`]) {
-      open.push(bus.subscribe(subject, (message) => message.respond(encode(answer()))));
+      open.push(bus.subscribe(subject, (message) => message.respond(encode(response()))));
     }
   }
   for (const endpoint of endpoints) {

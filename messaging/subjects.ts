@@ -96,15 +96,15 @@ export const SUBJECTS = {
 } as const;
 
 /** The sender of a message: the node, if the subject has a node's prefix. */
-interface Heard {
+interface SubjectSender {
   readonly node?: string;
 }
 
-export interface ApiAddress extends ActorId, Heard {
+export interface ApiAddress extends ActorId, SubjectSender {
   readonly verb: string;
 }
 
-export interface MailAddress extends ActorId, Heard {
+export interface MailboxAddress extends ActorId, SubjectSender {
   readonly shard: number;
 }
 
@@ -148,7 +148,7 @@ export function subjectsOf(cluster: string) {
       tunnel: `${from(node)}.tunnel`,
       policies: `${from(node)}.policies`,
       drain: (uid: string) => `${from(node)}.drain.${toToken(uid)}`,
-      drained: (asker: string, uid: string) => `${from(node)}.drained.${toToken(asker)}.${toToken(uid)}`,
+      drained: (requester: string, uid: string) => `${from(node)}.drained.${toToken(requester)}.${toToken(uid)}`,
     }),
     /** The same subjects with a wildcard for the node. Hosts subscribe to them, and nodes to the drain subjects. */
     fromNodes: fromAnyNode(root),
@@ -157,7 +157,7 @@ export function subjectsOf(cluster: string) {
     facts: (filter = '>') => `${root}.fact.${filter === '>' ? '>' : `${filter}.>`}`,
     storedFact: (key: string, fact: string) => `${root}.stored.${key}.${fact}`,
     storedFacts: (filter = '>') => `${root}.stored.${filter === '>' ? '>' : `${filter}.>`}`,
-    beat: (who: string) => `${root}.beat.${toToken(who)}`,
+    beat: (nodeName: string) => `${root}.beat.${toToken(nodeName)}`,
     beats: `${root}.beat.*`,
     hostBeat: (host: string) => `${root}.beat.host.${toToken(host)}`,
     hostBeats: `${root}.beat.host.*`,
@@ -195,30 +195,30 @@ function fromAnyNode(root: string) {
     tunnel: `${root}.from.*.tunnel`,
     policies: `${root}.from.*.policies`,
     drain: `${root}.from.*.drain.*`,
-    drained: (asker: string) => `${root}.from.*.drained.${toToken(asker)}.*`,
+    drained: (requester: string) => `${root}.from.*.drained.${toToken(requester)}.*`,
   };
 }
 
 export type Subjects = ReturnType<typeof subjectsOf>;
 
 /** The subjects of a stream after its handshake, one for each direction. */
-export interface Meeting {
+export interface Rendezvous {
   /** To the accepting side. */
   readonly up: string;
   /** To the opening side. */
   readonly down: string;
 }
 
-const MEETING = /^[-_=A-Za-z0-9]{1,512}\.[A-Za-z0-9]{8,64}$/;
+const RENDEZVOUS_ID = /^[-_=A-Za-z0-9]{1,512}\.[A-Za-z0-9]{8,64}$/;
 
 /** `<node>.<token>`, which the accepting side sends in a header. */
-export function meetingText(node: string, token: string): string {
+export function rendezvousId(node: string, token: string): string {
   return `${toToken(node)}.${token}`;
 }
 
 /** The rendezvous subjects for an ID, in the cluster of `subject`. Undefined if the ID is invalid. */
-export function meetingOf(subject: string, text: string | undefined): Meeting | undefined {
-  if (text === undefined || !MEETING.test(text)) return undefined;
+export function rendezvousOf(subject: string, text: string | undefined): Rendezvous | undefined {
+  if (text === undefined || !RENDEZVOUS_ID.test(text)) return undefined;
   const [prefix, cluster] = subject.split('.');
   const [node, token] = text.split('.');
   const root = `${prefix}.${cluster}`;
@@ -238,7 +238,7 @@ export function factStreamOf(cluster: string): string {
 /**
  * Splits a subject into the sending node, if it has a node's prefix, and the remaining tokens after the cluster's name.
  */
-function heard(subject: string): Heard & { readonly tokens: readonly string[] } {
+function splitSender(subject: string): SubjectSender & { readonly tokens: readonly string[] } {
   const [, , family, node, ...tokens] = subject.split('.');
   if (family === 'from' && node) return { node: fromToken(node), tokens };
   return { tokens: subject.split('.').slice(2) };
@@ -246,23 +246,23 @@ function heard(subject: string): Heard & { readonly tokens: readonly string[] } 
 
 /** Parses `…api.<verb>.<plural>.<namespace>.<name>`, with or without a node's prefix. */
 export function parseApi(subject: string): ApiAddress {
-  const { tokens, ...by } = heard(subject);
+  const { tokens, ...sender } = splitSender(subject);
   const [family, verb, plural, namespace, name, ...more] = tokens;
   if (family !== 'api' || !verb || !plural || !namespace || !name || more.length > 0) {
     throw new TroupeError('BAD_REQUEST', `subject "${subject}" does not have the form ${SUBJECTS.api.form}`);
   }
-  return { ...by, verb, plural, namespace: fromToken(namespace), name: fromToken(name) };
+  return { ...sender, verb, plural, namespace: fromToken(namespace), name: fromToken(name) };
 }
 
 /** Parses `…mail.<shard>.<plural>.<namespace>.<name>`, with or without a node's prefix. */
-export function parseMail(subject: string): MailAddress {
-  const { tokens, ...by } = heard(subject);
+export function parseMailboxSubject(subject: string): MailboxAddress {
+  const { tokens, ...sender } = splitSender(subject);
   const [family, shard, plural, namespace, name, ...more] = tokens;
   if (family !== 'mail' || !shard || !plural || !namespace || !name || more.length > 0) {
     throw new TroupeError('BAD_REQUEST', `subject "${subject}" does not have the form ${SUBJECTS.mail.form}`);
   }
   return {
-    ...by,
+    ...sender,
     shard: Number(shard.replace('k', '')),
     plural,
     namespace: fromToken(namespace),
@@ -272,7 +272,7 @@ export function parseMail(subject: string): MailAddress {
 
 /** Reads `…from.<node>.fact.<plural>.<namespace>.<name>.<fact>`. */
 export function parseNodeFact(subject: string): { node: string; id: ActorId; fact: string } {
-  const { tokens, node } = heard(subject);
+  const { tokens, node } = splitSender(subject);
   const [family, plural, namespace, name, fact, ...more] = tokens;
   if (!node || family !== 'fact' || !plural || !namespace || !name || !fact || more.length > 0) {
     throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a node fact subject`);
@@ -282,13 +282,13 @@ export function parseNodeFact(subject: string): { node: string; id: ActorId; fac
 
 /** Reads `…from.<node>.drain.<uid>` and `…from.<node>.drained.<requester>.<uid>`. */
 export function parseDrain(subject: string): { node: string; uid: string } {
-  const { tokens, node = '' } = heard(subject);
+  const { tokens, node = '' } = splitSender(subject);
   return { node, uid: fromToken(tokens.at(-1) ?? '') };
 }
 
 /** Reads `…from.<node>.cluster.<verb>`. */
-export function parseNodeQuestion(subject: string): { node: string; verb: string } {
-  const { tokens, node } = heard(subject);
+export function parseNodeRequestSubject(subject: string): { node: string; verb: string } {
+  const { tokens, node } = splitSender(subject);
   const [family, verb, ...more] = tokens;
   if (!node || family !== 'cluster' || !verb || more.length > 0) {
     throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a node request subject`);
@@ -312,7 +312,7 @@ export function parseNodeVerb(subject: string): string {
 
 /** Reads `…from.<name>.renew.<role>`. */
 export function parseRenewal(subject: string): { name: string; role: string } {
-  const { tokens, node } = heard(subject);
+  const { tokens, node } = splitSender(subject);
   const [family, role, ...more] = tokens;
   if (!node || family !== 'renew' || !role || more.length > 0) {
     throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a credential renewal subject`);

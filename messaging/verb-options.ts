@@ -63,8 +63,8 @@ const WHOLE = must(
 const POINT = must('a revision or an RFC 3339 time', (value) => parsePoint(value) !== undefined);
 const UNCHECKED: Rule = (value) => value;
 /** An empty string selects the default, as in a Kubernetes query. */
-const emptyOr = (...words: string[]): Rule =>
-  must(`one of "${words.join('", "')}"`, (value) => value === '' || words.includes(value as string));
+const emptyOr = (...allowed: string[]): Rule =>
+  must(`one of "${allowed.join('", "')}"`, (value) => value === '' || allowed.includes(value as string));
 
 /** Options that are missing here are checked by the verb that uses them. */
 const RULES: Readonly<Record<string, Rule>> = {
@@ -145,11 +145,11 @@ export function isMutation(
   if (verb === 'scale' && Object.keys(inRequest).length === 0) return false;
   const inBody =
     verb === 'delete' ? inRequest.dryRun : verb === 'evict' ? inRequest.deleteOptions?.dryRun : undefined;
-  return !asksDryRun(options) && !asksDryRun({ dryRun: inBody });
+  return !requestsDryRun(options) && !requestsDryRun({ dryRun: inBody });
 }
 
 /** Like {@link isDryRun}, but false for an invalid value, which the verb refuses later. */
-export function asksDryRun(options: { readonly dryRun?: unknown } | undefined): boolean {
+export function requestsDryRun(options: { readonly dryRun?: unknown } | undefined): boolean {
   const dryRun = options?.dryRun;
   return !!dryRun && [dryRun].flat().some((value) => value === true || value === 'All');
 }

@@ -3,7 +3,7 @@
 import { ScalarShape } from './shape.ts';
 
 /** The offset of the first invalid character, or undefined. */
-function faultOf(text: string): number | undefined {
+function invalidOffsetOf(text: string): number | undefined {
   const wrong = /[^A-Za-z0-9+/\r\n]/.exec(text.replace(/(=[\r\n]*){1,2}$/, ''));
   if (wrong) return wrong.index;
   return text.replace(/[\r\n]/g, '').length % 4 === 0 ? undefined : text.length;
@@ -19,9 +19,9 @@ export const base64 = new ScalarShape<string>({
       findings.wrongType(path, value, 'must be a string in base64');
       return '';
     }
-    const fault = faultOf(value);
-    if (fault === undefined) return Buffer.from(value, 'base64').toString('base64');
-    findings.wrongType(path, value, `illegal base64 data at input byte ${fault}`);
+    const offset = invalidOffsetOf(value);
+    if (offset === undefined) return Buffer.from(value, 'base64').toString('base64');
+    findings.wrongType(path, value, `illegal base64 data at input byte ${offset}`);
     return '';
   },
 });

@@ -5,18 +5,18 @@ import { isPlainObject } from './shape.ts';
 const MAX_SHOWN = 10;
 
 /** `path: old -> new` for every value that differs. Absent, null and empty values are equal. */
-export function changesOf(was: unknown, is: unknown, path: string): string[] {
-  if (was === is || (isEmpty(was) && isEmpty(is))) return [];
-  if (Array.isArray(was) && Array.isArray(is)) {
-    return Array.from({ length: Math.max(was.length, is.length) }, (_, i) =>
-      changesOf(was[i], is[i], `${path}[${i}]`),
+export function describeChanges(before: unknown, after: unknown, path: string): string[] {
+  if (before === after || (isEmpty(before) && isEmpty(after))) return [];
+  if (Array.isArray(before) && Array.isArray(after)) {
+    return Array.from({ length: Math.max(before.length, after.length) }, (_, i) =>
+      describeChanges(before[i], after[i], `${path}[${i}]`),
     ).flat();
   }
-  if (isPlainObject(was) && isPlainObject(is)) {
-    const keys = new Set([...Object.keys(was), ...Object.keys(is)]);
-    return [...keys].flatMap((key) => changesOf(was[key], is[key], `${path}.${key}`));
+  if (isPlainObject(before) && isPlainObject(after)) {
+    const keys = new Set([...Object.keys(before), ...Object.keys(after)]);
+    return [...keys].flatMap((key) => describeChanges(before[key], after[key], `${path}.${key}`));
   }
-  return [`${path}: ${quote(was)} -> ${quote(is)}`];
+  return [`${path}: ${quote(before)} -> ${quote(after)}`];
 }
 
 function isEmpty(value: unknown): boolean {
@@ -25,7 +25,7 @@ function isEmpty(value: unknown): boolean {
 }
 
 /** Formats a message followed by the first few changes, one per line. */
-export function listed(sentence: string, changes: readonly string[]): string {
+export function withChangeList(sentence: string, changes: readonly string[]): string {
   const shown = changes.slice(0, MAX_SHOWN);
   if (changes.length > MAX_SHOWN) shown.push(`and ${changes.length - MAX_SHOWN} more`);
   return [sentence, ...shown].join('\n  ');

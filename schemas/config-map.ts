@@ -2,7 +2,7 @@
 // that Secrets share: valid keys, the size limit and `immutable`.
 
 import { base64, bytesOfBase64 } from './base64.ts';
-import { CONFIG_MAP } from './columns/core.ts';
+import { CONFIG_MAP_COLUMNS } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -40,7 +40,7 @@ export const configMapKind: Kind<'configmaps'> = {
   shortNames: ['cm'],
   namespaced: true,
   categories: [],
-  columns: CONFIG_MAP,
+  columns: CONFIG_MAP_COLUMNS,
   status: 'none',
   codec: meta(configMap, 'Configuration that pods consume as files or environment variables.'),
   rules: checkConfigMap,
@@ -85,7 +85,7 @@ export function checkImmutable(
 }
 
 function sameValues(before: unknown, after: unknown): boolean {
-  const [was, is] = [before ?? {}, after ?? {}] as [Record<string, string>, Record<string, string>];
-  const keys = Object.keys(was);
-  return keys.length === Object.keys(is).length && keys.every((key) => was[key] === is[key]);
+  const [oldValues, newValues] = [before ?? {}, after ?? {}] as [Record<string, string>, Record<string, string>];
+  const keys = Object.keys(oldValues);
+  return keys.length === Object.keys(newValues).length && keys.every((key) => oldValues[key] === newValues[key]);
 }

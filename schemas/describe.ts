@@ -25,23 +25,23 @@ export function describe(codec: t.Any): Description {
 }
 
 function walk(codec: t.Any, inside: ReadonlySet<t.Any>): Description {
-  const about = metaOf(codec);
-  if (inside.has(codec)) return { name: codec.name, type: 'object', ...about };
+  const annotations = metaOf(codec);
+  if (inside.has(codec)) return { name: codec.name, type: 'object', ...annotations };
   const within = new Set(inside).add(codec);
   const found = shapeOf(codec, within) ?? ioTsOf(codec as Tagged, within);
-  return { ...found, name: codec.name, ...about };
+  return { ...found, name: codec.name, ...annotations };
 }
 
-type Part = Partial<Description> & { readonly type: string };
+type PartialDescription = Partial<Description> & { readonly type: string };
 
-function shapeOf(codec: t.Any, inside: ReadonlySet<t.Any>): Part | undefined {
+function shapeOf(codec: t.Any, inside: ReadonlySet<t.Any>): PartialDescription | undefined {
   if (codec instanceof StructShape) {
     return object({ ...codec.required, ...codec.optional }, Object.keys(codec.required), inside);
   }
   if (codec instanceof ListShape) return { type: 'array', items: walk(codec.items, inside) };
   if (codec instanceof MapShape) return { type: 'map', items: walk(codec.values, inside) };
   if (!(codec instanceof ScalarShape)) return undefined;
-  const part: Part = { type: codec.type };
+  const part: PartialDescription = { type: codec.type };
   const format = codec.format === 'may-be-empty' ? {} : codec.format && { format: codec.format };
   return { ...part, ...(format || {}), ...(codec.values && { enum: codec.values }) };
 }
@@ -50,7 +50,7 @@ function object(
   fields: Record<string, t.Any>,
   required: readonly string[],
   inside: ReadonlySet<t.Any>,
-): Part {
+): PartialDescription {
   const described = Object.entries(fields).map(([key, field]) => [key, walk(field, inside)] as const);
   return { type: 'object', required, fields: Object.fromEntries(described) };
 }
@@ -76,7 +76,7 @@ const PRIMITIVES: Readonly<Record<string, string>> = {
   AnyArrayType: 'array',
 };
 
-function ioTsOf(codec: Tagged, inside: ReadonlySet<t.Any>): Part {
+function ioTsOf(codec: Tagged, inside: ReadonlySet<t.Any>): PartialDescription {
   const tag = codec._tag ?? '';
   if (tag in PRIMITIVES) return { type: PRIMITIVES[tag]! };
   if (tag === 'InterfaceType') return object(codec.props!, Object.keys(codec.props!), inside);
@@ -95,14 +95,14 @@ function ioTsOf(codec: Tagged, inside: ReadonlySet<t.Any>): Part {
   return { type: 'any' };
 }
 
-function union(types: readonly t.Any[], inside: ReadonlySet<t.Any>): Part {
+function union(types: readonly t.Any[], inside: ReadonlySet<t.Any>): PartialDescription {
   const members = types.map((type) => walk(type, inside));
-  const isWords = members.every((member) => member.type === 'string' && member.enum !== undefined);
-  if (isWords) return { type: 'string', enum: members.flatMap((member) => member.enum ?? []) };
+  const isStringEnum = members.every((member) => member.type === 'string' && member.enum !== undefined);
+  if (isStringEnum) return { type: 'string', enum: members.flatMap((member) => member.enum ?? []) };
   return { type: 'union', anyOf: members };
 }
 
-function merged(parts: readonly Description[]): Part {
+function merged(parts: readonly Description[]): PartialDescription {
   return {
     type: 'object',
     required: parts.flatMap((part) => part.required ?? []),

@@ -31,7 +31,7 @@ export function versionedPlural(kind: Kind): string {
   return [kind.resource, kind.apiVersion.split('/')[1], ...groupOf(kind).split('.')].join('_');
 }
 
-export function summaryOf(kind: Kind): KindSummary {
+export function kindSummaryOf(kind: Kind): KindSummary {
   const summary = Object.fromEntries(FIELDS.map((field) => [field, kind[field]])) as unknown as KindSummary;
   return { ...summary, plural: versionedPlural(kind) };
 }

@@ -1,7 +1,7 @@
 // The PodDisruptionBudget kind, policy/v1, which limits how many of the selected pods can be evicted at a time.
 
 import type * as t from 'io-ts';
-import { BUDGET } from './columns/core.ts';
+import { BUDGET_COLUMNS } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -10,7 +10,7 @@ import { labelSelector } from './references.ts';
 import { choice, int32, int64, intOrString, text, time } from './scalars.ts';
 import { checkLabelSelector } from './selector.ts';
 import { list, map, struct } from './shape.ts';
-import { checkShare, checkWithinWhole } from './share.ts';
+import { checkIntOrPercent, checkAtMost100Percent } from './share.ts';
 
 export const budgetSpec = struct(
   'PodDisruptionBudgetSpec',
@@ -61,7 +61,7 @@ export const disruptionBudgetKind: Kind<'poddisruptionbudgets'> = {
   shortNames: ['pdb'],
   namespaced: true,
   categories: [],
-  columns: BUDGET,
+  columns: BUDGET_COLUMNS,
   codec: meta(
     objectOf('PodDisruptionBudget', 'policy/v1', budgetSpec, budgetStatus),
     'Limits how many of the selected pods can be evicted at a time.',
@@ -75,8 +75,8 @@ function checkBudget({ spec = {} }: DisruptionBudget, findings: Findings): void 
     findings.invalid('spec', spec, 'minAvailable and maxUnavailable cannot be both set');
   }
   for (const [field, amount] of Object.entries({ minAvailable, maxUnavailable })) {
-    checkShare(amount, `spec.${field}`, findings);
-    checkWithinWhole(amount, `spec.${field}`, findings);
+    checkIntOrPercent(amount, `spec.${field}`, findings);
+    checkAtMost100Percent(amount, `spec.${field}`, findings);
   }
   checkLabelSelector(selector, 'spec.selector', findings);
 }

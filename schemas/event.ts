@@ -2,7 +2,7 @@
 // the events of xstate machines.
 
 import type * as t from 'io-ts';
-import { EVENT } from './columns/events.ts';
+import { EVENT_COLUMNS } from './columns/events.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { type KubeObject, objectMeta } from './object.ts';
@@ -71,7 +71,7 @@ const core: Kind = {
   shortNames: ['ev'],
   namespaced: true,
   categories: [],
-  columns: EVENT,
+  columns: EVENT_COLUMNS,
   status: 'none',
   selectableFields: [
     'involvedObject.kind',
@@ -102,7 +102,7 @@ const grouped: Kind = {
   ...core,
   apiVersion: 'events.k8s.io/v1',
   resource: 'events',
-  columns: EVENT.map((column) => ({
+  columns: EVENT_COLUMNS.map((column) => ({
     ...column,
     cell: (object, nowMs) => column.cell(toCore(object), nowMs),
   })),

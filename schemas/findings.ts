@@ -136,7 +136,7 @@ export class Findings {
 
   /** A map key is not confidential, and already appears in the path. */
   private quote(field: string, value: unknown): string {
-    const isHidden = this.confidential.some((path) => touches(path, field));
+    const isHidden = this.confidential.some((path) => pathsOverlap(path, field));
     return isHidden && !field.endsWith(`[${value}]`) ? quote(REDACTED) : quote(value);
   }
 
@@ -148,10 +148,10 @@ export class Findings {
 }
 
 /** Whether the paths are equal, or one is a prefix of the other. */
-function touches(path: string, field: string): boolean {
-  const leads = (to: string, from: string) =>
+function pathsOverlap(path: string, field: string): boolean {
+  const isWithin = (to: string, from: string) =>
     to === from || from === '' || (to.startsWith(from) && ['.', '['].includes(to.charAt(from.length)));
-  return leads(path, field) || leads(field, path);
+  return isWithin(path, field) || isWithin(field, path);
 }
 
 /** Joins causes as Kubernetes does: `[a, b]` for several, and the plain text for one. */

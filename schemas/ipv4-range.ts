@@ -8,10 +8,10 @@ export interface Range {
 }
 
 /** All subnets of `cidr` with the given prefix length, in order. */
-export function* rangesOf(cidr: string, prefix: number): Iterable<string> {
+export function* subnetsOf(cidr: string, prefix: number): Iterable<string> {
   const { first, last } = parseRange(cidr);
   const size = 2 ** (32 - prefix);
-  for (let start = first; start + size - 1 <= last; start += size) yield `${dotted(start)}/${prefix}`;
+  for (let start = first; start + size - 1 <= last; start += size) yield `${formatIpv4(start)}/${prefix}`;
 }
 
 export function overlaps(left: string, right: string): boolean {
@@ -30,7 +30,7 @@ export function contains(outer: string, inner: string): boolean {
 export function networkOf(cidr: string): string | undefined {
   try {
     const { first } = parseRange(cidr);
-    return `${dotted(first)}/${cidr.slice(cidr.indexOf('/') + 1)}`;
+    return `${formatIpv4(first)}/${cidr.slice(cidr.indexOf('/') + 1)}`;
   } catch {
     return undefined;
   }
@@ -55,6 +55,6 @@ export function parseRange(cidr: string): Range {
 }
 
 /** Formats a numeric address in dotted notation, such as `10.244.0.7`. */
-export function dotted(number: number): string {
+export function formatIpv4(number: number): string {
   return [24, 16, 8, 0].map((shift) => Math.floor(number / 2 ** shift) % 256).join('.');
 }

@@ -102,7 +102,7 @@ export const SERVED_KINDS: readonly Kind[] = [
 /** If a name is ambiguous, the kind that is listed first wins. */
 export class KindTable {
   readonly all: readonly Kind[];
-  readonly #byWord = new Map<string, Kind>();
+  readonly #byName = new Map<string, Kind>();
   readonly #byType = new Map<string, Kind>();
   readonly #byPath = new Map<string, Kind>();
 
@@ -111,7 +111,7 @@ export class KindTable {
     for (const kind of kinds) {
       this.#byType.set(`${kind.apiVersion}/${kind.kind}`, kind);
       this.#byPath.set(`${kind.apiVersion}/${resourceOf(kind)}`, kind);
-      for (const word of wordsOf(kind)) if (!this.#byWord.has(word)) this.#byWord.set(word, kind);
+      for (const kindName of namesOfKind(kind)) if (!this.#byName.has(kindName)) this.#byName.set(kindName, kind);
     }
   }
 
@@ -122,8 +122,8 @@ export class KindTable {
     );
   }
 
-  find(word: string): Kind | undefined {
-    return this.#byWord.get(word.toLowerCase());
+  find(kindName: string): Kind | undefined {
+    return this.#byName.get(kindName.toLowerCase());
   }
 
   of(object: Pick<KubeObject, 'apiVersion' | 'kind'>): Kind | undefined {
@@ -142,7 +142,7 @@ export const BUILT_IN = new KindTable(SERVED_KINDS);
  * The names of a kind, such as `pods`, `pod` and `po`, each also with its group or version: `pods.v1`,
  * `deployments.apps`, `deployments.v1.apps`.
  */
-function wordsOf(kind: Kind): string[] {
+function namesOfKind(kind: Kind): string[] {
   const [version, group] = kind.apiVersion.split('/').reverse();
   const suffixes = [
     '',
@@ -155,8 +155,8 @@ function wordsOf(kind: Kind): string[] {
 }
 
 /** Finds a built-in kind by a name such as `po`, `pod`, `pods`, `Pod` or `pods.v1`. */
-export function findKind(word: string): Kind | undefined {
-  return BUILT_IN.find(word);
+export function findKind(kindName: string): Kind | undefined {
+  return BUILT_IN.find(kindName);
 }
 
 /** The kind of an object, by its apiVersion and kind. */

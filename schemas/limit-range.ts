@@ -127,9 +127,9 @@ function checkAmounts(limit: LimitRangeItem, path: string, findings: Findings): 
     if (compareQuantities(ratio, '1') < 0) findings.invalid(field, ratio, `ratio ${ratio} is less than 1`);
     const [min, max] = [limit.min?.[resource], limit.max?.[resource]];
     if (typeof min !== 'string' || typeof max !== 'string') continue;
-    const most = Number(nanosOf(max)) / Number(nanosOf(min));
-    if (Number(nanosOf(ratio)) / 1e9 > most) {
-      findings.invalid(field, ratio, `ratio ${ratio} is greater than max/min = ${most.toFixed(6)}`);
+    const maxRatio = Number(nanosOf(max)) / Number(nanosOf(min));
+    if (Number(nanosOf(ratio)) / 1e9 > maxRatio) {
+      findings.invalid(field, ratio, `ratio ${ratio} is greater than max/min = ${maxRatio.toFixed(6)}`);
     }
   }
 }

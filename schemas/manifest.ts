@@ -56,11 +56,11 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
   }
   if (text.includes('\0')) {
     const line = text.slice(0, text.indexOf('\0')).split('\n').length;
-    throw fault(file, line, 'the text has NUL characters and may be UTF-16 that was read as UTF-8');
+    throw parseError(file, line, 'the text has NUL characters and may be UTF-16 that was read as UTF-8');
   }
   const lines = new LineCounter();
   const reader = new ValueReader({
-    error: (node, reason) => fault(file, lineAt(node, lines), reason),
+    error: (node, reason) => parseError(file, lineAt(node, lines), reason),
     warn: (node, warning) => onWarning?.(`${file}:${lineAt(node, lines)}: ${warning}`),
   });
   const documents: Manifest[] = [];
@@ -70,7 +70,7 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
       if (problem) {
         // An error at the end of the file belongs to its last line with text.
         const before = text.trimEnd().split(/\r\n?|\n/, lines.linePos(problem.pos[0]).line);
-        throw fault(file, before.length, reasonOf(problem) + hintFor(before.at(-1)!));
+        throw parseError(file, before.length, reasonOf(problem) + hintFor(before.at(-1)!));
       }
       const value = reader.document(tree.contents);
       const lineOf = (path: string) => lineOfPath(tree.contents!, reader, segmentsOf(path), lines);
@@ -79,7 +79,7 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
   } catch (cause) {
     throw cause instanceof TroupeError
       ? cause
-      : fault(file, lines.lineStarts.length, (cause as Error).message, cause);
+      : parseError(file, lines.lineStarts.length, (cause as Error).message, cause);
   }
   return documents;
 }
@@ -87,7 +87,7 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
 /** The object, or the items of a list. The items of a typed list such as PodList need no kind of their own. */
 function objectsIn(manifest: Manifest): Manifest[] {
   const { value, file, line } = manifest;
-  if (!isPlainObject(value)) throw fault(file, line, 'an object with apiVersion and kind was expected');
+  if (!isPlainObject(value)) throw parseError(file, line, 'an object with apiVersion and kind was expected');
   const { apiVersion, kind, items } = value;
   if (typeof kind !== 'string' || !kind.endsWith('List')) return [manifest];
   if (!Array.isArray(items)) return items === null ? [] : [manifest];
@@ -128,7 +128,7 @@ function lineAt(node: Node, lines: LineCounter): number {
   return node.range ? lines.linePos(node.range[0]).line : 1;
 }
 
-function fault(file: string, line: number, reason: string, cause?: unknown): TroupeError {
+function parseError(file: string, line: number, reason: string, cause?: unknown): TroupeError {
   return new TroupeError('BAD_REQUEST', `error parsing ${file}: line ${line}: ${reason}`, {
     cause,
     details: { file, line },
@@ -140,9 +140,9 @@ function fault(file: string, line: number, reason: string, cause?: unknown): Tro
  */
 export function locate(error: TroupeError, manifest: Manifest): TroupeError {
   const causes = error.details.causes ?? [];
-  const place = (line: number) => `${manifest.file}:${line}`;
-  const shown = causes.map((cause) => `${place(manifest.lineOf(cause.field))}: ${causeText(cause)}`);
-  const message = shown.length > 0 ? shown.join('\n') : `${place(manifest.line)}: ${error.message}`;
+  const location = (line: number) => `${manifest.file}:${line}`;
+  const shown = causes.map((cause) => `${location(manifest.lineOf(cause.field))}: ${causeText(cause)}`);
+  const message = shown.length > 0 ? shown.join('\n') : `${location(manifest.line)}: ${error.message}`;
   const details = { ...error.details, file: manifest.file, line: manifest.lineOf(causes[0]?.field ?? '') };
   return new TroupeError(error.code, message, { details, cause: error });
 }

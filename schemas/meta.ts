@@ -25,9 +25,9 @@ export interface Meta {
 const METAS = new WeakMap<t.Any, Meta>();
 
 /** Returns a copy of the codec with these annotations. The original is unchanged, so it can be shared. */
-export function meta<C extends t.Any>(codec: C, about: Meta | string): C {
+export function meta<C extends t.Any>(codec: C, annotations: Meta | string): C {
   const copy: C = Object.assign(Object.create(Object.getPrototypeOf(codec)), codec);
-  METAS.set(copy, { ...METAS.get(codec), ...(typeof about === 'string' ? { description: about } : about) });
+  METAS.set(copy, { ...METAS.get(codec), ...(typeof annotations === 'string' ? { description: annotations } : annotations) });
   return copy;
 }
 

@@ -23,7 +23,7 @@ export const LABEL_MAX_BYTES = 63;
 export const SUBDOMAIN_MAX_BYTES = 253;
 
 type Reasons = readonly string[];
-const FINE: Reasons = [];
+const NO_ERRORS: Reasons = [];
 
 function pattern(text: string, regex: string, ...examples: string[]): string {
   const shown = examples.map((example) => `'${example}', `).join(' or ');
@@ -83,9 +83,9 @@ function tooLong(max: number): string {
   return `must be no more than ${max} bytes`;
 }
 
-function check(text: string, max: number, is: RegExp, not: string): Reasons {
-  if (text.length <= max) return is.test(text) ? FINE : [not];
-  return is.test(text) ? [tooLong(max)] : [tooLong(max), not];
+function check(text: string, max: number, validPattern: RegExp, message: string): Reasons {
+  if (text.length <= max) return validPattern.test(text) ? NO_ERRORS : [message];
+  return validPattern.test(text) ? [tooLong(max)] : [tooLong(max), message];
 }
 
 /** Names of containers, volumes, namespaces. */
@@ -120,7 +120,7 @@ export function qualifiedNameErrors(text: string): Reasons {
   if (name === '') reasons.push('name part must be non-empty');
   else if (name.length > LABEL_MAX_BYTES) reasons.push(`name part ${tooLong(LABEL_MAX_BYTES)}`);
   if (!IS_QUALIFIED.test(name)) reasons.push(`name part ${NOT_QUALIFIED}`);
-  return reasons.length === 0 ? FINE : reasons;
+  return reasons.length === 0 ? NO_ERRORS : reasons;
 }
 
 export function labelValueErrors(text: string): Reasons {
@@ -128,7 +128,7 @@ export function labelValueErrors(text: string): Reasons {
 }
 
 export function envNameErrors(text: string): Reasons {
-  if (IS_PRINTABLE.test(text)) return FINE;
+  if (IS_PRINTABLE.test(text)) return NO_ERRORS;
   return ["a valid environment variable name must consist only of printable ASCII characters other than '='"];
 }
 
@@ -142,7 +142,7 @@ export function configKeyErrors(text: string): Reasons {
 }
 
 export function headerErrors(text: string): Reasons {
-  return IS_HEADER.test(text) ? FINE : [NOT_HEADER];
+  return IS_HEADER.test(text) ? NO_ERRORS : [NOT_HEADER];
 }
 
 /** Names of ports (IANA service names). */
@@ -158,5 +158,5 @@ export function portNameErrors(text: string): Reasons {
 }
 
 export function portNumberErrors(port: number): Reasons {
-  return port >= 1 && port <= 65535 ? FINE : ['must be between 1 and 65535, inclusive'];
+  return port >= 1 && port <= 65535 ? NO_ERRORS : ['must be between 1 and 65535, inclusive'];
 }

@@ -1,7 +1,7 @@
 // The kind Namespace.
 
 import type * as t from 'io-ts';
-import { NAMESPACE } from './columns/core.ts';
+import { NAMESPACE_COLUMNS } from './columns/core.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { labelErrors } from './names.ts';
@@ -43,7 +43,7 @@ export const namespaceKind: Kind<'namespaces'> = {
   shortNames: ['ns'],
   namespaced: false,
   categories: [],
-  columns: NAMESPACE,
+  columns: NAMESPACE_COLUMNS,
   nameErrors: labelErrors,
   defaults(namespace: Namespace): Namespace {
     const { metadata } = namespace;

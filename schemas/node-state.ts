@@ -14,7 +14,7 @@ export function taintsIn({ spec }: Pick<Node, 'spec'>): readonly Taint[] {
 }
 
 /** Those that drive pods away. */
-export function expelling(taints: readonly Taint[]): Taint[] {
+export function noExecuteTaints(taints: readonly Taint[]): Taint[] {
   return taints.filter(({ effect }) => effect === 'NoExecute');
 }
 

@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { isNetwork, NOT_NETWORK } from './addresses.ts';
-import { NODE } from './columns/core.ts';
+import { NODE_COLUMNS } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -119,7 +119,7 @@ export const nodeKind: Kind<'nodes'> = {
   shortNames: ['no'],
   namespaced: false,
   categories: [],
-  columns: NODE,
+  columns: NODE_COLUMNS,
   status: 'writable',
   createsWithStatus: true,
   selectableFields: ['spec.unschedulable'],

@@ -19,7 +19,7 @@ export interface NodeVerdict {
 }
 
 /** A summary of the scheduling decision at the time of binding. */
-export interface Decided {
+export interface SchedulingDecision {
   readonly at: string;
   /** The number of nodes, and of feasible nodes. */
   readonly nodes: number;
@@ -41,6 +41,6 @@ export interface PlacementReport {
   readonly nominatedNodeName?: string;
   /** A one-sentence summary of the current state. */
   readonly message: string;
-  readonly decided?: Decided;
+  readonly decided?: SchedulingDecision;
   readonly nodes: readonly NodeVerdict[];
 }

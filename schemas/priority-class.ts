@@ -1,5 +1,5 @@
 // The PriorityClass kind, scheduling.k8s.io/v1, which gives a name to a pod priority, and the built-in system classes.
-import { PRIORITY_CLASS } from './columns/core.ts';
+import { PRIORITY_CLASS_COLUMNS } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -15,7 +15,7 @@ export interface PriorityClass extends KubeObject {
 }
 
 /** Higher priorities are reserved for the system. */
-const MOST_OF_USERS = 1_000_000_000;
+const MAX_USER_PRIORITY = 1_000_000_000;
 const SYSTEM = 'system-';
 
 export const PRIORITY_API_VERSION = 'scheduling.k8s.io/v1';
@@ -61,7 +61,7 @@ export const priorityClassKind: Kind<'priorityclasses'> = {
   shortNames: ['pc'],
   namespaced: false,
   categories: [],
-  columns: PRIORITY_CLASS,
+  columns: PRIORITY_CLASS_COLUMNS,
   status: 'none',
   codec: meta(
     priorityClass,
@@ -88,7 +88,7 @@ function checkPriorityClass({ metadata, value }: PriorityClass, findings: Findin
       'metadata.name',
       `priority class names with '${SYSTEM}' prefix are reserved for system use only`,
     );
-  } else if (value > MOST_OF_USERS) {
-    findings.forbidden('value', `maximum allowed value of a user defined priority is ${MOST_OF_USERS}`);
+  } else if (value > MAX_USER_PRIORITY) {
+    findings.forbidden('value', `maximum allowed value of a user defined priority is ${MAX_USER_PRIORITY}`);
   }
 }

@@ -5,11 +5,11 @@ import { flag, quantity, text } from './scalars.ts';
 import { list, map, struct } from './shape.ts';
 
 /** Marks references and selectors as atomic, because merging the fields of two would refer to something else. */
-export const WHOLE = { mapType: 'atomic' } as const;
+export const ATOMIC_MAP = { mapType: 'atomic' } as const;
 
 export const localObjectReference = meta(
   struct('LocalObjectReference', {}, { name: meta(text, 'Name of an object in the same namespace.') }),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 export const secretReference = meta(
@@ -18,7 +18,7 @@ export const secretReference = meta(
     {},
     { name: meta(text, 'Name of the Secret.'), namespace: meta(text, 'Its namespace.') },
   ),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 export const objectReference = meta(
@@ -35,12 +35,12 @@ export const objectReference = meta(
       uid: text,
     },
   ),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 export const typedLocalObjectReference = meta(
   struct('TypedLocalObjectReference', { kind: text, name: text }, { apiGroup: text }),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 export const typedObjectReference = struct(
@@ -72,7 +72,7 @@ export const labelSelector = meta(
   ),
   {
     description: 'Selects objects by their labels. An empty selector selects all, an absent one none.',
-    ...WHOLE,
+    ...ATOMIC_MAP,
   },
 );
 

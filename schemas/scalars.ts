@@ -103,16 +103,16 @@ export const quantity = new ScalarShape<string>({
 });
 
 /** A string enum. */
-export function choice<W extends string>(...words: readonly W[]): ScalarShape<W> {
+export function choice<W extends string>(...allowed: readonly W[]): ScalarShape<W> {
   return new ScalarShape<W>({
-    name: words.map((word) => `"${word}"`).join(' | '),
+    name: allowed.map((option) => `"${option}"`).join(' | '),
     type: 'string',
-    values: words,
-    zero: words[0]!,
+    values: allowed,
+    zero: allowed[0]!,
     read: (value, path, findings) => {
       if (typeof value !== 'string') findings.wrongType(path, value, 'must be a string');
-      else if (words.includes(value as W)) return value as W;
-      else if (value !== '') findings.unsupported(path, value, words);
+      else if (allowed.includes(value as W)) return value as W;
+      else if (value !== '') findings.unsupported(path, value, allowed);
       return value as W;
     },
   });

@@ -2,7 +2,7 @@
 // (`confidential`, `redact`). `stringData` is merged into `data` on every write.
 
 import { base64, bytesOfBase64, fromBase64, toBase64 } from './base64.ts';
-import { SECRET } from './columns/core.ts';
+import { SECRET_COLUMNS } from './columns/core.ts';
 import { checkImmutable, checkKey, MAX_CONFIG_BYTES } from './config-map.ts';
 import { type Findings, REDACTED } from './findings.ts';
 import type { Kind } from './kind.ts';
@@ -51,18 +51,18 @@ export const secretKind: Kind<'secrets'> = {
   shortNames: [],
   namespaced: true,
   categories: [],
-  columns: SECRET,
+  columns: SECRET_COLUMNS,
   status: 'none',
   codec: meta(secret, 'Sensitive data, such as passwords.'),
   selectableFields: ['type'],
   confidential: ['data', 'stringData', 'metadata.annotations'],
   redact,
-  defaults: fold,
+  defaults: mergeStringData,
   rules: checkSecret,
   updateRules: checkUpdate,
 };
 
-function fold({ stringData, ...object }: Secret): Secret {
+function mergeStringData({ stringData, ...object }: Secret): Secret {
   const texts = Object.entries(stringData ?? {}).map(([key, value]) => [key, toBase64(value)]);
   const data = { ...object.data, ...Object.fromEntries(texts) };
   const hasData = object.data !== undefined || texts.length > 0;
@@ -83,7 +83,7 @@ function checkSecret({ data = {}, type = '', metadata }: Secret, findings: Findi
     sizeBytes += bytesOfBase64(value);
   }
   if (sizeBytes > MAX_CONFIG_BYTES) findings.tooLong('data', MAX_CONFIG_BYTES);
-  const needs = (...keys: string[]) => {
+  const requireKeys = (...keys: string[]) => {
     for (const key of keys) if (!Object.hasOwn(data, key)) findings.required(`data[${key}]`);
   };
   switch (type) {
@@ -99,13 +99,13 @@ function checkSecret({ data = {}, type = '', metadata }: Secret, findings: Findi
       checkJson(data, '.dockerconfigjson', findings);
       break;
     case SECRET_TYPE.basic:
-      if (!Object.hasOwn(data, 'username') && !Object.hasOwn(data, 'password')) needs('username', 'password');
+      if (!Object.hasOwn(data, 'username') && !Object.hasOwn(data, 'password')) requireKeys('username', 'password');
       break;
     case SECRET_TYPE.ssh:
       if (!data['ssh-privatekey']) findings.required('data[ssh-privatekey]');
       break;
     case SECRET_TYPE.tls:
-      needs('tls.crt', 'tls.key');
+      requireKeys('tls.crt', 'tls.key');
   }
 }
 

@@ -11,15 +11,15 @@ interface Token {
   readonly text: string;
 }
 
-class SyntaxFault extends Error {}
+class SelectorSyntaxError extends Error {}
 
 /** Returns the requirements, or the message of a syntax error. */
 export function parseRequirements(text: string): Requirement[] | string {
   try {
-    return new SelectorText(tokensOf(text)).requirements();
-  } catch (fault) {
-    if (fault instanceof SyntaxFault) return fault.message;
-    throw fault;
+    return new SelectorParser(tokensOf(text)).requirements();
+  } catch (error) {
+    if (error instanceof SelectorSyntaxError) return error.message;
+    throw error;
   }
 }
 
@@ -46,7 +46,7 @@ function tokensOf(text: string): Token[] {
 
 const END: Token = { type: 'end', text: '' };
 
-class SelectorText {
+class SelectorParser {
   private readonly tokens: readonly Token[];
   private at = 0;
 
@@ -138,6 +138,6 @@ class SelectorText {
   }
 
   private expected(token: Token, what: string, separator: ', ' | ' '): never {
-    throw new SyntaxFault(`found '${token.text}'${separator}expected: ${what}`);
+    throw new SelectorSyntaxError(`found '${token.text}'${separator}expected: ${what}`);
   }
 }

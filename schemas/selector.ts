@@ -77,10 +77,10 @@ export function matches(selector: Selector, labels: Readonly<Record<string, stri
 
 /** Formats a selector as text that parses to the same selector, sorted by key as in Kubernetes. */
 export function formatSelector({ requirements }: Selector): string {
-  const inOrder = requirements.toSorted(
+  const sorted = requirements.toSorted(
     (left, right) => Number(left.key > right.key) - Number(left.key < right.key),
   );
-  return inOrder.map(formatRequirement).join(',');
+  return sorted.map(formatRequirement).join(',');
 }
 
 function formatRequirement({ key, operator, values }: Requirement): string {

@@ -5,7 +5,7 @@ import { NOT_NEGATIVE } from './metadata-rules.ts';
 const PERCENT = /^\d+%$/;
 
 /** Reports a value that is neither a non-negative number nor a percentage. */
-export function checkShare(amount: number | string | undefined, path: string, findings: Findings): void {
+export function checkIntOrPercent(amount: number | string | undefined, path: string, findings: Findings): void {
   if (typeof amount === 'number' && amount < 0) findings.invalid(path, amount, NOT_NEGATIVE);
   if (typeof amount !== 'string' || PERCENT.test(amount)) return;
   const form = "a valid percent string must be a numeric value followed by an ending '%'";
@@ -13,7 +13,7 @@ export function checkShare(amount: number | string | undefined, path: string, fi
 }
 
 /** Reports a percentage above 100%. */
-export function checkWithinWhole(
+export function checkAtMost100Percent(
   amount: number | string | undefined,
   path: string,
   findings: Findings,
@@ -23,8 +23,8 @@ export function checkWithinWhole(
 }
 
 /** Resolves the value against a total. `round` is the rounding direction of a percentage. */
-export function shareOf(amount: number | string, of: number, round: 'up' | 'down'): number {
+export function resolveIntOrPercent(amount: number | string, total: number, round: 'up' | 'down'): number {
   if (typeof amount === 'number') return amount;
-  const exact = (Number.parseInt(amount, 10) * of) / 100;
+  const exact = (Number.parseInt(amount, 10) * total) / 100;
   return round === 'up' ? Math.ceil(exact) : Math.floor(exact);
 }

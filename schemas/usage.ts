@@ -38,7 +38,7 @@ export interface UsedAmounts {
   readonly 'ephemeral-storage'?: string;
 }
 
-interface Measured {
+interface MetricsBase {
   readonly metadata: {
     readonly name: string;
     readonly namespace?: string;
@@ -50,13 +50,13 @@ interface Measured {
   readonly window: string;
 }
 
-export interface PodMetrics extends Measured {
+export interface PodMetrics extends MetricsBase {
   readonly kind: 'PodMetrics';
   readonly apiVersion: typeof METRICS_VERSION;
   readonly containers: readonly { readonly name: string; readonly usage: UsedAmounts }[];
 }
 
-export interface NodeMetrics extends Measured {
+export interface NodeMetrics extends MetricsBase {
   readonly kind: 'NodeMetrics';
   readonly apiVersion: typeof METRICS_VERSION;
   readonly usage: UsedAmounts;

@@ -27,13 +27,13 @@ export function modulesFresh({ lockText, lockDigest, stamp, hiddenText }) {
   if (hiddenText === undefined) return false;
   if (stamp !== undefined && stamp.trim() === lockDigest) return true;
   const wanted = packagesOf(lockText);
-  const there = packagesOf(hiddenText);
-  if (wanted === undefined || there === undefined) return false;
+  const installed = packagesOf(hiddenText);
+  if (wanted === undefined || installed === undefined) return false;
   return Object.keys(wanted).every((path) => {
     if (path === '') return true;
     const { version, optional, devOptional, peer } = wanted[path];
-    if (there[path] === undefined) return Boolean(optional || devOptional || peer);
-    return there[path].version === version;
+    if (installed[path] === undefined) return Boolean(optional || devOptional || peer);
+    return installed[path].version === version;
   });
 }
 
@@ -93,10 +93,10 @@ export function aptCause({ update, install }) {
 /** Returns a one-line message for a failed apt-get install. */
 export function aptProblem({ names, update, install }) {
   const cause = aptCause({ update, install });
-  const cure = OFFLINE.test(`${update}${install}`)
+  const fix = OFFLINE.test(`${update}${install}`)
     ? 'the package server cannot be reached: connect this machine, or install by hand'
     : 'mend that, then run';
-  return `Debian packages not installed (${cause}); ${cure}: apt-get install -y ${names.join(' ')}`;
+  return `Debian packages not installed (${cause}); ${fix}: apt-get install -y ${names.join(' ')}`;
 }
 
 const OFFLINE =
@@ -180,7 +180,7 @@ export function specFolders(files) {
  * machine is busy.
  */
 export function acceleratorsOf(cpuinfo) {
-  const isFit = /^flags\s*:.*\b(vmx|svm)\b/m.test(cpuinfo);
-  if (isFit) return ['-accel', 'kvm', '-accel', 'tcg'];
+  const hasVirtualization = /^flags\s*:.*\b(vmx|svm)\b/m.test(cpuinfo);
+  if (hasVirtualization) return ['-accel', 'kvm', '-accel', 'tcg'];
   return ['-accel', 'tcg,thread=single', '-icount', 'shift=1'];
 }

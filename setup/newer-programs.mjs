@@ -21,7 +21,7 @@ import { step } from './progress.mjs';
 import { run } from './run.mjs';
 
 const SUITE = 'sid';
-const BOUND_MS = 90_000;
+const TIMEOUT_MS = 90_000;
 const APT = '/etc/apt';
 
 /** `name` is also the package name. `setting` is the environment variable that selects the user's own binary. */
@@ -68,7 +68,7 @@ export async function ensureNewerPrograms(root) {
     chmodSync(directory, 0o755);
     const problem = await fetchInto(directory, missing);
     if (problem === undefined)
-      for (const program of missing) keep(join(directory, program.path), cache, program);
+      for (const program of missing) copyToCache(join(directory, program.path), cache, program);
     done(problem === undefined ? 'done' : 'failed');
     if (problem === undefined) return undefined;
     const settings = missing.map(({ setting }) => setting).join(' and ');
@@ -79,8 +79,8 @@ export async function ensureNewerPrograms(root) {
 }
 
 /** Copies a program into the cache atomically, even with concurrent runs and across file systems. */
-function keep(fetched, cache, { name, companion }) {
-  if (companion) keep(join(fetched, '..', companion), cache, { name: companion });
+function copyToCache(fetched, cache, { name, companion }) {
+  if (companion) copyToCache(join(fetched, '..', companion), cache, { name: companion });
   mkdirSync(cache, { recursive: true });
   const draft = join(cache, `${name}.${process.pid}`);
   writeFileSync(draft, readFileSync(fetched), { mode: 0o755 });
@@ -94,15 +94,15 @@ async function fetchInto(directory, programs) {
   writeFileSync(join(directory, 'own.sources'), sources);
   for (const folder of ['lists/partial', 'cache/archives/partial'])
     mkdirSync(join(directory, folder), { recursive: true });
-  const options = [...APT_OPTIONS, ...ownOptions(directory)];
-  const how = { quiet: true, cwd: directory, boundMs: BOUND_MS, env: { LC_ALL: 'C' } };
-  const update = await run('apt-get', ['update', ...options], how);
+  const options = [...APT_OPTIONS, ...isolationOptions(directory)];
+  const runOptions = { quiet: true, cwd: directory, boundMs: TIMEOUT_MS, env: { LC_ALL: 'C' } };
+  const update = await run('apt-get', ['update', ...options], runOptions);
   const names = programs.map(({ name }) => name);
-  const download = await run('apt-get', ['download', ...options, ...names], how);
+  const download = await run('apt-get', ['download', ...options, ...names], runOptions);
   const archives = readdirSync(directory).filter((name) => name.endsWith('.deb'));
   if (download.code !== 0 || archives.length < programs.length)
     return aptCause({ update: update.output, install: download.output });
-  for (const archive of archives) await run('dpkg', ['-x', archive, '.'], how);
+  for (const archive of archives) await run('dpkg', ['-x', archive, '.'], runOptions);
   for (const program of programs)
     if (!(await isNewer(join(directory, program.path), program)))
       return `${program.name} of ${SUITE} does not run here or is older`;
@@ -110,7 +110,7 @@ async function fetchInto(directory, programs) {
 }
 
 /** Returns the options that isolate this apt run from the machine's own apt state. */
-function ownOptions(directory) {
+function isolationOptions(directory) {
   const settings = {
     'Dir::Etc::SourceList': join(directory, 'own.sources'),
     'Dir::Etc::SourceParts': '/dev/null',

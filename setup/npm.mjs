@@ -12,8 +12,8 @@ export async function ensureModules(root) {
   const lockText = readFileSync(join(root, 'package-lock.json'), 'utf8');
   const lockDigest = createHash('sha256').update(lockText).digest('hex');
   const stampFile = join(root, 'node_modules', '.troupe-lock');
-  const stamp = readIfThere(stampFile);
-  const hiddenText = readIfThere(join(root, 'node_modules', '.package-lock.json'));
+  const stamp = readIfExists(stampFile);
+  const hiddenText = readIfExists(join(root, 'node_modules', '.package-lock.json'));
   if (!modulesFresh({ lockText, lockDigest, stamp, hiddenText })) await install(root);
   if (stamp !== lockDigest) writeFileSync(stampFile, lockDigest);
 }
@@ -34,7 +34,7 @@ async function install(root) {
   );
 }
 
-function readIfThere(path) {
+function readIfExists(path) {
   try {
     return readFileSync(path, 'utf8');
   } catch {

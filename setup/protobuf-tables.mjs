@@ -11,7 +11,7 @@ import { join } from 'node:path';
 const WIDTH = 108;
 const SCALARS = ['string', 'int32', 'int64', 'bool', 'bytes'];
 /** Messages that JSON encodes as a scalar or a list. fields/meta.ts defines them. */
-const WORDS = ['Time', 'MicroTime', 'Quantity', 'IntOrString', 'FieldsV1', 'RawExtension', 'ExtraValue'];
+const SPECIAL_MESSAGES = ['Time', 'MicroTime', 'Quantity', 'IntOrString', 'FieldsV1', 'RawExtension', 'ExtraValue'];
 
 const [api, machinery, ...wanted] = process.argv.slice(2);
 const packages = new Map();
@@ -27,16 +27,16 @@ for (const [name, messages] of tables) {
 }
 
 /** Adds a message, and recursively the messages of its fields. */
-function add(home, name) {
-  if (!tables.has(home)) tables.set(home, new Map());
-  const table = tables.get(home);
+function add(packageName, name) {
+  if (!tables.has(packageName)) tables.set(packageName, new Map());
+  const table = tables.get(packageName);
   if (table.has(name)) return;
-  const fields = messagesOf(home).get(name);
+  const fields = messagesOf(packageName).get(name);
   table.set(name, wrapped(name, fields.map(fieldText)));
   for (const { type } of fields) {
     const parts = type.replace(/^\./, '').split('.');
     const inner = parts.pop();
-    if (![...SCALARS, ...WORDS].includes(inner)) add(parts.join('.') || home, inner);
+    if (![...SCALARS, ...SPECIAL_MESSAGES].includes(inner)) add(parts.join('.') || packageName, inner);
   }
 }
 
@@ -48,21 +48,21 @@ function fieldText({ type, label, number, name, isPointer, omitsEmpty }) {
   return `${name || '*'}=${number}${shown}${isPointer ? '!' : isAlwaysWritten ? '~' : ''}`;
 }
 
-function wrapped(name, words) {
+function wrapped(name, items) {
   const lines = [`${name}:`];
-  for (const word of words) {
-    if (lines.at(-1).length + word.length >= WIDTH) lines.push(' ');
-    lines.push(`${lines.pop()} ${word}`);
+  for (const item of items) {
+    if (lines.at(-1).length + item.length >= WIDTH) lines.push(' ');
+    lines.push(`${lines.pop()} ${item}`);
   }
   return lines.join('\n');
 }
 
 /** Returns the fields of each message in a package, by message name. */
-function messagesOf(home) {
-  if (packages.has(home)) return packages.get(home);
-  const folder = home.startsWith('k8s.io.api.')
-    ? join(api, home.slice('k8s.io.api.'.length).replaceAll('.', '/'))
-    : join(machinery, home.slice('k8s.io.apimachinery.'.length).replaceAll('.', '/'));
+function messagesOf(packageName) {
+  if (packages.has(packageName)) return packages.get(packageName);
+  const folder = packageName.startsWith('k8s.io.api.')
+    ? join(api, packageName.slice('k8s.io.api.'.length).replaceAll('.', '/'))
+    : join(machinery, packageName.slice('k8s.io.apimachinery.'.length).replaceAll('.', '/'));
   const tags = tagsOf(readFileSync(join(folder, 'types.go'), 'utf8'));
   const messages = new Map();
   let current;
@@ -74,7 +74,7 @@ function messagesOf(home) {
     const [, label, type, number] = field;
     messages.get(current).push({ label, type, number, ...tags.get(`${current} ${number}`) });
   }
-  packages.set(home, messages);
+  packages.set(packageName, messages);
   return messages;
 }
 

@@ -58,11 +58,11 @@ export function runLast(program, args, { cwd, env, quiet = false, shielded = fal
     if (!shielded) children.add(child);
     let output = '';
     let late = false;
-    const keep = (chunk) => {
+    const capture = (chunk) => {
       output = (output + chunk).slice(-OUTPUT_KEPT);
     };
     for (const stream of quiet ? [child.stdout, child.stderr] : [])
-      stream.setEncoding('utf8').on('data', keep);
+      stream.setEncoding('utf8').on('data', capture);
     const timers = [];
     if (boundMs !== undefined) {
       const kill = () => timers.push(setTimeout(() => child.kill('SIGKILL'), KILL_AFTER_MS));
@@ -83,7 +83,7 @@ export function runLast(program, args, { cwd, env, quiet = false, shielded = fal
       resolve({ code, signal, output, late });
     };
     child.once('error', (error) => {
-      keep(error.message);
+      capture(error.message);
       end(127, null);
     });
     child.once('close', end);

@@ -15,21 +15,21 @@ import { run, SetupProblem } from './run.mjs';
 import { filesUnder } from './tree.mjs';
 
 /** Time limits for all jest runs of a suite. They only catch hangs, and together fit in CI's 90 minutes. */
-const NODE_BOUND_MS = 25 * 60_000;
-const SYSTEM_BOUND_MS = 60 * 60_000;
+const NODE_TIMEOUT_MS = 25 * 60_000;
+const SYSTEM_TIMEOUT_MS = 60 * 60_000;
 /** The minimum timeout, so that a run that is already out of time still starts and reports its name. */
-const LEAST_MS = 1_000;
+const MIN_TIMEOUT_MS = 1_000;
 const CLUSTERS_AT_A_TIME = 2;
 /**
  * jest ignores specs/kernel by default, so that they never run on this machine's kernel by mistake. This flag includes
  * them.
  */
-const NONE_LEFT_OUT = '--testPathIgnorePatterns=/node_modules/';
+const INCLUDE_KERNEL_SPECS = '--testPathIgnorePatterns=/node_modules/';
 const LONG_SPECS = '**/*.long.spec.ts';
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
-  const endsAt = performance.now() + NODE_BOUND_MS;
+  const endsAt = performance.now() + NODE_TIMEOUT_MS;
   const parts = [
     await check(root, 'types', [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false']),
     await check(root, 'lint', [TOOLS.biome, 'check', '.']),
@@ -41,7 +41,7 @@ export async function runNodeSuite(root, args) {
 
 /** Runs `npm run test:system` on a built tree and returns the exit code. `args` go to jest. */
 export async function runSystemSuite(root, args) {
-  const endsAt = performance.now() + SYSTEM_BOUND_MS;
+  const endsAt = performance.now() + SYSTEM_TIMEOUT_MS;
   if (process.getuid?.() !== 0) say('not root: most system specs need root and will fail');
   const why = await ensureNewerPrograms(root);
   const checks = why === undefined ? [] : [{ ...part('programs for specs of clusters', false), why }];
@@ -78,8 +78,8 @@ function report(checks, runs, args) {
 }
 
 /** Runs specs/kernel in the emulated machine. Can also be called on its own. */
-export function emulatedSpecs(root, args, endsAt = performance.now() + SYSTEM_BOUND_MS) {
-  const options = [NONE_LEFT_OUT, '--runInBand'];
+export function emulatedSpecs(root, args, endsAt = performance.now() + SYSTEM_TIMEOUT_MS) {
+  const options = [INCLUDE_KERNEL_SPECS, '--runInBand'];
   return jest(root, { folders: ['kernel'], options, args, endsAt, start: runJestInside });
 }
 
@@ -107,7 +107,7 @@ async function jest(root, { folders, side = 'real', options = [], args, endsAt, 
     const all = [TOOLS.jest, ...roots, '--ci', ...reporters, ...options, '--passWithNoTests', ...args];
     const { code, late } = await start(process.execPath, all, {
       cwd: root,
-      boundMs: Math.max(LEAST_MS, endsAt - performance.now()),
+      boundMs: Math.max(MIN_TIMEOUT_MS, endsAt - performance.now()),
       env: { TROUPE_SPEC_COUNTS: file, TROUPE_SPEC_SIDE: side },
     });
     const about = late ? 'jest did not end within its time' : undefined;

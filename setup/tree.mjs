@@ -9,10 +9,10 @@ export function sourceRoots(root) {
 
 /** Returns the sorted paths of all files under `path`, relative to `root`. A missing path yields an empty list. */
 export function filesUnder(root, path) {
-  const whole = join(root, path);
-  if (!existsSync(whole)) return [];
-  if (statSync(whole).isFile()) return [path];
-  return readdirSync(whole, { withFileTypes: true })
+  const absolute = join(root, path);
+  if (!existsSync(absolute)) return [];
+  if (statSync(absolute).isFile()) return [path];
+  return readdirSync(absolute, { withFileTypes: true })
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .flatMap((entry) => {
       const child = `${path}/${entry.name}`;

@@ -7,14 +7,14 @@ import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
 
-export const roleIn = summarize(({ record }: ViewEntry<Role>) => {
+export const clusterRoleSummary = summarize(({ record }: ViewEntry<Role>) => {
   const { metadata, rules, aggregationRule } = record.object;
   return { name: metadata.name, labels: metadata.labels, rules, aggregationRule };
 });
 
 /** Follows other aggregated roles to their sources, so roles that select each other cannot keep a removed rule. */
 export function aggregatedRules(view: View, { metadata, aggregationRule }: Role): PolicyRule[] {
-  const roles = [...view.all('clusterroles')].map(roleIn).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const roles = [...view.all('clusterroles')].map(clusterRoleSummary).sort((a, b) => (a.name < b.name ? -1 : 1));
   const visited = new Set([metadata.name]);
   const selectors = [...(aggregationRule?.clusterRoleSelectors ?? [])];
   const rules = new Map<string, PolicyRule>();

@@ -8,7 +8,7 @@ import { summarize, ViewIndex } from '../kernel/dispatch/view-index.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
-import { allows } from './rules.ts';
+import { ruleAllows } from './rules.ts';
 
 export type PolicyHost = Pick<VerbHost, 'view'>;
 
@@ -21,21 +21,21 @@ export interface Grant {
   readonly rules: readonly PolicyRule[] | undefined;
 }
 
-const termOf = (namespace: string, kind: string, name: string) =>
+const subjectIndexKey = (namespace: string, kind: string, name: string) =>
   `${kind}/${namespace.length}/${namespace}/${name}`;
 
-function subjectTerms({ record }: ViewEntry<RoleBinding>): string[] {
+function subjectIndexKeys({ record }: ViewEntry<RoleBinding>): string[] {
   const { subjects = [], metadata } = record.object;
   const { namespace: own = '' } = metadata;
   return subjects.map(({ kind, name, namespace }) =>
     kind === 'ServiceAccount'
-      ? termOf(own, 'User', serviceAccountUser(namespace || own, name).username)
-      : termOf(own, kind, name),
+      ? subjectIndexKey(own, 'User', serviceAccountUser(namespace || own, name).username)
+      : subjectIndexKey(own, kind, name),
   );
 }
 
-const clusterBindings = new ViewIndex('clusterrolebindings', subjectTerms);
-const bindings = new ViewIndex('rolebindings', subjectTerms);
+const clusterBindings = new ViewIndex('clusterrolebindings', subjectIndexKeys);
+const bindings = new ViewIndex('rolebindings', subjectIndexKeys);
 const rulesIn = summarize(({ record }: ViewEntry<Role>) => record.object.rules ?? []);
 const bindingIn = summarize(({ record }: ViewEntry<RoleBinding>) => {
   const { kind, metadata, roleRef } = record.object;
@@ -60,8 +60,8 @@ export function* grantsOf(view: View, { username, groups }: UserInfo, namespace 
   for (const scope of new Set(['', namespace])) {
     const index = scope === '' ? clusterBindings : bindings;
     for (const term of [
-      termOf(scope, 'User', username),
-      ...groups.map((name) => termOf(scope, 'Group', name)),
+      subjectIndexKey(scope, 'User', username),
+      ...groups.map((name) => subjectIndexKey(scope, 'Group', name)),
     ]) {
       for (const entry of index.get(view, term).values()) {
         const { source, roleRef } = bindingIn(entry);
@@ -74,18 +74,18 @@ export function* grantsOf(view: View, { username, groups }: UserInfo, namespace 
 /** The first grant that allows the action. */
 export function grantFor(view: View, user: UserInfo, attributes: Attributes): Grant | undefined {
   for (const grant of grantsOf(view, user, attributes.path === undefined ? attributes.namespace : ''))
-    if (grant.rules?.some((rule) => allows(rule, attributes))) return grant;
+    if (grant.rules?.some((rule) => ruleAllows(rule, attributes))) return grant;
   return undefined;
 }
 
 /** Waits until the view has caught up with the store. */
-export function catchUp({ view }: PolicyHost): Promise<void> {
+export function waitForCurrentView({ view }: PolicyHost): Promise<void> {
   return view.freshness.confirm();
 }
 
 /** A denial is confirmed against the store, so a new binding takes effect at once. Errors: `FORBIDDEN`. */
 export async function authorize(host: PolicyHost, user: UserInfo, attributes: Attributes): Promise<void> {
   if (isAdministrator(user) || grantFor(host.view, user, attributes)) return;
-  await catchUp(host);
+  await waitForCurrentView(host);
   if (!grantFor(host.view, user, attributes)) throw denial(user, attributes);
 }

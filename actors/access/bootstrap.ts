@@ -7,9 +7,9 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import { aggregatedRules } from './aggregation.ts';
-import { catchUp } from './authorizer.ts';
+import { waitForCurrentView } from './authorizer.ts';
 import { AUTOUPDATE, defaultRoles } from './default-roles.ts';
-import { uncovered } from './rules.ts';
+import { uncoveredPermissions } from './rules.ts';
 
 type Policy = Role & Pick<RoleBinding, 'subjects'>;
 
@@ -36,14 +36,14 @@ async function store(host: VerbHost, wanted: Policy): Promise<void> {
   const id = { plural: `${wanted.kind.toLowerCase()}s`, namespace, name };
   const stored = view.get(keyOf(id));
   const fresh = () => (wanted.aggregationRule ? { ...wanted, rules: aggregatedRules(view, wanted) } : wanted);
-  const body = stored ? repairOf(stored.record.object, wanted) : fresh();
+  const body = stored ? repairPatch(stored.record.object, wanted) : fresh();
   if (!body) return;
   try {
     const sender = { from: 'host', options: stored && { resourceVersion: String(stored.revision) } };
     const { value } = await router.ask(id, { type: stored ? 'object.patch' : 'object.create', body }, sender);
     await view.reach(Number((value as KubeObject).metadata.resourceVersion));
   } catch (error) {
-    if (hasCode(error, 'ALREADY_EXISTS', 'CONFLICT')) return catchUp(host);
+    if (hasCode(error, 'ALREADY_EXISTS', 'CONFLICT')) return waitForCurrentView(host);
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'UNSURE', 'TOO_MANY_REQUESTS')) throw error;
     // A webhook that rejects one default must not block all access.
     world.trace.log('error', 'failed to store a default role', { key: keyOf(id), message: String(error) });
@@ -51,9 +51,9 @@ async function store(host: VerbHost, wanted: Policy): Promise<void> {
 }
 
 /** The patch that adds missing rules or subjects. It never removes any. */
-function repairOf({ metadata, rules = [], subjects = [] }: Policy, wanted: Policy): object | undefined {
+function repairPatch({ metadata, rules = [], subjects = [] }: Policy, wanted: Policy): object | undefined {
   if (metadata.annotations?.[AUTOUPDATE] === 'false') return undefined;
-  const newRules = wanted.rules?.filter((rule) => uncovered(rules, [rule]).length > 0) ?? [];
+  const newRules = wanted.rules?.filter((rule) => uncoveredPermissions(rules, [rule]).length > 0) ?? [];
   if (newRules.length > 0) return { rules: [...rules, ...newRules] };
   const newSubjects = wanted.subjects?.filter((one) => !subjects.some((own) => sameJson(own, one))) ?? [];
   return newSubjects.length > 0 ? { subjects: [...subjects, ...newSubjects] } : undefined;

@@ -5,7 +5,7 @@ import { sha256 } from '../../messaging/system/digest.ts';
 import { AUTHENTICATED, type UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
-import { keptRecord, readKept } from '../kernel/store/kept.ts';
+import { plainRecord, readPlainRecord } from '../kernel/store/kept.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 
 export const CREDENTIALS = 'usercredentials';
@@ -36,7 +36,7 @@ export function credentialKey(id: string): ActorId {
 
 export function credentialRecord(credential: Credential): ActorRecord {
   const metadata = { name: credential.id };
-  return keptRecord({
+  return plainRecord({
     apiVersion: 'troupe.dev/v1',
     kind: 'UserCredential',
     metadata,
@@ -44,7 +44,7 @@ export function credentialRecord(credential: Credential): ActorRecord {
   });
 }
 
-export function credentialIn({ object }: ActorRecord): Credential {
+export function credentialFromRecord({ object }: ActorRecord): Credential {
   return object.spec as unknown as Credential;
 }
 
@@ -53,7 +53,7 @@ export function credentialGroup(id: string): string {
   return `troupe:credential:${id}`;
 }
 
-export function stateOf(
+export function credentialState(
   { isRevoked, expiresAt }: Credential,
   nowMs: number,
 ): 'active' | 'expired' | 'revoked' {
@@ -81,13 +81,13 @@ export async function userOfCredential(host: VerbHost, id: string): Promise<User
 
 async function find({ view, bucket }: VerbHost, id: string): Promise<Credential | undefined> {
   if (!isCredentialId(id)) return undefined;
-  const found = view.get(keyOf(credentialKey(id))) ?? (await readKept(bucket, credentialKey(id)));
-  return found && credentialIn(found.record);
+  const found = view.get(keyOf(credentialKey(id))) ?? (await readPlainRecord(bucket, credentialKey(id)));
+  return found && credentialFromRecord(found.record);
 }
 
 function activeUser({ world }: VerbHost, credential: Credential): UserInfo {
   const { id, username, groups } = credential;
-  const state = stateOf(credential, world.clock.now());
+  const state = credentialState(credential, world.clock.now());
   if (state !== 'active') throw new TroupeError('UNAUTHORIZED', `credential "${id}" is ${state}`);
   return { username, groups: [...new Set([...groups, credentialGroup(id), AUTHENTICATED])] };
 }

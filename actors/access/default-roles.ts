@@ -47,7 +47,7 @@ function rules(verbs: string, ...tables: Record<string, string>[]): PolicyRule[]
 const urls = (paths: string): PolicyRule[] => [{ verbs: ['get'], nonResourceURLs: paths.split(' ') }];
 const aggregateTo = (name: string) => ({ [`${RBAC_GROUP}/aggregate-to-${name}`]: 'true' });
 
-function head(kind: string, name: string, into?: string) {
+function typeAndMetadata(kind: string, name: string, into?: string) {
   const labels = { 'kubernetes.io/bootstrapping': 'rbac-defaults', ...(into && aggregateTo(into)) };
   const metadata = { name, labels, annotations: { [AUTOUPDATE]: 'true' } };
   return {
@@ -58,21 +58,21 @@ function head(kind: string, name: string, into?: string) {
 }
 
 function role(name: string, granted: PolicyRule[], into?: string): Role {
-  return { ...head('ClusterRole', name, into), rules: granted };
+  return { ...typeAndMetadata('ClusterRole', name, into), rules: granted };
 }
 
 function aggregated(name: string, into?: string): Role {
   return {
-    ...head('ClusterRole', name, into),
+    ...typeAndMetadata('ClusterRole', name, into),
     aggregationRule: { clusterRoleSelectors: [{ matchLabels: aggregateTo(name) }] },
   };
 }
 
 /** A ClusterRole and the binding that grants it to a group. */
-function bound(name: string, group: string, granted: PolicyRule[]): [Role, RoleBinding] {
+function roleWithBinding(name: string, group: string, granted: PolicyRule[]): [Role, RoleBinding] {
   const roleRef = { apiGroup: RBAC_GROUP, kind: 'ClusterRole', name };
   const subjects = [{ apiGroup: RBAC_GROUP, kind: 'Group', name: group }];
-  return [role(name, granted), { ...head('ClusterRoleBinding', name), roleRef, subjects }];
+  return [role(name, granted), { ...typeAndMetadata('ClusterRoleBinding', name), roleRef, subjects }];
 }
 
 /** Returns the defaults in stages: an aggregated role comes after the roles that it selects. */
@@ -100,19 +100,19 @@ export function defaultRoles(): (Role | RoleBinding)[][] {
   };
   return [
     [
-      ...bound('cluster-admin', ADMINISTRATORS, FULL_AUTHORITY),
-      ...bound(
+      ...roleWithBinding('cluster-admin', ADMINISTRATORS, FULL_AUTHORITY),
+      ...roleWithBinding(
         'system:basic-user',
         AUTHENTICATED,
         reviews('selfsubjectreviews', 'selfsubjectaccessreviews selfsubjectrulesreviews'),
       ),
-      ...bound(
+      ...roleWithBinding(
         'system:discovery',
         AUTHENTICATED,
         urls(`/api /api/* /apis /apis/* /openapi /openapi/* ${info}`),
       ),
-      ...bound('system:public-info-viewer', AUTHENTICATED, urls(info)),
-      ...bound('system:monitoring', 'system:monitoring', [
+      ...roleWithBinding('system:public-info-viewer', AUTHENTICATED, urls(info)),
+      ...roleWithBinding('system:monitoring', 'system:monitoring', [
         ...urls('/healthz /livez /metrics /metrics/* /readyz'),
         ...rules('get', { '': 'nodes/proxy' }),
       ]),
@@ -120,7 +120,7 @@ export function defaultRoles(): (Role | RoleBinding)[][] {
       role('system:aggregate-to-view', [...withStatus, ...rules(READ, EDITABLE, READ_ONLY)], 'view'),
       role('system:aggregate-to-edit', edit, 'edit'),
       role('system:aggregate-to-admin', admin, 'admin'),
-      { ...head('Role', 'extension-apiserver-authentication-reader'), rules: [reader] },
+      { ...typeAndMetadata('Role', 'extension-apiserver-authentication-reader'), rules: [reader] },
     ],
     [aggregated('view', 'edit')],
     [aggregated('edit', 'admin')],

@@ -14,8 +14,8 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import type { AdmissionPlugin, AdmissionRequest } from '../kernel/admission/plugin.ts';
 import type { View } from '../kernel/store/view.ts';
-import { authorize, catchUp, grantFor, grantsOf, rulesOfRole } from './authorizer.ts';
-import { FULL_AUTHORITY, permissionCount, uncovered } from './rules.ts';
+import { authorize, waitForCurrentView, grantFor, grantsOf, rulesOfRole } from './authorizer.ts';
+import { FULL_AUTHORITY, permissionCount, uncoveredPermissions } from './rules.ts';
 
 /**
  * A rule expands to the cross product of its lists, so without a limit a small role could occupy the host for hours.
@@ -49,7 +49,7 @@ export const escalationPrevention: AdmissionPlugin = {
     const { user, object, oldObject, kind } = request;
     if (!user || isAdministrator(user)) return;
     if (oldObject && sameJson(withoutBookkeeping(object), withoutBookkeeping(oldObject))) return;
-    await catchUp(host);
+    await waitForCurrentView(host);
     const check = kind.kind.endsWith('Binding') ? checkBinding : checkRole;
     check(host.view, user, request);
   },
@@ -65,8 +65,8 @@ function checkRole(view: View, user: UserInfo, request: AdmissionRequest<Role>):
   if (grantFor(view, user, { verb: 'escalate', group: RBAC_GROUP, resource, namespace, name })) return;
   checkHeld(view, user, request, object.rules ?? []);
   const isAggregated = resource === 'clusterroles' && (object.aggregationRule || oldObject?.aggregationRule);
-  if (isAggregated && uncovered(heldRules(view, user, ''), FULL_AUTHORITY).length > 0)
-    throw refusal(request, 'must have cluster-admin privileges to use the aggregationRule');
+  if (isAggregated && uncoveredPermissions(heldRules(view, user, ''), FULL_AUTHORITY).length > 0)
+    throw forbiddenError(request, 'must have cluster-admin privileges to use the aggregationRule');
 }
 
 function checkBinding(view: View, user: UserInfo, request: AdmissionRequest<RoleBinding>): void {
@@ -93,15 +93,15 @@ function checkHeld(
   const held = heldRules(view, user, request.id.namespace);
   const count = rules.reduce((sum, rule) => sum + permissionCount(rule), 0);
   if (count > MAX_PERMISSIONS || count * held.length > MAX_COMPARISONS)
-    throw refusal(
+    throw forbiddenError(
       request,
       `${count} permissions are too many to check: split the role, or ask an administrator`,
     );
-  const missing = uncovered(held, rules);
+  const missing = uncoveredPermissions(held, rules);
   if (missing.length === 0) return;
-  const who = `user ${JSON.stringify(user.username)} (groups=${listText(user.groups)})`;
+  const userText = `user ${JSON.stringify(user.username)} (groups=${listText(user.groups)})`;
   const lines = missingLines(missing.slice(0, MAX_LISTED)).join('\n');
-  throw refusal(request, `${who} is attempting to grant RBAC permissions not currently held:\n${lines}`);
+  throw forbiddenError(request, `${userText} is attempting to grant RBAC permissions not currently held:\n${lines}`);
 }
 
 function missingLines(missing: readonly Attributes[]): string[] {
@@ -122,7 +122,7 @@ function listText(values: readonly string[]): string {
   return `[${values.map((value) => JSON.stringify(value)).join(' ')}]`;
 }
 
-function refusal({ id: { plural, name } }: AdmissionRequest, reason: string): TroupeError {
+function forbiddenError({ id: { plural, name } }: AdmissionRequest, reason: string): TroupeError {
   return new TroupeError('FORBIDDEN', `${plural}.${RBAC_GROUP} "${name}" is forbidden: ${reason}`, {
     details: { name, group: RBAC_GROUP, kind: plural },
   });

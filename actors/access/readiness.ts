@@ -3,7 +3,7 @@ import { READINESS_MS, type Readiness } from '../../messaging/access.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import { succeedsWithin } from '../kernel/store/freshness.ts';
 
-export async function readiness({ bucket, view, world, isHeard }: VerbHost): Promise<Readiness> {
+export async function checkHostReadiness({ bucket, view, world, isHeard }: VerbHost): Promise<Readiness> {
   const revision = bucket.lastRevision();
   const [hasQuorum, isCurrent] = await Promise.all([
     succeedsWithin(world.clock, READINESS_MS, revision),

@@ -8,10 +8,10 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import { authenticate } from './authentication.ts';
-import { catchUp, type Grant, grantFor, grantsOf } from './authorizer.ts';
+import { waitForCurrentView, type Grant, grantFor, grantsOf } from './authorizer.ts';
 
 /** Errors: `BAD_REQUEST`, `INVALID`. */
-export async function review(host: VerbHost, request: ReviewRequest): Promise<object> {
+export async function computeReviewStatus(host: VerbHost, request: ReviewRequest): Promise<object> {
   const { kind, user } = request;
   const findings = new Findings(['spec.token']);
   const spec = reviewSpec.read(request.spec ?? {}, 'spec', findings);
@@ -23,7 +23,7 @@ export async function review(host: VerbHost, request: ReviewRequest): Promise<ob
     });
   }
   if (kind === 'SelfSubjectReview') return { userInfo: user };
-  await catchUp(host);
+  await waitForCurrentView(host);
   if (kind === 'TokenReview') return reviewToken(host, spec);
   if (kind === 'SelfSubjectRulesReview') return reviewRules(host, user, spec);
   const subject =

@@ -12,12 +12,12 @@ import { ViewIndex } from '../kernel/dispatch/view-index.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import { passiveMachine } from '../kernel/registry/passive.ts';
-import { aggregatedRules, roleIn } from './aggregation.ts';
+import { aggregatedRules, clusterRoleSummary } from './aggregation.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';
 import { createPermission, escalationPrevention } from './escalation.ts';
 
 const shared = { machine: passiveMachine, beforeRequest: ensureDefaultRoles };
-const aggregated = new ViewIndex('clusterroles', (entry) => (roleIn(entry).aggregationRule ? ['all'] : []));
+const aggregated = new ViewIndex('clusterroles', (entry) => (clusterRoleSummary(entry).aggregationRule ? ['all'] : []));
 
 const ClusterRole = defineKind({
   ...shared,
@@ -28,7 +28,7 @@ const ClusterRole = defineKind({
       actors: (_role, { view }) => [...aggregated.get(view, 'all').keys()].map(idOfKey),
     },
   ],
-  needsReconcile: (entry) => roleIn(entry).aggregationRule !== undefined,
+  needsReconcile: (entry) => clusterRoleSummary(entry).aggregationRule !== undefined,
   observe({ view, context }) {
     const role: Role = context.object;
     const rules = role.aggregationRule && aggregatedRules(view, role);

@@ -17,7 +17,7 @@ function matchesPath(pattern: string, path: string): boolean {
   return end === pattern.length ? pattern === path : path.startsWith(pattern.slice(0, end));
 }
 
-export function allows(rule: PolicyRule, attributes: Attributes): boolean {
+export function ruleAllows(rule: PolicyRule, attributes: Attributes): boolean {
   const { verb, group = '', resource = '', subresource, name, path } = attributes;
   if (!has(rule.verbs, verb)) return false;
   if (path !== undefined) return rule.nonResourceURLs?.some((url) => matchesPath(url, path)) ?? false;
@@ -50,8 +50,8 @@ export function permissionCount(rule: PolicyRule): number {
 }
 
 /** The permissions of `wanted` that `held` does not allow. */
-export function uncovered(held: readonly PolicyRule[], wanted: readonly PolicyRule[]): Attributes[] {
+export function uncoveredPermissions(held: readonly PolicyRule[], wanted: readonly PolicyRule[]): Attributes[] {
   return wanted.flatMap((rule) =>
-    [...permissionsIn(rule)].filter((permission) => !held.some((own) => allows(own, permission))),
+    [...permissionsIn(rule)].filter((permission) => !held.some((own) => ruleAllows(own, permission))),
   );
 }

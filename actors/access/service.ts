@@ -9,14 +9,14 @@ import { parseApi } from '../../messaging/subjects.ts';
 import { parseUserSubject, userInbox } from '../../messaging/user-subjects.ts';
 import type { UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { endOf } from '../kernel/api/door.ts';
+import { streamErrorHeaders } from '../kernel/api/door.ts';
 import type { Host } from '../kernel/host.ts';
 import { authenticate, impersonate } from './authentication.ts';
 import { authorize } from './authorizer.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';
 import { userOfCredential } from './credentials.ts';
-import { readiness } from './readiness.ts';
-import { review } from './reviews.ts';
+import { checkHostReadiness } from './readiness.ts';
+import { computeReviewStatus } from './reviews.ts';
 import { relayStream } from './stream-relay.ts';
 import { authorizedRequest } from './user-requests.ts';
 
@@ -49,21 +49,21 @@ export class AccessService {
   private async serveGateway(message: Message): Promise<void> {
     try {
       const isProbe = parseApi(message.subject).plural === 'ready';
-      const reply = isProbe ? readiness(this.host) : this.admitted(message, () => this.answer(message));
+      const reply = isProbe ? checkHostReadiness(this.host) : this.runIfAdmitted(message, () => this.handleGatewayRequest(message));
       message.respond(encode(await reply));
     } catch (error) {
       respondError(message, asTroupeError(error));
     }
   }
 
-  private async answer({ subject, data }: Message): Promise<object> {
+  private async handleGatewayRequest({ subject, data }: Message): Promise<object> {
     const operation = parseApi(subject).plural;
     const body = decode(data) ?? {};
     if (operation === 'check') return this.check(body);
     if (operation !== 'review')
       throw new TroupeError('BAD_REQUEST', `unknown access operation "${operation}"`);
     await ensureDefaultRoles(this.host);
-    return review(this.host, body as ReviewRequest);
+    return computeReviewStatus(this.host, body as ReviewRequest);
   }
 
   private async check(request: AccessCheck): Promise<UserInfo> {
@@ -87,14 +87,14 @@ export class AccessService {
     const isStream = () => Object.hasOwn(STREAM_CHANNELS, verb);
     try {
       if (subject !== undefined) verb = parseApi(subject).verb;
-      const request = await this.admitted(message, () => authorizedRequest(this.host, message));
+      const request = await this.runIfAdmitted(message, () => authorizedRequest(this.host, message));
       if (!isStream()) world.bus.publish(request.subject, request.data, request.headers, message.reply);
       else if (message.reply !== undefined) {
-        const check = () => this.admitted(message, () => authorizedRequest(this.host, message));
+        const check = () => this.runIfAdmitted(message, () => authorizedRequest(this.host, message));
         await relayStream(world, request, message, { signal: stopped, check });
       }
     } catch (error) {
-      if (isStream() || verb === 'watch') message.respond(new Uint8Array(), endOf(asTroupeError(error)));
+      if (isStream() || verb === 'watch') message.respond(new Uint8Array(), streamErrorHeaders(asTroupeError(error)));
       else respondError(message, asTroupeError(error));
     }
   }
@@ -103,7 +103,7 @@ export class AccessService {
    * Limits the pending work. Rejects the request if the host may have missed a revocation, which includes a lost
    * quorum.
    */
-  private async admitted<T>({ data }: Message, work: () => Promise<T>): Promise<T> {
+  private async runIfAdmitted<T>({ data }: Message, work: () => Promise<T>): Promise<T> {
     const { isHeard, view, name, limits } = this.host;
     if (!isHeard || !view.isWhole)
       throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);

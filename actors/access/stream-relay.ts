@@ -4,10 +4,10 @@
 import { untilRevoked } from '../../messaging/access.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import type { Message, Subscription, Timer, World } from '../../messaging/ports.ts';
-import { WANTED } from '../../messaging/stream/ends.ts';
+import { RENDEZVOUS_REQUESTED } from '../../messaging/stream/ends.ts';
 import { toMessage } from '../../messaging/stream/frame.ts';
 import { STREAM_LIMITS } from '../../messaging/stream/limits.ts';
-import { meetingOf } from '../../messaging/subjects.ts';
+import { rendezvousOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 type Frame = Pick<Message, 'data' | 'headers'>;
@@ -25,12 +25,12 @@ export async function relayStream(
   const ended = new AbortController();
   const cleanups = [() => ended.abort()];
   const keep = (subscription: Subscription) => cleanups.push(() => subscription.unsubscribe());
-  let silence: Timer | undefined;
+  let idleTimer: Timer | undefined;
   const relay = (end: () => void, fail: (error: TroupeError) => void) => {
     let up: string | undefined;
-    const expectNode = () => {
-      silence?.cancel();
-      silence = clock.after(STREAM_LIMITS.silenceMs, () =>
+    const resetIdleTimer = () => {
+      idleTimer?.cancel();
+      idleTimer = clock.after(STREAM_LIMITS.silenceMs, () =>
         fail(new TroupeError('STREAM_BROKEN', 'the node of the pod is not responding')),
       );
     };
@@ -38,18 +38,18 @@ export async function relayStream(
       if (up) bus.publish(up, data, headers);
       if (HEADER.end in headers) end();
     };
-    const fromNode = ({ data, headers: { [HEADER.meeting]: place, ...headers } }: Frame) => {
-      expectNode();
-      const meeting = meetingOf(request.subject, place);
-      if (meeting) {
-        if (!up) keep(bus.subscribe(meeting.down, fromNode));
-        up = meeting.up;
+    const fromNode = ({ data, headers: { [HEADER.meeting]: rendezvousHeader, ...headers } }: Frame) => {
+      resetIdleTimer();
+      const rendezvous = rendezvousOf(request.subject, rendezvousHeader);
+      if (rendezvous) {
+        if (!up) keep(bus.subscribe(rendezvous.down, fromNode));
+        up = rendezvous.up;
         toNode(toMessage({ type: 'alive', last: 0 }));
       }
       user.respond(data, headers);
       if (HEADER.end in headers) end();
     };
-    const headers = { ...request.headers, [HEADER.meeting]: WANTED };
+    const headers = { ...request.headers, [HEADER.meeting]: RENDEZVOUS_REQUESTED };
     const channel = bus.channel(request.subject, request.data, headers, fromNode, fail);
     const stop = () => fail(new TroupeError('STREAM_BROKEN', 'the host that relays the stream is stopping'));
     signal.addEventListener('abort', stop);
@@ -59,13 +59,13 @@ export async function relayStream(
     );
     keep(bus.subscribe(`${user.reply}.in`, toNode));
     void untilRevoked(clock, check, ended.signal).then((error) => error && fail(error));
-    expectNode();
+    resetIdleTimer();
     channel.send();
   };
   try {
     await new Promise<void>(relay);
   } finally {
-    silence?.cancel();
+    idleTimer?.cancel();
     for (const cleanup of cleanups) cleanup();
   }
 }

@@ -9,7 +9,7 @@ import { apiOptionsOf } from '../kernel/api/requests.ts';
 import { withJsonBody } from '../kernel/api/yaml-body.ts';
 import type { Host } from '../kernel/host.ts';
 import { servedKind, unknownKind } from '../kernel/registry/discovery.ts';
-import { authorize, catchUp } from './authorizer.ts';
+import { authorize, waitForCurrentView } from './authorizer.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';
 import { userOfCredential } from './credentials.ts';
 import { permissionsFor } from './nats-verbs.ts';
@@ -35,7 +35,7 @@ export async function authorizedRequest(
   const headers: Record<string, string> = { [HEADER.user]: userHeader(user) };
   if (plural === DISCOVERY && verb === 'get') await authorize(host, user, { verb, path: '/apis' });
   else {
-    if (!servedKind(host.registry, plural)) await catchUp(host);
+    if (!servedKind(host.registry, plural)) await waitForCurrentView(host);
     const kind = servedKind(host.registry, plural);
     if (!kind) throw unknownKind(plural);
     const permissions = permissionsFor(kind, address, apiOptionsOf(verb, message), message.data);

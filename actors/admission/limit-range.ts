@@ -114,13 +114,13 @@ function violations(
       );
       return outside ? `${rule}, but ${outside} is ${amounts[outside]}` : [];
     });
-  const ratios = Object.entries(item.maxLimitRequestRatio ?? {}).flatMap(([name, most]) => {
-    const rule = `${name} max limit to request ratio per ${item.type} is ${most}, but`;
+  const ratios = Object.entries(item.maxLimitRequestRatio ?? {}).flatMap(([name, maxRatio]) => {
+    const rule = `${name} max limit to request ratio per ${item.type} is ${maxRatio}, but`;
     const request = nanosOf(resources.requests?.[name] ?? '0');
     const limit = nanosOf(resources.limits?.[name] ?? '0');
     if (request === 0n) return `${rule} no request is specified or request is 0`;
     if (limit === 0n) return `${rule} no limit is specified or limit is 0`;
-    if (limit * nanosOf('1') <= request * nanosOf(most)) return [];
+    if (limit * nanosOf('1') <= request * nanosOf(maxRatio)) return [];
     return `${rule} provided ratio is ${(Number(limit) / Number(request)).toFixed(6)}`;
   });
   return [

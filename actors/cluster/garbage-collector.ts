@@ -53,11 +53,11 @@ class GarbageCollector {
   constructor(host: SourceHost, notify: Notify) {
     this.host = host;
     this.notify = notify;
-    this.learnKinds();
+    this.syncKinds();
     for (const entry of host.view.everything()) this.read(entry);
     this.unsubscribe = [
       host.view.onChange(({ key, now }) => this.update(key, now?.record.object.metadata)),
-      host.registry.onChange(() => this.learnKinds()),
+      host.registry.onChange(() => this.syncKinds()),
     ];
   }
 
@@ -125,7 +125,7 @@ class GarbageCollector {
     for (const dependent of dependents) this.notify(dependent);
   }
 
-  private learnKinds(): void {
+  private syncKinds(): void {
     for (const { kind } of this.host.registry.all) this.kinds.set(groupKindOf(kind), kind);
     for (const [key, edges] of [...this.edges]) {
       const entry = edges.some(({ owner }) => !owner) && this.host.view.get(key);

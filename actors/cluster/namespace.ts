@@ -17,11 +17,11 @@ import type { View } from '../kernel/store/view.ts';
 import { namespaceMachine } from './namespace-machine.ts';
 
 /** Namespaces that every cluster has. */
-export const FIRST_NAMESPACES = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
+export const INITIAL_NAMESPACES = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
 /** Namespaces that cannot be deleted. */
-const IMMORTAL: readonly string[] = ['default', 'kube-system', 'kube-public'];
+const PROTECTED_NAMESPACES: readonly string[] = ['default', 'kube-system', 'kube-public'];
 /** Delete requests sent concurrently. */
-const AT_ONCE = 50;
+const DELETE_BATCH_SIZE = 50;
 
 export const NamespaceEmpty = t.type({ type: t.literal('namespace.empty') }, 'NamespaceEmpty');
 
@@ -29,12 +29,12 @@ const drain: PerformEffect = async (_params, scope) => {
   const { view, world, cluster, self } = scope;
   const bucket = await world.store.bucket(bucketsOf(cluster).objects);
   await view.reach(await bucket.lastRevision());
-  const inside = [...view.everything()].filter(({ key }) => idOfKey(key).namespace === self.name);
-  if (inside.length === 0) return { type: 'namespace.empty' };
-  const staying = inside.filter(({ record }) => record.object.metadata.deletionTimestamp === undefined);
-  for (let from = 0; from < staying.length && !scope.signal.aborted; from += AT_ONCE) {
+  const contents = [...view.everything()].filter(({ key }) => idOfKey(key).namespace === self.name);
+  if (contents.length === 0) return { type: 'namespace.empty' };
+  const undeleted = contents.filter(({ record }) => record.object.metadata.deletionTimestamp === undefined);
+  for (let from = 0; from < undeleted.length && !scope.signal.aborted; from += DELETE_BATCH_SIZE) {
     await Promise.all(
-      staying.slice(from, from + AT_ONCE).map(async ({ key, record }) => {
+      undeleted.slice(from, from + DELETE_BATCH_SIZE).map(async ({ key, record }) => {
         const body = { preconditions: { uid: record.object.metadata.uid } };
         // Errors are ignored: the next round retries every object that still exists.
         await scope.ask(idOfKey(key), { type: 'object.delete', body }).catch(() => {});
@@ -77,7 +77,7 @@ export function namespaceActor(apiService: KubeObject): ActorDefinition {
     plugins: POD_SECURITY,
     status: (state) => ({ phase: state.value === 'present' ? 'Active' : 'Terminating' }),
     checkDelete({ metadata: { name } }) {
-      if (!IMMORTAL.includes(name)) return;
+      if (!PROTECTED_NAMESPACES.includes(name)) return;
       const text = `namespaces "${name}" is forbidden: this namespace may not be deleted`;
       throw new TroupeError('FORBIDDEN', text, { details: { name, kind: 'namespaces' } });
     },

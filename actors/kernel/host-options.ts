@@ -3,7 +3,7 @@ import type { World } from '../../messaging/ports.ts';
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import type { UserInfo } from '../../schemas/access/user.ts';
 import type { ClusterNetworks } from './api/node-desk.ts';
-import type { NodeRulesOf } from './api/node-rules.ts';
+import type { NodeRulesFactory } from './api/node-rules.ts';
 import type { SharedRule } from './dispatch/observation.ts';
 import type { KernelLimits } from './limits.ts';
 import type { ActorDefinition } from './registry/definition.ts';
@@ -28,7 +28,7 @@ export interface HostOptions {
   /** Whether to serve the NATS API. Default: true. */
   readonly door?: boolean;
   /** The authorization rules for nodes. Without them, messages from nodes are not served. */
-  readonly nodeRules?: NodeRulesOf;
+  readonly nodeRules?: NodeRulesFactory;
   readonly sharedRule?: SharedRule;
   /** Decides which other actors the `inspect` verb reveals to a limited user. Default: none. */
   readonly isAllowed?: (view: View, user: UserInfo, attributes: Attributes) => unknown;

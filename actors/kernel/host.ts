@@ -3,7 +3,7 @@
 // state is in the records.
 
 import type { AnyEventObject } from 'xstate';
-import { sharedEnding } from '../../messaging/ending.ts';
+import { sharedAbortController } from '../../messaging/ending.ts';
 import { type ActorId, idOfKey, shardOf } from '../../messaging/identity.ts';
 import type { World } from '../../messaging/ports.ts';
 import type { Subjects } from '../../messaging/subjects.ts';
@@ -11,28 +11,28 @@ import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { ActivationHost, ActiveActor } from './activation/activation-host.ts';
 import { Catalog } from './activation/catalog.ts';
-import type { Answer, Mail } from './activation/mailbox.ts';
-import { Performer } from './activation/performer.ts';
+import type { ActorReply, ActorMessage } from './activation/mailbox.ts';
+import { EffectRunner } from './activation/performer.ts';
 import type { Effect } from './activation/step.ts';
-import { Door } from './api/door.ts';
-import { NodeDesk } from './api/node-desk.ts';
+import { ApiService } from './api/door.ts';
+import { NodeRequestHandler } from './api/node-desk.ts';
 import { Dispatcher } from './dispatch/dispatcher.ts';
 import type { SharedRule } from './dispatch/observation.ts';
-import { Notes } from './events/notes.ts';
+import { EventRecorder } from './events/notes.ts';
 import type { HostOptions } from './host-options.ts';
 import { Inspector } from './inspect/inspector.ts';
 import { KERNEL_LIMITS, type KernelLimits } from './limits.ts';
 import { answerPings, subjectsFor } from './registry/hosted.ts';
 import { Registry } from './registry/registry.ts';
-import { readableBy, StoredVersions } from './registry/versions.ts';
-import { Asking, type Done } from './sharding/asking.ts';
-import { Hosts } from './sharding/hosts.ts';
+import { readableVersions, StoredVersions } from './registry/versions.ts';
+import { ActorRequester, type ActorResponse } from './sharding/asking.ts';
+import { HostMembership } from './sharding/hosts.ts';
 import { Leases } from './sharding/leases.ts';
-import { Mailroom } from './sharding/mailroom.ts';
-import { nameTaken, untilNameIsFree } from './sharding/namesake.ts';
+import { MailboxListener } from './sharding/mailroom.ts';
+import { hostNameTakenError, untilNameIsFree } from './sharding/namesake.ts';
 import { Router, type Sender } from './sharding/router.ts';
 import { Shards } from './sharding/shards.ts';
-import { Tenure } from './sharding/tenure.ts';
+import { ShardOwnership } from './sharding/tenure.ts';
 import { backlogLimits } from './store/backlog.ts';
 import { CompactedLog } from './store/compacted-log.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './store/host-buckets.ts';
@@ -50,7 +50,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   readonly subjects: Subjects;
   readonly view: View;
   readonly bucket: ManagedBucket;
-  readonly notes: Notes;
+  readonly notes: EventRecorder;
   readonly router: Router;
   readonly sharedRule: SharedRule | undefined;
   readonly hostedKind?: string;
@@ -60,18 +60,18 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly incarnation: string;
   readonly catalog: Catalog;
   readonly deadlines: Deadlines;
-  private readonly asking: Asking;
-  private readonly performer: Performer;
-  private readonly hosts: Hosts;
+  private readonly requester: ActorRequester;
+  private readonly effectRunner: EffectRunner;
+  private readonly hosts: HostMembership;
   private readonly leases: Leases;
   private readonly shards: Shards;
-  private readonly tenure: Tenure;
+  private readonly ownership: ShardOwnership;
   private readonly versions = new StoredVersions();
-  private readonly mailroom: Mailroom;
-  private readonly nodeDesk: NodeDesk | undefined;
-  private readonly stopping = sharedEnding();
+  private readonly mailboxListener: MailboxListener;
+  private readonly nodeRequests: NodeRequestHandler | undefined;
+  private readonly stopping = sharedAbortController();
   readonly stopped: AbortSignal = this.stopping.signal;
-  readonly door: Door | undefined;
+  readonly door: ApiService | undefined;
   private readonly replacing = new AbortController();
   private messages = 0;
 
@@ -106,37 +106,37 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.bucket = manageSpace(buckets.objects, { ...options, view: this.view, stopped: this.stopped });
     this.router = new Router({ ...world, subjects: this.subjects, limits, newId, isHosted, view: this.view });
     const source = { component: 'troupe-host', instance: name, inFlight: limits.notesInFlight };
-    this.notes = new Notes({ ...source, bucket: buckets.events, clock, trace });
+    this.notes = new EventRecorder({ ...source, bucket: buckets.events, clock, trace });
     this.sharedRule = options.sharedRule;
     this.registry = new Registry(options.definitions);
     this.catalog = new Catalog(this, clock, this.registry);
     this.inspector = new Inspector(this, this.catalog, options);
     this.dispatcher = new Dispatcher(this);
     this.deadlines = new Deadlines(clock, this);
-    const onChange = () => this.shards?.consider();
+    const onChange = () => this.shards?.scheduleBalance();
     const shared = { clock, trace, host: name, incarnation: this.incarnation, limits, onChange };
     const { subjects, view, router, notes } = this;
-    const reads = readableBy(options.definitions);
-    const told = { reads, holds: () => this.shards.all, since: () => this.leases.since };
-    const onLapsed = () => this.shards?.letGo();
-    this.hosts = new Hosts({ ...shared, ...told, bus, subjects, onLapsed, onReplaced: () => this.giveWay() });
+    const reads = readableVersions(options.definitions);
+    const heartbeatFields = { reads, holds: () => this.shards.all, since: () => this.leases.since };
+    const onLapsed = () => this.shards?.dropAll();
+    this.hosts = new HostMembership({ ...shared, ...heartbeatFields, bus, subjects, onLapsed, onReplaced: () => this.stopAsReplaced() });
     const { hosts, hostedKind } = this;
     this.leases = new Leases({ ...shared, bucket: buckets.leases, hosts, hostedKind });
     this.shards = new Shards({
       ...shared,
       hosts: this.hosts,
       leases: this.leases,
-      able: (serving) => this.versions.able(serving, (host) => this.hosts.readsOf(host)),
-      onTake: (shard, finished) => this.tenure.begin(shard, finished),
-      onRelease: (shard) => this.tenure.finish(shard),
+      capableHosts: (serving) => this.versions.capableHosts(serving, (host) => this.hosts.readableVersionsOf(host)),
+      onTake: (shard, finished) => this.ownership.begin(shard, finished),
+      onRelease: (shard) => this.ownership.drain(shard),
       isIdle: (shard) => this.catalog.isIdle(shard),
-      onDrop: (shard) => this.tenure.end(shard),
+      onDrop: (shard) => this.ownership.end(shard),
     });
-    this.tenure = this.newTenure();
-    this.asking = new Asking(this, this.catalog);
-    const means = { world, cluster, name, subjects, view, router, asking: this.asking, notes };
-    this.performer = new Performer({
-      ...means,
+    this.ownership = this.createOwnership();
+    this.requester = new ActorRequester(this, this.catalog);
+    const dependencies = { world, cluster, name, subjects, view, router, asking: this.requester, notes };
+    this.effectRunner = new EffectRunner({
+      ...dependencies,
       signal: this.stopping.signal,
       deliver: (id, event, uid, traceparent) => this.deliverResult(id, event, uid, traceparent),
       owns: (id) => this.owns(id),
@@ -144,17 +144,17 @@ export class Host implements ActivationHost, DeadlinesHost {
       inspector: this.inspector,
     });
     const rules = options.nodeRules?.({ view, bucket: this.bucket });
-    const deliver = (id: ActorId, mail: Mail) => this.catalog.activate(id).deliver(mail);
-    this.mailroom = new Mailroom({ bus, clock, trace, subjects, rules, newId, deliver });
+    const deliver = (id: ActorId, message: ActorMessage) => this.catalog.activate(id).deliver(message);
+    this.mailboxListener = new MailboxListener({ bus, clock, trace, subjects, rules, newId, deliver });
     const shape = { cluster, shards: limits.shards, networks: options.networks };
-    this.nodeDesk = rules && new NodeDesk({ bus, trace, subjects, rules, shape });
-    const door = { host: this, events: buckets.events, nodeRules: rules, inspector: this.inspector };
-    this.door = options.door === false ? undefined : new Door(door);
+    this.nodeRequests = rules && new NodeRequestHandler({ bus, trace, subjects, rules, shape });
+    const apiOptions = { host: this, events: buckets.events, nodeRules: rules, inspector: this.inspector };
+    this.door = options.door === false ? undefined : new ApiService(apiOptions);
   }
 
-  private newTenure(): Tenure {
+  private createOwnership(): ShardOwnership {
     const { world, limits, view, catalog, deadlines } = this;
-    return new Tenure({
+    return new ShardOwnership({
       world,
       limits,
       view,
@@ -162,7 +162,7 @@ export class Host implements ActivationHost, DeadlinesHost {
       deadlines,
       signal: this.stopping.signal,
       keeps: (id) => this.keeps(id),
-      listen: (shard) => this.mailroom.listen(shard),
+      listen: (shard) => this.mailboxListener.listen(shard),
       reconcile: (key) => this.dispatcher.enqueue(key),
       nextId: () => this.nextId(),
     });
@@ -181,16 +181,16 @@ export class Host implements ActivationHost, DeadlinesHost {
     return this.runs(id) && this.shards.accepts(shardOf(id, this.limits.shards));
   }
 
-  asksAgain(id: ActorId): boolean {
-    return !this.tenure.isFinished(shardOf(id, this.limits.shards));
+  mustResumeEffects(id: ActorId): boolean {
+    return !this.ownership.wasDrained(shardOf(id, this.limits.shards));
   }
 
-  rested(activation: ActiveActor): void {
-    this.catalog.rested(activation);
+  onIdle(activation: ActiveActor): void {
+    this.catalog.onIdle(activation);
   }
 
-  readableByAll(plural: string): number {
-    return this.hosts.readableByAll(plural);
+  newestCommonVersion(plural: string): number {
+    return this.hosts.newestCommonVersion(plural);
   }
 
   hasSeen(key: string): boolean {
@@ -225,8 +225,8 @@ export class Host implements ActivationHost, DeadlinesHost {
   private async open({ view, prepare }: HostOptions): Promise<void> {
     const { signal } = this.stopping;
     if (!view) signal.addEventListener('abort', () => this.view.stop());
-    else for (const { record } of view.all(this.hostedKind!)) this.versions.note(this.hostedKind!, record);
-    this.view.onChange((change) => this.noticed(change));
+    else for (const { record } of view.all(this.hostedKind!)) this.versions.observe(this.hostedKind!, record);
+    this.view.onChange((change) => this.onViewChange(change));
     const { limits, subjects, name: host } = this;
     await Promise.all([
       view ?? this.view.start(),
@@ -241,7 +241,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     await this.shards.balance();
     this.replaced.throwIfAborted();
     await this.door?.open();
-    this.nodeDesk?.start();
+    this.nodeRequests?.start();
     await this.world.bus.flush();
   }
 
@@ -252,7 +252,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   async stop(): Promise<void> {
     if (this.replaced.aborted) return;
     this.hosts.leave();
-    await this.tenure.inTime(this.door?.drain());
+    await this.ownership.withReleaseTimeout(this.door?.drain());
     this.door?.close();
     try {
       await this.shards.stop();
@@ -275,8 +275,8 @@ export class Host implements ActivationHost, DeadlinesHost {
   }
 
   /** Stops without announcing it, because any message under this name would be attributed to the newer process. */
-  private giveWay(): void {
-    const taken = nameTaken(this.name);
+  private stopAsReplaced(): void {
+    const taken = hostNameTakenError(this.name);
     this.world.trace.log('error', taken.message, { host: this.name });
     this.crash();
     this.replacing.abort(taken);
@@ -284,23 +284,23 @@ export class Host implements ActivationHost, DeadlinesHost {
 
   private close(): void {
     this.dispatcher.stop();
-    this.tenure.close();
-    this.nodeDesk?.stop();
+    this.ownership.close();
+    this.nodeRequests?.stop();
     this.deadlines.stop();
     this.catalog.stop();
   }
 
-  /** See {@link Asking.ask}. */
-  ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: Done) => void): Promise<void> {
-    return this.asking.ask(id, event, sender, onDone);
+  /** See {@link ActorRequester.ask}. */
+  ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: ActorResponse) => void): Promise<void> {
+    return this.requester.ask(id, event, sender, onDone);
   }
 
   /** Delivers a message to an actor of this host directly, without the bus. */
   deliver(
     id: ActorId,
     event: AnyEventObject,
-    answer: (answer: Answer) => void = () => {},
-    options?: Mail['options'],
+    answer: (answer: ActorReply) => void = () => {},
+    options?: ActorMessage['options'],
   ): void {
     this.catalog.activate(id).deliver({ event, options, id: this.nextId(), answer });
   }
@@ -314,12 +314,12 @@ export class Host implements ActivationHost, DeadlinesHost {
   /**
    * Passes a change in the view on to the activation and the deadline index, since another host may have written it.
    */
-  private noticed({ key, revision, now }: Change): void {
+  private onViewChange({ key, revision, now }: Change): void {
     const id = idOfKey(key);
     const isOurs = this.hostedKind ? this.runs(id) : !isCustomPlural(id.plural);
-    if (now && isOurs && this.versions.note(id.plural, now.record)) this.shards.consider();
+    if (now && isOurs && this.versions.observe(id.plural, now.record)) this.shards.scheduleBalance();
     if (!this.keeps(id)) return;
-    this.catalog.find(key)?.noticed(revision);
+    this.catalog.find(key)?.observeRevision(revision);
     if (!now || this.catalog.definition(id.plural)) this.deadlines.set(key, now?.record, revision);
   }
 
@@ -333,15 +333,15 @@ export class Host implements ActivationHost, DeadlinesHost {
     record: ActorRecord,
     revision: number,
   ): Promise<void> | undefined {
-    return this.performer.perform(activation, effect, record, revision);
+    return this.effectRunner.perform(activation, effect, record, revision);
   }
 
-  dead(id: ActorId, mail: Mail, error: TroupeError): void {
-    this.performer.dead(id, mail, error, this.catalog.definition(id.plural)?.kind);
+  deadLetter(id: ActorId, message: ActorMessage, error: TroupeError): void {
+    this.effectRunner.deadLetter(id, message, error, this.catalog.definition(id.plural)?.kind);
   }
 
-  quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void {
-    this.performer.quarantined(activation, record, mail, error);
+  quarantined(activation: ActiveActor, record: ActorRecord, message: ActorMessage, error: Error): void {
+    this.effectRunner.quarantined(activation, record, message, error);
   }
 
   nextId(): string {

@@ -35,7 +35,7 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
   });
 }
 
-function answerClaim(claim: NodeClaim, held: Held): NodeClaimAnswer {
-  if (isHolder(held, claim)) return { granted: true, epoch: held.epoch };
-  return { granted: false, holder: held.holder?.address };
+function answerClaim(claim: NodeClaim, context: Held): NodeClaimAnswer {
+  if (isHolder(context, claim)) return { granted: true, epoch: context.epoch };
+  return { granted: false, holder: context.holder?.address };
 }

@@ -10,31 +10,31 @@ import { readinessIn } from '../../schemas/node-state.ts';
 import type { SourceHost } from '../kernel/dispatch/watch.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import type { NodeContext } from './machine.ts';
-import { type BrakeLimits, type Health, isAllDark, nextOf, paceOf, zoneOf, zonesOf } from './zones.ts';
+import { type EvictionRateLimits, type NodeHealth, isFullDisruption, nextNodeToEvict, evictionIntervalMs, zoneOf, groupByZone } from './zones.ts';
 
 /** States of a Node actor whose agent has registered the node. */
-const DESCRIBED: ReadonlySet<unknown> = new Set(['ready', 'silent']);
+const REGISTERED_STATES: ReadonlySet<unknown> = new Set(['ready', 'silent']);
 
-interface Known extends Health {
+interface TrackedNode extends NodeHealth {
   readonly evictedAt: number | undefined;
   /** Monotonic time at which this host saw the node's readiness change. */
-  readonly turnedAt: number;
+  readonly changedAt: number;
 }
 
-export class Brake {
+export class EvictionRateLimiter {
   private readonly host: SourceHost;
-  private readonly limits: BrakeLimits;
-  private readonly nodes = new Map<string, Known>();
+  private readonly limits: EvictionRateLimits;
+  private readonly nodes = new Map<string, TrackedNode>();
   /** By zone: monotonic times at which eviction last started on a node, and at which a node last recovered. */
-  private readonly lastAt = new Map<string, number>();
-  private readonly returnedAt = new Map<string, number>();
+  private readonly lastEvictionAt = new Map<string, number>();
+  private readonly lastRecoveryAt = new Map<string, number>();
   private readonly stopListening: () => void;
   private unready = 0;
 
-  constructor(host: SourceHost, limits: BrakeLimits) {
+  constructor(host: SourceHost, limits: EvictionRateLimits) {
     this.host = host;
     this.limits = limits;
-    this.stopListening = host.view.onEach(['nodes'], (change) => this.take(change));
+    this.stopListening = host.view.onEach(['nodes'], (change) => this.onNodeChange(change));
   }
 
   stop(): void {
@@ -45,30 +45,30 @@ export class Brake {
   due(): ReadonlyMap<string, 'node.evict' | 'node.spare'> {
     const due = new Map<string, 'node.evict' | 'node.spare'>();
     if (this.unready === 0) return due;
-    const zones = zonesOf(this.nodes.values(), this.limits);
-    if (isAllDark(zones)) {
+    const zones = groupByZone(this.nodes.values(), this.limits);
+    if (isFullDisruption(zones)) {
       for (const { key, isEvicting } of this.nodes.values()) if (isEvicting) due.set(key, 'node.spare');
       return due;
     }
     const now = this.host.world.clock.monotonic();
     for (const [name, zone] of zones) {
-      const paceMs = paceOf(zone, this.limits);
-      const next = nextOf(zone) as Known | undefined;
-      if (paceMs === undefined || !next) continue;
+      const intervalMs = evictionIntervalMs(zone, this.limits);
+      const next = nextNodeToEvict(zone) as TrackedNode | undefined;
+      if (intervalMs === undefined || !next) continue;
       const { settleMs } = this.limits;
       const hasSettled =
-        now - next.turnedAt >= settleMs && now - (this.returnedAt.get(name) ?? -settleMs) >= settleMs;
-      if (!hasSettled || now - (this.lastAt.get(name) ?? -paceMs) < paceMs) continue;
+        now - next.changedAt >= settleMs && now - (this.lastRecoveryAt.get(name) ?? -settleMs) >= settleMs;
+      if (!hasSettled || now - (this.lastEvictionAt.get(name) ?? -intervalMs) < intervalMs) continue;
       due.set(next.key, 'node.evict');
     }
     return due;
   }
 
-  private take({ key, now }: Change<Node>): void {
+  private onNodeChange({ key, now }: Change<Node>): void {
     const before = this.nodes.get(key);
     if (before && !before.isReady) this.unready -= 1;
     // Ignore a node that its agent has not registered yet: its missing heartbeat does not indicate a failure.
-    if (!now || !DESCRIBED.has(now.record.actor.value)) {
+    if (!now || !REGISTERED_STATES.has(now.record.actor.value)) {
       this.nodes.delete(key);
       return;
     }
@@ -79,7 +79,7 @@ export class Brake {
     const isReady = readinessIn(conditions) === 'True';
     const zone = zoneOf(object);
     const ready = findCondition(conditions, 'Ready');
-    const turnedAt = before?.isReady === isReady ? before.turnedAt : at;
+    const changedAt = before?.isReady === isReady ? before.changedAt : at;
     this.nodes.set(key, {
       key,
       zone,
@@ -87,10 +87,10 @@ export class Brake {
       isEvicting,
       since: ready?.lastTransitionTime ?? '',
       evictedAt,
-      turnedAt,
+      changedAt,
     });
     if (!isReady) this.unready += 1;
-    if (isReady && before && !before.isReady) this.returnedAt.set(zone, at);
-    if (evictedAt !== undefined && evictedAt !== before?.evictedAt) this.lastAt.set(zone, at);
+    if (isReady && before && !before.isReady) this.lastRecoveryAt.set(zone, at);
+    if (evictedAt !== undefined && evictedAt !== before?.evictedAt) this.lastEvictionAt.set(zone, at);
   }
 }

@@ -24,15 +24,15 @@ export function clientStatusOf({ object, described }: NodeContext): NodeStatus |
  * Merges the clients' status with the agent's report, which takes precedence. As with kubelet, an extended resource is
  * fully allocatable.
  */
-export function joinedStatus({ described, clientStatus }: NodeContext): NodeStatus {
+export function mergedNodeStatus({ described, clientStatus }: NodeContext): NodeStatus {
   const reported = (described ?? {}) as NodeStatus;
   if (!clientStatus) return reported;
   if (!described) return { allocatable: clientStatus.capacity, ...clientStatus };
   const { conditions = [] } = reported;
   const added = clientStatus.conditions?.filter(({ type }) => !conditions.some((one) => one.type === type));
-  const joined = { ...clientStatus, ...reported, conditions: [...conditions, ...(added ?? [])] };
-  for (const field of RESOURCES) joined[field] = { ...clientStatus.capacity, ...reported[field] };
-  return joined;
+  const merged = { ...clientStatus, ...reported, conditions: [...conditions, ...(added ?? [])] };
+  for (const field of RESOURCES) merged[field] = { ...clientStatus.capacity, ...reported[field] };
+  return merged;
 }
 
 /** Rejects a change to a value that the agent reports. A client may omit such a value, which keeps it. */
@@ -43,11 +43,11 @@ export function checkNodeStatus(
 ): void {
   // Decoding normalizes quantities and drops zero values, as it did in `after`.
   const decoded = decodeObject(before, { strict: false, kind: nodeKind });
-  const was = valuesOf(decoded._tag === 'Right' ? decoded.right.object.status : before.status);
+  const previous = valuesOf(decoded._tag === 'Right' ? decoded.right.object.status : before.status);
   const reported = valuesOf(described);
   const findings = new Findings();
   for (const [path, value] of valuesOf(after.status)) {
-    if (reported.has(path) && !sameJson(value, was.get(path)))
+    if (reported.has(path) && !sameJson(value, previous.get(path)))
       findings.forbidden(`status.${path}`, "only the node's agent may set it");
   }
   if (!findings.clean) throw invalid(nodeKind, before.metadata.name, findings.causes);

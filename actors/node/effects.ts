@@ -5,9 +5,9 @@ import { type ActorId, hashOf, keyOf } from '../../messaging/identity.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { networkOf, overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
+import { networkOf, overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
-import { type Kept, keptRecord, readKept, writeKept } from '../kernel/store/kept.ts';
+import { type PlainRecord, plainRecord, readPlainRecord, writePlainRecord } from '../kernel/store/kept.ts';
 import type { View } from '../kernel/store/view.ts';
 
 /** The prefix length of a node's share of the pod network. */
@@ -18,7 +18,7 @@ function idOfRange(cidr: string): ActorId {
   return { plural: 'podcidrs', namespace: '', name: cidr.replace(/[./]/g, '-') };
 }
 
-export interface ClaimParams {
+export interface AllocateCidrParams {
   readonly podNetwork: string;
   readonly avoid: readonly string[];
   /** Undefined while no machine holds the node name. */
@@ -32,7 +32,7 @@ const queues = new WeakMap<View, { last: Promise<unknown>; readonly uids: Set<st
  * A host allocates one range at a time. Concurrent allocations would all compete for the first free range, and a node
  * whose slow allocation is retried would get two.
  */
-const claimCidr: PerformEffect = async (params: ClaimParams, scope) => {
+const claimCidr: PerformEffect = async (params: AllocateCidrParams, scope) => {
   const queue = queues.get(scope.view) ?? { last: Promise.resolve(), uids: new Set<string>() };
   queues.set(scope.view, queue);
   if (queue.uids.has(scope.uid)) return undefined;
@@ -42,10 +42,10 @@ const claimCidr: PerformEffect = async (params: ClaimParams, scope) => {
   return allocation;
 };
 
-const allocate: PerformEffect = async (params: ClaimParams, scope) => {
+const allocate: PerformEffect = async (params: AllocateCidrParams, scope) => {
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   for (const cidr of candidates(params, scope)) {
-    if (await claim(bucket, cidr, params.machine, scope)) return { type: 'node.cidrClaimed', cidr };
+    if (await tryAllocate(bucket, cidr, params.machine, scope)) return { type: 'node.cidrClaimed', cidr };
   }
   const routed = params.avoid.filter((cidr) => overlaps(cidr, params.podNetwork)).join(', ');
   const cause = routed && `: its machine has routes to ${routed}`;
@@ -62,25 +62,25 @@ const allocate: PerformEffect = async (params: ClaimParams, scope) => {
  * 3. Those that were never allocated.
  * 4. Those of deleted nodes, unless pods still use them. A machine may not yet know that its Node was deleted.
  */
-function* candidates({ podNetwork, avoid, machine }: ClaimParams, scope: EffectScope): Iterable<string> {
+function* candidates({ podNetwork, avoid, machine }: AllocateCidrParams, scope: EffectScope): Iterable<string> {
   const own: string[] = [];
   const free: string[] = [];
-  const left: { readonly cidr: string; readonly node: string }[] = [];
-  for (const cidr of rangesOf(podNetwork, NODE_PREFIX)) {
+  const abandoned: { readonly cidr: string; readonly node: string }[] = [];
+  for (const cidr of subnetsOf(podNetwork, NODE_PREFIX)) {
     if (avoid.some((other) => overlaps(other, cidr))) continue;
     const seen = scope.view.get(keyOf(idOfRange(cidr)));
     const owner = seen && ownerIn(seen);
     if (!owner) free.push(cidr);
     else if (isOurs(owner, scope)) own.unshift(cidr);
-    else if (isShown(owner, scope)) continue;
+    else if (isOwnerInView(owner, scope)) continue;
     else if (machine && machine === owner.machine && owner.node === scope.self.name) own.push(cidr);
-    else left.push({ cidr, node: owner.node });
+    else abandoned.push({ cidr, node: owner.node });
   }
   yield* own;
   yield* spread(free, scope);
-  if (left.length === 0) return;
-  const pods = placesOfPods(scope);
-  const empty = left.filter(({ cidr, node }) => !pods.has(cidr) && !pods.has(node));
+  if (abandoned.length === 0) return;
+  const pods = usedByPods(scope);
+  const empty = abandoned.filter(({ cidr, node }) => !pods.has(cidr) && !pods.has(node));
   yield* spread(
     empty.map(({ cidr }) => cidr),
     scope,
@@ -96,42 +96,42 @@ function* spread(ranges: string[], { uid }: EffectScope): Iterable<string> {
 }
 
 /** The CIDR of each pod's address, or its node's name if the pod has no address yet. */
-function placesOfPods({ view }: EffectScope): ReadonlySet<string> {
-  const places = new Set<string>();
+function usedByPods({ view }: EffectScope): ReadonlySet<string> {
+  const used = new Set<string>();
   for (const { record } of view.all('pods')) {
     const { spec, status } = record.object;
-    const place = status?.podIP ? networkOf(`${status.podIP}/${NODE_PREFIX}`) : spec?.nodeName;
-    if (place) places.add(place);
+    const cidrOrNode = status?.podIP ? networkOf(`${status.podIP}/${NODE_PREFIX}`) : spec?.nodeName;
+    if (cidrOrNode) used.add(cidrOrNode);
   }
-  return places;
+  return used;
 }
 
 /** Creates the CIDR's key, or takes it over from a node that no longer exists. */
-async function claim(
+async function tryAllocate(
   bucket: Bucket,
   cidr: string,
   machine: string | undefined,
   scope: EffectScope,
 ): Promise<boolean> {
   const id = idOfRange(cidr);
-  const kept = scope.view.get(keyOf(id)) === undefined ? undefined : await readKept(bucket, id);
-  const owner = kept && ownerIn(kept);
+  const stored = scope.view.get(keyOf(id)) === undefined ? undefined : await readPlainRecord(bucket, id);
+  const owner = stored && ownerIn(stored);
   if (owner && isOurs(owner, scope)) return true;
-  if (owner && (await nodeLives(bucket, owner))) return false;
-  const record = keptRecord({
+  if (owner && (await nodeExists(bucket, owner))) return false;
+  const record = plainRecord({
     apiVersion: 'troupe.dev/v1',
     kind: 'PodCIDR',
     metadata: { name: id.name },
     spec: { cidr, node: scope.self.name, uid: scope.uid, ...(machine && { machine }) },
   });
   try {
-    const revision = await writeKept(bucket, id, record, kept?.revision ?? 0);
+    const revision = await writePlainRecord(bucket, id, record, stored?.revision ?? 0);
     // The next allocation reads the view.
     await scope.view.reach(revision, VIEW_MS).catch(() => {});
     return true;
   } catch (error) {
     if (!hasCode(error, 'STALE_REVISION', 'UNSURE')) throw error;
-    const now = await readKept(bucket, id);
+    const now = await readPlainRecord(bucket, id);
     return now !== undefined && isOurs(ownerIn(now), scope);
   }
 }
@@ -142,7 +142,7 @@ interface Owner {
   readonly machine?: string;
 }
 
-function ownerIn({ record }: Pick<Kept, 'record'>): Owner {
+function ownerIn({ record }: Pick<PlainRecord, 'record'>): Owner {
   return record.object.spec as unknown as Owner;
 }
 
@@ -150,15 +150,15 @@ function isOurs({ node, uid }: Owner, scope: EffectScope): boolean {
   return node === scope.self.name && uid === scope.uid;
 }
 
-function isShown({ node, uid }: Owner, { view }: EffectScope): boolean {
+function isOwnerInView({ node, uid }: Owner, { view }: EffectScope): boolean {
   const seen = view.get(keyOf({ plural: 'nodes', namespace: '', name: node }));
   return seen?.record.object.metadata.uid === uid;
 }
 
 /** Reads the store, because a lagging view can miss a new node that has just allocated its CIDR. */
-async function nodeLives(bucket: Bucket, { node, uid }: Owner): Promise<boolean> {
-  const kept = await readKept(bucket, { plural: 'nodes', namespace: '', name: node });
-  return kept?.record.object.metadata.uid === uid;
+async function nodeExists(bucket: Bucket, { node, uid }: Owner): Promise<boolean> {
+  const stored = await readPlainRecord(bucket, { plural: 'nodes', namespace: '', name: node });
+  return stored?.record.object.metadata.uid === uid;
 }
 
 /** Records the same Event as Kubernetes' node controller. */

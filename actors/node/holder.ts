@@ -29,7 +29,7 @@ export function isContested({ contested }: Held, at: number): boolean {
 }
 
 /** The epoch is derived from the time, so it also increases when the Node object is deleted and recreated. */
-export function heldBy({ epoch = 0 }: Held, claim: Holder, at: number): Held {
+export function grantNodeName({ epoch = 0 }: Held, claim: Holder, at: number): Held {
   return { holder: holderOf(claim), epoch: Math.max(epoch + 1, at), heldAt: at, contested: undefined };
 }
 
@@ -42,7 +42,7 @@ function holderOf({ machine, boot, address }: Holder): Holder {
 }
 
 /** The Event for a takeover by another machine, or by the same one after a reboot. */
-export function takenWords(name: string, { holder }: Held, claim: Holder): Occurrence {
+export function takeoverEvent(name: string, { holder }: Held, claim: Holder): Occurrence {
   if (holder?.machine === claim.machine) {
     const message = `Node ${name} has been rebooted, boot id: ${claim.boot}`;
     return { type: 'Warning', reason: 'Rebooted', message };
@@ -53,7 +53,7 @@ export function takenWords(name: string, { holder }: Held, claim: Holder): Occur
   return { type: 'Warning', reason: 'NodeReplaced', message };
 }
 
-export function contestedWords(name: string, { holder }: Held, claim: Holder): Occurrence {
+export function nameConflictEvent(name: string, { holder }: Held, claim: Holder): Occurrence {
   const message =
     `another machine${at(claim)} cannot register as node ${name} while the current ` +
     `one${at(holder)} is sending heartbeats: give it another name`;

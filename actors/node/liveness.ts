@@ -6,12 +6,12 @@ import { idOfKey } from '../../messaging/identity.ts';
 import type { Subscription, Timer } from '../../messaging/ports.ts';
 import type { State } from '../kernel/activation/step.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
-import { Brake } from './brake.ts';
+import { EvictionRateLimiter } from './brake.ts';
 import { isContested } from './holder.ts';
 import type { NodeContext } from './machine.ts';
-import { BRAKE, type BrakeLimits } from './zones.ts';
+import { EVICTION_RATE_LIMITS, type EvictionRateLimits } from './zones.ts';
 
-export interface LivenessLimits extends BrakeLimits {
+export interface LivenessLimits extends EvictionRateLimits {
   /** A node without a heartbeat for this long becomes silent: Kubernetes' node-monitor-grace-period. */
   readonly silentMs: number;
   /** The shorter timeout that applies while another machine requests the node's name. */
@@ -20,13 +20,13 @@ export interface LivenessLimits extends BrakeLimits {
   readonly checkMs: number;
 }
 
-export const LIVENESS: LivenessLimits = { ...BRAKE, silentMs: 40_000, contestedMs: 5_000, checkMs: 1_000 };
+export const LIVENESS: LivenessLimits = { ...EVICTION_RATE_LIMITS, silentMs: 40_000, contestedMs: 5_000, checkMs: 1_000 };
 
-interface Listening {
+interface HeartbeatRecord {
   /** Monotonic time of the last heartbeat, or of when this host started waiting for one. */
   readonly sinceAt: number;
   /** True once a heartbeat was received. Before that, a recent `sinceAt` does not mean that the node is alive. */
-  readonly isHeard: boolean;
+  readonly hasHeartbeat: boolean;
 }
 
 export class Liveness {
@@ -34,10 +34,10 @@ export class Liveness {
   private readonly notify: Notify;
   private readonly limits: LivenessLimits;
   /** By node key. Cleared after this host was disconnected or stalled, since it may have missed heartbeats. */
-  private readonly nodes = new Map<string, Listening>();
+  private readonly nodes = new Map<string, HeartbeatRecord>();
   private readonly beats: Subscription;
   private readonly stopStatus: () => void;
-  private readonly brake: Brake;
+  private readonly evictionLimiter: EvictionRateLimiter;
   /** Nodes for which the last check found an event. */
   private readonly due = new Set<string>();
   private checkedAt: number;
@@ -48,10 +48,10 @@ export class Liveness {
     this.notify = notify;
     this.host = host;
     this.limits = limits;
-    this.brake = new Brake(host, limits);
+    this.evictionLimiter = new EvictionRateLimiter(host, limits);
     const { bus, clock } = host.world;
     // The subject identifies the node. Apart from the epoch, the payload is informational.
-    this.beats = bus.subscribe(host.subjects.beats, ({ subject, data }) => this.hear(tokenOf(subject), data));
+    this.beats = bus.subscribe(host.subjects.beats, ({ subject, data }) => this.onHeartbeat(tokenOf(subject), data));
     this.stopStatus = bus.onStatus(() => this.nodes.clear());
     this.checkedAt = clock.monotonic();
     this.timer = clock.after(limits.checkMs, () => this.check());
@@ -60,20 +60,20 @@ export class Liveness {
   stop(): void {
     this.stopped = true;
     this.stopStatus();
-    this.brake.stop();
+    this.evictionLimiter.stop();
     this.beats.unsubscribe();
     this.timer.cancel();
   }
 
   /** Ignores heartbeats of unknown nodes, which bounds memory, and those with an outdated epoch. */
-  private hear(token: string, data: Uint8Array): void {
+  private onHeartbeat(token: string, data: Uint8Array): void {
     const key = `nodes._.${token}`;
     const seen = this.host.view.get(key);
     if (seen === undefined) return;
     const { epoch } = seen.record.actor.context as unknown as NodeContext;
     if (epoch !== undefined && epochIn(data) < epoch) return;
     const now = this.host.world.clock.monotonic();
-    this.nodes.set(key, { sinceAt: now, isHeard: true });
+    this.nodes.set(key, { sinceAt: now, hasHeartbeat: true });
   }
 
   private check(): void {
@@ -87,16 +87,16 @@ export class Liveness {
       if (this.host.view.get(key) === undefined) this.nodes.delete(key);
     }
     for (const seen of this.host.view.all('nodes')) {
-      const listening = this.nodes.get(seen.key);
-      if (listening === undefined) {
+      const heartbeat = this.nodes.get(seen.key);
+      if (heartbeat === undefined) {
         // No heartbeat since this host started listening, so the timeout starts now.
-        this.nodes.set(seen.key, { sinceAt: now, isHeard: false });
+        this.nodes.set(seen.key, { sinceAt: now, hasHeartbeat: false });
         continue;
       }
       const state = seen.record.actor as unknown as State<NodeContext>;
       if (this.heartbeatEvent(seen.key, state) && this.host.owns(idOfKey(seen.key))) this.due.add(seen.key);
     }
-    for (const key of this.brake.due().keys()) this.due.add(key);
+    for (const key of this.evictionLimiter.due().keys()) this.due.add(key);
     for (const key of this.due) this.notify(key);
     if (!this.stopped) this.timer = clock.after(this.limits.checkMs, () => this.check());
   }
@@ -108,23 +108,23 @@ export class Liveness {
   /** The event that is due for a Node in this state; at most one per check. */
   eventFor(key: string, state: State<NodeContext>): { readonly type: string } | undefined {
     if (!this.due.has(key)) return undefined;
-    const type = this.heartbeatEvent(key, state) ?? this.brake.due().get(key);
+    const type = this.heartbeatEvent(key, state) ?? this.evictionLimiter.due().get(key);
     this.due.delete(key);
     return type === undefined ? undefined : { type };
   }
 
   /** Silence is measured up to the last check, the last time at which this host is known to have been listening. */
   private heartbeatEvent(key: string, { value, context }: State<NodeContext>): string | undefined {
-    const listening = this.nodes.get(key);
-    if (!listening) return undefined;
-    if (this.checkedAt - listening.sinceAt >= this.silenceOf(context))
+    const heartbeat = this.nodes.get(key);
+    if (!heartbeat) return undefined;
+    if (this.checkedAt - heartbeat.sinceAt >= this.timeoutOf(context))
       return value === 'ready' ? 'node.silent' : undefined;
-    return listening.isHeard && value === 'silent' ? 'node.heard' : undefined;
+    return heartbeat.hasHeartbeat && value === 'silent' ? 'node.heard' : undefined;
   }
 
-  private silenceOf(held: NodeContext): number {
+  private timeoutOf(nodeContext: NodeContext): number {
     const { silentMs, contestedMs } = this.limits;
-    return isContested(held, this.host.world.clock.now()) ? Math.min(silentMs, contestedMs) : silentMs;
+    return isContested(nodeContext, this.host.world.clock.now()) ? Math.min(silentMs, contestedMs) : silentMs;
   }
 }
 

@@ -10,7 +10,7 @@ import type { Occurrence } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
 import { clientStatusOf } from './client-status.ts';
 import type { NodeEvent } from './events.ts';
-import { contestedBy, contestedWords, heldBy, isHolder, isIdle, isNewContest, takenWords } from './holder.ts';
+import { contestedBy, nameConflictEvent, grantNodeName, isHolder, isIdle, isNewContest, takeoverEvent } from './holder.ts';
 import { withProvisioners } from './provisioners.ts';
 import { conditionsIn } from './status.ts';
 import { withTaints } from './taints.ts';
@@ -44,30 +44,30 @@ const described = ({ context, event }: { context: NodeContext; event: NodeEvent 
   return { ...context, object, described: status, avoidCidrs };
 };
 
-type Claim = { context: NodeContext; event: NodeEvent };
-const takenNote = {
+type ClaimArgs = { context: NodeContext; event: NodeEvent };
+const recordTakeover = {
   type: 'note' as const,
-  params: ({ context, event }: Claim) =>
-    takenWords(context.object.metadata.name, context, eventOf(event, 'node.claim')),
+  params: ({ context, event }: ClaimArgs) =>
+    takeoverEvent(context.object.metadata.name, context, eventOf(event, 'node.claim')),
 };
-const contestNote = {
+const recordNameConflict = {
   type: 'note' as const,
-  params: ({ context, event }: Claim) =>
-    contestedWords(context.object.metadata.name, context, eventOf(event, 'node.claim')),
+  params: ({ context, event }: ClaimArgs) =>
+    nameConflictEvent(context.object.metadata.name, context, eventOf(event, 'node.claim')),
 };
 
-const FIRST = { guard: 'isUnheld' as const, actions: 'take' as const };
+const GRANT_IF_UNHELD = { guard: 'isUnheld' as const, actions: 'grantName' as const };
 /** A new holder of the name gets time to become ready before another machine can replace it. */
-const TAKE_IDLE = {
-  'node.claim': [FIRST, { guard: 'isOtherIdle' as const, actions: [takenNote, 'take' as const] }],
+const GRANT_IF_HOLDER_IDLE = {
+  'node.claim': [GRANT_IF_UNHELD, { guard: 'isOtherIdle' as const, actions: [recordTakeover, 'grantName' as const] }],
 };
 /** While the node is silent, any machine that requests the name gets it. */
-const TAKE = {
-  'node.claim': [FIRST, { guard: 'isOther' as const, actions: [takenNote, 'take' as const] }],
+const GRANT_TO_ANY = {
+  'node.claim': [GRANT_IF_UNHELD, { guard: 'isOtherMachine' as const, actions: [recordTakeover, 'grantName' as const] }],
 };
 
 /** Transitions in which the eviction rate limiter starts or stops evicting the pods of a node that is not ready. */
-function braked<Value extends string>(value: Value) {
+function evictionTransitions<Value extends string>(value: Value) {
   return {
     'node.evict': {
       guard: { type: 'mayEvict' as const, params: { value } },
@@ -77,10 +77,10 @@ function braked<Value extends string>(value: Value) {
   };
 }
 
-function edited(value: string) {
+function updateTransitions(value: string) {
   return {
     'object.changed': { actions: retaint(value) },
-    'object.statusChanged': { actions: ['keepClientStatus' as const, retaint(value)] },
+    'object.statusChanged': { actions: ['setClientStatus' as const, retaint(value)] },
   };
 }
 
@@ -92,8 +92,8 @@ export const nodeMachine = setup({
     noteReadiness: effect<{ reason: string }>(),
     note: effect<Occurrence>(),
     describe: assign(described),
-    keepClientStatus: assign({ clientStatus: ({ context }) => clientStatusOf(context) }),
-    take: assign(({ context, event }) => heldBy(context, eventOf(event, 'node.claim'), event.at)),
+    setClientStatus: assign({ clientStatus: ({ context }) => clientStatusOf(context) }),
+    grantName: assign(({ context, event }) => grantNodeName(context, eventOf(event, 'node.claim'), event.at)),
     contest: assign({ contested: ({ event }) => contestedBy(eventOf(event, 'node.claim'), event.at) }),
     retaint: assign(({ context, event }, { value }: { value: string }) => {
       const conditions = conditionsIn(context, value);
@@ -102,15 +102,15 @@ export const nodeMachine = setup({
     }),
     beginEviction: assign({ isEvicting: true, evictedAt: ({ event }) => event.at }),
     endEviction: assign({ isEvicting: false }),
-    keepCidr: assign(({ context, event }) => {
+    setCidr: assign(({ context, event }) => {
       const { cidr } = eventOf(event, 'node.cidrClaimed');
       const spec = { ...context.object.spec, podCIDR: cidr, podCIDRs: [cidr] };
       return { object: { ...context.object, spec } };
     }),
-    stamp: assign({ changedAt: ({ event }) => event.at }),
+    setChangedAt: assign({ changedAt: ({ event }) => event.at }),
   },
   guards: {
-    isOther: ({ context, event }) => !isHolder(context, eventOf(event, 'node.claim')),
+    isOtherMachine: ({ context, event }) => !isHolder(context, eventOf(event, 'node.claim')),
     isOtherIdle: ({ context, event }) =>
       !isHolder(context, eventOf(event, 'node.claim')) && isIdle(context, event.at),
     isUnheld: ({ context }) => context.holder === undefined,
@@ -131,12 +131,12 @@ export const nodeMachine = setup({
     undescribed: {
       on: {
         'node.described': [
-          { guard: 'hasCidr', target: 'ready', actions: ['describe', 'stamp', retaint('ready')] },
-          { target: 'claiming', actions: ['describe', 'stamp', retaint('claiming')] },
+          { guard: 'hasCidr', target: 'ready', actions: ['describe', 'setChangedAt', retaint('ready')] },
+          { target: 'claiming', actions: ['describe', 'setChangedAt', retaint('claiming')] },
         ],
-        ...TAKE_IDLE,
-        'object.created': { actions: ['stamp', 'keepClientStatus', retaint('undescribed')] },
-        ...edited('undescribed'),
+        ...GRANT_IF_HOLDER_IDLE,
+        'object.created': { actions: ['setChangedAt', 'setClientStatus', retaint('undescribed')] },
+        ...updateTransitions('undescribed'),
         'object.deleted': 'gone',
       },
     },
@@ -147,10 +147,10 @@ export const nodeMachine = setup({
       },
       after: { 5000: { target: 'claiming', reenter: true } },
       on: {
-        'node.cidrClaimed': { target: 'ready', actions: ['keepCidr', 'stamp', retaint('ready')] },
+        'node.cidrClaimed': { target: 'ready', actions: ['setCidr', 'setChangedAt', retaint('ready')] },
         'node.described': { actions: 'describe' },
-        ...TAKE_IDLE,
-        ...edited('claiming'),
+        ...GRANT_IF_HOLDER_IDLE,
+        ...updateTransitions('claiming'),
         'object.deleted': 'gone',
       },
     },
@@ -162,10 +162,10 @@ export const nodeMachine = setup({
       ],
       on: {
         'node.described': { actions: ['describe', retaint('ready')] },
-        'node.claim': [FIRST, { guard: 'isNewContest', actions: [contestNote, 'contest'] }],
-        'node.silent': { target: 'silent', actions: ['stamp', retaint('silent')] },
-        ...braked('ready'),
-        ...edited('ready'),
+        'node.claim': [GRANT_IF_UNHELD, { guard: 'isNewContest', actions: [recordNameConflict, 'contest'] }],
+        'node.silent': { target: 'silent', actions: ['setChangedAt', retaint('silent')] },
+        ...evictionTransitions('ready'),
+        ...updateTransitions('ready'),
         'object.deleted': 'gone',
       },
     },
@@ -176,11 +176,11 @@ export const nodeMachine = setup({
         { type: 'noteReadiness', params: { reason: 'NodeNotReady' } },
       ],
       on: {
-        'node.heard': { target: 'ready', actions: ['stamp', retaint('ready')] },
-        'node.described': { target: 'ready', actions: ['describe', 'stamp', retaint('ready')] },
-        ...TAKE,
-        ...braked('silent'),
-        ...edited('silent'),
+        'node.heard': { target: 'ready', actions: ['setChangedAt', retaint('ready')] },
+        'node.described': { target: 'ready', actions: ['describe', 'setChangedAt', retaint('ready')] },
+        ...GRANT_TO_ANY,
+        ...evictionTransitions('silent'),
+        ...updateTransitions('silent'),
         'object.deleted': 'gone',
       },
     },

@@ -2,20 +2,20 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import { PROVISIONERS, TOPOLOGY_KEYS } from '../../schemas/protocols/volume.ts';
 
-export interface Serving {
+export interface ProvisionerReport {
   readonly provisioners?: readonly string[];
   readonly topologyKeys?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** Applies the agent's report. Returns the same object if nothing changed. */
-export function withProvisioners(node: KubeObject, { provisioners, topologyKeys }: Serving): KubeObject {
+export function withProvisioners(node: KubeObject, { provisioners, topologyKeys }: ProvisionerReport): KubeObject {
   const keys = topologyKeys && JSON.stringify(topologyKeys);
-  const named = annotated(node, PROVISIONERS, provisioners?.join(','));
-  return annotated(named, TOPOLOGY_KEYS, keys === '{}' ? '' : keys);
+  const named = withAnnotation(node, PROVISIONERS, provisioners?.join(','));
+  return withAnnotation(named, TOPOLOGY_KEYS, keys === '{}' ? '' : keys);
 }
 
 /** An undefined `text` leaves the annotation unchanged, and an empty one removes it. */
-function annotated(node: KubeObject, name: string, text: string | undefined): KubeObject {
+function withAnnotation(node: KubeObject, name: string, text: string | undefined): KubeObject {
   const { annotations = {} } = node.metadata ?? {};
   if (text === undefined || (annotations[name] ?? '') === text) return node;
   const { [name]: _before, ...others } = annotations;

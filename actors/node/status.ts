@@ -2,7 +2,7 @@
 import { findCondition } from '../../schemas/conditions.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
-import { joinedStatus } from './client-status.ts';
+import { mergedNodeStatus } from './client-status.ts';
 import type { NodeContext } from './machine.ts';
 
 export interface Condition {
@@ -16,12 +16,12 @@ const REPORTED = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready'];
 
 export function nodeStatus(state: State): Record<string, unknown> {
   const context = state.context as NodeContext;
-  return { ...joinedStatus(context), conditions: conditionsIn(context, String(state.value)) };
+  return { ...mergedNodeStatus(context), conditions: conditionsIn(context, String(state.value)) };
 }
 
 /** The node's conditions while its actor is in the state `value`. */
 export function conditionsIn(context: NodeContext, value: string): Condition[] {
-  const conditions = (joinedStatus(context).conditions ?? []) as Condition[];
+  const conditions = (mergedNodeStatus(context).conditions ?? []) as Condition[];
   if (value === 'ready') return conditions;
   const lastTransitionTime = timestamp(context.changedAt);
   if (value === 'silent') {

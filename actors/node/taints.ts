@@ -18,7 +18,7 @@ const PRESSURES: Readonly<Record<string, string>> = {
   NetworkUnavailable: 'node.kubernetes.io/network-unavailable',
 };
 
-const OWN: ReadonlySet<string> = new Set([
+const MANAGED_TAINT_KEYS: ReadonlySet<string> = new Set([
   NOT_READY,
   UNREACHABLE,
   UNSCHEDULABLE,
@@ -33,17 +33,17 @@ export function withTaints(
   at: number,
 ): KubeObject {
   const present = taintsIn(node);
-  const own = ownTaints(node, conditions, isEvicting).map((taint) => {
+  const own = managedTaints(node, conditions, isEvicting).map((taint) => {
     const known = present.find(({ key, effect }) => key === taint.key && effect === taint.effect);
     return known ?? { ...taint, timeAdded: timestamp(at) };
   });
-  const taints = [...present.filter(({ key }) => !OWN.has(key)), ...own];
+  const taints = [...present.filter(({ key }) => !MANAGED_TAINT_KEYS.has(key)), ...own];
   if (taints.length === present.length && taints.every((taint) => present.includes(taint))) return node;
   const { taints: _before, ...spec } = node.spec ?? {};
   return { ...node, spec: taints.length > 0 ? { ...spec, taints } : spec };
 }
 
-function ownTaints(node: Node, conditions: readonly NodeConditionState[], isEvicting: boolean): Taint[] {
+function managedTaints(node: Node, conditions: readonly NodeConditionState[], isEvicting: boolean): Taint[] {
   const taints: Taint[] = [];
   const readiness = readinessIn(conditions);
   if (readiness !== 'True') {

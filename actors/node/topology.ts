@@ -2,13 +2,13 @@
 // labels are not overwritten, and labels that the node may not set itself are ignored. Pure.
 import { labelValueErrors, qualifiedNameErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { mayLabel } from '../access/node-authorizer/own-node.ts';
+import { isAllowedNodeLabel } from '../access/node-authorizer/own-node.ts';
 
 /** Returns the same object if nothing changed. */
 export function withTopology(node: KubeObject, topology: Readonly<Record<string, string>> = {}): KubeObject {
   const { labels = {} } = node.metadata ?? {};
   const added = Object.entries(topology).filter(
-    ([key, value]) => labels[key] === undefined && mayLabel(key) && isLabel(key, value),
+    ([key, value]) => labels[key] === undefined && isAllowedNodeLabel(key) && isLabel(key, value),
   );
   if (added.length === 0) return node;
   return { ...node, metadata: { ...node.metadata, labels: { ...labels, ...Object.fromEntries(added) } } };

@@ -2,7 +2,7 @@
 // being treated as many failed machines. Pure: the input is the nodes in a host's view.
 import type { KubeObject } from '../../schemas/object.ts';
 
-export interface BrakeLimits {
+export interface EvictionRateLimits {
   /** Interval between nodes in a healthy zone: Kubernetes' node-eviction-rate of 0.1 per second. */
   readonly evictEveryMs: number;
   /** Interval between nodes in a large, mostly unhealthy zone: secondary-node-eviction-rate. */
@@ -15,7 +15,7 @@ export interface BrakeLimits {
   readonly settleMs: number;
 }
 
-export const BRAKE: BrakeLimits = {
+export const EVICTION_RATE_LIMITS: EvictionRateLimits = {
   evictEveryMs: 10_000,
   evictSlowlyMs: 100_000,
   unhealthyShare: 0.55,
@@ -24,7 +24,7 @@ export const BRAKE: BrakeLimits = {
 };
 
 /** The state of a node that eviction rate limiting needs. */
-export interface Health {
+export interface NodeHealth {
   readonly key: string;
   readonly zone: string;
   readonly isReady: boolean;
@@ -34,7 +34,7 @@ export interface Health {
 }
 
 export interface Zone {
-  readonly nodes: readonly Health[];
+  readonly nodes: readonly NodeHealth[];
   /**
    * Kubernetes' zone states: `disturbed` is PartialDisruption (most nodes unready), `dark` is FullDisruption (all
    * nodes).
@@ -45,14 +45,14 @@ export interface Zone {
 const REGION = 'topology.kubernetes.io/region';
 const ZONE = 'topology.kubernetes.io/zone';
 /** A zone with at most this many unready nodes is never partially disrupted. */
-const FEW = 2;
+const MAX_TOLERATED_UNREADY = 2;
 
 export function zoneOf({ metadata: { labels = {} } }: Pick<KubeObject, 'metadata'>): string {
   return `${labels[REGION] ?? ''}:${labels[ZONE] ?? ''}`;
 }
 
-export function zonesOf(nodes: Iterable<Health>, { unhealthyShare }: BrakeLimits): Map<string, Zone> {
-  const grouped = new Map<string, Health[]>();
+export function groupByZone(nodes: Iterable<NodeHealth>, { unhealthyShare }: EvictionRateLimits): Map<string, Zone> {
+  const grouped = new Map<string, NodeHealth[]>();
   for (const node of nodes) {
     const zone = grouped.get(node.zone);
     if (zone) zone.push(node);
@@ -61,17 +61,17 @@ export function zonesOf(nodes: Iterable<Health>, { unhealthyShare }: BrakeLimits
   const zones = new Map<string, Zone>();
   for (const [name, all] of grouped) {
     const unready = all.filter(({ isReady }) => !isReady).length;
-    const isMost = unready > FEW && unready / all.length >= unhealthyShare;
+    const isDisrupted = unready > MAX_TOLERATED_UNREADY && unready / all.length >= unhealthyShare;
     zones.set(name, {
       nodes: all,
-      state: unready === all.length ? 'dark' : isMost ? 'disturbed' : 'normal',
+      state: unready === all.length ? 'dark' : isDisrupted ? 'disturbed' : 'normal',
     });
   }
   return zones;
 }
 
 /** True when every node of the cluster is unready, which suggests a control plane failure rather than failed nodes. */
-export function isAllDark(zones: ReadonlyMap<string, Zone>): boolean {
+export function isFullDisruption(zones: ReadonlyMap<string, Zone>): boolean {
   return [...zones.values()].every(({ state }) => state === 'dark');
 }
 
@@ -79,14 +79,14 @@ export function isAllDark(zones: ReadonlyMap<string, Zone>): boolean {
  * Returns the milliseconds between evictions of two nodes in the zone, or undefined to evict nothing. A fully disrupted
  * zone is evicted at the normal rate, as long as another zone has ready nodes.
  */
-export function paceOf({ state, nodes }: Zone, limits: BrakeLimits): number | undefined {
+export function evictionIntervalMs({ state, nodes }: Zone, limits: EvictionRateLimits): number | undefined {
   if (state !== 'disturbed') return limits.evictEveryMs;
   return nodes.length > limits.smallZone ? limits.evictSlowlyMs : undefined;
 }
 
 /** Returns the next node to evict. It stays the same node until the view shows that its eviction has started. */
-export function nextOf({ nodes }: Zone): Health | undefined {
-  let next: Health | undefined;
+export function nextNodeToEvict({ nodes }: Zone): NodeHealth | undefined {
+  let next: NodeHealth | undefined;
   for (const node of nodes) {
     if (node.isReady || node.isEvicting) continue;
     if (!next || node.since < next.since || (node.since === next.since && node.key < next.key)) next = node;

@@ -13,7 +13,7 @@ import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
 import { podStatus } from './status.ts';
 import { newPodRules, POD_SUBRESOURCES } from './subresources.ts';
-import { whyPlaced } from './why.ts';
+import { explainPlacement } from './why.ts';
 
 export const Pod = defineKind({
   schema: podKind,
@@ -35,7 +35,7 @@ export const Pod = defineKind({
   admission: { admit: admitPriority, fields: ['priorityClassName', 'priority', 'preemptionPolicy'] },
   plugins: [newPodRules],
   subresources: POD_SUBRESOURCES,
-  verbs: { evict: evictPod, why: whyPlaced },
+  verbs: { evict: evictPod, why: explainPlacement },
   checkStatus: checkPodStatus,
   checkLimits(before, { metadata: { name } }, { limits: { maxPods }, view }) {
     if (before || view.count('pods') < maxPods) return;
@@ -54,8 +54,8 @@ function answerReport(
   { object, actor }: ActorRecord<PodObject>,
 ): ReportAnswer {
   const known = uid === object.metadata.uid && node === object.spec?.nodeName;
-  const taken = Number(actor.context.counter ?? 0);
-  return counter < taken
-    ? { accepted: false, unknown: !known, counter: taken }
+  const lastCounter = Number(actor.context.counter ?? 0);
+  return counter < lastCounter
+    ? { accepted: false, unknown: !known, counter: lastCounter }
     : { accepted: known, unknown: !known };
 }

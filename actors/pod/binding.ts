@@ -4,40 +4,40 @@ import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import type { PodEvent } from './events.ts';
-import { nodeOf } from './known.ts';
+import { boundNodeName } from './known.ts';
 import type { PodContext } from './machine.ts';
 
 type Granted = Extract<PodEvent, { type: 'pod.granted' }>;
 type Unplaced = Extract<PodEvent, { type: 'pod.unplaced' }>;
 type Refused = Extract<PodEvent, { type: 'pod.refused' }>;
 
-const NOT_THERE = { reported: undefined, ready: undefined, scheduledAt: undefined } as const;
+const UNBOUND = { reported: undefined, ready: undefined, scheduledAt: undefined } as const;
 
 /** Binds the pod to the node that reserved resources for it. */
-export function boundTo(context: PodContext, { node, at, decision }: Granted): Partial<PodContext> {
+export function contextAfterBinding(context: PodContext, { node, at, decision }: Granted): Partial<PodContext> {
   const object = { ...context.object, spec: { ...context.object.spec!, nodeName: node } };
   const counter = context.counted === node ? context.counter : 0;
-  const pinned = nodeOf(context.object) !== '';
-  const why = { unplaced: undefined, unplacedAt: undefined, asked: undefined, helpedBy: undefined, decision };
+  const pinned = boundNodeName(context.object) !== '';
+  const scheduling = { unplaced: undefined, unplacedAt: undefined, asked: undefined, helpedBy: undefined, decision };
   // The nomination applies again if the binding is undone before the pod starts.
-  const room = { nominated: context.nominated === node ? node : undefined, victims: undefined };
-  return { attempts: 0, scheduledAt: at, ...why, ...room, object, counter, counted: node, pinned };
+  const nomination = { nominated: context.nominated === node ? node : undefined, victims: undefined };
+  return { attempts: 0, scheduledAt: at, ...scheduling, ...nomination, object, counter, counted: node, pinned };
 }
 
 /** Unbinds the pod after its node refused to run it. A pod keeps a `nodeName` that the user set. */
-export function refusedBy(context: PodContext, { message, at }: Refused): Partial<PodContext> {
+export function contextAfterRefusal(context: PodContext, { message, at }: Refused): Partial<PodContext> {
   const object = context.pinned ? context.object : withoutNode(context.object);
   const attempts = context.attempts + 1;
-  return { object, ...NOT_THERE, unplaced: message, unplacedAt: at, attempts };
+  return { object, ...UNBOUND, unplaced: message, unplacedAt: at, attempts };
 }
 
 /** Unbinds the pod after its node has removed it, so that it can be scheduled again. */
-export function leftBehind(context: PodContext): Partial<PodContext> {
-  return { object: withoutNode(context.object), ...NOT_THERE, attempts: 0 };
+export function contextAfterYield(context: PodContext): Partial<PodContext> {
+  return { object: withoutNode(context.object), ...UNBOUND, attempts: 0 };
 }
 
 /** Records a failed scheduling attempt. */
-export function unplacedAfter(context: PodContext, event: Unplaced): Partial<PodContext> {
+export function contextAfterUnschedulable(context: PodContext, event: Unplaced): Partial<PodContext> {
   const { message, at, asked, nominated, victims, helpedBy } = event;
   const since = context.unplaced === message ? context.unplacedAt : at;
   const attempts = nominated && nominated !== context.nominated ? 1 : context.attempts + 1;
@@ -54,21 +54,21 @@ export function isParked({ helpedBy, asked = {}, nominated }: Partial<PodContext
 }
 
 /** The stored retry delay. For a parked pod it is only a last resort, because each deadline costs two writes. */
-export function replaceMs(context: PodContext): number {
-  return isParked(context) ? 24 * 3_600_000 : backOffMs(context);
+export function schedulingRetryMs(context: PodContext): number {
+  return isParked(context) ? 24 * 3_600_000 : schedulingBackOffMs(context);
 }
 
 /**
  * The bounds are kube-scheduler's. A pod retries sooner if a node seemed to fit and refused, or if it is nominated,
  * because its victims may not have been evicted yet.
  */
-export function backOffMs({
+export function schedulingBackOffMs({
   attempts,
   asked = {},
   nominated,
 }: Pick<PodContext, 'attempts' | 'asked' | 'nominated'>): number {
-  const mostMs = nominated !== undefined || Object.keys(asked).length > 0 ? 10_000 : 300_000;
-  return backOff(Math.max(attempts - 1, 0), 1_000, mostMs);
+  const maxMs = nominated !== undefined || Object.keys(asked).length > 0 ? 10_000 : 300_000;
+  return backOff(Math.max(attempts - 1, 0), 1_000, maxMs);
 }
 
 function withoutNode(object: Pod): Pod {

@@ -2,32 +2,32 @@
 // and that can fail.
 import type { EffectScope } from '../kernel/registry/definition.ts';
 import { storageTableOf } from '../volume/table.ts';
-import { claimKey, claimsOf } from '../volume/uses.ts';
+import { claimKey, podClaimsOf } from '../volume/uses.ts';
 
 /** Time to wait before the caller checks again whether the pod can get its volumes on the node. */
-const WITHIN_MS = 2_000;
+const CLAIM_WAIT_MS = 2_000;
 
 /** Resolves to false if a claim is still unbound after the wait, or immediately if provisioning failed on this node. */
-export function hasVolumes(
+export function waitForBoundClaims(
   { object, view, world, signal }: EffectScope,
   node: string,
 ): Promise<boolean> | boolean {
-  const keys = claimsOf(object).map(({ claim }) => claimKey(object.metadata.namespace, claim));
+  const keys = podClaimsOf(object).map(({ claim }) => claimKey(object.metadata.namespace, claim));
   const table = storageTableOf(view);
   const areBound = () => keys.every((key) => table.claim(key)?.object.status?.phase === 'Bound');
-  const isKnown = () => areBound() || keys.some((key) => table.claim(key)?.failedOn.includes(node));
-  if (isKnown()) return areBound();
+  const isDecided = () => areBound() || keys.some((key) => table.claim(key)?.failedOn.includes(node));
+  if (isDecided()) return areBound();
   return new Promise((resolve) => {
-    const end = () => {
+    const finish = () => {
       stopListening();
       timer.cancel();
-      signal.removeEventListener('abort', end);
+      signal.removeEventListener('abort', finish);
       resolve(areBound());
     };
     const stopListening = view.onChange(({ key }) => {
-      if (keys.includes(key) && isKnown()) end();
+      if (keys.includes(key) && isDecided()) finish();
     });
-    const timer = world.clock.after(WITHIN_MS, end);
-    signal.addEventListener('abort', end);
+    const timer = world.clock.after(CLAIM_WAIT_MS, finish);
+    signal.addEventListener('abort', finish);
   });
 }

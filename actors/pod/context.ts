@@ -1,7 +1,7 @@
 // The stored context of a Pod actor.
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { NodeSeen } from './disruption.ts';
-import type { Decision } from './events.ts';
+import type { ObservedNode } from './disruption.ts';
+import type { SchedulingDecision } from './events.ts';
 import type { Condition, ReportedStatus } from './status.ts';
 
 export interface PodContext {
@@ -28,12 +28,12 @@ export interface PodContext {
   readonly nominated?: string;
   readonly victims?: readonly { readonly key: string; readonly uid: string }[];
   /** Summary of the scheduling decision. */
-  readonly decision?: Decision;
+  readonly decision?: SchedulingDecision;
   /** Times of the binding and of the last failed scheduling attempt, in epoch milliseconds. */
   readonly scheduledAt?: number;
   readonly unplacedAt?: number;
   /** The health of the pod's node. Absent while the node is ready and has no NoExecute taint. */
-  readonly node?: NodeSeen;
+  readonly node?: ObservedNode;
   /** The DisruptionTarget condition of an evicted pod. */
   readonly disruption?: Condition;
 }

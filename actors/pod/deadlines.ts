@@ -2,7 +2,7 @@
 import { cancel, raise } from 'xstate';
 import type { AnyType } from '../../schemas/any.ts';
 import type { PodContext } from './context.ts';
-import { ORPHAN_MS } from './disruption.ts';
+import { ORPHAN_GRACE_MS } from './disruption.ts';
 
 const UPDATE_RETRY_MS = 5_000;
 
@@ -10,7 +10,7 @@ const UPDATE_RETRY_MS = 5_000;
 type Enqueue = (action: AnyType) => void;
 
 /** Sets the timer for taint-based eviction, or cancels it if the deadline is undefined. */
-export function armEviction(leavesAt: number | undefined, at: number, enqueue: Enqueue): void {
+export function setEvictionTimer(leavesAt: number | undefined, at: number, enqueue: Enqueue): void {
   enqueue(cancel('eviction.due'));
   if (leavesAt !== undefined) enqueue(due('eviction.due', Math.max(0, leavesAt - at)));
 }
@@ -19,10 +19,10 @@ export function armUpdate(enqueue: Enqueue): void {
   enqueue(due('update.due', UPDATE_RETRY_MS));
 }
 
-export function armOrphan(before: PodContext, after: PodContext, enqueue: Enqueue): void {
+export function setOrphanTimer(before: PodContext, after: PodContext, enqueue: Enqueue): void {
   const isGone = after.node?.exists === false;
   if (isGone === (before.node?.exists === false)) return;
-  enqueue(isGone ? due('orphan.due', ORPHAN_MS) : cancel('orphan.due'));
+  enqueue(isGone ? due('orphan.due', ORPHAN_GRACE_MS) : cancel('orphan.due'));
 }
 
 /** Starts a timer that is independent of the current state. The timer's ID is also its event type. */

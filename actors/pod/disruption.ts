@@ -7,7 +7,7 @@ import { tolerates } from './scheduling/taints.ts';
 import type { Condition } from './status.ts';
 
 /** The node state that a pod stores while its node is missing, unready or tainted. */
-export interface NodeSeen {
+export interface ObservedNode {
   readonly exists: boolean;
   readonly ready: boolean;
   readonly taints: readonly Taint[];
@@ -16,11 +16,11 @@ export interface NodeSeen {
 }
 
 /** The current health of a node. */
-export interface NodeNow extends Pick<NodeState, 'exists' | 'ready'> {
+export interface CurrentNodeHealth extends Pick<NodeState, 'exists' | 'ready'> {
   readonly taints: readonly NodeState['taints'][number][];
 }
 
-export const DISRUPTION = 'DisruptionTarget';
+export const DISRUPTION_TARGET = 'DisruptionTarget';
 
 /** Reason and message of the DisruptionTarget condition. */
 export const BY_TAINT = {
@@ -36,17 +36,17 @@ export const BY_GARBAGE_COLLECTION = {
 export const PREEMPTED = 'PreemptionByScheduler';
 
 /** Delay before the pods of a deleted node are removed, since the node may be recreated. Matches PodGC's quarantine. */
-export const ORPHAN_MS = 40_000;
+export const ORPHAN_GRACE_MS = 40_000;
 
 /** Returns the node state for the pod to store, or undefined for a ready node without taints. */
-export function seenOf(
-  { exists, ready, taints }: NodeNow,
-  before: NodeSeen | undefined,
+export function observedNodeOf(
+  { exists, ready, taints }: CurrentNodeHealth,
+  before: ObservedNode | undefined,
   at: number,
   tolerations?: readonly Toleration[],
-): NodeSeen | undefined {
+): ObservedNode | undefined {
   if (exists && ready && taints.length === 0) return undefined;
-  const mayStay = bearsMs(taints as Taint[], tolerations) === undefined;
+  const mayStay = tolerationMs(taints as Taint[], tolerations) === undefined;
   const since = mayStay ? {} : { taintedSince: before?.taintedSince ?? at };
   return { exists, ready, taints: taints as Taint[], ...since };
 }
@@ -55,36 +55,36 @@ export function seenOf(
  * Returns how long the pod tolerates these taints, in milliseconds: 0 if one is not tolerated, undefined if all are
  * tolerated indefinitely. The first matching toleration applies to each taint, and the shortest time counts.
  */
-export function bearsMs(
+export function tolerationMs(
   taints: readonly Taint[],
   tolerations: readonly Toleration[] = [],
 ): number | undefined {
-  let least: number | undefined;
+  let shortest: number | undefined;
   for (const taint of taints) {
-    const borne = tolerations.find((one) => tolerates(one, taint));
-    if (!borne) return 0;
-    if (borne.tolerationSeconds === undefined) continue;
-    least = Math.min(least ?? Number.POSITIVE_INFINITY, Math.max(borne.tolerationSeconds, 0) * 1_000);
+    const toleration = tolerations.find((one) => tolerates(one, taint));
+    if (!toleration) return 0;
+    if (toleration.tolerationSeconds === undefined) continue;
+    shortest = Math.min(shortest ?? Number.POSITIVE_INFINITY, Math.max(toleration.tolerationSeconds, 0) * 1_000);
   }
-  return least;
+  return shortest;
 }
 
 /** Returns the pod's eviction deadline in epoch milliseconds, or undefined if it has none. */
-export function leavesAt(
-  node: NodeSeen | undefined,
+export function taintEvictionDeadline(
+  node: ObservedNode | undefined,
   tolerations: readonly Toleration[] | undefined,
 ): number | undefined {
   if (node?.taintedSince === undefined) return undefined;
-  const ms = bearsMs(node.taints, tolerations);
+  const ms = tolerationMs(node.taints, tolerations);
   return ms === undefined ? undefined : node.taintedSince + ms;
 }
 
-export function disruptionOf({ reason, message }: typeof BY_TAINT, at: number): Condition {
-  return { type: DISRUPTION, status: 'True', reason, message, lastTransitionTime: timestamp(at) };
+export function disruptionTargetCondition({ reason, message }: typeof BY_TAINT, at: number): Condition {
+  return { type: DISRUPTION_TARGET, status: 'True', reason, message, lastTransitionTime: timestamp(at) };
 }
 
 /** A pod on an unready node is not ready, regardless of its last reported status. */
-export function readyOn(node: NodeSeen | undefined, ready: Condition | undefined): Condition | undefined {
+export function applyNodeReadiness(node: ObservedNode | undefined, ready: Condition | undefined): Condition | undefined {
   if (!node || node.ready || ready?.status !== 'True') return ready;
   const { lastTransitionTime: _since, ...condition } = ready;
   return { ...condition, status: 'False' };

@@ -10,42 +10,42 @@ import { matches } from '../../schemas/selector.ts';
 import { entriesIn } from '../admission/namespaced.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
-import { type Standing, standingOf } from './bound-first.ts';
+import { type BindingVerdict, verifyBinding } from './bound-first.ts';
 import { PREEMPTED } from './disruption.ts';
-import { heldBecause } from './held.ts';
+import { schedulingHoldReason } from './held.ts';
 import { nodeTableOf } from './node-table.ts';
 import { confirmedVictims } from './preemption.ts';
-import { noteMissingAccount, runOrder } from './run-order.ts';
+import { warnMissingAccount, runRequestBody } from './run-order.ts';
 import { planAttempt, scheduledResult, unschedulableResult } from './scheduling/attempt.ts';
-import { repelledOn } from './scheduling/beside.ts';
+import { antiAffinityOnNode } from './scheduling/beside.ts';
 import type { PodSet } from './scheduling/pod-set.ts';
-import { rankOf } from './scheduling/refusals.ts';
+import { podPriorityOf } from './scheduling/refusals.ts';
 import type { Candidate } from './scheduling/scene.ts';
-import { type Wanted, wantedOf } from './scheduling/wanted.ts';
+import { type PodInfo, podInfoOf } from './scheduling/wanted.ts';
 
 /** Timeout for a node's reply to an offer. */
-const OFFER_MS = 3_000;
-const ORDER_MS = 5_000;
+const OFFER_TIMEOUT_MS = 3_000;
+const NODE_TIMEOUT_MS = 5_000;
 /**
  * Run attempts that a pod waits for the bindings that its affinity depends on to be verified. Then it starts
  * regardless.
  */
-const WAITING_ORDERS = 3;
-const STAYS: Standing = { verdict: 'stays' };
+const MAX_AFFINITY_WAITS = 3;
+const STAYS: BindingVerdict = { verdict: 'stays' };
 
 const place: PerformEffect<Pod> = async (_params, scope) => {
-  if (heldBecause(scope.object)) return { type: 'pod.held' };
+  if (schedulingHoldReason(scope.object)) return { type: 'pod.held' };
   const table = nodeTableOf(scope.view);
-  const wanted = wantedOf(scope.object);
+  const podInfo = podInfoOf(scope.object);
   // Without its own nomination in the view, the pod would rank behind later ones and give up room freed for it.
-  if (wanted.nominated !== undefined && !(await viewCatchesUp(scope))) return undefined;
-  const attempt = planAttempt(wanted, table);
+  if (podInfo.nominated !== undefined && !(await viewCatchesUp(scope))) return undefined;
+  const attempt = planAttempt(podInfo, table);
   const rejections = new Map<string, readonly string[]>();
   for (const { node } of attempt.choice.ranked) {
     // Assume the pod on the node during the offer, so that pods scheduled concurrently prefer other nodes.
-    const takeBack = table.expect(scope.self, wanted, node.name, scope.fence);
-    const reasons = await offer(scope, node, wanted).catch((error: unknown) => {
-      takeBack();
+    const forget = table.assume(scope.self, podInfo, node.name, scope.fence);
+    const reasons = await offer(scope, node, podInfo).catch((error: unknown) => {
+      forget();
       throw error;
     });
     if (reasons.length === 0) {
@@ -53,17 +53,17 @@ const place: PerformEffect<Pod> = async (_params, scope) => {
       scope.note({ type: 'Normal', reason: 'Scheduled', message });
       return scheduledResult(attempt, rejections, node.name);
     }
-    takeBack();
+    forget();
     rejections.set(node.name, reasons);
   }
   const result = unschedulableResult(attempt, rejections, {
-    rank: rankOf(scope.object),
+    rank: podPriorityOf(scope.object),
     table,
     view: scope.view,
   });
   const { message, nominated, victims = [] } = result;
   scope.note({ type: 'Warning', reason: 'FailedScheduling', message });
-  if (nominated) table.expectNomination(scope.self, { ...wanted, nominated }, victims, scope.fence);
+  if (nominated) table.assumeNomination(scope.self, { ...podInfo, nominated }, victims, scope.fence);
   return result;
 };
 
@@ -79,9 +79,9 @@ async function viewCatchesUp({ view, fence }: EffectScope<Pod>): Promise<boolean
 }
 
 const preempt: PerformEffect<Pod> = async ({ attempts }: { attempts: number }, scope) => {
-  const wanted = wantedOf(scope.object);
-  if (wanted.nominated === undefined || !(await viewCatchesUp(scope))) return undefined;
-  const victims = confirmedVictims(wanted, nodeTableOf(scope.view), attempts);
+  const podInfo = podInfoOf(scope.object);
+  if (podInfo.nominated === undefined || !(await viewCatchesUp(scope))) return undefined;
+  const victims = confirmedVictims(podInfo, nodeTableOf(scope.view), attempts);
   const { schedulerName = 'default-scheduler' } = scope.object.spec ?? {};
   const message = `${schedulerName}: preempting to accommodate a higher priority pod`;
   await Promise.all(
@@ -98,10 +98,10 @@ const preempt: PerformEffect<Pod> = async ({ attempts }: { attempts: number }, s
 };
 
 /** Resolves to the node's reasons for refusing the pod, or to an empty list if it reserved resources. */
-async function offer(scope: EffectScope<Pod>, node: Candidate, wanted: Wanted): Promise<readonly string[]> {
-  const { uid, requests, labels, rules } = wanted;
+async function offer(scope: EffectScope<Pod>, node: Candidate, podInfo: PodInfo): Promise<readonly string[]> {
+  const { uid, requests, labels, rules } = podInfo;
   const { namespace, name } = scope.self;
-  const repels = repelledOn(rules, node.labels, ({ set }) => namespacesIn(scope.view, set));
+  const repels = antiAffinityOnNode(rules, node.labels, ({ set }) => namespacesIn(scope.view, set));
   const body = {
     uid,
     namespace,
@@ -113,7 +113,7 @@ async function offer(scope: EffectScope<Pod>, node: Candidate, wanted: Wanted): 
     fence: scope.fence,
   };
   try {
-    const answer = (await scope.askNode(node.name, 'offer', body, { withinMs: OFFER_MS })) as OfferAnswer;
+    const answer = (await scope.askNode(node.name, 'offer', body, { withinMs: OFFER_TIMEOUT_MS })) as OfferAnswer;
     return answer.granted ? [] : (answer.reasons ?? [answer.reason ?? 'node(s) refused the pod']);
   } catch (error) {
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
@@ -139,21 +139,21 @@ interface RunParams {
 
 const run: PerformEffect<Pod> = async ({ node, order, isPinned, attempts }: RunParams, scope) => {
   try {
-    const standing = isPinned ? STAYS : await standingOf(scope, node, order);
-    if (standing.verdict === 'leaves') {
-      const message = `unbound from ${node} after a scheduling conflict: ${standing.reason}`;
+    const binding = isPinned ? STAYS : await verifyBinding(scope, node, order);
+    if (binding.verdict === 'leaves') {
+      const message = `unbound from ${node} after a scheduling conflict: ${binding.reason}`;
       scope.note({ type: 'Warning', reason: 'FailedScheduling', message });
       return { type: 'pod.gaveWay', message, order };
     }
-    if (standing.verdict === 'overtaken' || standing.verdict === 'lacks') return undefined;
-    if (standing.verdict === 'waits' && attempts < WAITING_ORDERS) return undefined;
-    if (attempts === 0) noteMissingAccount(scope);
+    if (binding.verdict === 'overtaken' || binding.verdict === 'lacks') return undefined;
+    if (binding.verdict === 'waits' && attempts < MAX_AFFINITY_WAITS) return undefined;
+    if (attempts === 0) warnMissingAccount(scope);
     const { view, fence, self } = scope;
     // The view must show every NetworkPolicy that is older than the pod.
-    if (view.revision < fence) await view.reach(fence, ORDER_MS);
+    if (view.revision < fence) await view.reach(fence, NODE_TIMEOUT_MS);
     const policyRevision = entriesIn(view, 'networkpolicies', self.namespace).length > 0 ? fence : undefined;
-    await scope.askNode(node, 'run', Object.assign(runOrder(scope), { policyRevision }), {
-      withinMs: ORDER_MS,
+    await scope.askNode(node, 'run', Object.assign(runRequestBody(scope), { policyRevision }), {
+      withinMs: NODE_TIMEOUT_MS,
     });
     return undefined;
   } catch (error) {
@@ -166,7 +166,7 @@ const run: PerformEffect<Pod> = async ({ node, order, isPinned, attempts }: RunP
 /** Sends the changed spec of a running pod to its node. The machine repeats it until the node reports it. */
 const update: PerformEffect<Pod> = async ({ node }: { node: string }, scope) => {
   try {
-    await scope.askNode(node, 'run', { pod: scope.object, fence: scope.fence }, { withinMs: ORDER_MS });
+    await scope.askNode(node, 'run', { pod: scope.object, fence: scope.fence }, { withinMs: NODE_TIMEOUT_MS });
   } catch (error) {
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'STALE_FENCE', 'REFUSED')) throw error;
   }
@@ -179,7 +179,7 @@ const stop: PerformEffect<Pod> = async (params: { node: string }, scope) => {
   const graceSeconds = object.metadata.deletionGracePeriodSeconds ?? 30;
   const body = { uid, namespace, name, graceSeconds, fence };
   try {
-    const answer = (await scope.askNode(params.node, 'stop', body, { withinMs: ORDER_MS })) as Accepted;
+    const answer = (await scope.askNode(params.node, 'stop', body, { withinMs: NODE_TIMEOUT_MS })) as Accepted;
     return answer.gone ? { type: 'pod.gone' } : undefined;
   } catch (error) {
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;

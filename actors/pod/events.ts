@@ -6,7 +6,7 @@ import { NodeReported } from '../../schemas/protocols/node.ts';
 import type { MachineEvent } from '../kernel/registry/machine-types.ts';
 
 /** Summary of a scheduling decision. It is stored with the pod to explain the choice of node. */
-export const Decision = t.intersection(
+export const SchedulingDecision = t.intersection(
   [
     t.type({
       nodes: meta(t.number, 'Number of nodes.'),
@@ -17,11 +17,11 @@ export const Decision = t.intersection(
   ],
   'Decision',
 );
-export type Decision = t.TypeOf<typeof Decision>;
+export type SchedulingDecision = t.TypeOf<typeof SchedulingDecision>;
 
 /** A node has reserved resources for the pod. */
 export const PodGranted = t.intersection(
-  [t.type({ type: t.literal('pod.granted'), node: t.string }), t.partial({ decision: Decision })],
+  [t.type({ type: t.literal('pod.granted'), node: t.string }), t.partial({ decision: SchedulingDecision })],
   'PodGranted',
 );
 

@@ -11,7 +11,7 @@ import { awaitsOtherScheduler } from './held.ts';
 import type { Condition, ReportedStatus } from './status.ts';
 
 /** Condition types that only the node and the Pod actor may set. */
-const OWN: ReadonlySet<string> = new Set([
+const SYSTEM_CONDITIONS: ReadonlySet<string> = new Set([
   'PodScheduled',
   'PodReadyToStartContainers',
   'Initialized',
@@ -21,8 +21,8 @@ const OWN: ReadonlySet<string> = new Set([
   'Quarantined',
 ]);
 
-const isForeign = ({ type }: Condition, pod: KubeObject) =>
-  !OWN.has(type) || (type === 'PodScheduled' && awaitsOtherScheduler(pod as Pod));
+const isExternal = ({ type }: Condition, pod: KubeObject) =>
+  !SYSTEM_CONDITIONS.has(type) || (type === 'PodScheduled' && awaitsOtherScheduler(pod as Pod));
 
 const conditionsIn = ({ status }: KubeObject): readonly Condition[] =>
   (status as ReportedStatus | undefined)?.conditions ?? [];
@@ -41,18 +41,18 @@ export function checkPodStatus(before: KubeObject, after: KubeObject): void {
       throw new TroupeError('INVALID', `${path}.type: Duplicate value: ${JSON.stringify(condition.type)}`);
     }
     types.add(condition.type);
-    if (isForeign(condition, before)) continue;
-    const stands = conditionsIn(before).find(({ type }) => type === condition.type);
-    if (!sameJson(stands, condition)) throw forbidden(path, `only Troupe may set ${condition.type}`);
+    if (isExternal(condition, before)) continue;
+    const existing = conditionsIn(before).find(({ type }) => type === condition.type);
+    if (!sameJson(existing, condition)) throw forbidden(path, `only Troupe may set ${condition.type}`);
   }
 }
 
 const forbidden = (path: string, why: string) => new TroupeError('INVALID', `${path}: Forbidden: ${why}`);
 
 /** Returns the external conditions in a status that a user wrote, and fills in a missing `lastTransitionTime`. */
-export function foreignConditions(object: KubeObject, known: readonly Condition[], at: number): Condition[] {
+export function externalConditions(object: KubeObject, known: readonly Condition[], at: number): Condition[] {
   return conditionsIn(object)
-    .filter((condition) => isForeign(condition, object))
+    .filter((condition) => isExternal(condition, object))
     .map((condition) => {
       if (condition.lastTransitionTime) return condition;
       const before = known.find(({ type }) => type === condition.type);
@@ -65,7 +65,7 @@ export function foreignConditions(object: KubeObject, known: readonly Condition[
  * Returns the pod's Ready condition: the containers' readiness, unless a gate is not True. Undefined before the first
  * report.
  */
-export function readyOf(
+export function podReadyCondition(
   object: Pod,
   reported: ReportedStatus | undefined,
   foreign: readonly Condition[],
@@ -85,7 +85,7 @@ export function readyOf(
 }
 
 /** Keeps the `lastTransitionTime` of unchanged conditions, since a restarted agent reports them with new times. */
-export function withKnownTimes(status: ReportedStatus, known: readonly Condition[]): ReportedStatus {
+export function keepTransitionTimes(status: ReportedStatus, known: readonly Condition[]): ReportedStatus {
   if (!status.conditions) return status;
   const conditions = status.conditions.map((condition) => {
     const before = known.find(({ type }) => type === condition.type);

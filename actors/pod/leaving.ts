@@ -2,14 +2,14 @@
 
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { nodeOf } from './known.ts';
+import { boundNodeName } from './known.ts';
 
-export function noted({ metadata: { namespace, name } }: KubeObject, words: string) {
-  const message = `${words} Pod ${namespace}/${name}`;
+export function taintEvictionEvent({ metadata: { namespace, name } }: KubeObject, prefix: string) {
+  const message = `${prefix} Pod ${namespace}/${name}`;
   return { type: 'note', params: { type: 'Normal', reason: 'TaintManagerEviction', message } } as const;
 }
 
-export function preempted(object: Pod, by = '') {
-  const message = `Preempted by pod ${by} on node ${nodeOf(object)}`;
+export function preemptedEvent(object: Pod, by = '') {
+  const message = `Preempted by pod ${by} on node ${boundNodeName(object)}`;
   return { type: 'note', params: { type: 'Normal', reason: 'Preempted', message } } as const;
 }

@@ -12,19 +12,19 @@ import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import { isChangeOf } from '../kernel/store/view-entry.ts';
-import { type StorageTable, storageTableOf, type User } from '../volume/table.ts';
+import { type StorageTable, storageTableOf, type ClaimConsumer } from '../volume/table.ts';
 import type { PodContext } from './context.ts';
-import { isNominated, Nominations, nominatedOf } from './nominations.ts';
-import { requestsOf } from './requests.ts';
+import { isNominated, Nominations, toNominatedPod } from './nominations.ts';
+import { podRequestsOf } from './requests.ts';
 import { replicaOwnerOf } from './scheduling/default-spread.ts';
 import { PlacedPods } from './scheduling/placed-pods.ts';
 import type { PodSet } from './scheduling/pod-set.ts';
-import type { Stir } from './scheduling/queue/stirs.ts';
-import { rulesOf } from './scheduling/rules.ts';
-import type { Candidate, Labels, Nominated, Placed, RuledPods, Scene } from './scheduling/scene.ts';
+import type { RequeueTrigger } from './scheduling/queue/stirs.ts';
+import { compileAffinityRules } from './scheduling/rules.ts';
+import type { Candidate, Labels, NominatedPod, PlacedPod, AffinityPodGroup, SchedulerSnapshot } from './scheduling/scene.ts';
 import { ServiceSelectors } from './scheduling/service-selectors.ts';
-import { effectiveTaints, keepsAway } from './scheduling/taints.ts';
-import { type Wanted, wantedOf } from './scheduling/wanted.ts';
+import { effectiveTaints, blocksScheduling } from './scheduling/taints.ts';
+import { type PodInfo, podInfoOf } from './scheduling/wanted.ts';
 
 const tables = new WeakMap<View, NodeTable>();
 
@@ -38,18 +38,18 @@ export function nodeTableOf(view: View): NodeTable {
   return table;
 }
 
-const FOLLOWED = ['nodes', 'pods', 'namespaces', 'services'];
-const STORAGE = ['persistentvolumes', 'persistentvolumeclaims', 'storageclasses', 'volumesnapshots'];
+const WATCHED_KINDS = ['nodes', 'pods', 'namespaces', 'services'];
+const STORAGE_KINDS = ['persistentvolumes', 'persistentvolumeclaims', 'storageclasses', 'volumesnapshots'];
 const NO_LABELS: Labels = {};
 
-export class NodeTable implements Scene {
+export class NodeTable implements SchedulerSnapshot {
   private readonly view: View;
   private readonly candidates = new Map<string, Candidate>();
   private readonly images = new Map<string, number>();
   private readonly nominations = new Nominations();
   /** By key: the record revision of each assumed pod, which is counted although the view does not show it as bound. */
-  private readonly expected = new Map<string, number>();
-  private readonly listeners = new Set<(stir: Stir) => void>();
+  private readonly assumed = new Map<string, number>();
+  private readonly listeners = new Set<(trigger: RequeueTrigger) => void>();
   readonly storage: StorageTable;
   readonly services = new ServiceSelectors();
   readonly placed = new PlacedPods((namespace) => this.namespaceLabels(namespace));
@@ -57,11 +57,11 @@ export class NodeTable implements Scene {
   constructor(view: View) {
     this.view = view;
     this.storage = storageTableOf(view);
-    view.onEach([...FOLLOWED, ...STORAGE], (change) => this.take(change));
+    view.onEach([...WATCHED_KINDS, ...STORAGE_KINDS], (change) => this.applyChange(change));
   }
 
   /** Calls the listener after each change that may make a pod schedulable. Returns a function that unsubscribes. */
-  onStir(listener: (stir: Stir) => void): () => void {
+  onRequeueTrigger(listener: (trigger: RequeueTrigger) => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
   }
@@ -79,20 +79,20 @@ export class NodeTable implements Scene {
   }
 
   /** The pods that are on a node. */
-  on(node: string): Iterable<Placed> {
+  on(node: string): Iterable<PlacedPod> {
     return this.placed.on(node);
   }
 
   count(set: PodSet): ReadonlyMap<string, number> {
-    return this.placed.tally(set);
+    return this.placed.countByNode(set);
   }
 
   replicas(owner: string): ReadonlyMap<string, number> {
     return this.placed.replicas(owner);
   }
 
-  ruled(): Iterable<RuledPods> {
-    return this.placed.ruled();
+  affinityGroups(): Iterable<AffinityPodGroup> {
+    return this.placed.affinityGroups();
   }
 
   namespaceLabels(namespace: string): Labels {
@@ -103,7 +103,7 @@ export class NodeTable implements Scene {
     };
   }
 
-  usersOf(claim: string): readonly User[] {
+  usersOf(claim: string): readonly ClaimConsumer[] {
     return this.storage.usersOf(claim);
   }
 
@@ -117,139 +117,139 @@ export class NodeTable implements Scene {
    * pod is not counted, since nothing would remove it again. Returns a function that undoes the assumption if the node
    * refuses.
    */
-  expect(pod: { namespace: string; name: string }, wanted: Wanted, node: string, fence: number): () => void {
+  assume(pod: { namespace: string; name: string }, podInfo: PodInfo, node: string, fence: number): () => void {
     const key = keyOf({ plural: 'pods', ...pod });
-    if (this.isSuperseded(key, wanted, fence)) return () => {};
-    const { uid, namespace, labels, isEnding, priority, requests, replicaOwner } = wanted;
-    const rules = this.placed.shared(wanted.rules);
+    if (this.isSuperseded(key, podInfo, fence)) return () => {};
+    const { uid, namespace, labels, isEnding, priority, requests, replicaOwner } = podInfo;
+    const rules = this.placed.internRules(podInfo.rules);
     const boundAt = Number.POSITIVE_INFINITY;
     const own = { key, uid, namespace, labels, isEnding, priority, requests, rules, node, replicaOwner };
-    const expected: Placed = { startTime: '', boundAt, standing: 'bound', ...own };
-    this.expected.set(key, fence);
+    const expected: PlacedPod = { startTime: '', boundAt, standing: 'bound', ...own };
+    this.assumed.set(key, fence);
     this.placed.set(key, expected);
     return () => {
       if (this.placed.get(key) !== expected) return;
-      this.expected.delete(key);
+      this.assumed.delete(key);
       this.placed.set(key, undefined);
-      this.stir({ help: 'promise', node });
+      this.emitTrigger({ help: 'promise', node });
     };
   }
 
   /** Counts a nomination before the view shows it, so that the next preemptor of this host plans around it. */
-  expectNomination(
+  assumeNomination(
     pod: { namespace: string; name: string },
-    wanted: Wanted & { readonly nominated: string },
+    podInfo: PodInfo & { readonly nominated: string },
     victims: PodContext['victims'],
     fence: number,
   ): void {
     const key = keyOf({ plural: 'pods', ...pod });
-    if (this.isSuperseded(key, wanted, fence)) return;
-    this.nominations.assume(nominatedOf(key, wanted, victims, Number.POSITIVE_INFINITY), fence);
+    if (this.isSuperseded(key, podInfo, fence)) return;
+    this.nominations.assume(toNominatedPod(key, podInfo, victims, Number.POSITIVE_INFINITY), fence);
   }
 
   /** Omits a pod that already counts as placed on the node, because its offer is in flight. */
-  nominated(node: string): readonly Nominated[] {
+  nominated(node: string): readonly NominatedPod[] {
     const all = this.nominations.on(node);
     return all.length === 0 ? all : all.filter(({ key }) => this.placed.get(key)?.node !== node);
   }
 
-  *allNominated(): Iterable<Nominated> {
+  *allNominated(): Iterable<NominatedPod> {
     for (const pod of this.nominations.all()) if (this.placed.get(pod.key)?.node !== pod.node) yield pod;
   }
 
   /** True if the view is already past the pod's record of revision `fence`. */
-  private isSuperseded(key: string, { uid }: Wanted, fence: number): boolean {
+  private isSuperseded(key: string, { uid }: PodInfo, fence: number): boolean {
     const seen = this.view.get(key);
     const isNewest = seen?.record.object.metadata.uid === uid && seen.revision <= fence;
     return !isNewest && this.view.revision >= fence;
   }
 
-  private take(change: Change): void {
+  private applyChange(change: Change): void {
     const { key, now, revision } = change;
-    if (isChangeOf(change, 'pods')) this.takePod(key, change.now?.record, revision);
-    else if (isChangeOf(change, 'nodes')) this.takeNode(key, change.now?.record.object);
+    if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.record, revision);
+    else if (isChangeOf(change, 'nodes')) this.updateNode(key, change.now?.record.object);
     else if (key.startsWith('services.')) this.services.set(key, now?.record.object);
-    else if (STORAGE.some((plural) => key.startsWith(`${plural}.`))) this.stir({ help: 'volumes' });
+    else if (STORAGE_KINDS.some((plural) => key.startsWith(`${plural}.`))) this.emitTrigger({ help: 'volumes' });
     else {
-      this.placed.recount();
-      this.stir({ help: 'namespaces' });
+      this.placed.clearCounts();
+      this.emitTrigger({ help: 'namespaces' });
     }
   }
 
-  private stir(stir: Stir): void {
-    for (const listener of this.listeners) listener(stir);
+  private emitTrigger(trigger: RequeueTrigger): void {
+    for (const listener of this.listeners) listener(trigger);
   }
 
-  private takeNominated(key: string, record: ActorRecord<Pod> | undefined, revision: number): void {
+  private updateNomination(key: string, record: ActorRecord<Pod> | undefined, revision: number): void {
     const { victims } = (record?.actor.context ?? {}) as Partial<PodContext>;
-    const pod = record && isNominated(record.object) ? wantedOf(record.object) : undefined;
-    const nodes = this.nominations.take(key, pod && nominatedOf(key, pod, victims, revision), revision);
-    for (const node of nodes) this.stir({ help: 'room', node });
-    if (nodes.length > 0) this.stir({ help: 'pods' });
+    const pod = record && isNominated(record.object) ? podInfoOf(record.object) : undefined;
+    const nodes = this.nominations.applyChange(key, pod && toNominatedPod(key, pod, victims, revision), revision);
+    for (const node of nodes) this.emitTrigger({ help: 'room', node });
+    if (nodes.length > 0) this.emitTrigger({ help: 'pods' });
   }
 
-  private takeNode(key: string, node: Node | undefined): void {
+  private updateNode(key: string, node: Node | undefined): void {
     const before = this.candidates.get(key);
     for (const name of before?.images.keys() ?? []) this.countImage(name, -1);
     if (!node) {
       this.candidates.delete(key);
       // Nominations for this node are now void, and there may be one topology domain fewer.
-      this.stir({ help: 'node', node: idOfKey(key).name });
+      this.emitTrigger({ help: 'node', node: idOfKey(key).name });
       return;
     }
-    const candidate = Object.assign(candidateOf(node), { used: this.placed.used(node.metadata.name) });
+    const candidate = Object.assign(toCandidate(node), { used: this.placed.used(node.metadata.name) });
     this.candidates.set(key, candidate);
     for (const name of candidate.images.keys()) this.countImage(name, 1);
-    if (!before || !takesAlike(before, candidate)) this.stir({ help: 'node', node: candidate.name });
+    if (!before || !isSameForScheduling(before, candidate)) this.emitTrigger({ help: 'node', node: candidate.name });
   }
 
-  private countImage(name: string, more: number): void {
-    const count = (this.images.get(name) ?? 0) + more;
+  private countImage(name: string, delta: number): void {
+    const count = (this.images.get(name) ?? 0) + delta;
     if (count > 0) this.images.set(name, count);
     else this.images.delete(name);
   }
 
-  private takePod(key: string, record: ActorRecord<Pod> | undefined, revision: number): void {
-    this.takeNominated(key, record, revision);
+  private updatePod(key: string, record: ActorRecord<Pod> | undefined, revision: number): void {
+    this.updateNomination(key, record, revision);
     const before = this.placed.get(key);
-    const after = record && this.placedIn(key, record, revision, before);
+    const after = record && this.readPlacement(key, record, revision, before);
     // This record predates the offer, so the pod stays assumed.
-    if (!after && before && revision <= (this.expected.get(key) ?? 0)) return;
-    this.expected.delete(key);
+    if (!after && before && revision <= (this.assumed.get(key) ?? 0)) return;
+    this.assumed.delete(key);
     if (!before && !after) return;
     this.placed.set(key, after);
-    if (before && before.node !== after?.node) this.stir({ help: 'room', node: before.node });
+    if (before && before.node !== after?.node) this.emitTrigger({ help: 'room', node: before.node });
     // A pod of higher priority may have taken the resources freed for a nominated pod.
     if (after && after.boundAt === revision && this.nominations.on(after.node).length > 0)
-      this.stir({ help: 'room', node: after.node });
-    if (!before || !after || !countsAlike(before, after)) this.stir({ help: 'pods' });
+      this.emitTrigger({ help: 'room', node: after.node });
+    if (!before || !after || !isSameForPodRules(before, after)) this.emitTrigger({ help: 'pods' });
   }
 
-  private placedIn(
+  private readPlacement(
     key: string,
     { object, actor }: ActorRecord<Pod>,
     revision: number,
-    before: Placed | undefined,
-  ): Placed | undefined {
-    const node = nodeOfLiving(object);
+    before: PlacedPod | undefined,
+  ): PlacedPod | undefined {
+    const node = nodeOfActivePod(object);
     if (!node) return undefined;
     const isSame = before?.uid === object.metadata.uid && before?.node === node;
     const boundAt = isSame ? Math.min(before.boundAt, revision) : revision;
     const { value } = actor;
     const standing = value === 'bound' || value === 'yielding' ? value : 'settled';
-    return Object.assign(placedOf(key, object, node, this.placed), { boundAt, standing } as const);
+    return Object.assign(toPlacedPod(key, object, node, this.placed), { boundAt, standing } as const);
   }
 }
 
 /** True when the node has not changed in any way that affects which pods fit. */
-function takesAlike(before: Candidate, after: Candidate): boolean {
+function isSameForScheduling(before: Candidate, after: Candidate): boolean {
   const { used: _was, images: _had, ...former } = before;
   const { used: _is, images: _has, ...latter } = after;
   return sameJson(former, latter);
 }
 
 /** True when the pod has not changed in any way that affects other pods' affinity or spread rules. */
-function countsAlike(before: Placed, after: Placed): boolean {
+function isSameForPodRules(before: PlacedPod, after: PlacedPod): boolean {
   const { uid, node, isEnding, standing, labels } = before;
   return (
     uid === after.uid &&
@@ -261,21 +261,21 @@ function countsAlike(before: Placed, after: Placed): boolean {
 }
 
 /** A finished or unbound pod uses no resources. */
-function nodeOfLiving({ spec, status }: Pod): string | undefined {
+function nodeOfActivePod({ spec, status }: Pod): string | undefined {
   const nodeName = spec?.nodeName;
   return nodeName && !isTerminalPhase(status?.phase) ? nodeName : undefined;
 }
 
-function placedOf(
+function toPlacedPod(
   key: string,
   pod: Pod,
   node: string,
   placed: PlacedPods,
-): Omit<Placed, 'boundAt' | 'standing'> {
+): Omit<PlacedPod, 'boundAt' | 'standing'> {
   const { uid = '', namespace = '', labels = NO_LABELS, deletionTimestamp } = pod.metadata;
   const spec = (pod.spec ?? {}) as PodSpec;
   const { startTime = '' } = pod.status ?? {};
-  const rules = spec.affinity && placed.shared(rulesOf(spec, { namespace, labels }));
+  const rules = spec.affinity && placed.internRules(compileAffinityRules(spec, { namespace, labels }));
   return {
     key,
     uid,
@@ -287,7 +287,7 @@ function placedOf(
     rules,
     isEnding: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,
-    requests: requestsOf(pod),
+    requests: podRequestsOf(pod),
   };
 }
 
@@ -296,25 +296,25 @@ function amount(text: string | undefined, read: (text: string) => number): numbe
   return text !== undefined && parseQuantity(text).ok ? read(text) : 0;
 }
 
-const COMMON = new Set(['cpu', 'memory', 'pods', 'ephemeral-storage']);
+const STANDARD_RESOURCES = new Set(['cpu', 'memory', 'pods', 'ephemeral-storage']);
 
-function candidateOf(node: Node): Omit<Candidate, 'used'> {
+function toCandidate(node: Node): Omit<Candidate, 'used'> {
   const spec = node.spec ?? {};
   const status = node.status ?? {};
   const { cpu, memory, pods, 'ephemeral-storage': storage } = status.allocatable ?? {};
-  const extended = Object.entries(status.allocatable ?? {}).filter(([name]) => !COMMON.has(name));
+  const extended = Object.entries(status.allocatable ?? {}).filter(([name]) => !STANDARD_RESOURCES.has(name));
   const taints = effectiveTaints(spec.taints ?? [], status.conditions ?? []);
   const images = (status.images ?? []).flatMap(({ names = [], sizeBytes = 0 }) =>
     names.map((name): [string, number] => [name, sizeBytes]),
   );
   return {
     name: node.metadata.name,
-    lot: hashOf(node.metadata.name),
+    nameHash: hashOf(node.metadata.name),
     unschedulable: spec.unschedulable === true,
     labels: node.metadata.labels ?? NO_LABELS,
     zone: node.metadata.labels?.['topology.kubernetes.io/zone'],
-    taints: taints.filter(keepsAway),
-    softTaints: taints.filter((taint) => !keepsAway(taint)),
+    taints: taints.filter(blocksScheduling),
+    softTaints: taints.filter((taint) => !blocksScheduling(taint)),
     allocatable: {
       cpuMillis: amount(cpu, cpuMillis),
       memoryBytes: amount(memory, bytesOf),

@@ -1,10 +1,10 @@
 // Tracks the nominated pods on a host: those in its view, and those that it is about to store. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PodContext } from './context.ts';
-import type { Nominated } from './scheduling/scene.ts';
-import type { Wanted } from './scheduling/wanted.ts';
+import type { NominatedPod } from './scheduling/scene.ts';
+import type { PodInfo } from './scheduling/wanted.ts';
 
-const NONE: readonly Nominated[] = [];
+const NONE: readonly NominatedPod[] = [];
 
 export function isNominated({ metadata, spec, status }: KubeObject): boolean {
   return (
@@ -12,37 +12,37 @@ export function isNominated({ metadata, spec, status }: KubeObject): boolean {
   );
 }
 
-export function nominatedOf(
+export function toNominatedPod(
   key: string,
-  pod: Wanted,
+  pod: PodInfo,
   victims: PodContext['victims'],
   since: number,
-): Nominated {
+): NominatedPod {
   return { ...pod, key, node: pod.nominated!, since, victims: (victims ?? []).map(({ uid }) => uid) };
 }
 
 export class Nominations {
-  private readonly byKey = new Map<string, Nominated>();
-  private readonly byNode = new Map<string, readonly Nominated[]>();
+  private readonly byKey = new Map<string, NominatedPod>();
+  private readonly byNode = new Map<string, readonly NominatedPod[]>();
   /** For a nomination that is not stored yet, the revision of the record that was being scheduled. */
   private readonly assumed = new Map<string, number>();
 
-  all(): Iterable<Nominated> {
+  all(): Iterable<NominatedPod> {
     return this.byKey.values();
   }
 
-  on(node: string): readonly Nominated[] {
+  on(node: string): readonly NominatedPod[] {
     return (this.byNode.size > 0 && this.byNode.get(node)) || NONE;
   }
 
   /** Counts a nomination until the view shows a record of the pod that is newer than `fence`. */
-  assume(pod: Nominated, fence: number): void {
+  assume(pod: NominatedPod, fence: number): void {
     this.set(pod.key, pod);
     this.assumed.set(pod.key, fence);
   }
 
   /** Applies a change of the view. Returns the nodes whose nominations changed. */
-  take(key: string, pod: Nominated | undefined, revision: number): readonly string[] {
+  applyChange(key: string, pod: NominatedPod | undefined, revision: number): readonly string[] {
     if (this.byKey.size === 0 && !pod) return [];
     if (revision <= (this.assumed.get(key) ?? 0)) return [];
     const wasAssumed = this.assumed.delete(key);
@@ -52,7 +52,7 @@ export class Nominations {
     return [before?.node, pod?.node].filter((node) => node !== undefined);
   }
 
-  private set(key: string, pod: Nominated | undefined): void {
+  private set(key: string, pod: NominatedPod | undefined): void {
     const before = this.byKey.get(key);
     if (before) {
       const rest = this.on(before.node).filter((one) => one !== before);

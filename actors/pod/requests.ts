@@ -6,12 +6,12 @@ import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import type { HostPort, PodRequests } from '../../schemas/protocols/node.ts';
 
 /** Resources that every node has. */
-const COMMON = new Set(['cpu', 'memory', 'ephemeral-storage']);
+const STANDARD_RESOURCES = new Set(['cpu', 'memory', 'ephemeral-storage']);
 
-export function requestsOf(pod: KubeObject): PodRequests {
+export function podRequestsOf(pod: KubeObject): PodRequests {
   const spec = (pod.spec ?? {}) as PodSpec;
   const { containers = [], initContainers = [] } = spec;
-  const extended = extendedOf(spec, [...containers, ...initContainers]);
+  const extended = extendedRequests(spec, [...containers, ...initContainers]);
   const storageBytes = podRequest(spec, 'ephemeral-storage');
   return {
     cpuMillis: podRequest(spec, 'cpu'),
@@ -23,16 +23,16 @@ export function requestsOf(pod: KubeObject): PodRequests {
 }
 
 /** Returns the requests for huge pages and extended resources, such as devices. */
-function extendedOf(spec: PodSpec, containers: readonly Container[]): Record<string, number> | undefined {
+function extendedRequests(spec: PodSpec, containers: readonly Container[]): Record<string, number> | undefined {
   const names = new Set<string>();
   for (const { resources } of containers) {
-    for (const name in resources?.limits) if (!COMMON.has(name)) names.add(name);
-    for (const name in resources?.requests) if (!COMMON.has(name)) names.add(name);
+    for (const name in resources?.limits) if (!STANDARD_RESOURCES.has(name)) names.add(name);
+    for (const name in resources?.requests) if (!STANDARD_RESOURCES.has(name)) names.add(name);
   }
   if (names.size === 0) return undefined;
-  const asked = [...names].sort().map((name): [string, number] => [name, podRequest(spec, name)]);
-  const some = asked.filter(([, amount]) => amount > 0);
-  return some.length > 0 ? Object.fromEntries(some) : undefined;
+  const requested = [...names].sort().map((name): [string, number] => [name, podRequest(spec, name)]);
+  const nonZero = requested.filter(([, amount]) => amount > 0);
+  return nonZero.length > 0 ? Object.fromEntries(nonZero) : undefined;
 }
 
 function hostPorts(containers: readonly Container[]): HostPort[] {

@@ -3,12 +3,12 @@
 import { keyOf } from '../../messaging/identity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
-import { accountOf, splitAutomount } from '../access/service-account/automount.ts';
+import { serviceAccountNameOf, splitAutomount } from '../access/service-account/automount.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 
 // COMPAT(0.1.0): keeps the token volume out of the pod spec that agents receive.
 /** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */
-export function runOrder({ object, fence }: EffectScope<Pod>): object {
+export function runRequestBody({ object, fence }: EffectScope<Pod>): object {
   const split = splitAutomount(object.spec!);
   if (!split) return { pod: object, fence };
   return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
@@ -18,8 +18,8 @@ export function runOrder({ object, fence }: EffectScope<Pod>): object {
  * Records an Event for a missing ServiceAccount, since users do not see the API warning when a controller creates the
  * pod.
  */
-export function noteMissingAccount(scope: EffectScope<Pod>): void {
-  const name = accountOf(scope.object.spec!);
+export function warnMissingAccount(scope: EffectScope<Pod>): void {
+  const name = serviceAccountNameOf(scope.object.spec!);
   const { namespace } = scope.self;
   if (name === DEFAULT_ACCOUNT || scope.view.get(keyOf({ plural: 'serviceaccounts', namespace, name })))
     return;

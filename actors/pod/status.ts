@@ -4,7 +4,7 @@ import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
-import { GATED, heldBecause } from './held.ts';
+import { GATED_MESSAGE, schedulingHoldReason } from './held.ts';
 import type { PodContext } from './machine.ts';
 
 export interface Condition {
@@ -39,11 +39,11 @@ export function podStatus(state: State): Record<string, unknown> {
   const own = [scheduled, disruption].filter((condition) => condition !== undefined);
   const conditions = [...others, ...own, ...foreign.filter(({ type }) => type !== scheduled?.type)];
   const { nominated: nominatedNodeName } = context;
-  const room =
+  const nomination =
     nominatedNodeName === undefined || context.scheduledAt !== undefined ? {} : { nominatedNodeName };
   return {
     ...reported,
-    ...room,
+    ...nomination,
     phase: reported.phase ?? 'Pending',
     ...(conditions.length > 0 && { conditions }),
   };
@@ -58,13 +58,13 @@ function scheduledCondition({
   if (scheduledAt !== undefined) {
     return { type: 'PodScheduled', status: 'True', lastTransitionTime: timestamp(scheduledAt) };
   }
-  if (heldBecause(object) === GATED) {
+  if (schedulingHoldReason(object) === GATED_MESSAGE) {
     const lastTransitionTime = object.metadata.creationTimestamp;
     return {
       type: 'PodScheduled',
       status: 'False',
       reason: 'SchedulingGated',
-      message: GATED,
+      message: GATED_MESSAGE,
       lastTransitionTime,
     };
   }
@@ -83,15 +83,15 @@ export function isEnded(status: ReportedStatus): boolean {
 }
 
 /** The state from which facts are derived: the node's report, and the Ready condition including readiness gates. */
-export interface Known {
+export interface StatusForFacts {
   readonly reported: ReportedStatus | undefined;
   readonly ready: Condition | undefined;
 }
 
 /** Returns the name of the fact that a status change announces, or undefined if there is none. */
-export function factOf(
-  { reported: before, ready: wasReady }: Known,
-  { reported: after = {}, ready }: Known,
+export function factForStatusChange(
+  { reported: before, ready: wasReady }: StatusForFacts,
+  { reported: after = {}, ready }: StatusForFacts,
 ): string | undefined {
   if (after.phase !== before?.phase) {
     if (after.phase === 'Succeeded') return 'completed';

@@ -2,41 +2,41 @@
 // host's view, and the decision made at binding. It is read-only and sends nothing to nodes.
 
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { Decided, NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
+import type { SchedulingDecision, NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { notFound } from '../kernel/api/verbs.ts';
-import type { OwnVerb } from '../kernel/registry/definition.ts';
+import type { KindVerb } from '../kernel/registry/definition.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
-import { heldBecause } from './held.ts';
+import { schedulingHoldReason } from './held.ts';
 import type { PodContext } from './machine.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
-import { budgetsOf, NEVER } from './preemption.ts';
-import { type Choice, choose, scoreParts } from './scheduling/choose.ts';
-import { explain, rankOf } from './scheduling/refusals.ts';
-import { type Scene, without } from './scheduling/scene.ts';
+import { disruptionBudgetsIn, PREEMPTION_DISABLED } from './preemption.ts';
+import { type NodeRanking, rankNodes, scoresByPlugin } from './scheduling/choose.ts';
+import { unschedulableMessage, podPriorityOf } from './scheduling/refusals.ts';
+import { type SchedulerSnapshot, withoutPods } from './scheduling/scene.ts';
 import { type Budget, victimsOn } from './scheduling/victims.ts';
-import { type Wanted, wantedOf } from './scheduling/wanted.ts';
+import { type PodInfo, podInfoOf } from './scheduling/wanted.ts';
 
-export const whyPlaced: OwnVerb = async (id, _body, { bucket, view }): Promise<PlacementReport> => {
+export const explainPlacement: KindVerb = async (id, _body, { bucket, view }): Promise<PlacementReport> => {
   await view.freshness.confirm();
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation !== 'put') throw notFound(id);
-  return reportOf(decodeRecord(entry.value, entry.key) as ActorRecord<Pod>, view);
+  return buildPlacementReport(decodeRecord(entry.value, entry.key) as ActorRecord<Pod>, view);
 };
 
-function reportOf({ object, actor }: ActorRecord<Pod>, view: View): PlacementReport {
+function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): PlacementReport {
   const { name, namespace = '', uid = '' } = object.metadata;
   const { pinned, ...context } = actor.context as unknown as PodContext;
   const table = nodeTableOf(view);
   const self = table.placed.get(keyOf({ plural: 'pods', namespace, name }));
   // Evaluate the pod as if it were unbound, and free to use any node unless the user set `nodeName`.
-  const { nodeName: bound, ...free } = wantedOf(object);
-  const wanted: Wanted = pinned || context.scheduledAt === undefined ? { ...free, nodeName: bound } : free;
-  const scene = without(table, self ? [self] : []);
-  const choice = choose(wanted, scene);
-  const asked = actor.value === 'unschedulable' ? context.asked : undefined;
+  const { nodeName: bound, ...unbound } = podInfoOf(object);
+  const podInfo: PodInfo = pinned || context.scheduledAt === undefined ? { ...unbound, nodeName: bound } : unbound;
+  const snapshot = withoutPods(table, self ? [self] : []);
+  const choice = rankNodes(podInfo, snapshot);
+  const nodeRefusals = actor.value === 'unschedulable' ? context.asked : undefined;
   return {
     apiVersion: 'troupe.dev/v1',
     kind: 'PlacementReport',
@@ -45,28 +45,28 @@ function reportOf({ object, actor }: ActorRecord<Pod>, view: View): PlacementRep
     state: String(actor.value),
     ...(bound && { nodeName: bound }),
     ...(context.nominated && !bound && { nominatedNodeName: context.nominated }),
-    message: heldBecause(object) ?? context.unplaced ?? sentenceOf(object, choice),
-    ...(context.scheduledAt !== undefined && { decided: decidedOf(context) }),
-    nodes: verdicts(wanted, scene, choice, asked).map((verdict) =>
-      verdict.couldMakeRoom ? withVictims(verdict, wanted, table, budgetsOf(view)) : verdict,
+    message: schedulingHoldReason(object) ?? context.unplaced ?? availabilityMessage(object, choice),
+    ...(context.scheduledAt !== undefined && { decided: storedDecision(context) }),
+    nodes: verdicts(podInfo, snapshot, choice, nodeRefusals).map((verdict) =>
+      verdict.couldMakeRoom ? withVictims(verdict, podInfo, table, disruptionBudgetsIn(view)) : verdict,
     ),
   };
 }
 
-function sentenceOf(pod: Pod, { ranked, refused }: Choice): string {
+function availabilityMessage(pod: Pod, { ranked, refused }: NodeRanking): string {
   if (ranked.length === 0)
-    return explain(refused, rankOf(pod).preemptionPolicy === 'Never' ? { words: NEVER } : {});
+    return unschedulableMessage(refused, podPriorityOf(pod).preemptionPolicy === 'Never' ? { words: PREEMPTION_DISABLED } : {});
   return `${ranked.length}/${ranked.length + refused.size} nodes are available`;
 }
 
-function decidedOf({ scheduledAt = 0, decision }: Partial<PodContext>): Decided {
+function storedDecision({ scheduledAt = 0, decision }: Partial<PodContext>): SchedulingDecision {
   return { at: timestamp(scheduledAt), ...(decision ?? { nodes: 0, fit: 0, scores: {} }) };
 }
 
-function withVictims(verdict: NodeVerdict, pod: Wanted, table: NodeTable, budgets: Budget[]): NodeVerdict {
+function withVictims(verdict: NodeVerdict, pod: PodInfo, table: NodeTable, budgets: Budget[]): NodeVerdict {
   const node = table.node(verdict.name);
-  const there = [...table.on(verdict.name)].filter(({ uid }) => uid !== pod.uid);
-  const found = node && victimsOn(pod, table, node, there, budgets);
+  const podsOnNode = [...table.on(verdict.name)].filter(({ uid }) => uid !== pod.uid);
+  const found = node && victimsOn(pod, table, node, podsOnNode, budgets);
   const names = found?.victims.map(({ key }) => {
     const { namespace, name } = idOfKey(key);
     return `${namespace}/${name}`;
@@ -76,14 +76,14 @@ function withVictims(verdict: NodeVerdict, pod: Wanted, table: NodeTable, budget
 
 /** Lists feasible nodes by descending score, then the others by name. */
 function verdicts(
-  wanted: Wanted,
-  scene: Scene,
-  { ranked, refused }: Choice,
-  asked: Readonly<Record<string, readonly string[]>> | undefined,
+  podInfo: PodInfo,
+  snapshot: SchedulerSnapshot,
+  { ranked, refused }: NodeRanking,
+  nodeRefusals: Readonly<Record<string, readonly string[]>> | undefined,
 ): NodeVerdict[] {
-  const parts = scoreParts(
-    wanted,
-    scene,
+  const parts = scoresByPlugin(
+    podInfo,
+    snapshot,
     ranked.map(({ node }) => node),
   );
   const fitting = ranked.map(({ node, score }) => ({
@@ -94,7 +94,7 @@ function verdicts(
     scores: Object.fromEntries(
       Object.entries(parts.get(node.name) ?? {}).map(([name, part]) => [name, Math.round(part)]),
     ),
-    ...(asked?.[node.name] && { answered: [...asked[node.name]!] }),
+    ...(nodeRefusals?.[node.name] && { answered: [...nodeRefusals[node.name]!] }),
   }));
   const others = [...refused]
     .map(([name, { reasons, isFull }]) => ({

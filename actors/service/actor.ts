@@ -2,15 +2,15 @@
 
 import { Findings } from '../../schemas/findings.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { carryService } from '../../schemas/service/carry.ts';
+import { prepareServiceUpdate } from '../../schemas/service/carry.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { invalid } from '../../schemas/validate.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import { renameStates } from '../kernel/registry/rename-states.ts';
-import { claimsOf } from './claims.ts';
+import { serviceAllocator } from './claims.ts';
 import { serviceEffects } from './effects.ts';
-import { ServiceTold } from './events.ts';
+import { ServiceMessage } from './events.ts';
 import { checkServiceStatus, serviceStatus } from './load-balancer/balanced.ts';
 import { isPending, type ServiceContext, serviceMachine } from './machine.ts';
 import { needsReconcile, observeService, WATCHES } from './observe.ts';
@@ -22,7 +22,7 @@ export function serviceActor(ranges: ServiceRanges): ActorDefinition {
   return defineKind({
     schema: serviceKind,
     machine: serviceMachine,
-    events: ServiceTold,
+    events: ServiceMessage,
     watches: WATCHES,
     needsReconcile,
     observe: observeService(ranges.network),
@@ -40,7 +40,7 @@ export function serviceActor(ranges: ServiceRanges): ActorDefinition {
       checkServiceStatus(after, findings);
       if (findings.causes.length > 0) throw invalid(serviceKind, before.metadata.name, findings.causes);
     },
-    carry: carryService as (before: KubeObject, wanted: KubeObject) => KubeObject,
-    claim: claimsOf({ addresses: addressPool(ranges.network), nodePorts: portPool(ranges.nodePorts) }),
+    carry: prepareServiceUpdate as (before: KubeObject, wanted: KubeObject) => KubeObject,
+    claim: serviceAllocator({ addresses: addressPool(ranges.network), nodePorts: portPool(ranges.nodePorts) }),
   });
 }

@@ -20,7 +20,7 @@ export interface Backend {
   readonly hostname: string | undefined;
   readonly subdomain: string | undefined;
   readonly isReady: boolean;
-  readonly isEnding: boolean;
+  readonly isTerminating: boolean;
   /** Port numbers by `protocol/name`. */
   readonly ports: Readonly<Record<string, number>>;
 }
@@ -41,8 +41,8 @@ export function backendOf(object: KubeObject): Backend | undefined {
     hostname: spec?.hostname,
     subdomain: spec?.subdomain,
     isReady: ready?.status === 'True',
-    isEnding: metadata.deletionTimestamp !== undefined,
-    ports: portsOf([...(spec?.initContainers ?? []).filter(isSidecar), ...(spec?.containers ?? [])]),
+    isTerminating: metadata.deletionTimestamp !== undefined,
+    ports: namedPorts([...(spec?.initContainers ?? []).filter(isSidecar), ...(spec?.containers ?? [])]),
   };
 }
 
@@ -51,7 +51,7 @@ function isSidecar({ restartPolicy }: Container): boolean {
 }
 
 /** If two ports have the same name, the first one wins. */
-function portsOf(containers: readonly Container[]): Record<string, number> {
+function namedPorts(containers: readonly Container[]): Record<string, number> {
   const ports: Record<string, number> = {};
   for (const { name, protocol = 'TCP', containerPort } of containers.flatMap((one) => one.ports ?? [])) {
     if (name) ports[`${protocol}/${name}`] ??= containerPort;
@@ -60,7 +60,7 @@ function portsOf(containers: readonly Container[]): Record<string, number> {
 }
 
 /** Resolves a Service's target ports for this pod. A named port that the pod lacks is omitted. */
-export function portsFor({ spec }: Service, { ports }: Backend): SlicePort[] {
+export function resolveTargetPorts({ spec }: Service, { ports }: Backend): SlicePort[] {
   return (spec?.ports ?? []).flatMap(
     ({ name = '', port, protocol = 'TCP', targetPort = port, appProtocol }) => {
       const number = typeof targetPort === 'number' ? targetPort : ports[`${protocol}/${targetPort}`];
@@ -75,13 +75,13 @@ export function endpointFor(
   backend: Backend,
   zone: string | undefined,
 ): Endpoint {
-  const { isReady, isEnding, node } = backend;
+  const { isReady, isTerminating, node } = backend;
   const isPublished = spec?.publishNotReadyAddresses === true;
-  const ready = isPublished || (isReady && !isEnding);
+  const ready = isPublished || (isReady && !isTerminating);
   const hints = ready ? hintsFor(spec?.trafficDistribution, node, zone) : {};
   return {
     addresses: [backend.ip],
-    conditions: { ready, serving: isReady, terminating: isEnding },
+    conditions: { ready, serving: isReady, terminating: isTerminating },
     ...(Object.keys(hints).length > 0 && { hints }),
     ...hostnameFor(backend, metadata.name),
     ...(node !== undefined && { nodeName: node }),

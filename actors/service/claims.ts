@@ -8,25 +8,25 @@ import {
   hasAddress,
   hasHealthPort,
   hasNodePorts,
-  isGivenNodePorts,
+  allocatesNodePorts,
 } from '../../schemas/service/defaults.ts';
 import { type Service, serviceKind } from '../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
 import { invalid } from '../../schemas/validate.ts';
-import type { Claim, Claiming } from '../kernel/registry/admission.ts';
+import type { Allocate, AllocationRequest } from '../kernel/registry/admission.ts';
 import {
-  type ClaimKind,
-  claimIn,
-  claimKey,
-  free,
-  type Holder,
+  type AllocationKind,
+  allocationSpecOf,
+  allocationKey,
+  deleteAllocation,
+  type AllocationHolder,
   isAvailable,
   isSameService,
-  type Taken,
-  take,
+  type WrittenAllocation,
+  tryAllocate,
 } from './claim-key.ts';
-import { heldBy } from './held.ts';
-import { offersFor, type Pool } from './ranges.ts';
+import { allocationsOf } from './held.ts';
+import { allocationOrder, type Pool } from './ranges.ts';
 
 export interface ServicePools {
   readonly addresses: Pool;
@@ -37,36 +37,36 @@ export interface ServicePools {
 const RETRY_MS = [20, 50, 100, 200] as const;
 const PORT_TAKEN = 'provided port is already allocated';
 
-export function claimsOf(pools: ServicePools): Claim {
-  return async (claiming) => {
-    const taking = new Taking(claiming, pools);
-    const spec = ((claiming.after as Service).spec ?? {}) as ServiceSpec;
-    taking.checkFamilies(spec);
-    const given = await taking.all(spec);
-    const isNew = Object.entries(given).some(
+export function serviceAllocator(pools: ServicePools): Allocate {
+  return async (request) => {
+    const allocation = new ServiceAllocation(request, pools);
+    const spec = ((request.after as Service).spec ?? {}) as ServiceSpec;
+    allocation.checkFamilies(spec);
+    const allocated = await allocation.allocateAll(spec);
+    const isNew = Object.entries(allocated).some(
       ([field, value]) => !sameJson(value, spec[field as keyof ServiceSpec]),
     );
-    return isNew ? given : undefined;
+    return isNew ? allocated : undefined;
   };
 }
 
-class Taking {
-  private readonly claiming: Claiming;
+class ServiceAllocation {
+  private readonly request: AllocationRequest;
   private readonly pools: ServicePools;
-  private readonly holder: Holder;
+  private readonly holder: AllocationHolder;
   /** The allocations that the Service already holds, as `kind/value`. */
-  private readonly kept: ReadonlySet<string>;
+  private readonly held: ReadonlySet<string>;
   /** Node ports used by this write, so that no port is assigned twice. */
   private readonly ports = new Set<string>();
-  private readonly taken: Taken[] = [];
+  private readonly written: WrittenAllocation[] = [];
 
-  constructor(claiming: Claiming, pools: ServicePools) {
-    const { id, before, after } = claiming;
-    this.claiming = claiming;
+  constructor(request: AllocationRequest, pools: ServicePools) {
+    const { id, before, after } = request;
+    this.request = request;
     this.pools = pools;
     this.holder = { namespace: id.namespace, service: id.name, uid: after.metadata.uid ?? '' };
-    this.kept = new Set(
-      heldBy((before as Service | undefined)?.spec).map(({ kind, value }) => `${kind}/${value}`),
+    this.held = new Set(
+      allocationsOf((before as Service | undefined)?.spec).map(({ kind, value }) => `${kind}/${value}`),
     );
   }
 
@@ -83,19 +83,19 @@ class Taking {
         findings.invalid(`spec.ipFamilies[${i}]`, family, 'not configured on this cluster');
       }
     });
-    if (findings.causes.length > 0) throw invalid(serviceKind, this.claiming.id.name, findings.causes);
+    if (findings.causes.length > 0) throw invalid(serviceKind, this.request.id.name, findings.causes);
   }
 
   /** Allocates everything or nothing, so that a rejected write holds no IP or port. */
-  async all(spec: ServiceSpec): Promise<Partial<ServiceSpec>> {
-    const given: Partial<ServiceSpec> = {};
+  async allocateAll(spec: ServiceSpec): Promise<Partial<ServiceSpec>> {
+    const allocated: Partial<ServiceSpec> = {};
     try {
-      if (hasAddress(spec)) Object.assign(given, await this.address(spec));
-      if (hasNodePorts(spec)) given.ports = await this.nodePorts(spec);
-      if (hasHealthPort(spec)) given.healthCheckNodePort = await this.healthPort(spec.healthCheckNodePort);
-      return given;
+      if (hasAddress(spec)) Object.assign(allocated, await this.allocateClusterIP(spec));
+      if (hasNodePorts(spec)) allocated.ports = await this.nodePorts(spec);
+      if (hasHealthPort(spec)) allocated.healthCheckNodePort = await this.allocateHealthPort(spec.healthCheckNodePort);
+      return allocated;
     } catch (error) {
-      await this.giveBack();
+      await this.rollBack();
       throw error;
     }
   }
@@ -104,28 +104,28 @@ class Taking {
    * Releases only new allocations, since a concurrent write may need the older ones. The leak sweep frees any
    * leftovers.
    */
-  private async giveBack(): Promise<void> {
-    const fresh = this.taken.filter(({ isNew }) => isNew);
-    const { bucket } = this.claiming;
+  private async rollBack(): Promise<void> {
+    const fresh = this.written.filter(({ isNew }) => isNew);
+    const { bucket } = this.request;
     await Promise.allSettled(
-      fresh.map(({ kind, value, revision }) => free(bucket, claimKey(kind, value), revision)),
+      fresh.map(({ kind, value, revision }) => deleteAllocation(bucket, allocationKey(kind, value), revision)),
     );
   }
 
-  private async address({ clusterIP }: ServiceSpec): Promise<Pick<ServiceSpec, 'clusterIP' | 'clusterIPs'>> {
+  private async allocateClusterIP({ clusterIP }: ServiceSpec): Promise<Pick<ServiceSpec, 'clusterIP' | 'clusterIPs'>> {
     const pool = this.pools.addresses;
     if (!clusterIP) {
-      const value = await this.any('address', pool, new Set());
-      if (value === undefined) throw full('a serviceIP');
+      const value = await this.allocateAny('address', pool, new Set());
+      if (value === undefined) throw rangeFullError('a serviceIP');
       return { clusterIP: value, clusterIPs: [value] };
     }
     const refuse = (why: string) =>
-      this.refuse('spec.clusterIPs', [clusterIP], `failed to allocate IP ${clusterIP}: ${why}`);
+      this.invalidField('spec.clusterIPs', [clusterIP], `failed to allocate IP ${clusterIP}: ${why}`);
     if (pool.indexOf(clusterIP) === undefined) {
       const range = `The range of valid IPs is ${pool.text}`;
       throw refuse(`the provided IP (${clusterIP}) is not in the valid range. ${range}`);
     }
-    if (!(await this.this('address', clusterIP))) throw refuse('provided IP is already allocated');
+    if (!(await this.allocateExact('address', clusterIP))) throw refuse('provided IP is already allocated');
     return { clusterIP, clusterIPs: [clusterIP] };
   }
 
@@ -136,49 +136,49 @@ class Taking {
   private async nodePorts(spec: ServiceSpec): Promise<ServicePort[]> {
     const { ports = [] } = spec;
     for (const [i, { nodePort }] of ports.entries()) {
-      if (nodePort) await this.port(nodePort, `spec.ports[${i}].nodePort`);
+      if (nodePort) await this.allocatePort(nodePort, `spec.ports[${i}].nodePort`);
     }
-    if (!isGivenNodePorts(spec)) return ports;
-    const given = [...ports];
+    if (!allocatesNodePorts(spec)) return ports;
+    const allocated = [...ports];
     for (const [i, port] of ports.entries()) {
-      if (!port.nodePort) given[i] = { ...port, nodePort: sharedPort(port, given) ?? (await this.anyPort()) };
+      if (!port.nodePort) allocated[i] = { ...port, nodePort: sharedPort(port, allocated) ?? (await this.allocateAnyPort()) };
     }
-    return given;
+    return allocated;
   }
 
   /** Runs after the node ports are allocated, since it must differ from all of them. */
-  private async healthPort(asked: number | undefined): Promise<number> {
-    if (!asked) return this.anyPort();
+  private async allocateHealthPort(requested: number | undefined): Promise<number> {
+    if (!requested) return this.allocateAnyPort();
     const path = 'spec.healthCheckNodePort';
-    if (this.ports.has(String(asked))) throw this.refuse(path, asked, PORT_TAKEN);
-    await this.port(asked, path);
-    return asked;
+    if (this.ports.has(String(requested))) throw this.invalidField(path, requested, PORT_TAKEN);
+    await this.allocatePort(requested, path);
+    return requested;
   }
 
-  private async port(port: number, path: string): Promise<void> {
+  private async allocatePort(port: number, path: string): Promise<void> {
     const pool = this.pools.nodePorts;
     if (pool.indexOf(String(port)) === undefined) {
       const range = `The range of valid ports is ${pool.text}`;
-      throw this.refuse(path, port, `provided port is not in the valid range. ${range}`);
+      throw this.invalidField(path, port, `provided port is not in the valid range. ${range}`);
     }
-    if (!(await this.this('port', String(port)))) {
-      throw this.refuse(path, port, PORT_TAKEN);
+    if (!(await this.allocateExact('port', String(port)))) {
+      throw this.invalidField(path, port, PORT_TAKEN);
     }
     this.ports.add(String(port));
   }
 
-  private async anyPort(): Promise<number> {
-    const value = await this.any('port', this.pools.nodePorts, this.ports);
-    if (value === undefined) throw full('a nodePort');
+  private async allocateAnyPort(): Promise<number> {
+    const value = await this.allocateAny('port', this.pools.nodePorts, this.ports);
+    if (value === undefined) throw rangeFullError('a nodePort');
     this.ports.add(value);
     return Number(value);
   }
 
-  private async this(kind: ClaimKind, value: string): Promise<boolean> {
-    if (this.kept.has(`${kind}/${value}`)) return true;
-    const { clock } = this.claiming.world;
+  private async allocateExact(kind: AllocationKind, value: string): Promise<boolean> {
+    if (this.held.has(`${kind}/${value}`)) return true;
+    const { clock } = this.request.world;
     for (const waitMs of [...RETRY_MS, undefined]) {
-      if (await this.take(kind, value)) return true;
+      if (await this.tryValue(kind, value)) return true;
       if (waitMs !== undefined) await clock.sleep(waitMs);
     }
     return false;
@@ -188,29 +188,29 @@ class Taking {
    * Allocates the first free value. Skips values that the view shows as taken; the store rejects those that it does not
    * show yet.
    */
-  private async any(kind: ClaimKind, pool: Pool, taken: ReadonlySet<string>): Promise<string | undefined> {
-    const { view } = this.claiming;
+  private async allocateAny(kind: AllocationKind, pool: Pool, taken: ReadonlySet<string>): Promise<string | undefined> {
+    const { view } = this.request;
     const { namespace, service } = this.holder;
-    for (const value of offersFor(`${namespace}/${service}`, pool)) {
+    for (const value of allocationOrder(`${namespace}/${service}`, pool)) {
       if (taken.has(value)) continue;
-      const seen = view.get(claimKey(kind, value));
-      if (seen && !isSameService(claimIn(seen.record), this.holder)) continue;
-      if (await this.take(kind, value)) return value;
+      const seen = view.get(allocationKey(kind, value));
+      if (seen && !isSameService(allocationSpecOf(seen.record), this.holder)) continue;
+      if (await this.tryValue(kind, value)) return value;
     }
     return undefined;
   }
 
-  private async take(kind: ClaimKind, value: string): Promise<boolean> {
-    if (this.claiming.dryRun) return isAvailable(this.claiming.bucket, kind, value, this.holder);
-    const taken = await take(this.claiming.bucket, kind, value, this.holder);
-    if (taken) this.taken.push(taken);
+  private async tryValue(kind: AllocationKind, value: string): Promise<boolean> {
+    if (this.request.dryRun) return isAvailable(this.request.bucket, kind, value, this.holder);
+    const taken = await tryAllocate(this.request.bucket, kind, value, this.holder);
+    if (taken) this.written.push(taken);
     return taken !== undefined;
   }
 
-  private refuse(path: string, value: unknown, why: string): TroupeError {
+  private invalidField(path: string, value: unknown, why: string): TroupeError {
     const findings = new Findings();
     findings.invalid(path, value, why);
-    return invalid(serviceKind, this.claiming.id.name, findings.causes);
+    return invalid(serviceKind, this.request.id.name, findings.causes);
   }
 }
 
@@ -224,6 +224,6 @@ function sharedPort({ port, protocol }: ServicePort, all: readonly ServicePort[]
   return all.find((one) => one.port === port && one.nodePort && !isTaken(one.nodePort))?.nodePort;
 }
 
-function full(what: string): TroupeError {
+function rangeFullError(what: string): TroupeError {
   return new TroupeError('INTERNAL', `failed to allocate ${what}: range is full`);
 }

@@ -4,26 +4,26 @@ import { isHeadless } from '../../schemas/service/defaults.ts';
 import { type EndpointSlice, MANAGED_BY, SERVICE_NAME } from '../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
-import { type Backend, endpointFor, portsFor } from './backend.ts';
-import type { Content, Group } from './slices.ts';
+import { type Backend, endpointFor, resolveTargetPorts } from './backend.ts';
+import type { SliceContent, EndpointGroup } from './slices.ts';
 import { OVER_CAPACITY, subsetsFor } from './subsets.ts';
 
 /** Values of the managed-by label, matching the names of Kubernetes' controllers. */
-export const SLICES_BY = 'endpointslice-controller.k8s.io';
-export const MIRRORED_BY = 'endpointslicemirroring-controller.k8s.io';
+export const SLICE_CONTROLLER = 'endpointslice-controller.k8s.io';
+export const MIRRORING_CONTROLLER = 'endpointslicemirroring-controller.k8s.io';
 export const ENDPOINTS_MANAGED_BY = 'endpoints.kubernetes.io/managed-by';
-const ENDPOINTS_BY = 'endpoint-controller';
+const ENDPOINTS_CONTROLLER = 'endpoint-controller';
 const HEADLESS_LABEL = 'service.kubernetes.io/headless';
 
 /** Groups the endpoints of a Service with a selector by their ports. */
-export function groupsFor(
+export function groupBackends(
   service: Service,
   backends: readonly Backend[],
   zoneOf: (node: string) => string | undefined,
-): Group[] {
-  const groups = new Map<string, { ports: Group['ports']; endpoints: Group['endpoints'][number][] }>();
+): EndpointGroup[] {
+  const groups = new Map<string, { ports: EndpointGroup['ports']; endpoints: EndpointGroup['endpoints'][number][] }>();
   for (const backend of backends) {
-    const ports = portsFor(service, backend);
+    const ports = resolveTargetPorts(service, backend);
     const key = JSON.stringify(ports);
     const group = groups.get(key) ?? { ports, endpoints: [] };
     groups.set(key, group);
@@ -34,7 +34,7 @@ export function groupsFor(
 }
 
 /** The endpoints that a user wrote for a Service without a selector. */
-export function groupsIn({ subsets = [] }: Endpoints): Group[] {
+export function groupSubsets({ subsets = [] }: Endpoints): EndpointGroup[] {
   return subsets.map(({ addresses = [], notReadyAddresses = [], ports = [] }) => ({
     ports: ports.map(({ name = '', port, protocol = 'TCP', appProtocol }) => ({
       name,
@@ -60,10 +60,10 @@ export function groupsIn({ subsets = [] }: Endpoints): Group[] {
 export function sliceFor(
   service: Service,
   name: string,
-  by: string,
-  { ports, endpoints }: Content,
+  managedBy: string,
+  { ports, endpoints }: SliceContent,
 ): EndpointSlice {
-  const metadata = metadataFor(service, name, { [SERVICE_NAME]: service.metadata.name, [MANAGED_BY]: by });
+  const metadata = metadataFor(service, name, { [SERVICE_NAME]: service.metadata.name, [MANAGED_BY]: managedBy });
   return {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
@@ -75,8 +75,8 @@ export function sliceFor(
 }
 
 export function endpointsFor(service: Service, backends: readonly Backend[]): Endpoints {
-  const { subsets, isCut } = subsetsFor(service, backends);
-  const metadata = metadataFor(service, service.metadata.name, { [ENDPOINTS_MANAGED_BY]: ENDPOINTS_BY });
+  const { subsets, isTruncated: isCut } = subsetsFor(service, backends);
+  const metadata = metadataFor(service, service.metadata.name, { [ENDPOINTS_MANAGED_BY]: ENDPOINTS_CONTROLLER });
   if (isCut) metadata.annotations = { [OVER_CAPACITY]: 'truncated' };
   return { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
 }
@@ -95,18 +95,18 @@ function metadataFor({ metadata, spec }: Service, name: string, own: Record<stri
 }
 
 /** True when the existing object already matches `wanted`. */
-export function isPublished(
+export function matchesDesired(
   wanted: KubeObject,
-  there: KubeObject | undefined,
+  existing: KubeObject | undefined,
   same: (a: unknown, b: unknown) => boolean,
 ): boolean {
-  if (!there) return false;
+  if (!existing) return false;
   const partOf = ({ metadata, ...rest }: KubeObject) => ({
     ...rest,
     labels: metadata.labels ?? {},
     annotations: metadata.annotations ?? {},
     ownerReferences: metadata.ownerReferences ?? [],
   });
-  const { status: _status, ...is } = partOf(there);
-  return same(partOf(wanted), is);
+  const { status: _status, ...actual } = partOf(existing);
+  return same(partOf(wanted), actual);
 }

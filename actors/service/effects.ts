@@ -2,12 +2,12 @@
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { EffectsOf } from '../kernel/registry/define-kind.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
-import { type Holder, letGo, take } from './claim-key.ts';
+import { type AllocationHolder, releaseAllocation, tryAllocate } from './claim-key.ts';
 import type { serviceMachine } from './machine.ts';
 import { freeLeaked } from './sweep.ts';
 
 const bucketOf = ({ world, cluster }: EffectScope) => world.store.bucket(bucketsOf(cluster).objects);
-const holderOf = ({ self, uid }: EffectScope): Holder => ({
+const holderOf = ({ self, uid }: EffectScope): AllocationHolder => ({
   namespace: self.namespace,
   service: self.name,
   uid,
@@ -17,19 +17,19 @@ export const serviceEffects: EffectsOf<typeof serviceMachine> = {
   async allocateAddress({ addresses, node }, scope) {
     const bucket = await bucketOf(scope);
     for (const address of addresses) {
-      const isTaken = await take(bucket, 'balancer', address, holderOf(scope));
-      if (isTaken) return { type: 'service.balanced', balanced: { address, node } };
+      const allocation = await tryAllocate(bucket, 'balancer', address, holderOf(scope));
+      if (allocation) return { type: 'service.balanced', balanced: { address, node } };
     }
     return undefined;
   },
   async release({ surplus }, scope) {
     const bucket = await bucketOf(scope);
-    await Promise.all(surplus.map((held) => letGo(bucket, held, holderOf(scope), scope.fence)));
+    await Promise.all(surplus.map((held) => releaseAllocation(bucket, held, holderOf(scope), scope.fence)));
     return { type: 'service.released', released: surplus };
   },
   async freeLeaked({ leaked }, scope) {
     const bucket = await bucketOf(scope);
-    for (const claim of leaked) await freeLeaked(bucket, claim);
+    for (const record of leaked) await freeLeaked(bucket, record);
     return undefined;
   },
 };

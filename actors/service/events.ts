@@ -2,27 +2,27 @@
 // event.
 
 import * as t from 'io-ts';
-import { Balanced } from './load-balancer/balanced.ts';
-import type { Claim } from './sweep.ts';
+import { BalancerAssignment } from './load-balancer/balanced.ts';
+import type { TrackedAllocation } from './sweep.ts';
 
 const kinds = t.union([t.literal('address'), t.literal('port'), t.literal('balancer')]);
-const Held = t.type({ kind: kinds, value: t.string }, 'Held');
+const HeldAllocation = t.type({ kind: kinds, value: t.string }, 'Held');
 
 /** These allocations, which the Service no longer needs, were released. */
 export const ServiceReleased = t.type(
-  { type: t.literal('service.released'), released: t.array(Held) },
+  { type: t.literal('service.released'), released: t.array(HeldAllocation) },
   'ServiceReleased',
 );
 
 /** The Service's load balancer assignment changed. */
 export const ServiceBalanced = t.type(
-  { type: t.literal('service.balanced'), balanced: Balanced },
+  { type: t.literal('service.balanced'), balanced: BalancerAssignment },
   'ServiceBalanced',
 );
 
-export const ServiceTold = t.union([ServiceReleased, ServiceBalanced]);
+export const ServiceMessage = t.union([ServiceReleased, ServiceBalanced]);
 
 export type ServiceEvent =
-  | t.TypeOf<typeof ServiceTold>
+  | t.TypeOf<typeof ServiceMessage>
   | { readonly type: 'service.addressesFree'; readonly addresses: readonly string[]; readonly node?: string }
-  | { readonly type: 'service.leaked'; readonly leaked: readonly Claim[] };
+  | { readonly type: 'service.leaked'; readonly leaked: readonly TrackedAllocation[] };

@@ -5,9 +5,9 @@ import { addressPool } from './ranges.ts';
 import type { ServiceRanges } from './settled.ts';
 
 const ID = { plural: 'services', namespace: 'default', name: 'kubernetes' };
-export const FIRST_SERVICE = keyOf(ID);
+export const KUBERNETES_SERVICE_KEY = keyOf(ID);
 
-export function firstService({ network }: ServiceRanges): KubeObject {
+export function kubernetesService({ network }: ServiceRanges): KubeObject {
   return {
     apiVersion: 'v1',
     kind: 'Service',

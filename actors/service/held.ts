@@ -2,17 +2,17 @@
 import { hasAddress, hasHealthPort, hasNodePorts } from '../../schemas/service/defaults.ts';
 import type { ServiceSpec } from '../../schemas/service/spec.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
-import type { ClaimKind } from './claim-key.ts';
-import type { Balanced } from './load-balancer/balanced.ts';
+import type { AllocationKind } from './claim-key.ts';
+import type { BalancerAssignment } from './load-balancer/balanced.ts';
 
-export interface Held {
-  readonly kind: ClaimKind;
+export interface Allocation {
+  readonly kind: AllocationKind;
   readonly value: string;
 }
 
-export function heldBy(spec: ServiceSpec | undefined, balanced?: Balanced): Held[] {
+export function allocationsOf(spec: ServiceSpec | undefined, balanced?: BalancerAssignment): Allocation[] {
   if (!spec) return [];
-  const held: Held[] = [];
+  const held: Allocation[] = [];
   if (hasAddress(spec) && spec.clusterIP) held.push({ kind: 'address', value: spec.clusterIP });
   // Services of other types can specify node ports too, but those are never allocated.
   const ports = new Set(hasNodePorts(spec) ? spec.ports?.map(({ nodePort }) => nodePort) : []);
@@ -23,11 +23,11 @@ export function heldBy(spec: ServiceSpec | undefined, balanced?: Balanced): Held
 }
 
 /** Returns the allocations of a stored Service, or none if it does not exist. */
-export function heldIn(record: ActorRecord | undefined): Held[] {
-  const balanced = record?.actor.context.balanced as Balanced | undefined;
-  return heldBy(record?.object.spec as ServiceSpec | undefined, balanced);
+export function allocationsInRecord(record: ActorRecord | undefined): Allocation[] {
+  const balanced = record?.actor.context.balanced as BalancerAssignment | undefined;
+  return allocationsOf(record?.object.spec as ServiceSpec | undefined, balanced);
 }
 
-export function isIn(all: readonly Held[], { kind, value }: Held): boolean {
+export function includesAllocation(all: readonly Allocation[], { kind, value }: Allocation): boolean {
   return all.some((one) => one.kind === kind && one.value === value);
 }

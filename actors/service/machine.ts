@@ -5,26 +5,26 @@ import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
 import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
 import type { ServiceEvent } from './events.ts';
-import { type Held, heldBy, isIn } from './held.ts';
-import { isBalanced, isNews, type KeptBalanced, occurrenceFor } from './load-balancer/balanced.ts';
-import type { Claim } from './sweep.ts';
+import { type Allocation, allocationsOf, includesAllocation } from './held.ts';
+import { usesBuiltInBalancer, hasAssignmentChanged, type StoredAssignment, loadBalancerEvent } from './load-balancer/balanced.ts';
+import type { TrackedAllocation } from './sweep.ts';
 
 export interface ServiceContext {
   readonly object: Service;
   /** The allocations that the current spec uses. */
-  readonly held: readonly Held[];
+  readonly held: readonly Allocation[];
   /** Allocations that are no longer needed and not yet released. */
-  readonly surplus: readonly Held[];
+  readonly surplus: readonly Allocation[];
   /**
    * The load balancer assignment. Undefined until the first one, and for Services without the built-in load balancer.
    */
-  readonly balanced?: KeptBalanced;
+  readonly balanced?: StoredAssignment;
 }
 
 /** True while a LoadBalancer Service has no external address, from the built-in load balancer or another. */
 export function isPending({ object: { spec, status }, balanced }: ServiceContext): boolean {
   if (spec?.type !== 'LoadBalancer') return false;
-  return isBalanced(spec) ? balanced?.address === undefined : !status?.loadBalancer?.ingress?.length;
+  return usesBuiltInBalancer(spec) ? balanced?.address === undefined : !status?.loadBalancer?.ingress?.length;
 }
 
 export const serviceMachine = setup({
@@ -32,12 +32,12 @@ export const serviceMachine = setup({
   actions: {
     ...kernelEffects,
     allocateAddress: effect<{ addresses: readonly string[]; node?: string }>(),
-    release: effect<{ surplus: readonly Held[] }>(),
-    freeLeaked: effect<{ leaked: readonly Claim[] }>(),
-    hold: assign(({ context }) => {
-      const balanced = isBalanced(context.object.spec) ? context.balanced : undefined;
-      const held = heldBy(context.object.spec, balanced);
-      const surplus = [...context.surplus, ...context.held].filter((one) => !isIn(held, one));
+    release: effect<{ surplus: readonly Allocation[] }>(),
+    freeLeaked: effect<{ leaked: readonly TrackedAllocation[] }>(),
+    trackAllocations: assign(({ context }) => {
+      const balanced = usesBuiltInBalancer(context.object.spec) ? context.balanced : undefined;
+      const held = allocationsOf(context.object.spec, balanced);
+      const surplus = [...context.surplus, ...context.held].filter((one) => !includesAllocation(held, one));
       return { held, surplus, balanced };
     }),
   },
@@ -51,21 +51,21 @@ export const serviceMachine = setup({
   context: ({ input }) => ({ ...input, held: [], surplus: [] }),
   initial: 'active',
   on: {
-    'object.created': { actions: 'hold' },
-    'object.changed': { actions: 'hold' },
+    'object.created': { actions: 'trackAllocations' },
+    'object.changed': { actions: 'trackAllocations' },
     'object.deleted': '.terminating',
     'service.addressesFree': { actions: { type: 'allocateAddress', params: ({ event }) => event } },
     'service.balanced': {
       // The type or class may have changed while the address was allocated.
-      guard: ({ context }) => isBalanced(context.object.spec),
+      guard: ({ context }) => usesBuiltInBalancer(context.object.spec),
       actions: enqueueActions(({ context: { balanced: before }, event: { balanced, at }, enqueue }) => {
-        if (isNews(before, balanced)) {
-          enqueue({ type: 'note', params: occurrenceFor(balanced) });
+        if (hasAssignmentChanged(before, balanced)) {
+          enqueue({ type: 'note', params: loadBalancerEvent(balanced) });
           enqueue({ type: 'announce', params: { fact: 'balanced', ...balanced } });
         }
-        const isAsBefore = before && (before.address === undefined) === (balanced.address === undefined);
-        enqueue.assign({ balanced: { ...balanced, since: isAsBefore ? before.since : at } });
-        enqueue('hold');
+        const hasSameStatus = before && (before.address === undefined) === (balanced.address === undefined);
+        enqueue.assign({ balanced: { ...balanced, since: hasSameStatus ? before.since : at } });
+        enqueue('trackAllocations');
       }),
     },
     'service.leaked': { actions: { type: 'freeLeaked', params: ({ event }) => event } },
@@ -93,10 +93,10 @@ export const serviceMachine = setup({
         'service.released': {
           target: 'active',
           actions: assign({
-            surplus: ({ context, event }) => context.surplus.filter((one) => !isIn(event.released, one)),
+            surplus: ({ context, event }) => context.surplus.filter((one) => !includesAllocation(event.released, one)),
           }),
         },
-        'object.changed': { target: 'releasing', reenter: true, actions: 'hold' },
+        'object.changed': { target: 'releasing', reenter: true, actions: 'trackAllocations' },
       },
     },
     terminating: {

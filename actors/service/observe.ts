@@ -11,8 +11,8 @@ import type { ViewEntry } from '../kernel/store/view-entry.ts';
 import { endpointsFor } from './desired.ts';
 import { isManaged, slicesOf, sliceWatch } from './endpoints/observe.ts';
 import { podSelectorOf } from './endpoints/plan.ts';
-import { FIRST_SERVICE } from './first.ts';
-import { isBalanced } from './load-balancer/balanced.ts';
+import { KUBERNETES_SERVICE_KEY } from './first.ts';
+import { usesBuiltInBalancer } from './load-balancer/balanced.ts';
 import { BALANCER_WATCHES, observeBalancer } from './load-balancer/observe.ts';
 import type { ServiceContext } from './machine.ts';
 import { leaks } from './sweep.ts';
@@ -25,13 +25,13 @@ export const WATCHES: readonly Watch[] = [
 ];
 
 export function needsReconcile({ key, record: { object } }: ViewEntry, view: View): boolean {
-  return key === FIRST_SERVICE || isBalanced(object.spec) || endpointWrites(key, object, view).length > 0;
+  return key === KUBERNETES_SERVICE_KEY || usesBuiltInBalancer(object.spec) || endpointWrites(key, object, view).length > 0;
 }
 
 export function observeService(network: string): Observe<ServiceContext> {
   return (scope) => {
     const { self, context, view } = scope;
-    const leaked = keyOf(self) === FIRST_SERVICE ? leaks.of(view).due() : [];
+    const leaked = keyOf(self) === KUBERNETES_SERVICE_KEY ? leaks.of(view).due() : [];
     if (leaked.length > 0) return { type: 'service.leaked', leaked };
     return observeBalancer(scope, network) ?? outdated(endpointWrites(keyOf(self), context.object, view));
   };

@@ -2,7 +2,7 @@
 // The order depends only on the Service's name, so a retry finds the value that it allocated before. Pure.
 import { hashOf } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { dotted, networkOf, parseRange } from '../../schemas/ipv4-range.ts';
+import { formatIpv4, networkOf, parseRange } from '../../schemas/ipv4-range.ts';
 
 /** A range of `size` values. The first `reserved` values are set aside for explicit requests. */
 export interface Pool {
@@ -17,12 +17,12 @@ export interface Pool {
 }
 
 /** As in Kubernetes, dynamic allocation uses the lower band only after the upper band is exhausted. */
-const MOST_RESERVED = 256;
-const MOST_RESERVED_PORTS = 128;
-const LEAST_RESERVED = 16;
+const MAX_RESERVED_ADDRESSES = 256;
+const MAX_RESERVED_PORTS = 128;
+const MIN_RESERVED = 16;
 
-function reservedOf(size: number, share: number, most: number): number {
-  return size < LEAST_RESERVED ? 0 : Math.min(Math.max(LEAST_RESERVED, Math.floor(size / share)), most);
+function reservedCount(size: number, share: number, max: number): number {
+  return size < MIN_RESERVED ? 0 : Math.min(Math.max(MIN_RESERVED, Math.floor(size / share)), max);
 }
 
 /** Returns the pool of an IPv4 CIDR such as `10.96.0.0/16`, without its first and last address. Throws INVALID. */
@@ -36,9 +36,9 @@ export function addressPool(text: string): Pool {
   const size = range.last - range.first - 1;
   return {
     size,
-    reserved: reservedOf(size, 16, MOST_RESERVED),
+    reserved: reservedCount(size, 16, MAX_RESERVED_ADDRESSES),
     text: networkOf(text)!,
-    at: (index) => dotted(range.first + 1 + index),
+    at: (index) => formatIpv4(range.first + 1 + index),
     indexOf(value) {
       if (networkOf(`${value}/32`) === undefined) return undefined;
       const index = parseRange(value).first - range.first - 1;
@@ -58,7 +58,7 @@ export function portPool(text: string): Pool {
   const size = last - first + 1;
   return {
     size,
-    reserved: reservedOf(size, 32, MOST_RESERVED_PORTS),
+    reserved: reservedCount(size, 32, MAX_RESERVED_PORTS),
     text,
     at: (index) => String(first + index),
     indexOf(value) {
@@ -69,7 +69,7 @@ export function portPool(text: string): Pool {
 }
 
 /** Yields all values of the pool in the order in which they are tried for `name`, with the reserved ones last. */
-export function* offersFor(name: string, { size, reserved, at }: Pool): Iterable<string> {
+export function* allocationOrder(name: string, { size, reserved, at }: Pool): Iterable<string> {
   const free = size - reserved;
   const start = hashOf(name) % Math.max(1, free);
   for (let step = 0; step < free; step += 1) yield at(reserved + ((start + step) % free));

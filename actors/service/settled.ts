@@ -6,7 +6,7 @@ import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps } from '../../schemas/ipv4-range.ts';
 import type { ClusterNetworks } from '../kernel/api/node-desk.ts';
-import type { Settled } from '../kernel/store/cluster-record.ts';
+import type { ClusterSettings } from '../kernel/store/cluster-record.ts';
 import { NODE_PREFIX } from '../node/effects.ts';
 import { addressPool, portPool } from './ranges.ts';
 
@@ -37,18 +37,18 @@ export function networksOf({ podNetwork, network }: Partial<ServiceRanges> = {})
 }
 
 /** Returns the ranges to store for a new cluster. Throws INVALID. */
-export function rangesToSettle(said: Partial<ServiceRanges> = {}): ServiceRanges {
-  return { ...SERVICE_RANGES, ...checkedRanges(said) };
+export function initialRanges(configured: Partial<ServiceRanges> = {}): ServiceRanges {
+  return { ...SERVICE_RANGES, ...checkedRanges(configured) };
 }
 
 /** Returns the cluster's stored ranges. Throws CONFLICT when different ranges are configured. */
-export function settledRanges(
-  { services }: Settled,
+export function storedRanges(
+  { services }: ClusterSettings,
   cluster: string,
-  said: Partial<ServiceRanges> = {},
+  configured: Partial<ServiceRanges> = {},
 ): ServiceRanges {
   const ranges = services as ServiceRanges;
-  refuseOthers({ podNetwork: POD_NETWORK, ...ranges }, checkedRanges(said), cluster);
+  checkRangesUnchanged({ podNetwork: POD_NETWORK, ...ranges }, checkedRanges(configured), cluster);
   return ranges;
 }
 
@@ -90,11 +90,11 @@ function invalid(kind: 'pod' | 'service', value: string, why: string): TroupeErr
   return new TroupeError('INVALID', `${kind} network: Invalid value: "${value}": ${why}`);
 }
 
-function refuseOthers(settled: ServiceRanges, said: Partial<ServiceRanges>, cluster: string): void {
+function checkRangesUnchanged(stored: ServiceRanges, configured: Partial<ServiceRanges>, cluster: string): void {
   for (const field of ['network', 'nodePorts', 'podNetwork'] as const) {
-    const value = said[field];
-    if (value === undefined || value === settled[field]) continue;
-    const why = `cluster "${cluster}" was created with ${settled[field]}, which cannot be changed`;
+    const value = configured[field];
+    if (value === undefined || value === stored[field]) continue;
+    const why = `cluster "${cluster}" was created with ${stored[field]}, which cannot be changed`;
     throw new TroupeError('CONFLICT', `${FLAGS[field]}: Invalid value: "${value}": ${why}`);
   }
 }

@@ -1,38 +1,38 @@
 // Builds the subsets of the legacy Endpoints API, which group addresses that have the same ports. Pure.
 import type { EndpointPort, EndpointSubset } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
-import { addressFor, type Backend, portsFor } from './backend.ts';
+import { addressFor, type Backend, resolveTargetPorts } from './backend.ts';
 
 /** Limit on the addresses in one Endpoints object, as in Kubernetes. The rest are truncated. */
-export const MOST_ADDRESSES = 1_000;
+export const MAX_ENDPOINTS_ADDRESSES = 1_000;
 /** The annotation on truncated Endpoints. */
 export const OVER_CAPACITY = 'endpoints.kubernetes.io/over-capacity';
 
 export interface Subsets {
   readonly subsets: EndpointSubset[];
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 /** When the list is truncated, ready addresses take precedence. */
 export function subsetsFor(service: Service, backends: readonly Backend[]): Subsets {
   const isPublished = service.spec?.publishNotReadyAddresses === true;
-  const shown = backends.filter(({ isEnding }) => isPublished || !isEnding);
-  const takes = ({ isReady }: Backend) => isPublished || isReady;
-  const inOrder = [...shown.filter(takes), ...shown.filter((one) => !takes(one))].slice(0, MOST_ADDRESSES);
+  const shown = backends.filter(({ isTerminating }) => isPublished || !isTerminating);
+  const isServing = ({ isReady }: Backend) => isPublished || isReady;
+  const inOrder = [...shown.filter(isServing), ...shown.filter((one) => !isServing(one))].slice(0, MAX_ENDPOINTS_ADDRESSES);
   const groups = new Map<string, Backend[]>();
   for (const backend of inOrder) {
-    const key = JSON.stringify(portsFor(service, backend));
+    const key = JSON.stringify(resolveTargetPorts(service, backend));
     groups.set(key, [...(groups.get(key) ?? []), backend]);
   }
   const subsets = [...groups]
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([key, group]) => {
       const addresses = group
-        .filter(takes)
+        .filter(isServing)
         .sort(byAddress)
         .map((one) => addressFor(service, one));
       const notReadyAddresses = group
-        .filter((one) => !takes(one))
+        .filter((one) => !isServing(one))
         .sort(byAddress)
         .map((one) => addressFor(service, one));
       const ports = JSON.parse(key) as EndpointPort[];
@@ -42,7 +42,7 @@ export function subsetsFor(service: Service, backends: readonly Backend[]): Subs
         ...(ports.length > 0 && { ports }),
       };
     });
-  return { subsets, isCut: shown.length > MOST_ADDRESSES };
+  return { subsets, isTruncated: shown.length > MAX_ENDPOINTS_ADDRESSES };
 }
 
 function byAddress(left: Backend, right: Backend): number {

@@ -8,35 +8,35 @@ import { readModel } from '../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
-import { CLAIM_PLURALS, type ClaimKind, type ClaimSpec, claimIn, free } from './claim-key.ts';
-import { FIRST_SERVICE } from './first.ts';
-import { heldIn, isIn } from './held.ts';
+import { ALLOCATION_PLURALS, type AllocationKind, type AllocationSpec, allocationSpecOf, deleteAllocation } from './claim-key.ts';
+import { KUBERNETES_SERVICE_KEY } from './first.ts';
+import { allocationsInRecord, includesAllocation } from './held.ts';
 
 /** How long an allocation may exist without its Service before it counts as leaked. */
-export const UNHELD_MS = 60_000;
+export const LEAK_GRACE_MS = 60_000;
 const SERVICES = 'services';
-const KINDS = Object.keys(CLAIM_PLURALS) as ClaimKind[];
+const KINDS = Object.keys(ALLOCATION_PLURALS) as AllocationKind[];
 
-export interface Claim {
+export interface TrackedAllocation {
   readonly key: string;
   readonly revision: number;
-  readonly kind: ClaimKind;
-  readonly spec: ClaimSpec;
+  readonly kind: AllocationKind;
+  readonly spec: AllocationSpec;
   /** Monotonic time since which its Service has not used the allocation. */
-  unheldSince: number | undefined;
+  unusedSince: number | undefined;
 }
 
-const serviceOf = ({ namespace, service }: ClaimSpec): ActorId => ({
+const serviceOf = ({ namespace, service }: AllocationSpec): ActorId => ({
   plural: SERVICES,
   namespace,
   name: service,
 });
 
-export class ClaimSweep {
+export class LeakDetector {
   private readonly host: SourceHost;
   private readonly notify: Notify;
-  private readonly claims = new Map<string, Claim>();
-  private readonly byService = new Map<string, Set<Claim>>();
+  private readonly allocations = new Map<string, TrackedAllocation>();
+  private readonly byService = new Map<string, Set<TrackedAllocation>>();
   private readonly stopListening: () => void;
   private timer: Timer | undefined;
   private stopped = false;
@@ -44,8 +44,8 @@ export class ClaimSweep {
   constructor(host: SourceHost, notify: Notify) {
     this.notify = notify;
     this.host = host;
-    const plurals = [SERVICES, ...Object.values(CLAIM_PLURALS)];
-    this.stopListening = host.view.onEach(plurals, (change) => this.take(change));
+    const plurals = [SERVICES, ...Object.values(ALLOCATION_PLURALS)];
+    this.stopListening = host.view.onEach(plurals, (change) => this.onChange(change));
   }
 
   stop(): void {
@@ -54,67 +54,67 @@ export class ClaimSweep {
     this.timer?.cancel();
   }
 
-  private take({ key, revision, now }: Change): void {
+  private onChange({ key, revision, now }: Change): void {
     const { plural } = idOfKey(key);
     if (plural === SERVICES) {
-      for (const claim of this.byService.get(key) ?? []) this.judge(claim, now?.record);
+      for (const allocation of this.byService.get(key) ?? []) this.checkInUse(allocation, now?.record);
       return;
     }
     this.drop(key);
     if (!now) return;
-    const spec = claimIn(now.record);
-    const kind = KINDS.find((one) => CLAIM_PLURALS[one] === plural)!;
-    const claim: Claim = { key, revision, kind, spec, unheldSince: undefined };
+    const spec = allocationSpecOf(now.record);
+    const kind = KINDS.find((one) => ALLOCATION_PLURALS[one] === plural)!;
+    const allocation: TrackedAllocation = { key, revision, kind, spec, unusedSince: undefined };
     const service = keyOf(serviceOf(spec));
-    this.claims.set(key, claim);
-    this.byService.set(service, (this.byService.get(service) ?? new Set()).add(claim));
-    this.judge(claim, this.host.view.get(service)?.record);
+    this.allocations.set(key, allocation);
+    this.byService.set(service, (this.byService.get(service) ?? new Set()).add(allocation));
+    this.checkInUse(allocation, this.host.view.get(service)?.record);
   }
 
   private drop(key: string): void {
-    const claim = this.claims.get(key);
-    if (!claim) return;
-    this.claims.delete(key);
-    const service = keyOf(serviceOf(claim.spec));
+    const allocation = this.allocations.get(key);
+    if (!allocation) return;
+    this.allocations.delete(key);
+    const service = keyOf(serviceOf(allocation.spec));
     const others = this.byService.get(service);
-    others?.delete(claim);
+    others?.delete(allocation);
     if (others?.size === 0) this.byService.delete(service);
   }
 
-  private judge(claim: Claim, service: ActorRecord | undefined): void {
-    if (isHeld(claim, service)) claim.unheldSince = undefined;
+  private checkInUse(allocation: TrackedAllocation, service: ActorRecord | undefined): void {
+    if (isHeld(allocation, service)) allocation.unusedSince = undefined;
     else {
-      claim.unheldSince ??= this.host.world.clock.monotonic();
-      this.lookIn(UNHELD_MS);
+      allocation.unusedSince ??= this.host.world.clock.monotonic();
+      this.scheduleSweep(LEAK_GRACE_MS);
     }
   }
 
-  private lookIn(ms: number): void {
+  private scheduleSweep(ms: number): void {
     if (this.stopped || this.timer) return;
     this.timer = this.host.world.clock.after(ms, () => {
       this.timer = undefined;
-      this.notify(FIRST_SERVICE);
-      if ([...this.claims.values()].some(({ unheldSince }) => unheldSince !== undefined))
-        this.lookIn(UNHELD_MS);
+      this.notify(KUBERNETES_SERVICE_KEY);
+      if ([...this.allocations.values()].some(({ unusedSince }) => unusedSince !== undefined))
+        this.scheduleSweep(LEAK_GRACE_MS);
     });
   }
 
   /** Returns the allocations whose grace period has expired. */
-  due(): Claim[] {
+  due(): TrackedAllocation[] {
     const now = this.host.world.clock.monotonic();
-    return [...this.claims.values()].filter(({ unheldSince = now }) => now - unheldSince >= UNHELD_MS);
+    return [...this.allocations.values()].filter(({ unusedSince = now }) => now - unusedSince >= LEAK_GRACE_MS);
   }
 }
 
-export const leaks = readModel((host, notify) => new ClaimSweep(host, notify));
+export const leaks = readModel((host, notify) => new LeakDetector(host, notify));
 
 /** Reads the Service from the store first, since the view may lag. */
-export async function freeLeaked(bucket: Bucket, claim: Claim): Promise<void> {
-  const entry = await bucket.get(keyOf(serviceOf(claim.spec)));
+export async function freeLeaked(bucket: Bucket, allocation: TrackedAllocation): Promise<void> {
+  const entry = await bucket.get(keyOf(serviceOf(allocation.spec)));
   const service = entry?.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined;
-  if (!isHeld(claim, service)) await free(bucket, claim.key, claim.revision);
+  if (!isHeld(allocation, service)) await deleteAllocation(bucket, allocation.key, allocation.revision);
 }
 
-function isHeld({ kind, spec }: Claim, service: ActorRecord | undefined): boolean {
-  return isIn(heldIn(service), { kind, value: spec.value });
+function isHeld({ kind, spec }: TrackedAllocation, service: ActorRecord | undefined): boolean {
+  return includesAllocation(allocationsInRecord(service), { kind, value: spec.value });
 }

@@ -11,46 +11,46 @@ import {
   secretTexts,
 } from '../../schemas/volume/secret-references.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
-import { readKept } from '../kernel/store/kept.ts';
+import { readPlainRecord } from '../kernel/store/kept.ts';
 
-type Texts = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 const PREFIX = 'csi.storage.k8s.io/';
 const DELETION = 'volume.kubernetes.io/provisioner-deletion-secret';
 const SNAPSHOT_DELETION = 'snapshot.storage.kubernetes.io/deletion-secret';
 
 /** Returns the Secret for provisioning and deleting volumes. Errors: INVALID. */
-export function provisionerSecret(parameters: Texts, claim: KubeObject): SecretReference | undefined {
-  return namedFor('provisioner', parameters, claim);
+export function provisionerSecret(parameters: StringMap, claim: KubeObject): SecretReference | undefined {
+  return secretRefForCall('provisioner', parameters, claim);
 }
 
 /** Returns the Secret for creating and deleting snapshots. Errors: INVALID. */
 export function snapshotterSecret(
-  parameters: Texts,
+  parameters: StringMap,
   { metadata }: KubeObject,
   contentName: string,
 ): SecretReference | undefined {
-  const parts = {
+  const namespaceVars = {
     'volumesnapshotcontent.name': contentName,
     'volumesnapshot.namespace': metadata.namespace ?? '',
   };
-  return named('snapshotter', parameters, parts, { ...parts, 'volumesnapshot.name': metadata.name });
+  return resolveSecretRef('snapshotter', parameters, namespaceVars, { ...namespaceVars, 'volumesnapshot.name': metadata.name });
 }
 
 /** Returns the Secret reference fields for a volume's `csi` source. Errors: INVALID. */
-export function secretMembers(parameters: Texts, claim: KubeObject): Record<string, SecretReference> {
-  const members = Object.entries(SECRET_REF_FIELDS).flatMap(([call, member]) => {
-    const secret = namedFor(call, parameters, claim);
-    return secret ? [[member, secret] as const] : [];
+export function csiSecretRefs(parameters: StringMap, claim: KubeObject): Record<string, SecretReference> {
+  const refs = Object.entries(SECRET_REF_FIELDS).flatMap(([call, field]) => {
+    const secret = secretRefForCall(call, parameters, claim);
+    return secret ? [[field, secret] as const] : [];
   });
-  return Object.fromEntries(members);
+  return Object.fromEntries(refs);
 }
 
-function namedFor(call: string, parameters: Texts, { metadata }: KubeObject): SecretReference | undefined {
-  const parts = { 'pv.name': `pvc-${metadata.uid}`, 'pvc.namespace': metadata.namespace ?? '' };
+function secretRefForCall(call: string, parameters: StringMap, { metadata }: KubeObject): SecretReference | undefined {
+  const namespaceVars = { 'pv.name': `pvc-${metadata.uid}`, 'pvc.namespace': metadata.namespace ?? '' };
   const annotations = Object.entries(metadata.annotations ?? {});
-  return named(call, parameters, parts, {
-    ...parts,
+  return resolveSecretRef(call, parameters, namespaceVars, {
+    ...namespaceVars,
     'pvc.name': metadata.name,
     ...Object.fromEntries(annotations.map(([key, value]) => [`pvc.annotations['${key}']`, value])),
   });
@@ -60,7 +60,7 @@ function namedFor(call: string, parameters: Texts, { metadata }: KubeObject): Se
  * The namespace may use only `namespaceVars`, while the name may use `nameVars`. The author of an object must not be
  * able to choose the namespace.
  */
-function named(call: string, parameters: Texts, parts: Texts, all: Texts): SecretReference | undefined {
+function resolveSecretRef(call: string, parameters: StringMap, namespaceVars: StringMap, nameVars: StringMap): SecretReference | undefined {
   const [nameKey, namespaceKey] = [`${PREFIX}${call}-secret-name`, `${PREFIX}${call}-secret-namespace`];
   const [name, namespace] = [parameters[nameKey], parameters[namespaceKey]];
   if (!name && !namespace) return undefined;
@@ -70,14 +70,14 @@ function named(call: string, parameters: Texts, parts: Texts, all: Texts): Secre
       'Required value: a Secret reference needs both a name and a namespace',
     );
   }
-  return { name: filled(nameKey, name, all), namespace: filled(namespaceKey, namespace, parts) };
+  return { name: expandTemplate(nameKey, name, nameVars), namespace: expandTemplate(namespaceKey, namespace, namespaceVars) };
 }
 
 /** Substitutes each `${…}` template variable. */
-function filled(key: string, text: string, parts: Texts): string {
-  return text.replaceAll(/\$\{([^}]*)\}/g, (written, part: string) => {
-    if (Object.hasOwn(parts, part)) return parts[part]!;
-    throw invalid(key, `Invalid value: "${text}": there is no ${written}`);
+function expandTemplate(key: string, text: string, namespaceVars: StringMap): string {
+  return text.replaceAll(/\$\{([^}]*)\}/g, (placeholder, variable: string) => {
+    if (Object.hasOwn(namespaceVars, variable)) return namespaceVars[variable]!;
+    throw invalid(key, `Invalid value: "${text}": there is no ${placeholder}`);
   });
 }
 
@@ -95,7 +95,7 @@ export function deletionSecret(volume: KubeObject): SecretReference | undefined 
 }
 
 /** Returns the annotations that name the Secret for deleting a snapshot. */
-export function keptSecret(secret: SecretReference | undefined): Record<string, string> {
+export function snapshotSecretAnnotations(secret: SecretReference | undefined): Record<string, string> {
   return annotationsFor(SNAPSHOT_DELETION, secret);
 }
 
@@ -116,14 +116,14 @@ function annotatedSecret(key: string, { metadata }: KubeObject): SecretReference
  * Reads the `secrets` field for a request to a node. Empty without a reference. Errors: REFUSED when the Secret does
  * not exist.
  */
-export async function secretsFor(
+export async function readDriverSecrets(
   reference: SecretReference | undefined,
   { world, cluster }: Pick<EffectScope, 'world' | 'cluster'>,
 ): Promise<{ secrets?: Record<string, string> }> {
   if (!reference) return {};
   const { name = '', namespace = 'default' } = reference;
   const bucket = await world.store.bucket(bucketsOf(cluster).objects);
-  const kept = await readKept(bucket, { plural: 'secrets', namespace, name });
-  if (kept) return { secrets: secretTexts(kept.record.object) };
+  const stored = await readPlainRecord(bucket, { plural: 'secrets', namespace, name });
+  if (stored) return { secrets: secretTexts(stored.record.object) };
   throw new TroupeError('REFUSED', `secret "${namespace}/${name}" not found`);
 }

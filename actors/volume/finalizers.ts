@@ -1,7 +1,7 @@
 // Finalizers that protect a claim while a pod uses it, a volume while it is bound, and snapshot objects while the
 // snapshot exists in the storage backend. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
-import { withEnd } from '../kernel/api/verbs.ts';
+import { withDeletionTimestamp } from '../kernel/api/verbs.ts';
 
 export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
 export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';
@@ -10,7 +10,7 @@ export const SNAPSHOT_PROTECTION = `${SNAPSHOT}/volumesnapshot-bound-protection`
 export const CONTENT_PROTECTION = `${SNAPSHOT}/volumesnapshotcontent-bound-protection`;
 
 /** Adds the finalizer, unless the object is already terminating. */
-export function protectedBy<T extends KubeObject>(finalizer: string, object: T): T {
+export function withProtection<T extends KubeObject>(finalizer: string, object: T): T {
   const { finalizers = [], deletionTimestamp } = object.metadata;
   if (finalizers.includes(finalizer) || deletionTimestamp !== undefined) return object;
   return { ...object, metadata: { ...object.metadata, finalizers: [...finalizers, finalizer] } };
@@ -21,11 +21,11 @@ export function isProtectedBy(finalizer: string, { metadata }: KubeObject): bool
 }
 
 /** Removes the finalizer and marks the object for immediate deletion. */
-export function letGo<T extends KubeObject>(finalizer: string, object: T, nowMs: number): T {
+export function releaseProtection<T extends KubeObject>(finalizer: string, object: T, nowMs: number): T {
   const finalizers = (object.metadata.finalizers ?? []).filter((one) => one !== finalizer);
-  return withEnd({ ...object, metadata: { ...object.metadata, finalizers } }, 0, nowMs);
+  return withDeletionTimestamp({ ...object, metadata: { ...object.metadata, finalizers } }, 0, nowMs);
 }
 
-export function isEnding({ metadata }: KubeObject): boolean {
+export function isBeingDeleted({ metadata }: KubeObject): boolean {
   return metadata.deletionTimestamp !== undefined;
 }

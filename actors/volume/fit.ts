@@ -11,8 +11,8 @@ import type { PersistentVolume, VolumeSpec } from '../../schemas/volume/persiste
  * Returns why the volume does not satisfy the claim, or undefined if it does. The selector is checked separately, and
  * only for volumes that are not pre-bound.
  */
-export function mismatch(volume: VolumeSpec, claim: ClaimSpec): string | undefined {
-  if (sizeOf(volume) < askedOf(claim)) return 'requested PV is too small';
+export function volumeMismatch(volume: VolumeSpec, claim: ClaimSpec): string | undefined {
+  if (capacityNanos(volume) < requestedNanos(claim)) return 'requested PV is too small';
   if ((volume.storageClassName ?? '') !== (claim.storageClassName ?? '')) {
     return 'storageClassName does not match';
   }
@@ -24,22 +24,22 @@ export function mismatch(volume: VolumeSpec, claim: ClaimSpec): string | undefin
 }
 
 /** A claim without a selector matches any volume. */
-export function isSelected({ selector }: ClaimSpec, { metadata }: PersistentVolume): boolean {
+export function matchesClaimSelector({ selector }: ClaimSpec, { metadata }: PersistentVolume): boolean {
   if (selector === undefined) return true;
-  const wanted: Selector = orThrow(selectorOf(selector));
-  return matches(wanted, metadata.labels);
+  const parsed: Selector = orThrow(selectorOf(selector));
+  return matches(parsed, metadata.labels);
 }
 
 /** Returns the capacity in billionths of a byte. */
-export function sizeOf({ capacity }: VolumeSpec): bigint {
+export function capacityNanos({ capacity }: VolumeSpec): bigint {
   return nanosOf(capacity?.storage ?? '0');
 }
 
-export function askedOf({ resources }: ClaimSpec): bigint {
+export function requestedNanos({ resources }: ClaimSpec): bigint {
   return nanosOf(resources?.requests?.storage ?? '0');
 }
 
 /** True when the claim requests more than this capacity. */
-export function isLarger(claim: ClaimSpec, capacity: Readonly<Record<string, string>> | undefined): boolean {
-  return capacity !== undefined && askedOf(claim) > nanosOf(capacity.storage ?? '0');
+export function requestsMoreThan(claim: ClaimSpec, capacity: Readonly<Record<string, string>> | undefined): boolean {
+  return capacity !== undefined && requestedNanos(claim) > nanosOf(capacity.storage ?? '0');
 }

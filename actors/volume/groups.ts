@@ -1,13 +1,13 @@
 // A two-way index between members and groups. Each member is in at most one group. Pure.
 
-const NOBODY: ReadonlySet<string> = new Set();
+const EMPTY: ReadonlySet<string> = new Set();
 
-export class Groups {
+export class GroupIndex {
   private readonly members = new Map<string, Set<string>>();
   private readonly groups = new Map<string, string>();
 
   of(group: string): ReadonlySet<string> {
-    return this.members.get(group) ?? NOBODY;
+    return this.members.get(group) ?? EMPTY;
   }
 
   all(): Iterable<string> {

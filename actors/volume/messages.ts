@@ -59,7 +59,7 @@ const toClaim = 'troupe.<cluster>.mail.<shard>.persistentvolumeclaims.<namespace
 const toVolume = 'troupe.<cluster>.mail.<shard>.persistentvolumes._.<name>';
 const fromNode = 'troupe.<cluster>.from.<node>.mail.<shard>.persistentvolumes._.<name>';
 
-const told = (subject: string, from: string, about: string, body: t.Any, answer?: t.Any): MessageRow => ({
+const row = (subject: string, from: string, about: string, body: t.Any, answer?: t.Any): MessageRow => ({
   subject,
   from,
   about,
@@ -68,99 +68,99 @@ const told = (subject: string, from: string, about: string, body: t.Any, answer?
 });
 
 export const STORAGE_MAIL_MESSAGES: readonly MessageRow[] = [
-  told(toClaim, 'its reconcile step', 'A volume appears to match the claim.', claim.ClaimMatch),
-  told(toClaim, 'its reconcile step', 'No volume matches: provision one.', claim.ClaimProvision),
-  told(toClaim, 'its reconcile step', 'The claim must wait.', claim.ClaimWaits),
-  told(toClaim, 'its reconcile step', 'There is a default class now.', claim.ClaimClassed),
-  told(toClaim, 'its reconcile step', "The claim's volume no longer exists.", claim.ClaimLost),
-  told(
+  row(toClaim, 'its reconcile step', 'A volume appears to match the claim.', claim.ClaimMatch),
+  row(toClaim, 'its reconcile step', 'No volume matches: provision one.', claim.ClaimProvision),
+  row(toClaim, 'its reconcile step', 'The claim must wait.', claim.ClaimWaits),
+  row(toClaim, 'its reconcile step', 'There is a default class now.', claim.ClaimClassed),
+  row(toClaim, 'its reconcile step', "The claim's volume no longer exists.", claim.ClaimLost),
+  row(
     toClaim,
     'its reconcile step',
     'The claim appears unused: check whether it can be deleted.',
     claim.ClaimLook,
   ),
-  told(toClaim, 'itself', 'The volume is bound to the claim.', claim.ClaimBound),
-  told(toClaim, 'itself', 'The volume is bound to another claim.', claim.ClaimRefused),
-  told(toClaim, 'itself', 'A volume was provisioned for the claim.', claim.ClaimProvisioned),
-  told(toClaim, 'itself', 'Provisioning failed and left nothing behind.', claim.ClaimUnprovisioned),
-  told(toClaim, 'itself', 'Another node takes over provisioning.', claim.ClaimPassedOn),
-  told(toClaim, 'itself', 'The volume was expanded.', claim.ClaimExpanded),
-  told(toClaim, 'itself', 'The volume could not be expanded.', claim.ClaimUnexpanded),
-  told(toClaim, 'itself', 'The claim is not in use.', claim.ClaimUnused),
-  told(
+  row(toClaim, 'itself', 'The volume is bound to the claim.', claim.ClaimBound),
+  row(toClaim, 'itself', 'The volume is bound to another claim.', claim.ClaimRefused),
+  row(toClaim, 'itself', 'A volume was provisioned for the claim.', claim.ClaimProvisioned),
+  row(toClaim, 'itself', 'Provisioning failed and left nothing behind.', claim.ClaimUnprovisioned),
+  row(toClaim, 'itself', 'Another node takes over provisioning.', claim.ClaimPassedOn),
+  row(toClaim, 'itself', 'The volume was expanded.', claim.ClaimExpanded),
+  row(toClaim, 'itself', 'The volume could not be expanded.', claim.ClaimUnexpanded),
+  row(toClaim, 'itself', 'The claim is not in use.', claim.ClaimUnused),
+  row(
     toVolume,
     'PersistentVolumeClaim',
     'A claim requests to bind the volume.',
     volume.VolumeClaimed,
     volume.VolumeClaimAnswer,
   ),
-  told(toVolume, 'PersistentVolumeClaim', "The volume's capacity increased.", volume.VolumeGrown),
-  told(toVolume, 'its reconcile step', "The volume's claim appears deleted: verify.", volume.VolumeLook),
-  told(
+  row(toVolume, 'PersistentVolumeClaim', "The volume's capacity increased.", volume.VolumeGrown),
+  row(toVolume, 'its reconcile step', "The volume's claim appears deleted: verify.", volume.VolumeLook),
+  row(
     toVolume,
     'its reconcile step',
     'Nodes with the volume attached were deleted.',
     volume.VolumeNodesDeleted,
   ),
-  told(toVolume, 'its reconcile step', 'Those nodes and their pods have returned.', volume.VolumeNodesBack),
-  told(
+  row(toVolume, 'its reconcile step', 'Those nodes and their pods have returned.', volume.VolumeNodesBack),
+  row(
     toVolume,
     'its reconcile step',
     'Nodes with the volume attached are out of service.',
     volume.VolumeNodesGone,
   ),
-  told(toVolume, 'itself', "The volume's claim exists.", volume.VolumeKept),
-  told(toVolume, 'itself', 'The claim is bound to another volume.', volume.VolumeUnwanted),
-  told(toVolume, 'itself', "The volume's claim was deleted.", volume.VolumeReleased),
-  told(toVolume, 'itself', 'The backing storage was deleted.', volume.VolumeRemoved),
-  told(toVolume, 'itself', 'The backing storage could not be deleted.', volume.VolumeStuck),
-  told(
+  row(toVolume, 'itself', "The volume's claim exists.", volume.VolumeKept),
+  row(toVolume, 'itself', 'The claim is bound to another volume.', volume.VolumeUnwanted),
+  row(toVolume, 'itself', "The volume's claim was deleted.", volume.VolumeReleased),
+  row(toVolume, 'itself', 'The backing storage was deleted.', volume.VolumeRemoved),
+  row(toVolume, 'itself', 'The backing storage could not be deleted.', volume.VolumeStuck),
+  row(
     fromNode,
     'agent',
     'Request to attach the volume for a pod.',
     protocol.VolumeAttach,
     protocol.AttachAnswer,
   ),
-  told(fromNode, 'agent', 'The pod has released the volume.', protocol.VolumeDetach),
+  row(fromNode, 'agent', 'The pod has released the volume.', protocol.VolumeDetach),
 ];
 
 const toSnapshot = 'troupe.<cluster>.mail.<shard>.volumesnapshots.<namespace>.<name>';
 const toContent = 'troupe.<cluster>.mail.<shard>.volumesnapshotcontents._.<name>';
 
 export const SNAPSHOT_MAIL_MESSAGES: readonly MessageRow[] = [
-  told(toSnapshot, 'its reconcile step', 'The claim must wait.', snapshot.SnapshotWaits),
-  told(toSnapshot, 'its reconcile step', 'Its driver has a default class.', snapshot.SnapshotClassed),
-  told(toSnapshot, 'its reconcile step', 'The source volume is available.', snapshot.SnapshotTake),
-  told(
+  row(toSnapshot, 'its reconcile step', 'The claim must wait.', snapshot.SnapshotWaits),
+  row(toSnapshot, 'its reconcile step', 'Its driver has a default class.', snapshot.SnapshotClassed),
+  row(toSnapshot, 'its reconcile step', 'The source volume is available.', snapshot.SnapshotTake),
+  row(
     toSnapshot,
     'its reconcile step',
     'The named content is reserved for the snapshot.',
     snapshot.SnapshotMatch,
   ),
-  told(toSnapshot, 'its reconcile step', "The content's status changed.", snapshot.SnapshotSeen),
-  told(
+  row(toSnapshot, 'its reconcile step', "The content's status changed.", snapshot.SnapshotSeen),
+  row(
     toSnapshot,
     'its reconcile step',
     'The snapshot appears unused: check whether it can be deleted.',
     snapshot.SnapshotLook,
   ),
-  told(toSnapshot, 'itself', 'The content is bound to the snapshot.', snapshot.SnapshotBound),
-  told(toSnapshot, 'itself', 'The snapshot has no content yet.', snapshot.SnapshotRefused),
-  told(toSnapshot, 'itself', 'No dependent remains to be deleted.', snapshot.SnapshotFree),
-  told(
+  row(toSnapshot, 'itself', 'The content is bound to the snapshot.', snapshot.SnapshotBound),
+  row(toSnapshot, 'itself', 'The snapshot has no content yet.', snapshot.SnapshotRefused),
+  row(toSnapshot, 'itself', 'No dependent remains to be deleted.', snapshot.SnapshotFree),
+  row(
     toContent,
     'VolumeSnapshot',
     'A VolumeSnapshot requests to bind the content.',
     content.ContentClaimed,
     content.ContentClaimAnswer,
   ),
-  told(toContent, 'its reconcile step', 'The VolumeSnapshot appears deleted: verify.', content.ContentLook),
-  told(toContent, 'itself', 'The snapshot status reported by the driver.', content.ContentTaken),
-  told(toContent, 'itself', 'The driver rejected the request.', content.ContentRefused),
-  told(toContent, 'itself', 'The outcome of the request is unknown.', content.ContentStuck),
-  told(toContent, 'itself', 'The VolumeSnapshot exists.', content.ContentKept),
-  told(toContent, 'itself', 'The VolumeSnapshot was deleted.', content.ContentFree),
-  told(toContent, 'itself', 'The driver has removed the snapshot.', content.ContentRemoved),
+  row(toContent, 'its reconcile step', 'The VolumeSnapshot appears deleted: verify.', content.ContentLook),
+  row(toContent, 'itself', 'The snapshot status reported by the driver.', content.ContentTaken),
+  row(toContent, 'itself', 'The driver rejected the request.', content.ContentRefused),
+  row(toContent, 'itself', 'The outcome of the request is unknown.', content.ContentStuck),
+  row(toContent, 'itself', 'The VolumeSnapshot exists.', content.ContentKept),
+  row(toContent, 'itself', 'The VolumeSnapshot was deleted.', content.ContentFree),
+  row(toContent, 'itself', 'The driver has removed the snapshot.', content.ContentRemoved),
 ];
 
 const CLAIM_FACT = 'troupe.<cluster>.fact.persistentvolumeclaims.<namespace>.<name>';

@@ -6,17 +6,17 @@ import { TOPOLOGY_KEYS } from '../../schemas/protocols/volume.ts';
 /**
  * Returns the node's topology by provisioner. A provisioner without an entry creates volumes that all nodes can access.
  */
-export function placesOf({ metadata }: KubeObject): Readonly<Record<string, string>> {
+export function provisionerTopologies({ metadata }: KubeObject): Readonly<Record<string, string>> {
   const { name, labels = {}, annotations = {} } = metadata;
-  const placeBy = (keys: readonly string[]) => {
+  const topologyFor = (keys: readonly string[]) => {
     const isLabelled = keys.every((key) => labels[key] !== undefined);
     return isLabelled ? keys.map((key) => `${key}=${labels[key]}`).join() : name;
   };
-  return Object.fromEntries(keysIn(annotations[TOPOLOGY_KEYS]).map(([name, keys]) => [name, placeBy(keys)]));
+  return Object.fromEntries(parseTopologyKeys(annotations[TOPOLOGY_KEYS]).map(([name, keys]) => [name, topologyFor(keys)]));
 }
 
 /** Users can edit the annotation, so invalid content is ignored. */
-function keysIn(text = '{}'): [string, readonly string[]][] {
+function parseTopologyKeys(text = '{}'): [string, readonly string[]][] {
   try {
     const isKeys = (keys: unknown) => Array.isArray(keys) && keys.length > 0;
     return Object.entries(JSON.parse(text) as object).filter(([, keys]) => isKeys(keys));

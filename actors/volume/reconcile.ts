@@ -6,8 +6,8 @@ import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { MappedWatch, ObjectName } from '../kernel/dispatch/watch.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
-import { nodeOf, type StorageTable, storageTableOf } from './table.ts';
-import { claimsOf } from './uses.ts';
+import { toStorageNode, type StorageTable, storageTableOf } from './table.ts';
+import { podClaimsOf } from './uses.ts';
 
 /** An event that the machine did not act on is observed again after this time. */
 const RETRY_MS = 1_000;
@@ -40,11 +40,11 @@ export function tableWatch<T>(
 }
 
 export const nodeSummary = summarize(({ record }) => {
-  const node = nodeOf(record);
+  const node = toStorageNode(record);
   return { ...node, provisioners: [...node.provisioners].sort() };
 });
 
 /** Every change of a pod with claims matters, and none of a pod without. */
 export const podSummary = summarize(({ record, revision }) =>
-  claimsOf(record.object).length > 0 ? revision : 0,
+  podClaimsOf(record.object).length > 0 ? revision : 0,
 );

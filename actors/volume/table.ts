@@ -5,26 +5,26 @@ import type { Node } from '../../schemas/node.ts';
 import { readinessIn, taintsIn } from '../../schemas/node-state.ts';
 import type { NodeSelector } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { isSelectedBy } from '../../schemas/pod/node-selector.ts';
+import { matchesNodeSelector } from '../../schemas/pod/node-selector.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { Held } from '../../schemas/protocols/node-holder.ts';
 import { PROVISIONERS } from '../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
-import { defaultOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
+import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import { type Change, isChangeOf } from '../kernel/store/view-entry.ts';
-import { sourceKey } from './claim/data-source.ts';
-import type { Waits } from './claim/events.ts';
+import { dataSourceKey } from './claim/data-source.ts';
+import type { PendingReason } from './claim/events.ts';
 import type { ClaimContext } from './claim/machine.ts';
 import { FreeVolumes } from './free.ts';
-import { Groups } from './groups.ts';
-import { isService } from './makers.ts';
+import { GroupIndex } from './groups.ts';
+import { isServiceProvisioner } from './makers.ts';
 import { type Attachments, lostNodes } from './persistent-volume/attachments.ts';
-import { placesOf } from './places.ts';
+import { provisionerTopologies } from './places.ts';
 import { SnapshotTable } from './snapshot/table.ts';
-import { claimKey, claimsOf } from './uses.ts';
+import { claimKey, podClaimsOf } from './uses.ts';
 
 const STORAGE_PLURALS = [
   'storageclasses',
@@ -34,28 +34,28 @@ const STORAGE_PLURALS = [
   'pods',
 ] as const;
 
-export interface KnownClaim {
+export interface CachedClaim {
   readonly key: string;
   readonly object: VolumeClaim;
   readonly state: string;
   /** The stored reason why the claim is pending. */
-  readonly waits: Waits | undefined;
+  readonly waits: PendingReason | undefined;
   /** The volume that the claim is binding. */
-  readonly asks: string | undefined;
+  readonly bindingVolume: string | undefined;
   /** The node that is provisioning the claim's volume. */
-  readonly maker: string | undefined;
+  readonly provisioningNode: string | undefined;
   /** Nodes on which provisioning failed recently. */
   readonly failedOn: readonly string[];
 }
 
-export interface KnownVolume {
+export interface CachedVolume {
   readonly object: PersistentVolume;
   readonly state: string;
   readonly attachments: Attachments;
 }
 
 /** A pod that uses a claim. */
-export interface User {
+export interface ClaimConsumer {
   readonly key: string;
   readonly uid: string;
   /** The pod's node, once it is bound. */
@@ -66,19 +66,19 @@ export interface User {
   readonly isEnded: boolean;
 }
 
-export interface KnownNode {
+export interface StorageNode {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly provisioners: ReadonlySet<string>;
   /**
    * By provisioner: the topology in which volumes provisioned on this node are accessible. No entry means all nodes.
    */
-  readonly places: Readonly<Record<string, string>>;
+  readonly topologies: Readonly<Record<string, string>>;
   readonly isReady: boolean;
   /** Time at which the current boot of the current machine registered the Node, in epoch milliseconds. */
   readonly heldAt?: number;
   /** The node has the out-of-service taint, so it no longer writes to any volume. */
-  readonly isOut: boolean;
+  readonly isOutOfService: boolean;
 }
 
 const OUT_OF_SERVICE = 'node.kubernetes.io/out-of-service';
@@ -92,37 +92,37 @@ export function storageTableOf(view: View): StorageTable {
 }
 
 export class StorageTable {
-  private readonly claims = new Map<string, KnownClaim>();
-  private readonly volumes = new Map<string, KnownVolume>();
+  private readonly claims = new Map<string, CachedClaim>();
+  private readonly volumes = new Map<string, CachedVolume>();
   private readonly classes = new Map<string, StorageClass>();
-  private readonly nodes = new Map<string, KnownNode>();
-  private readonly users = new Map<string, Map<string, User>>();
+  private readonly nodes = new Map<string, StorageNode>();
+  private readonly users = new Map<string, Map<string, ClaimConsumer>>();
   /** Claim keys by pod key. */
-  private readonly uses = new Map<string, readonly string[]>();
+  private readonly claimsByPod = new Map<string, readonly string[]>();
   /** Volumes that are neither bound nor reserved for a claim. */
   private readonly free = new FreeVolumes();
   /** Names of volumes that are still attached to deleted or replaced Nodes. */
   private readonly lost = new Set<string>();
   /** Names of volumes, grouped by the key of the claim that they refer to. */
-  private readonly held = new Groups();
+  private readonly volumesByClaim = new GroupIndex();
   /** Keys of pending claims, grouped by class. */
-  private readonly waiting = new Groups();
+  private readonly waiting = new GroupIndex();
   /** Keys of all claims, grouped by the volume that they name. */
-  private readonly naming = new Groups();
+  private readonly claimsByVolume = new GroupIndex();
   /** Keys of pending claims, grouped by the snapshot or claim that is their data source. */
-  private readonly sourced = new Groups();
+  private readonly claimsBySource = new GroupIndex();
   readonly snapshots: SnapshotTable;
 
   constructor(view: View) {
     this.snapshots = new SnapshotTable(view);
-    view.onEach(STORAGE_PLURALS, (change) => this.take(change));
+    view.onEach(STORAGE_PLURALS, (change) => this.applyChange(change));
   }
 
-  claim(key: string): KnownClaim | undefined {
+  claim(key: string): CachedClaim | undefined {
     return this.claims.get(key);
   }
 
-  volume(name: string): KnownVolume | undefined {
+  volume(name: string): CachedVolume | undefined {
     return this.volumes.get(name);
   }
 
@@ -130,19 +130,19 @@ export class StorageTable {
     return this.classes.get(name ?? '');
   }
 
-  node(name: string): KnownNode | undefined {
+  node(name: string): StorageNode | undefined {
     return this.nodes.get(name);
   }
 
   defaultClass(): StorageClass | undefined {
-    return defaultOf(this.classes.values());
+    return defaultStorageClassOf(this.classes.values());
   }
 
   /** Returns the pods that use a claim, in the order in which they were bound to nodes. */
-  usersOf(claim: string): User[] {
-    const byTurn = (left: User, right: User) =>
+  usersOf(claim: string): ClaimConsumer[] {
+    const byBindingOrder = (left: ClaimConsumer, right: ClaimConsumer) =>
       left.boundAt === right.boundAt ? (left.key < right.key ? -1 : 1) : left.boundAt - right.boundAt;
-    return [...(this.users.get(claim)?.values() ?? [])].sort(byTurn);
+    return [...(this.users.get(claim)?.values() ?? [])].sort(byBindingOrder);
   }
 
   /** Keys of the claims that pods refer to. */
@@ -151,17 +151,17 @@ export class StorageTable {
   }
 
   claimsOfPod(pod: string): readonly string[] {
-    return this.uses.get(pod) ?? [];
+    return this.claimsByPod.get(pod) ?? [];
   }
 
   /** Returns the available volumes of the class with at least this capacity, best match first. */
-  freeOf(storageClass: string, size: bigint): Iterable<PersistentVolume> {
-    return this.free.of(storageClass, size);
+  availableVolumes(storageClass: string, size: bigint): Iterable<PersistentVolume> {
+    return this.free.atLeast(storageClass, size);
   }
 
   /** Returns the volumes whose `claimRef` names the claim, whether bound or pre-bound. */
-  heldFor(claim: string): PersistentVolume[] {
-    return [...this.held.of(claim)].map((name) => this.volumes.get(name)!.object);
+  volumesOfClaim(claim: string): PersistentVolume[] {
+    return [...this.volumesByClaim.of(claim)].map((name) => this.volumes.get(name)!.object);
   }
 
   waitingIn(storageClass: string): Iterable<string> {
@@ -173,22 +173,22 @@ export class StorageTable {
   }
 
   /** Returns the claims whose `volumeName` is this volume, whether bound, lost or pending. */
-  namingVolume(name: string): Iterable<string> {
-    return this.naming.of(name);
+  claimsNamingVolume(name: string): Iterable<string> {
+    return this.claimsByVolume.of(name);
   }
 
   /** Returns the pending claims whose data source is this snapshot or claim. */
-  sourcedBy(key: string): Iterable<string> {
-    return this.sourced.of(key);
+  claimsWithSource(key: string): Iterable<string> {
+    return this.claimsBySource.of(key);
   }
 
   isSource(key: string): boolean {
-    return this.sourced.of(key).size > 0;
+    return this.claimsBySource.of(key).size > 0;
   }
 
   /** True while a bound pod uses the claim, or a driver is cloning it or taking a snapshot of it. */
   isUsed(claim: string): boolean {
-    const isCopied = [...this.sourced.of(claim)].some((key) => this.claims.get(key)?.maker !== undefined);
+    const isCopied = [...this.claimsBySource.of(claim)].some((key) => this.claims.get(key)?.provisioningNode !== undefined);
     const hasPod = this.usersOf(claim).some(({ node }) => node !== undefined);
     return hasPod || isCopied || this.snapshots.isBeingTaken(claim);
   }
@@ -208,55 +208,55 @@ export class StorageTable {
    * Returns the target of requests for a provisioner: the provisioner itself if it is a NATS service, or else a ready
    * node that runs it and can access the volume. The same `seed` selects the same node.
    */
-  makerFor(
+  selectProvisioner(
     provisioner: string,
-    lot: string,
+    seed: string,
     selector?: NodeSelector,
-    isAllowed: (node: KnownNode) => boolean = () => true,
+    isAllowed: (node: StorageNode) => boolean = () => true,
   ): string | undefined {
-    if (isService(provisioner)) return provisioner;
-    const able = [...this.nodes.values()].filter(
+    if (isServiceProvisioner(provisioner)) return provisioner;
+    const eligible = [...this.nodes.values()].filter(
       (node) =>
         node.isReady &&
         node.provisioners.has(provisioner) &&
-        (!selector || isSelectedBy(selector, node)) &&
+        (!selector || matchesNodeSelector(selector, node)) &&
         isAllowed(node),
     );
-    const turn = ({ name }: KnownNode) => hashOf(`${lot}/${name}`);
-    return able.sort((left, right) => turn(left) - turn(right))[0]?.name;
+    const rank = ({ name }: StorageNode) => hashOf(`${seed}/${name}`);
+    return eligible.sort((left, right) => rank(left) - rank(right))[0]?.name;
   }
 
-  private take(change: Change): void {
+  private applyChange(change: Change): void {
     const { key, now, revision } = change;
     const { plural, name } = idOfKey(key);
     const record = now?.record;
-    if (plural === 'persistentvolumeclaims') this.takeClaim(key, record);
-    else if (plural === 'persistentvolumes') this.takeVolume(name, record);
-    else if (isChangeOf(change, 'pods')) this.takePod(key, change.now?.record.object, revision);
+    if (plural === 'persistentvolumeclaims') this.updateClaim(key, record);
+    else if (plural === 'persistentvolumes') this.updateVolume(name, record);
+    else if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.record.object, revision);
     else if (plural === 'nodes') {
-      if (record) this.nodes.set(name, nodeOf(record));
+      if (record) this.nodes.set(name, toStorageNode(record));
       else this.nodes.delete(name);
     } else if (record) this.classes.set(name, record.object as StorageClass);
     else this.classes.delete(name);
   }
 
-  private takeClaim(key: string, record: ActorRecord<VolumeClaim> | undefined): void {
+  private updateClaim(key: string, record: ActorRecord<VolumeClaim> | undefined): void {
     if (!record) this.claims.delete(key);
     else {
       const { value, context } = record.actor;
       const { waits, asks, order, failedOn = [] } = context as Partial<ClaimContext>;
       const object = record.object;
-      this.claims.set(key, { key, object, state: String(value), waits, asks, maker: order?.node, failedOn });
+      this.claims.set(key, { key, object, state: String(value), waits, bindingVolume: asks, provisioningNode: order?.node, failedOn });
     }
     const { storageClassName, volumeName } = record?.object.spec ?? {};
     const isWaiting = record?.actor.value === 'pending';
     this.waiting.put(key, isWaiting ? (storageClassName ?? NO_CLASS) : undefined);
-    this.naming.put(key, volumeName);
-    const isSourced = record?.object.status?.phase === 'Pending';
-    this.sourced.put(key, isSourced ? sourceKey(record.object) : undefined);
+    this.claimsByVolume.put(key, volumeName);
+    const isPending = record?.object.status?.phase === 'Pending';
+    this.claimsBySource.put(key, isPending ? dataSourceKey(record.object) : undefined);
   }
 
-  private takeVolume(name: string, record: ActorRecord<PersistentVolume> | undefined): void {
+  private updateVolume(name: string, record: ActorRecord<PersistentVolume> | undefined): void {
     if (!record) this.volumes.delete(name);
     else {
       const { value, context } = record.actor;
@@ -273,26 +273,26 @@ export class StorageTable {
     // A quarantined volume does not reply to bind requests.
     const isFree = record?.actor.value === 'available' && !record.actor.quarantine && !claimRef?.name;
     this.free.put(name, isFree ? record.object : undefined);
-    this.held.put(name, claimRef?.name ? claimKey(claimRef.namespace, claimRef.name) : undefined);
+    this.volumesByClaim.put(name, claimRef?.name ? claimKey(claimRef.namespace, claimRef.name) : undefined);
   }
 
-  private takePod(key: string, pod: Pod | undefined, revision: number): void {
-    let before: User | undefined;
-    for (const claim of this.uses.get(key) ?? []) {
+  private updatePod(key: string, pod: Pod | undefined, revision: number): void {
+    let before: ClaimConsumer | undefined;
+    for (const claim of this.claimsByPod.get(key) ?? []) {
       const users = this.users.get(claim);
       before = users?.get(key);
       users?.delete(key);
       if (users?.size === 0) this.users.delete(claim);
     }
-    this.uses.delete(key);
-    const claims = pod ? claimsOf(pod).map(({ claim }) => claimKey(pod.metadata.namespace, claim)) : [];
+    this.claimsByPod.delete(key);
+    const claims = pod ? podClaimsOf(pod).map(({ claim }) => claimKey(pod.metadata.namespace, claim)) : [];
     if (!pod || claims.length === 0) return;
     const { uid = '' } = pod.metadata;
     const node = pod.spec!.nodeName || undefined;
     const isSame = before?.uid === uid && before.node === node;
     const boundAt = node === undefined ? Number.POSITIVE_INFINITY : isSame ? before!.boundAt : revision;
     const user = { key, uid, node, boundAt, isEnded: isTerminalPhase(pod.status?.phase) };
-    this.uses.set(key, claims);
+    this.claimsByPod.set(key, claims);
     for (const claim of claims) this.users.set(claim, (this.users.get(claim) ?? new Map()).set(key, user));
   }
 }
@@ -300,7 +300,7 @@ export class StorageTable {
 /** The group of claims without a `storageClassName`. It is not a valid class name. */
 export const NO_CLASS = ' ';
 
-export function nodeOf({ object: node, actor }: ActorRecord<Node>): KnownNode {
+export function toStorageNode({ object: node, actor }: ActorRecord<Node>): StorageNode {
   const { heldAt } = actor.context as Held;
   const { name, labels = {}, annotations = {} } = node.metadata;
   const { conditions = [] } = node.status ?? {};
@@ -308,9 +308,9 @@ export function nodeOf({ object: node, actor }: ActorRecord<Node>): KnownNode {
     name,
     labels,
     ...(heldAt !== undefined && { heldAt }),
-    places: placesOf(node),
+    topologies: provisionerTopologies(node),
     provisioners: new Set((annotations[PROVISIONERS] ?? '').split(',').filter(Boolean)),
     isReady: readinessIn(conditions) === 'True',
-    isOut: taintsIn(node).some(({ key }) => key === OUT_OF_SERVICE),
+    isOutOfService: taintsIn(node).some(({ key }) => key === OUT_OF_SERVICE),
   };
 }

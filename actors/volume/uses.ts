@@ -17,7 +17,7 @@ export interface ClaimUse {
   readonly template?: { readonly metadata?: Partial<KubeObject['metadata']>; readonly spec: ClaimSpec };
 }
 
-export function claimsOf(pod: KubeObject): ClaimUse[] {
+export function podClaimsOf(pod: KubeObject): ClaimUse[] {
   return ((pod.spec as PodSpec | undefined)?.volumes ?? []).flatMap((volume): ClaimUse[] => {
     const claim = claimNameOf(pod, volume);
     if (claim === undefined) return [];

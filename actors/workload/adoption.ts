@@ -10,7 +10,7 @@ import type { SelectorWatch } from '../kernel/dispatch/watch.ts';
 import { type DependentsOutdated, outdated, patchMetadata } from '../kernel/dispatch/writes.ts';
 import type { ActorContext } from '../kernel/registry/definition.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
-import { selectorIn } from '../pod/disruption/budgets.ts';
+import { budgetSelector } from '../pod/disruption/budgets.ts';
 
 /** The part of a summary that adoption reads. */
 export interface Adoptable {
@@ -27,7 +27,7 @@ export class Adoption {
   constructor(kind: Kind, summary: (entry: ViewEntry) => Adoptable) {
     this.summary = summary;
     const filter = summarize((entry) => !controllerOf(entry.record.object) && !summary(entry).isLeaving);
-    this.orphans = { kind, selector: selectorIn, filter };
+    this.orphans = { kind, selector: budgetSelector, filter };
   }
 
   /**
@@ -39,8 +39,8 @@ export class Adoption {
     owned: readonly ViewEntry[],
     mayAdopt: (orphan: ViewEntry) => boolean = () => true,
   ): DependentsOutdated | undefined {
-    const selector = selectorIn(scope.context.object);
-    const isStray = ({ isLeaving, labels }: Adoptable) => !isLeaving && !matches(selector, labels);
+    const selector = budgetSelector(scope.context.object);
+    const shouldRelease = ({ isLeaving, labels }: Adoptable) => !isLeaving && !matches(selector, labels);
     const reference = controlledBy(scope.context.object);
     const change = (entry: ViewEntry, isAdopted: boolean) => {
       const others = (entry.record.object.metadata.ownerReferences ?? []).filter(
@@ -53,7 +53,7 @@ export class Adoption {
         .watched(this.orphans)
         .filter(mayAdopt)
         .map((entry) => change(entry, true)),
-      ...owned.filter((entry) => isStray(this.summary(entry))).map((entry) => change(entry, false)),
+      ...owned.filter((entry) => shouldRelease(this.summary(entry))).map((entry) => change(entry, false)),
     ]);
   }
 }

@@ -5,15 +5,15 @@ import type { ObserveScope } from '../kernel/dispatch/observation.ts';
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 300_000;
 /** Limit on outstanding creations, and on outstanding deletions. A spec change never waits behind more than this. */
-export const AT_ONCE = 500;
+export const MAX_OUTSTANDING = 500;
 
 /** Number of consecutive refusals, and the time of the last one in epoch milliseconds. */
-export interface Refusal {
+export interface CreateBackoff {
   readonly times: number;
   readonly at: number;
 }
 
-export function refusedAgain(before: Refusal | undefined, at: number): Refusal {
+export function recordRefusal(before: CreateBackoff | undefined, at: number): CreateBackoff {
   return { times: (before?.times ?? 0) + 1, at };
 }
 
@@ -21,7 +21,7 @@ export function retryDelayMs(times: number): number {
   return backOff(times - 1, FIRST_RETRY_MS, MAX_RETRY_MS);
 }
 
-export function retryAt({ times, at }: Refusal): number {
+export function retryAt({ times, at }: CreateBackoff): number {
   return at + retryDelayMs(times);
 }
 
@@ -29,13 +29,13 @@ export function retryAt({ times, at }: Refusal): number {
  * Returns how many more pods may be requested. After a refusal, a single creation must succeed before the rest are
  * tried.
  */
-export function creatable(outstanding: number, wasRefused: boolean): number {
-  return Math.max(0, (wasRefused ? 1 : AT_ONCE) - outstanding);
+export function remainingCreations(outstanding: number, wasRefused: boolean): number {
+  return Math.max(0, (wasRefused ? 1 : MAX_OUTSTANDING) - outstanding);
 }
 
 /** Schedules the reconcile that retries a refused creation. */
 export function requeueAfter(
-  refusal: Refusal | undefined,
+  refusal: CreateBackoff | undefined,
   { nowMs, requeueIn }: Pick<ObserveScope, 'nowMs' | 'requeueIn'>,
 ): void {
   if (refusal && retryAt(refusal) > nowMs) requeueIn(retryAt(refusal) - nowMs);

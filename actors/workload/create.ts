@@ -8,7 +8,7 @@ import type { EffectScope } from '../kernel/registry/definition.ts';
  * Errors after which the request may have been applied, or that are transient. The workload repeats the request
  * unchanged.
  */
-export const UNKNOWN = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'INTERNAL', 'STALE_FENCE'] as const;
+export const UNKNOWN_OUTCOME = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'INTERNAL', 'STALE_FENCE'] as const;
 
 /**
  * `exists`: the name is taken. `deleted`: an earlier copy of the request created the object, which has since been
@@ -37,7 +37,7 @@ export async function tryCreate(
     if (hasCode(error, 'CONFLICT')) return { outcome: 'deleted' };
     if (hasCode(error, 'ALREADY_EXISTS')) return { outcome: 'exists', message };
     // A webhook failure is a 500 too, but it happens before the commit, so the outcome is known.
-    return hasCode(error, ...UNKNOWN) && !isWebhookError(error)
+    return hasCode(error, ...UNKNOWN_OUTCOME) && !isWebhookError(error)
       ? { outcome: 'unknown' }
       : { outcome: 'refused', message };
   }

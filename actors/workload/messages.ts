@@ -1,11 +1,11 @@
 // The messages of workloads and autoscalers, for the generated reference.
 import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 import { MetricsRead, TargetFailed, TargetScaled } from './autoscaler/events.ts';
-import { CronRefused, CronSeen, CronUnmade } from './cronjob/events.ts';
-import { DeploymentCollided, DeploymentRefused, DeploymentSeen } from './deployment/events.ts';
-import { JobSeen, JobUnmade } from './job/events.ts';
-import { SetCounted, SetOrdered, SetUnmade } from './replicaset/events.ts';
-import { PodsSeen, PodsUnmade } from './revisioned-set/events.ts';
+import { CronRefused, CronJobsObserved, CronJobNotCreated } from './cronjob/events.ts';
+import { DeploymentCollided, DeploymentRefused, DeploymentObserved } from './deployment/events.ts';
+import { JobObserved, JobPodsNotCreated } from './job/events.ts';
+import { SetCounted, SetScaleRequest, SetPodsNotCreated } from './replicaset/events.ts';
+import { PodsObserved, PodsNotCreated } from './revisioned-set/events.ts';
 
 const toDeployment = 'troupe.<cluster>.mail.<shard>.deployments.<namespace>.<name>';
 const toSet = 'troupe.<cluster>.mail.<shard>.replicasets.<namespace>.<name>';
@@ -17,13 +17,13 @@ const toAutoscaler = 'troupe.<cluster>.mail.<shard>.horizontalpodautoscalers.<na
 
 export const WORKLOAD_MAIL_MESSAGES: readonly MessageRow[] = [
   { subject: toSet, from: 'its reconcile step', about: 'The owned pods.', body: SetCounted },
-  { subject: toSet, from: 'itself', about: 'Requested pods could not be created.', body: SetUnmade },
-  { subject: toSet, from: 'Deployment', about: 'Scale to this number of pods.', body: SetOrdered },
+  { subject: toSet, from: 'itself', about: 'Requested pods could not be created.', body: SetPodsNotCreated },
+  { subject: toSet, from: 'Deployment', about: 'Scale to this number of pods.', body: SetScaleRequest },
   {
     subject: toDeployment,
     from: 'its reconcile step',
     about: 'The owned ReplicaSets.',
-    body: DeploymentSeen,
+    body: DeploymentObserved,
   },
   {
     subject: toDeployment,
@@ -41,19 +41,19 @@ export const WORKLOAD_MAIL_MESSAGES: readonly MessageRow[] = [
     subject: toDaemonSet,
     from: 'its reconcile step',
     about: 'The nodes and the owned pods.',
-    body: PodsSeen,
+    body: PodsObserved,
   },
-  { subject: toDaemonSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsUnmade },
-  { subject: toJob, from: 'its reconcile step', about: 'The pods that the Job still tracks.', body: JobSeen },
-  { subject: toJob, from: 'itself', about: 'Requested pods could not be created.', body: JobUnmade },
-  { subject: toStatefulSet, from: 'its reconcile step', about: 'The owned pods.', body: PodsSeen },
-  { subject: toStatefulSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsUnmade },
-  { subject: toCronJob, from: 'its reconcile step', about: 'The owned Jobs.', body: CronSeen },
+  { subject: toDaemonSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsNotCreated },
+  { subject: toJob, from: 'its reconcile step', about: 'The pods that the Job still tracks.', body: JobObserved },
+  { subject: toJob, from: 'itself', about: 'Requested pods could not be created.', body: JobPodsNotCreated },
+  { subject: toStatefulSet, from: 'its reconcile step', about: 'The owned pods.', body: PodsObserved },
+  { subject: toStatefulSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsNotCreated },
+  { subject: toCronJob, from: 'its reconcile step', about: 'The owned Jobs.', body: CronJobsObserved },
   {
     subject: toCronJob,
     from: 'itself',
     about: 'The name of the requested Job is or was taken.',
-    body: CronUnmade,
+    body: CronJobNotCreated,
   },
   { subject: toCronJob, from: 'itself', about: 'The API refused the requested Job.', body: CronRefused },
   { subject: toAutoscaler, from: 'itself', about: 'The replicas that each metric needs.', body: MetricsRead },

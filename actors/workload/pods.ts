@@ -6,10 +6,10 @@ import { controlledBy } from '../../schemas/owner.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import type { EffectScope, PerformEffect } from '../kernel/registry/definition.ts';
 import { inBatches } from './batches.ts';
-import { tryCreate, UNKNOWN } from './create.ts';
+import { tryCreate, UNKNOWN_OUTCOME } from './create.ts';
 
 /** The names of pods that were not created, and the reason if that was an error. */
-export interface Unmade {
+export interface FailedCreations {
   readonly names: string[];
   readonly message?: string;
 }
@@ -18,13 +18,13 @@ export interface Unmade {
  * `attemptOf` is for workloads that reuse pod names, and identifies one creation of a name. With it, a name that is
  * already taken is an error.
  */
-export async function makePods(
+export async function createWorkloadPods(
   names: readonly string[],
   bodyOf: (name: string) => KubeObject | Promise<KubeObject>,
   scope: EffectScope,
   attemptOf?: (name: string) => string,
-): Promise<Unmade | undefined> {
-  const unmade: string[] = [];
+): Promise<FailedCreations | undefined> {
+  const notCreated: string[] = [];
   let message: string | undefined;
   await inBatches(scope, names, async (name) => {
     const creation = await tryCreate(scope, async () => {
@@ -34,7 +34,7 @@ export async function makePods(
     });
     if (creation.outcome === 'created')
       scope.note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created pod: ${name}` });
-    else if (creation.outcome !== 'unknown') unmade.push(name);
+    else if (creation.outcome !== 'unknown') notCreated.push(name);
     const isRefused =
       creation.outcome === 'refused' || (creation.outcome === 'exists' && attemptOf !== undefined);
     if (!isRefused || message !== undefined) return;
@@ -42,15 +42,15 @@ export async function makePods(
     if (!('isTerminating' in creation))
       scope.note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${message}` });
   });
-  return unmade.length === 0 ? undefined : { names: unmade, ...(message !== undefined && { message }) };
+  return notCreated.length === 0 ? undefined : { names: notCreated, ...(message !== undefined && { message }) };
 }
 
 /** Builds a pod from the template, controlled by `owner`. `extraLabels` are added to the template's labels. */
-export function podOf(
+export function podFromTemplate(
   owner: KubeObject,
   name: string,
   { metadata = {}, spec }: PodTemplate,
-  more: Readonly<Record<string, string>> = {},
+  extraLabels: Readonly<Record<string, string>> = {},
 ): KubeObject {
   const { labels, annotations, finalizers } = metadata;
   return {
@@ -60,7 +60,7 @@ export function podOf(
       name,
       generateName: `${owner.metadata.name}-`,
       namespace: owner.metadata.namespace,
-      labels: { ...labels, ...more },
+      labels: { ...labels, ...extraLabels },
       ...(annotations && { annotations }),
       ...(finalizers && { finalizers }),
       ownerReferences: [controlledBy(owner)],
@@ -69,14 +69,14 @@ export function podOf(
   };
 }
 
-export const end: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+export const deleteWorkloadPods: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
   await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
     try {
       await scope.ask(podId(scope, name), { type: 'object.delete', body: { preconditions: { uid } } });
       scope.note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted pod: ${name}` });
     } catch (error) {
       // A pod that no longer exists, or that has another UID now, is already deleted.
-      if (hasCode(error, 'NOT_FOUND', 'CONFLICT', ...UNKNOWN)) return;
+      if (hasCode(error, 'NOT_FOUND', 'CONFLICT', ...UNKNOWN_OUTCOME)) return;
       const message = `Error deleting: ${(error as TroupeError).message}`;
       scope.note({ type: 'Warning', reason: 'FailedDelete', message });
     }

@@ -10,10 +10,10 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../schemas/selector.ts';
 import { notFound } from '../kernel/api/verbs.ts';
-import type { OwnVerb } from '../kernel/registry/definition.ts';
+import type { KindVerb } from '../kernel/registry/definition.ts';
 import { decodeRecord, presentRecord } from '../kernel/store/record.ts';
 
-interface Asked {
+interface ScaleBody {
   readonly kind?: string;
   readonly metadata?: { readonly name?: string; readonly uid?: string; readonly resourceVersion?: string };
   readonly spec?: { readonly replicas?: unknown };
@@ -23,7 +23,7 @@ interface Asked {
  * A request without a body reads the scale. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT` when the object has changed
  * since it was read.
  */
-export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, registry }, request) => {
+export const scale: KindVerb = async (id, body, { name, isHeard, bucket, router, registry }, request) => {
   const paths = registry.get(id.plural)?.kind.scale ?? REPLICAS;
   if (body === undefined || body === null || Object.keys(body).length === 0) {
     const entry = await bucket.get(keyOf(id), { confirmed: true });
@@ -34,7 +34,7 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
   // superseded since.
   if (!isHeard)
     throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
-  const { metadata = {}, spec } = checked(id, body as Asked);
+  const { metadata = {}, spec } = validateScale(id, body as ScaleBody);
   const { uid, resourceVersion } = metadata;
   const change = replicasPatch(paths, spec!.replicas);
   const patch = { ...(uid && { metadata: { uid } }), ...change };
@@ -51,7 +51,7 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
   return scaleOf(value as KubeObject, paths);
 };
 
-function checked({ name }: ActorId, body: Asked): Asked {
+function validateScale({ name }: ActorId, body: ScaleBody): ScaleBody {
   if (typeof body !== 'object' || Array.isArray(body) || (body.kind !== undefined && body.kind !== 'Scale')) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be a Scale of autoscaling/v1');
   }

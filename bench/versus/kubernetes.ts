@@ -6,9 +6,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { certificatesFor } from '../../daemon/gateway/certificates.ts';
+import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { kubeconfigText } from '../../daemon/gateway/kubeconfig.ts';
-import { answerOf } from '../worlds.ts';
+import { nextChildMessage } from '../worlds.ts';
 import { Api } from './api.ts';
 import { retry, type Side } from './side.ts';
 
@@ -56,7 +56,7 @@ export async function startKubernetes(): Promise<Side> {
   };
 
   const [port = 0, etcdPort, peerPort] = await freePorts(3);
-  const certificates = await certificatesFor(randomUUID(), 'bench', ['127.0.0.1'], Date.now());
+  const certificates = await issueApiCertificates(randomUUID(), 'bench', ['127.0.0.1'], Date.now());
   const { authority: ca, server, administrator } = certificates;
   const kubeconfig = kubeconfigText('bench', `https://127.0.0.1:${port}`, certificates);
   for (const [name, text] of Object.entries({ ca, cert: server.certificate, key: server.key, kubeconfig }))
@@ -79,7 +79,7 @@ export async function startKubernetes(): Promise<Side> {
     env: { BENCH_ENDPOINT: JSON.stringify(endpoint) },
   });
   children.push(kubelet);
-  await answerOf(kubelet, 'the fake kubelet');
+  await nextChildMessage(kubelet, 'the fake kubelet');
   return {
     api,
     pids,

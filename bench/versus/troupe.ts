@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { loadContext } from '../../daemon/context.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { programPath, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
-import { CLUSTER, troopOn } from '../worlds.ts';
+import { CLUSTER, createProcessGroup } from '../worlds.ts';
 import { Api, type Endpoint } from './api.ts';
 import { NODES, retry, type Side } from './side.ts';
 
@@ -16,7 +16,7 @@ const NEWER_SERVER = join(import.meta.dirname, '../../../node_modules/.cache/nat
 
 export async function startTroupe(syncAlways: boolean): Promise<Side> {
   const home = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
-  const place = placeOf(join(home, 'troupe', CLUSTER));
+  const stateDirectory = statePaths(join(home, 'troupe', CLUSTER));
   const server = existsSync(NEWER_SERVER) ? NEWER_SERVER : undefined;
   const env = { NATS_SERVER: server, ...process.env, XDG_STATE_HOME: home, TROUPE_CLUSTER: CLUSTER };
   const troupe = (...args: string[]): unknown =>
@@ -30,23 +30,23 @@ export async function startTroupe(syncAlways: boolean): Promise<Side> {
   troupe('up', '--detach', '--runtime=simulated', '--node=local', ...(syncAlways ? ['--sync-always'] : []));
   // It is much larger than the other nodes, and would get most pods.
   troupe('cordon', 'local');
-  const context = (await loadContext(place.context))!;
-  const troop = troopOn({ servers: context.server, creds: context.creds }, home);
-  await troop.spawn('nodes', String(NODES));
-  const api = new Api(await retry(async () => endpointIn(place.kubeconfig)));
-  const [nats] = serverProcesses(place.nats);
+  const context = (await loadContext(stateDirectory.context))!;
+  const group = createProcessGroup({ servers: context.server, creds: context.creds }, home);
+  await group.spawn('nodes', String(NODES));
+  const api = new Api(await retry(async () => endpointIn(stateDirectory.kubeconfig)));
+  const [nats] = serverProcesses(stateDirectory.nats);
   const version = /\d+\.\d+\.\d+/.exec(String(execFileSync(`/proc/${nats}/exe`, ['--version'])));
   const durability = syncAlways
     ? 'syncs every write before it acknowledges it'
     : 'acknowledges a write before it syncs it';
-  const roles = roleProcesses(place.directory).filter(({ role }) => role !== 'node');
+  const roles = roleProcesses(stateDirectory.directory).filter(({ role }) => role !== 'node');
   return {
     api,
     pids: [nats!, ...roles.map(({ pid }) => pid)],
     description: `Troupe${syncAlways ? ' with --sync-always' : ''}, one nats-server ${version} that ${durability}`,
     async [Symbol.asyncDispose]() {
       api.close();
-      await troop[Symbol.asyncDispose]();
+      await group[Symbol.asyncDispose]();
       stop();
     },
   };

@@ -1,18 +1,18 @@
 // Finds the administrator's kubeconfig in the state directory of a cluster or a lab.
 import { readFileSync } from 'node:fs';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { readLab } from '../../lab/machines/lab.ts';
-import { firstHost, placesOf } from '../../lab/machines/plan.ts';
+import { firstHost, labPaths } from '../../lab/machines/plan.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 /** For a lab, returns the kubeconfig of its first host. Errors: `SETUP`. */
 export function adminKubeconfig(directory: string): { path: string; text: string } {
   const lab = readLab(directory);
-  const path = placeOf(lab ? placesOf(directory).machine(firstHost(lab).name) : directory).kubeconfig;
+  const path = statePaths(lab ? labPaths(directory).machine(firstHost(lab).name) : directory).kubeconfig;
   try {
     return { path, text: readFileSync(path, 'utf8') };
   } catch (cause) {
-    const who = 'it is written by hosts that have the cluster keys, such as the one started by troupe up';
-    throw new TroupeError('SETUP', `${path} cannot be read: ${who}`, { cause });
+    const hint = 'it is written by hosts that have the cluster keys, such as the one started by troupe up';
+    throw new TroupeError('SETUP', `${path} cannot be read: ${hint}`, { cause });
   }
 }

@@ -22,7 +22,7 @@ export interface CreateFlags {
 
 const MAX_TTL_MS = 87_600 * 3_600_000;
 
-const usage = (text: string) => new UsageError(text, 'kubeconfig');
+const usageError = (text: string) => new UsageError(text, 'kubeconfig');
 
 export async function createCredential(
   session: Session,
@@ -30,7 +30,7 @@ export async function createCredential(
   username: string,
   flags: CreateFlags,
 ): Promise<void> {
-  const request = requestOf(session, username, flags);
+  const request = parseCredentialRequest(session, username, flags);
   const { nats } = flags;
   const admin = nats === undefined ? adminKubeconfig(directory).text : '';
   if (nats !== undefined) prepareDirectory(nats);
@@ -44,19 +44,19 @@ export async function createCredential(
   });
 }
 
-function requestOf(session: Session, username: string, flags: CreateFlags): CredentialRequest {
+function parseCredentialRequest(session: Session, username: string, flags: CreateFlags): CredentialRequest {
   const { group: groups = [], role, clusterrole, allNamespaces, ttl = '720h' } = flags;
   for (const name of [username, ...groups, role, clusterrole]) {
     if (name === undefined || /^\P{C}{1,253}$/u.test(name)) continue;
-    throw usage(`invalid name ${JSON.stringify(name)}: must be 1 to 253 printable characters`);
+    throw usageError(`invalid name ${JSON.stringify(name)}: must be 1 to 253 printable characters`);
   }
   const ttlMs = parseDuration(ttl) ?? 0;
   if (ttlMs <= 0 || ttlMs > MAX_TTL_MS)
-    throw usage(`invalid --ttl "${ttl}": use a duration such as 30m, up to 87600h`);
-  if (role && clusterrole) throw usage('--role and --clusterrole cannot be used together');
-  if (allNamespaces && !clusterrole) throw usage('--all-namespaces needs --clusterrole');
+    throw usageError(`invalid --ttl "${ttl}": use a duration such as 30m, up to 87600h`);
+  if (role && clusterrole) throw usageError('--role and --clusterrole cannot be used together');
+  if (allNamespaces && !clusterrole) throw usageError('--all-namespaces needs --clusterrole');
   if (allNamespaces && session.globals.namespace)
-    throw usage('--all-namespaces and --namespace cannot be used together');
+    throw usageError('--all-namespaces and --namespace cannot be used together');
   const name = role ?? clusterrole;
   const namespace = allNamespaces ? undefined : session.namespace;
   const bound = name ? { kind: role ? 'Role' : 'ClusterRole', name, namespace } : undefined;
@@ -69,9 +69,9 @@ function prepareDirectory(path: string): void {
     if (!existsSync(path)) mkdirSync(path, { recursive: true, mode: 0o700 });
     if (readdirSync(path).length === 0) return;
   } catch (error) {
-    throw usage(`--nats: ${(error as Error).message}`);
+    throw usageError(`--nats: ${(error as Error).message}`);
   }
-  throw usage(`--nats: the directory ${path} is not empty`);
+  throw usageError(`--nats: the directory ${path} is not empty`);
 }
 
 /** Returns the path of the context file. */

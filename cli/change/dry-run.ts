@@ -2,7 +2,7 @@
 import { UsageError } from '../errors.ts';
 
 /** Returns true if the server should validate the change without storing it. */
-export function dryRunOf(given: string | true | undefined): boolean {
+export function parseDryRun(given: string | true | undefined): boolean {
   if (given === undefined || given === 'none') return false;
   if (given === 'server' || given === 'client') return true;
   throw new UsageError(
@@ -10,6 +10,6 @@ export function dryRunOf(given: string | true | undefined): boolean {
   );
 }
 
-export function marked(line: string, isDryRun: boolean): string {
+export function markDryRun(line: string, isDryRun: boolean): string {
   return isDryRun ? `${line} (server dry run)` : line;
 }

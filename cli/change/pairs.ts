@@ -14,20 +14,20 @@ export function splitPairs(args: readonly string[]): { objects: string[]; pairs:
 }
 
 /** `noun` is "label" or "annotation", for error messages. */
-export function pairsOf(words: readonly string[], what: string): Pairs {
+export function parsePairs(words: readonly string[], noun: string): Pairs {
   const set: Record<string, string> = {};
   const remove: string[] = [];
   for (const word of words) {
     const at = word.indexOf('=');
     if (at > 0) {
       const key = word.slice(0, at);
-      if (Object.hasOwn(set, key)) throw new UsageError(`invalid ${what}s: the key "${key}" is set twice`);
+      if (Object.hasOwn(set, key)) throw new UsageError(`invalid ${noun}s: the key "${key}" is set twice`);
       set[key] = word.slice(at + 1);
     } else if (at < 0 && word.endsWith('-') && word.length > 1) remove.push(word.slice(0, -1));
     else throw new UsageError(`unrecognized argument: ${word}, expected key=value or key-`);
   }
   for (const key of remove) {
-    if (Object.hasOwn(set, key)) throw new UsageError(`cannot modify and remove the same ${what}: "${key}"`);
+    if (Object.hasOwn(set, key)) throw new UsageError(`cannot modify and remove the same ${noun}: "${key}"`);
   }
   return { set, remove };
 }

@@ -12,7 +12,7 @@ export interface TaintChange {
 
 const EFFECTS: readonly string[] = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 
-export function taintsOf(words: readonly string[]): TaintChange {
+export function parseTaintChange(words: readonly string[]): TaintChange {
   const add: Taint[] = [];
   const remove: { key: string; effect?: string }[] = [];
   const seen = new Set<string>();
@@ -47,22 +47,22 @@ function parse(text: string): { key: string; value: string; effect: string | und
   if (effect !== undefined && !EFFECTS.includes(effect)) {
     throw new UsageError(`invalid taint effect: ${effect}, unsupported taint effect`);
   }
-  const faults = [...qualifiedNameErrors(key), ...(value === '' ? [] : labelValueErrors(value))];
-  if (faults.length > 0) throw new UsageError(`invalid taint spec: ${text}, ${faults.join('; ')}`);
+  const errors = [...qualifiedNameErrors(key), ...(value === '' ? [] : labelValueErrors(value))];
+  if (errors.length > 0) throw new UsageError(`invalid taint spec: ${text}, ${errors.join('; ')}`);
   return { key, value, effect };
 }
 
 /** Returns the taints after the change. Throws kubectl's error message if the change cannot be applied. */
-export function changed(
+export function applyTaintChange(
   node: string,
   present: readonly Taint[],
   { add, remove }: TaintChange,
   overwrite: boolean,
 ): Taint[] {
   const isSame = (one: Taint) => (other: Taint) => one.key === other.key && one.effect === other.effect;
-  const clashes = add.filter((taint) => present.some(isSame(taint)));
-  if (clashes.length > 0 && !overwrite) {
-    const keys = [...new Set(clashes.map(({ key }) => key))].join(',');
+  const conflicts = add.filter((taint) => present.some(isSame(taint)));
+  if (conflicts.length > 0 && !overwrite) {
+    const keys = [...new Set(conflicts.map(({ key }) => key))].join(',');
     throw new UsageError(
       `node ${node} already has ${keys} taint(s) with same effect(s) and --overwrite is false`,
     );
@@ -70,17 +70,17 @@ export function changed(
   const isRemoved = (taint: Taint) =>
     remove.some(({ key, effect }) => key === taint.key && (effect === undefined || effect === taint.effect));
   for (const { key, effect } of remove) {
-    const isThere = present.some(
+    const exists = present.some(
       (taint) => taint.key === key && (effect === undefined || effect === taint.effect),
     );
     const what = effect === undefined ? key : `${key}:${effect}`;
-    if (!isThere) throw new UsageError(`taint "${what}" not found`);
+    if (!exists) throw new UsageError(`taint "${what}" not found`);
   }
   return [...add, ...present.filter((taint) => !isRemoved(taint) && !add.some(isSame(taint)))];
 }
 
 /** Returns the result to print for a node after the change. */
-export function wordOf({ add, remove }: TaintChange): string {
+export function taintResultText({ add, remove }: TaintChange): string {
   if (remove.length === 0) return 'tainted';
   return add.length === 0 ? 'untainted' : 'modified';
 }

@@ -5,7 +5,7 @@ import { resourceOf } from '../../schemas/kind.ts';
 import { KINDS, type Kind } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { documentText, outputOf } from '../print/output.ts';
+import { documentText, parseOutputFormat } from '../print/output.ts';
 import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
 import type { Session } from '../session.ts';
 
@@ -27,15 +27,15 @@ export const command: CommandDefinition<ApiResourcesOptions> = {
   },
   async run(session, args, options) {
     if (args.length > 0) throw new UsageError(`unexpected arguments: [${args.join(' ')}]`, 'api-resources');
-    const output = outputOf(options.output);
+    const output = parseOutputFormat(options.output);
     const kinds = (await servedKinds(session))
       .filter(
         ({ namespaced }) => options.namespaced === undefined || String(namespaced) === options.namespaced,
       )
       .sort((left, right) => (left.plural < right.plural ? -1 : 1));
-    if (output === 'name') for (const kind of kinds) session.print(nameOf(kind));
+    if (output === 'name') for (const kind of kinds) session.print(qualifiedName(kind));
     else if (output === 'json' || output === 'yaml')
-      session.io.stdout.write(documentText(documentOf(kinds), output));
+      session.io.stdout.write(documentText(toResourceList(kinds), output));
     else session.io.stdout.write(tableText(kinds, output === 'wide', options.headers !== false));
     return 0;
   },
@@ -53,7 +53,7 @@ async function servedKinds(session: Session): Promise<Kind[]> {
   }
 }
 
-function nameOf({ plural, apiVersion }: Kind): string {
+function qualifiedName({ plural, apiVersion }: Kind): string {
   return apiVersion.includes('/') ? `${plural}.${apiVersion.split('/')[0]}` : plural;
 }
 
@@ -70,7 +70,7 @@ function tableText(kinds: readonly Kind[], wide: boolean, headers: boolean): str
   return `${alignTabs(lines.map((cells) => cells.join('\t')).join('\n'), TABLE_TABS)}\n`;
 }
 
-function documentOf(kinds: readonly Kind[]) {
+function toResourceList(kinds: readonly Kind[]) {
   const resources = kinds.map(
     ({ plural, singular, shortNames, apiVersion, namespaced, kind, categories }) => ({
       name: plural,

@@ -4,11 +4,11 @@ import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { validate } from '../../schemas/validate.ts';
-import { type CommandDefinition, several } from '../command.ts';
+import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { checkNamespace, type FileOptions, forEachManifest } from '../manifests.ts';
-import { documentText, listOf, type OutputFormat, outputOf, typedName } from '../print/output.ts';
-import { pathOf } from '../resources.ts';
+import { documentText, listOf, type OutputFormat, parseOutputFormat, typedName } from '../print/output.ts';
+import { clientPath } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface WriteCommandOptions extends FileOptions {
@@ -21,7 +21,7 @@ type DryRun = 'none' | 'client' | 'server';
 
 export const command: CommandDefinition<WriteCommandOptions> = {
   declare(command) {
-    declareWrite(command).addHelpText(
+    declareWriteFlags(command).addHelpText(
       'after',
       [
         '',
@@ -37,15 +37,15 @@ export const command: CommandDefinition<WriteCommandOptions> = {
       ].join('\n'),
     );
   },
-  run: (session, args, options) => write(session, args, options, 'apply'),
+  run: (session, args, options) => writeManifests(session, args, options, 'apply'),
 };
 
 /** Declares the options that `apply` and `create` share. */
-export function declareWrite(command: Parameters<CommandDefinition['declare']>[0]) {
+export function declareWriteFlags(command: Parameters<CommandDefinition['declare']>[0]) {
   return command
     .argument('[args...]')
     .usage('-f FILENAME [options]')
-    .option('-f, --filename <file>', 'file, directory or - for standard input; may be repeated', several)
+    .option('-f, --filename <file>', 'file, directory or - for standard input; may be repeated', collectRepeated)
     .option('-R, --recursive', 'read directories recursively')
     .option('--dry-run [mode]', 'none, or client or server to validate there without storing')
     .option('--validate [mode]', 'handling of unknown fields: strict (reject), warn or ignore', 'strict')
@@ -53,7 +53,7 @@ export function declareWrite(command: Parameters<CommandDefinition['declare']>[0
 }
 
 /** Runs `apply` or `create` for every object in the manifest files. */
-export async function write(
+export async function writeManifests(
   session: Session,
   args: readonly string[],
   options: WriteCommandOptions,
@@ -61,9 +61,9 @@ export async function write(
 ): Promise<number> {
   if (args.length > 0) throw new UsageError(`Unexpected args: [${args.join(' ')}]`, verb);
   if (!options.filename) throw new UsageError('must specify -f', verb);
-  const output = outputOf(options.output, ['json', 'yaml', 'name']);
-  const dryRun = dryRunOf(options.dryRun);
-  const fieldValidation = validationOf(options.validate);
+  const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
+  const dryRun = parseDryRunMode(options.dryRun);
+  const fieldValidation = parseValidation(options.validate);
   const client = await session.client();
   const done: KubeObject[] = [];
   const doing = verb === 'apply' ? 'applying' : 'creating';
@@ -78,10 +78,10 @@ export async function write(
     };
     const { object, result } =
       dryRun === 'client'
-        ? await pretend(client, given, verb, writing)
-        : await really(client, given, verb, writing);
+        ? await dryRunOnClient(client, given, verb, writing)
+        : await writeToServer(client, given, verb, writing);
     done.push(object);
-    tell(session, object, result, output, dryRun);
+    printResult(session, object, result, output, dryRun);
   });
   if ((output === 'json' || output === 'yaml') && done.length > 0) {
     const value = done.length === 1 && failed === 0 ? done[0] : listOf(done);
@@ -91,14 +91,14 @@ export async function write(
 }
 
 /** Creates one object that was generated from command-line flags. */
-export async function writeOne(
+export async function createGenerated(
   session: Session,
   given: KubeObject,
   options: Pick<WriteCommandOptions, 'dryRun' | 'output'>,
   result = 'created',
 ): Promise<void> {
-  const output = outputOf(options.output, ['json', 'yaml', 'name']);
-  const dryRun = dryRunOf(options.dryRun);
+  const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
+  const dryRun = parseDryRunMode(options.dryRun);
   const { namespace } = session.globals;
   const object = namespace ? { ...given, metadata: { ...given.metadata, namespace } } : given;
   if (dryRun === 'client') orThrow(validate(object, { strict: true }));
@@ -108,11 +108,11 @@ export async function writeOne(
     dryRun: dryRun === 'server',
   } as const;
   const shown = dryRun === 'client' ? object : await (await session.client()).create(object, writing);
-  tell(session, shown, result, output, dryRun);
+  printResult(session, shown, result, output, dryRun);
   if (output === 'json' || output === 'yaml') session.io.stdout.write(documentText(shown, output));
 }
 
-async function really(
+async function writeToServer(
   client: Client,
   given: KubeObject,
   verb: 'apply' | 'create',
@@ -125,7 +125,7 @@ async function really(
 }
 
 /** Client-side dry run: validates the object locally and queries the server only for whether it exists. */
-async function pretend(
+async function dryRunOnClient(
   client: Client,
   given: KubeObject,
   verb: 'apply' | 'create',
@@ -133,13 +133,13 @@ async function pretend(
 ): Promise<{ object: KubeObject; result: string }> {
   const { namespace = 'default', fieldValidation } = options;
   const kind = (await client.kinds.tableWith((table) => table.of(given))).of(given);
-  const named = kind?.namespaced && !given.metadata?.namespace;
-  const whole = named ? { ...given, metadata: { ...given.metadata, namespace } } : given;
-  const { object } = orThrow(validate(whole, { strict: fieldValidation === 'Strict', kind }));
+  const needsNamespace = kind?.namespaced && !given.metadata?.namespace;
+  const namespaced = needsNamespace ? { ...given, metadata: { ...given.metadata, namespace } } : given;
+  const { object } = orThrow(validate(namespaced, { strict: fieldValidation === 'Strict', kind }));
   if (verb === 'create' || !kind) return { object, result: 'created' };
   const { name, namespace: own = namespace } = object.metadata;
   try {
-    await client.get(kind.plural, pathOf(kind, own, name));
+    await client.get(kind.plural, clientPath(kind, own, name));
     return { object, result: 'configured' };
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return { object, result: 'created' };
@@ -147,7 +147,7 @@ async function pretend(
   }
 }
 
-function tell(
+function printResult(
   session: Session,
   object: KubeObject,
   result: string,
@@ -159,14 +159,14 @@ function tell(
   else if (output === undefined) session.print(`${typedName(object)} ${result}${mark}`);
 }
 
-function dryRunOf(mode: string | true | undefined): DryRun {
+function parseDryRunMode(mode: string | true | undefined): DryRun {
   if (mode === undefined) return 'none';
   if (mode === 'none' || mode === 'client' || mode === 'server') return mode;
   const text = mode === true ? '' : mode;
   throw new UsageError(`Invalid dry-run value (${text}). Must be "none", "server", or "client".`);
 }
 
-function validationOf(mode: string | true | undefined): FieldValidation {
+function parseValidation(mode: string | true | undefined): FieldValidation {
   if (mode === undefined || mode === true || mode === 'strict' || mode === 'true') return 'Strict';
   if (mode === 'warn') return 'Warn';
   if (mode === 'ignore' || mode === 'false') return 'Ignore';

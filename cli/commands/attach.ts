@@ -1,9 +1,9 @@
 // `troupe attach`: attaches to the standard streams of a running container.
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { containerOf, livingPod } from '../pods.ts';
-import { reached, WAIT_FLAG, type WaitFlags } from '../services/pods.ts';
-import { joinTerminal } from '../terminal.ts';
+import { chooseContainer, getActivePod } from '../pods.ts';
+import { resolvePodArgument, WAIT_FLAG, type WaitFlags } from '../services/pods.ts';
+import { pipeTerminal } from '../terminal.ts';
 import { wantsTty } from './exec.ts';
 
 interface AttachFlags extends WaitFlags {
@@ -32,10 +32,10 @@ export const command: CommandDefinition<AttachFlags> = {
     if (word === undefined || more.length > 0) {
       throw new UsageError('at least 1 argument is required for attach: POD or TYPE/NAME', 'attach');
     }
-    const path = `${session.namespace}/${(await reached(session, word, 'attach to', flags)).pod}`;
+    const path = `${session.namespace}/${(await resolvePodArgument(session, word, 'attach to', flags)).pod}`;
     const client = await session.client();
-    const pod = await livingPod(client, path, 'attach');
-    const container = containerOf(session, pod, flags.container, flags.quiet);
+    const pod = await getActivePod(client, path, 'attach');
+    const container = chooseContainer(session, pod, flags.container, flags.quiet);
     const all = [
       ...(pod.spec?.initContainers ?? []),
       ...(pod.spec?.containers ?? []),
@@ -53,6 +53,6 @@ export const command: CommandDefinition<AttachFlags> = {
     }
     const options = { container, stdin, tty: spec?.tty === true, signal: session.io.signal };
     const remote = await client.attach(path, options);
-    return joinTerminal(session.io, remote, { stdin, tty });
+    return pipeTerminal(session.io, remote, { stdin, tty });
   },
 };

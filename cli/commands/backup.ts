@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { chooseContext } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { takeSnapshot } from '../../daemon/store/snapshot.ts';
@@ -28,7 +28,7 @@ export const command: CommandDefinition<BackupFlags> = {
   run: async (session, [file], { directory, encryptionKeyFile }) => {
     const { globals, io, clock } = session;
     if (file === '-') throw new UsageError('a backup cannot be written to standard output', 'backup');
-    const contextFile = globals.contextFile ?? (directory && placeOf(directory).context);
+    const contextFile = globals.contextFile ?? (directory && statePaths(directory).context);
     const { cluster, server, ...credentials } = await chooseContext({ ...globals, contextFile }, io.env);
     // The administrator's credentials are in the private server's directory.
     const ownKey = () => (credentials.creds ? storeKey(dirname(credentials.creds)) : undefined);

@@ -5,11 +5,11 @@ import type { Client, RemoteProcess } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { packTree } from '../copy/pack.ts';
-import { type Place, placeOf, type RemotePlace } from '../copy/places.ts';
+import { type FileSpec, parseFileSpec, type RemoteFileSpec } from '../copy/places.ts';
 import { CopyProgress } from '../copy/progress.ts';
 import { unpackTree } from '../copy/unpack.ts';
-import { Told, UsageError } from '../errors.ts';
-import { containerOf, livingPod } from '../pods.ts';
+import { AlreadyReportedError, UsageError } from '../errors.ts';
+import { chooseContainer, getActivePod } from '../pods.ts';
 import type { Session } from '../session.ts';
 
 interface CopyFlags {
@@ -46,14 +46,14 @@ export const command: CommandDefinition<CopyFlags> = {
   },
   async run(session, args, flags) {
     if (args.length !== 2) throw new UsageError('source and destination are required', 'cp');
-    const [from, to] = args.map(placeOf) as [Place, Place];
+    const [from, to] = args.map(parseFileSpec) as [FileSpec, FileSpec];
     if (from.isRemote && to.isRemote)
       throw new UsageError('one of src or dest must be a local file specification');
     if (to.isRemote && !from.isRemote) {
       await mustExist(from.path);
-      await upload(session, from.path, await remoteOf(session, to, flags), flags);
+      await upload(session, from.path, await openRemote(session, to, flags), flags);
     } else if (from.isRemote && !to.isRemote) {
-      await download(session, await remoteOf(session, from, flags), to.path);
+      await download(session, await openRemote(session, from, flags), to.path);
     } else {
       throw new UsageError('one of src or dest must be a remote file specification');
     }
@@ -66,25 +66,25 @@ async function mustExist(local: string): Promise<void> {
   });
 }
 
-async function remoteOf(session: Session, place: RemotePlace, flags: CopyFlags): Promise<Remote> {
+async function openRemote(session: Session, place: RemoteFileSpec, flags: CopyFlags): Promise<Remote> {
   const client: Client = await session.client();
   const name = `${place.namespace ?? session.namespace}/${place.pod}`;
-  const pod = await livingPod(client, name, 'exec into');
-  const container = containerOf(session, pod, flags.container);
+  const pod = await getActivePod(client, name, 'exec into');
+  const container = chooseContainer(session, pod, flags.container);
   const { signal } = session.io;
   return { path: place.path, run: (words, stdin) => client.exec(name, words, { container, stdin, signal }) };
 }
 
 async function upload(session: Session, source: string, remote: Remote, flags: CopyFlags): Promise<void> {
-  const isFolder = await finishes(await remote.run(['test', '-d', remote.path]));
+  const isFolder = await succeeds(await remote.run(['test', '-d', remote.path]));
   const name = path.basename(path.resolve(source));
   const to = isFolder ? path.posix.join(remote.path, name) : path.posix.normalize(remote.path);
   const target = to.length > 1 && to.endsWith('/') ? to.slice(0, -1) : to;
   const keep = flags.preserve === false ? ['--no-same-permissions', '--no-same-owner'] : [];
   const tar = await remote.run([...tarIn(target), ...keep, '-xmf', '-'], true);
   const progress = new CopyProgress(session);
-  const [errors, ending] = [told(session, tar), readAll(tar.stdout)];
-  for (const part of [errors, ending]) part.catch(() => {});
+  const [errors, drained] = [forwardStderr(session, tar), discard(tar.stdout)];
+  for (const part of [errors, drained]) part.catch(() => {});
   const options = {
     name: path.posix.basename(target),
     onBytes: (count: number) => progress.add(count),
@@ -93,14 +93,14 @@ async function upload(session: Session, source: string, remote: Remote, flags: C
   try {
     for await (const bytes of packTree(path.resolve(source), options)) await tar.stdin.write(bytes);
     await tar.stdin.end();
-    await Promise.all([ending, errors]);
+    await Promise.all([drained, errors]);
   } catch (error) {
     await tar.close();
     throw error;
   } finally {
     progress.end();
   }
-  await check(session, tar);
+  await checkTarExit(session, tar);
 }
 
 async function download(session: Session, remote: Remote, target: string): Promise<void> {
@@ -117,7 +117,7 @@ async function download(session: Session, remote: Remote, target: string): Promi
   }
   const tar = await remote.run([...tarIn(from), '-cf', '-', `./${name}`]);
   const progress = new CopyProgress(session);
-  const errors = told(session, tar);
+  const errors = forwardStderr(session, tar);
   errors.catch(() => {});
   try {
     await unpackTree(tar.stdout, {
@@ -130,12 +130,12 @@ async function download(session: Session, remote: Remote, target: string): Promi
   } catch (error) {
     // If the archive is truncated, the exit status of the remote tar explains why.
     if (error instanceof TroupeError && error.code === 'BAD_REQUEST') await tar.close();
-    else await check(session, tar);
+    else await checkTarExit(session, tar);
     throw error;
   } finally {
     progress.end();
   }
-  await check(session, tar);
+  await checkTarExit(session, tar);
 }
 
 function tarIn(place: string): string[] {
@@ -143,22 +143,22 @@ function tarIn(place: string): string[] {
 }
 
 /** Forwards the standard error of the container's tar. */
-async function told(session: Session, tar: RemoteProcess): Promise<void> {
+async function forwardStderr(session: Session, tar: RemoteProcess): Promise<void> {
   for await (const bytes of tar.stderr) session.io.stderr.write(bytes);
 }
 
-async function readAll(from: AsyncIterable<Uint8Array>): Promise<void> {
+async function discard(from: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const _ of from) {
     // Discard the output.
   }
 }
 
-async function finishes(remote: RemoteProcess): Promise<boolean> {
-  await Promise.all([readAll(remote.stdout), readAll(remote.stderr)]).catch(() => {});
+async function succeeds(remote: RemoteProcess): Promise<boolean> {
+  await Promise.all([discard(remote.stdout), discard(remote.stderr)]).catch(() => {});
   return (await remote.exit.catch(() => 1)) === 0;
 }
 
-async function check(session: Session, tar: RemoteProcess): Promise<void> {
+async function checkTarExit(session: Session, tar: RemoteProcess): Promise<void> {
   const code = await tar.exit.catch((error: unknown) => {
     if (
       error instanceof TroupeError &&
@@ -170,5 +170,5 @@ async function check(session: Session, tar: RemoteProcess): Promise<void> {
   });
   if (code === 0) return;
   session.warn(`command terminated with exit code ${code}`);
-  throw new Told();
+  throw new AlreadyReportedError();
 }

@@ -1,36 +1,36 @@
 // `troupe create`: creates objects from manifest files, or generates a ConfigMap, Secret, Service, Deployment, Job or
 // CronJob from flags.
 import type { KubeObject } from '../../schemas/object.ts';
-import { type CommandDefinition, noteDashed, several } from '../command.ts';
+import { type CommandDefinition, captureDashedArgs, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
-import { madeService, type ServiceFlags } from '../services/made.ts';
+import { generateService, type ServiceFlags } from '../services/made.ts';
 import type { Session } from '../session.ts';
-import { configMapOf, dockerSecretOf, genericSecretOf, tlsSecretOf, type ValueOptions } from '../values.ts';
-import { type DeploymentFlags, madeDeployment } from '../workloads/made.ts';
-import { type JobFlags, madeCronJob, madeJob } from '../workloads/made-job.ts';
-import { declareWrite, type WriteCommandOptions, write, writeOne } from './apply.ts';
+import { generateConfigMap, generateDockerSecret, generateGenericSecret, generateTlsSecret, type ValueOptions } from '../values.ts';
+import { type DeploymentFlags, generateDeployment } from '../workloads/made.ts';
+import { type JobFlags, generateCronJob, generateJob } from '../workloads/made-job.ts';
+import { declareWriteFlags, type WriteCommandOptions, writeManifests, createGenerated } from './apply.ts';
 
 type CreateOptions = ValueOptions & ServiceFlags & DeploymentFlags & JobFlags;
-type Make = (name: string, options: CreateOptions, io: Io, session: Session) => Promise<KubeObject>;
+type ObjectGenerator = (name: string, options: CreateOptions, io: Io, session: Session) => Promise<KubeObject>;
 
-const SECRETS: Readonly<Record<string, Make>> = {
-  generic: genericSecretOf,
-  tls: tlsSecretOf,
-  'docker-registry': dockerSecretOf,
+const SECRETS: Readonly<Record<string, ObjectGenerator>> = {
+  generic: generateGenericSecret,
+  tls: generateTlsSecret,
+  'docker-registry': generateDockerSecret,
 };
 
 export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
   declare(command) {
-    declareWrite(command)
+    declareWriteFlags(command)
       .usage(
         '-f FILENAME | configmap NAME | secret (generic | tls | docker-registry) NAME | ' +
           'service (clusterip | nodeport | loadbalancer | externalname) NAME | ' +
           '(deployment | job | cronjob) NAME --image=IMAGE [options] [-- COMMAND ARGS...]',
       )
-      .option('--from-literal <key=value>', 'key and literal value; may be repeated', several)
-      .option('--from-file <[key=]path>', 'a file, or all files of a directory; may be repeated', several)
-      .option('--from-env-file <path>', 'file of NAME=value lines; may be repeated', several)
+      .option('--from-literal <key=value>', 'key and literal value; may be repeated', collectRepeated)
+      .option('--from-file <[key=]path>', 'a file, or all files of a directory; may be repeated', collectRepeated)
+      .option('--from-env-file <path>', 'file of NAME=value lines; may be repeated', collectRepeated)
       .option('--type <type>', 'type of a generic secret')
       .option('--cert <path>', 'certificate of a tls secret, PEM')
       .option('--key <path>', 'private key of a tls secret, PEM')
@@ -38,17 +38,17 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
       .option('--docker-username <name>', 'registry username')
       .option('--docker-password <password>', 'registry password; visible to other users of this machine')
       .option('--docker-email <email>', 'registry email address')
-      .option('--tcp <port[:target]>', 'service port and target port; may be repeated', several)
+      .option('--tcp <port[:target]>', 'service port and target port; may be repeated', collectRepeated)
       .option('--node-port <port>', 'node port of a nodeport service')
       .option('--clusterip <address>', 'cluster IP of a clusterip service, or None for a headless service')
       .option('--external-name <name>', 'DNS name that an externalname service points to')
-      .option('--image <image>', 'container image; may be repeated for a deployment', several)
+      .option('--image <image>', 'container image; may be repeated for a deployment', collectRepeated)
       .option('-r, --replicas <count>', 'replica count of a deployment (default: 1)')
       .option('--port <port>', 'container port of a deployment')
       .option('--from <cronjob/name>', "create the job from this cronjob's template")
       .option('--schedule <schedule>', 'cron schedule, such as "0 3 * * *"')
       .option('--restart <policy>', "restart policy of a cronjob's pods: OnFailure (default) or Never")
-      .hook('preAction', noteDashed)
+      .hook('preAction', captureDashedArgs)
       .addHelpText(
         'after',
         [
@@ -80,28 +80,28 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
   },
   async run(session, args, options) {
     const [word, ...rest] = args.slice(0, args.length - (options.dashed?.length ?? 0));
-    if (word === undefined) return write(session, args, options, 'create');
+    if (word === undefined) return writeManifests(session, args, options, 'create');
     if (options.filename) throw new UsageError(`Unexpected args: [${args.join(' ')}]`, 'create');
-    const { make, names } = makerOf(word, rest);
+    const { make, names } = findGenerator(word, rest);
     if (names.length !== 1) throw new UsageError(`exactly one NAME is required, got ${names.length}`);
-    await writeOne(session, await make(names[0]!, options, session.io, session), options);
+    await createGenerated(session, await make(names[0]!, options, session.io, session), options);
     return 0;
   },
 };
 
-function makerOf(word: string, rest: readonly string[]): { make: Make; names: readonly string[] } {
-  if (['configmap', 'configmaps', 'cm'].includes(word)) return { make: configMapOf, names: rest };
+function findGenerator(word: string, rest: readonly string[]): { make: ObjectGenerator; names: readonly string[] } {
+  if (['configmap', 'configmaps', 'cm'].includes(word)) return { make: generateConfigMap, names: rest };
   if (['deployment', 'deployments', 'deploy'].includes(word))
-    return { make: async (name, options) => madeDeployment(name, options), names: rest };
+    return { make: async (name, options) => generateDeployment(name, options), names: rest };
   if (['job', 'jobs'].includes(word))
-    return { make: (name, options, _io, session) => madeJob(name, options, session), names: rest };
+    return { make: (name, options, _io, session) => generateJob(name, options, session), names: rest };
   if (['cronjob', 'cronjobs', 'cj'].includes(word))
-    return { make: async (name, options) => madeCronJob(name, options), names: rest };
+    return { make: async (name, options) => generateCronJob(name, options), names: rest };
   if (['service', 'services', 'svc'].includes(word)) {
     const [type = '', ...names] = rest;
     if (type === '')
       throw new UsageError('a service must be clusterip, nodeport, loadbalancer or externalname', 'create');
-    return { make: async (name, options) => madeService(type, name, options), names };
+    return { make: async (name, options) => generateService(type, name, options), names };
   }
   if (word !== 'secret' && word !== 'secrets') {
     throw new UsageError(`Unexpected args: [${[word, ...rest].join(' ')}]`, 'create');

@@ -2,19 +2,19 @@
 
 import type { Command } from 'commander';
 import { memberOf } from '../../actors/cluster/joining/member.ts';
-import { revokedIn } from '../../actors/cluster/joining/revocation.ts';
-import type { RevokedAt } from '../../actors/cluster/joining/trust-desk.ts';
-import { listKept } from '../../actors/kernel/store/kept.ts';
+import { revocationsOf } from '../../actors/cluster/joining/revocation.ts';
+import type { RevocationReply } from '../../actors/cluster/joining/trust-desk.ts';
+import { listPlainRecords } from '../../actors/kernel/store/kept.ts';
 import { existingObjects } from '../../actors/kernel/store/same-store.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
-import { askSigner } from '../../daemon/join/signer.ts';
+import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
+import { requestSigner } from '../../daemon/join/signer.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
-import { outputOf } from '../print/output.ts';
+import { parseOutputFormat } from '../print/output.ts';
 import type { Session } from '../session.ts';
 
 interface CredentialFlags {
@@ -32,7 +32,7 @@ export const command: CommandDefinition<CredentialFlags> = {
   run: async (session, [action, ...names], flags) => {
     const { io, globals } = session;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const directory = flags.directory ?? stateDirectory(cluster, io.env);
+    const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
     if (action === 'list') {
       if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'credential');
       return list(session, directory, flags);
@@ -41,42 +41,42 @@ export const command: CommandDefinition<CredentialFlags> = {
       throw new UsageError(`unknown action "${action}": use list or revoke`, 'credential');
     if (names.length === 0)
       throw new UsageError('the name of a credential is needed: troupe credential list', 'credential');
-    return revoke(session, directory, names.map(memberNamed));
+    return revoke(session, directory, names.map(parseMemberName));
   },
 };
 
-interface Named {
+interface MemberName {
   readonly role: string;
   readonly name: string;
 }
 
-function memberNamed(text: string): Named {
+function parseMemberName(text: string): MemberName {
   const [role, name, ...more] = text.split('/');
   if ((role === 'node' || role === 'host') && name && more.length === 0) return { role, name };
   throw new UsageError(`"${text}" does not name a credential: use node/<name> or host/<name>`, 'credential');
 }
 
-function revoke(session: Session, directory: string, members: readonly Named[]): Promise<void> {
+function revoke(session: Session, directory: string, members: readonly MemberName[]): Promise<void> {
   return asAdministrator(session, directory, 'troupe credential', async ({ world, context }) => {
     for (const member of members) {
-      const { servers } = (await askSigner({ ...world, context }, 'revoke', member)) as RevokedAt;
-      const told = servers.length === 1 ? 'the NATS server' : `${servers.length} NATS servers`;
-      session.print(`credential "${member.role}/${member.name}" revoked: notified ${told}`);
+      const { servers } = (await requestSigner({ ...world, context }, 'revoke', member)) as RevocationReply;
+      const notified = servers.length === 1 ? 'the NATS server' : `${servers.length} NATS servers`;
+      session.print(`credential "${member.role}/${member.name}" revoked: notified ${notified}`);
     }
   });
 }
 
-interface Row extends Named {
+interface Row extends MemberName {
   readonly signs: boolean;
   readonly expiresAt: number;
   readonly state: 'good' | 'expired' | 'revoked';
 }
 
 function list(session: Session, directory: string, flags: CredentialFlags): Promise<void> {
-  const format = outputOf(flags.output, ['json']);
+  const format = parseOutputFormat(flags.output, ['json']);
   return asAdministrator(session, directory, 'troupe credential', async ({ world, context }) => {
     const now = session.clock.now();
-    const rows = await rowsOf(await existingObjects(world, context.cluster), now);
+    const rows = await listCredentialRows(await existingObjects(world, context.cluster), now);
     if (format === 'json') {
       const shown = rows.map(({ expiresAt, ...row }) => ({ ...row, expires: timestamp(expiresAt) }));
       return session.print(JSON.stringify(shown, null, 2));
@@ -95,10 +95,10 @@ function list(session: Session, directory: string, flags: CredentialFlags): Prom
 }
 
 /** Lists current and revoked credentials. A machine that joined again after a revocation appears twice. */
-async function rowsOf(bucket: Bucket, now: number): Promise<Row[]> {
-  const members = (await listKept(bucket, 'members')).map(memberOf);
-  const revoked = (await listKept(bucket, 'revocations'))
-    .flatMap(revokedIn)
+async function listCredentialRows(bucket: Bucket, now: number): Promise<Row[]> {
+  const members = (await listPlainRecords(bucket, 'members')).map(memberOf);
+  const revoked = (await listPlainRecords(bucket, 'revocations'))
+    .flatMap(revocationsOf)
     .filter(({ role }) => role !== 'user');
   const rows: Row[] = [
     ...members.map(({ role, name, signs = false, expiresAt }) => {

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { openDashboard } from '../../dashboard/server/cluster-source.ts';
 import { type Dashboard, serveDashboard } from '../../dashboard/server/server.ts';
-import { type CommandDefinition, several } from '../command.ts';
+import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
 import { integerFlag } from '../sim/flags.ts';
@@ -25,7 +25,7 @@ export const command: CommandDefinition<DashboardFlags> = {
     command
       .option('--port <number>', 'port on 127.0.0.1 (default: a free one)')
       .option('--replay <file>', 'show a run of "troupe sim" instead of a cluster')
-      .option('--module <file>', 'with --replay: a module that the run used; may be repeated', several)
+      .option('--module <file>', 'with --replay: a module that the run used; may be repeated', collectRepeated)
       .addHelpText('after', EXAMPLES);
   },
   async run(session, _args, flags) {

@@ -3,13 +3,13 @@ import type { Client, DeleteOptions } from '../../messaging/client/index.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { type CommandDefinition, several } from '../command.ts';
+import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
 import { checkNamespace, type FileOptions, forEachManifest } from '../manifests.ts';
-import { outputOf, typeName } from '../print/output.ts';
+import { parseOutputFormat, typeName } from '../print/output.ts';
 import { parseDuration } from '../print/time.ts';
 import { withProgress } from '../progress.ts';
-import { discoverSelections, pathOf, type Selection } from '../resources.ts';
+import { discoverSelections, clientPath, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface DeleteCommandOptions extends FileOptions {
@@ -42,7 +42,7 @@ export const command: CommandDefinition<DeleteCommandOptions> = {
     command
       .argument('[resources...]', 'KIND NAME... or KIND/NAME...')
       .usage('(-f FILENAME | KIND (NAME... | -l LABELS | --all) | KIND/NAME...) [options]')
-      .option('-f, --filename <file>', 'delete the objects of this file; may be repeated', several)
+      .option('-f, --filename <file>', 'delete the objects of this file; may be repeated', collectRepeated)
       .option('-R, --recursive', 'read directories recursively')
       .option('-l, --selector <labels>', 'delete the objects with these labels')
       .option('--all', 'delete all objects of the kind in the namespace')
@@ -72,14 +72,14 @@ export const command: CommandDefinition<DeleteCommandOptions> = {
       );
   },
   async run(session, args, options) {
-    const plan = planOf(args, options);
+    const settings = parseDeleteSettings(args, options);
     const client = await session.client();
     if (options.force) session.warn(FORCE_WARNING);
-    const deletion = new Deletion(session, client, plan, options);
+    const deletion = new Deletion(session, client, settings, options);
     const failed = options.filename
-      ? await deletion.files(options)
-      : await deletion.selections(await discoverSelections(session, args, 'delete'));
-    await deletion.untilGone();
+      ? await deletion.deleteFromFiles(options)
+      : await deletion.deleteSelections(await discoverSelections(session, args, 'delete'));
+    await deletion.waitForAll();
     return failed > 0 ? 1 : 0;
   },
 };
@@ -93,13 +93,13 @@ const CASCADES = {
   false: 'Orphan',
 } as const;
 
-function cascadeOf(how: string | undefined): DeleteOptions['propagationPolicy'] {
+function parseCascade(how: string | undefined): DeleteOptions['propagationPolicy'] {
   if (how === undefined) return undefined;
   if (Object.hasOwn(CASCADES, how)) return CASCADES[how as keyof typeof CASCADES];
   throw new UsageError(`invalid cascade value (${how}). Must be "background", "foreground", or "orphan"`);
 }
 
-interface Plan {
+interface DeleteSettings {
   readonly propagationPolicy: DeleteOptions['propagationPolicy'];
   readonly gracePeriodSeconds: number | undefined;
   readonly wait: boolean;
@@ -108,7 +108,7 @@ interface Plan {
 }
 
 /** Validates and combines the options by kubectl's rules. */
-function planOf(args: readonly string[], options: DeleteCommandOptions): Plan {
+function parseDeleteSettings(args: readonly string[], options: DeleteCommandOptions): DeleteSettings {
   if (args.length === 0 && !options.filename) {
     throw new UsageError(
       'You must provide one or more resources by argument or filename.\nExample resource ' +
@@ -142,30 +142,30 @@ function planOf(args: readonly string[], options: DeleteCommandOptions): Plan {
     throw new UsageError(`invalid argument "${options.timeout}" for "--timeout" flag`);
   const seconds = options.now ? 1 : options.force ? 0 : given === 0 ? 1 : given;
   return {
-    propagationPolicy: cascadeOf(options.cascade),
+    propagationPolicy: parseCascade(options.cascade),
     gracePeriodSeconds: seconds < 0 ? undefined : seconds,
     wait: String(options.wait ?? 'true') !== 'false' && !options.force,
     timeoutMs,
-    namesOnly: outputOf(options.output, ['name']) === 'name',
+    namesOnly: parseOutputFormat(options.output, ['name']) === 'name',
   };
 }
 
 class Deletion {
   readonly #session: Session;
   readonly #client: Client;
-  readonly #plan: Plan;
+  readonly #settings: DeleteSettings;
   readonly #options: DeleteCommandOptions;
   /** Objects whose deletion was requested and that may still exist. */
-  readonly #ending: (Target & { readonly uid: string | undefined })[] = [];
+  readonly #terminating: (Target & { readonly uid: string | undefined })[] = [];
 
-  constructor(session: Session, client: Client, plan: Plan, options: DeleteCommandOptions) {
+  constructor(session: Session, client: Client, settings: DeleteSettings, options: DeleteCommandOptions) {
     this.#session = session;
     this.#client = client;
-    this.#plan = plan;
+    this.#settings = settings;
     this.#options = options;
   }
 
-  files(options: FileOptions): Promise<number> {
+  deleteFromFiles(options: FileOptions): Promise<number> {
     const what = { verb: 'delete', doing: 'deleting' };
     return forEachManifest(this.#session, options, what, async (object) => {
       checkNamespace(this.#session, object);
@@ -173,14 +173,14 @@ class Deletion {
       if (!kind)
         throw new UsageError(`no matches for kind "${object.kind}" in version "${object.apiVersion}"`);
       const namespace = object.metadata.namespace ?? this.#session.namespace;
-      await this.#one({ kind, namespace, name: object.metadata.name });
+      await this.#deleteTarget({ kind, namespace, name: object.metadata.name });
     });
   }
 
-  async selections(selections: readonly Selection[]): Promise<number> {
+  async deleteSelections(selections: readonly Selection[]): Promise<number> {
     const { all, selector } = this.#options;
     let failed = 0;
-    let met = 0;
+    let matched = 0;
     for (const { kind, names } of selections) {
       if (names.length > 0 && (all || selector)) {
         throw new UsageError('name cannot be provided when a selector is specified');
@@ -188,11 +188,11 @@ class Deletion {
       if (names.length === 0 && !all && !selector) {
         throw new UsageError('resource(s) were provided, but no name was specified');
       }
-      const targets = names.length > 0 ? this.#named(kind, names) : await this.#matching(kind);
+      const targets = names.length > 0 ? this.#targetsByName(kind, names) : await this.#targetsBySelector(kind);
       for (const target of targets) {
-        met += 1;
+        matched += 1;
         try {
-          await this.#one(target);
+          await this.#deleteTarget(target);
         } catch (error) {
           if (!hasCode(error, 'NOT_FOUND', 'CONFLICT', 'FORBIDDEN', 'INVALID', 'UNSUPPORTED')) throw error;
           // An object that disappeared after it was listed counts as deleted.
@@ -202,60 +202,60 @@ class Deletion {
         }
       }
     }
-    if (met === 0) this.#session.warn('No resources found');
+    if (matched === 0) this.#session.warn('No resources found');
     return failed;
   }
 
-  #named(kind: Kind, names: readonly string[]): Target[] {
+  #targetsByName(kind: Kind, names: readonly string[]): Target[] {
     return names.map((name) => ({ kind, namespace: this.#session.namespace, name }));
   }
 
-  async #matching(kind: Kind): Promise<Target[]> {
+  async #targetsBySelector(kind: Kind): Promise<Target[]> {
     const { allNamespaces, selector } = this.#options;
     const namespace = allNamespaces ? undefined : this.#session.namespace;
     const { items } = await this.#client.list(kind.plural, { namespace, labelSelector: selector });
     return items.map(({ metadata }) => ({ kind, namespace: metadata.namespace ?? '', name: metadata.name }));
   }
 
-  async #one(target: Target): Promise<void> {
+  async #deleteTarget(target: Target): Promise<void> {
     const { kind, namespace, name } = target;
-    const { gracePeriodSeconds, propagationPolicy, namesOnly } = this.#plan;
+    const { gracePeriodSeconds, propagationPolicy, namesOnly } = this.#settings;
     const options = {
       ...(gracePeriodSeconds !== undefined && { gracePeriodSeconds }),
       ...(propagationPolicy && { propagationPolicy }),
     };
-    let answer: KubeObject;
+    let response: KubeObject;
     try {
-      answer = await this.#client.delete(kind.plural, pathOf(kind, namespace, name), options);
+      response = await this.#client.delete(kind.plural, clientPath(kind, namespace, name), options);
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND') && this.#options.ignoreNotFound) return;
       throw error;
     }
     const word = this.#options.force ? 'force deleted' : 'deleted';
     this.#session.print(namesOnly ? `${typeName(kind)}/${name}` : `${typeName(kind)} "${name}" ${word}`);
-    if (answer.kind !== 'Status') this.#ending.push({ ...target, uid: answer.metadata.uid });
+    if (response.kind !== 'Status') this.#terminating.push({ ...target, uid: response.metadata.uid });
   }
 
-  async untilGone(): Promise<void> {
-    if (!this.#plan.wait || this.#ending.length === 0) return;
-    const waiting = new Set(this.#ending);
+  async waitForAll(): Promise<void> {
+    if (!this.#settings.wait || this.#terminating.length === 0) return;
+    const waiting = new Set(this.#terminating);
     const what = () => {
       const [first] = waiting;
       const more = waiting.size > 1 ? ` and ${waiting.size - 1} more` : '';
       return `waiting for ${first?.kind.singular} "${first?.name}"${more} to terminate`;
     };
     const all = Promise.all(
-      this.#ending.map(async (target) => {
-        await this.#gone(target);
+      this.#terminating.map(async (target) => {
+        await this.#waitForRemoval(target);
         waiting.delete(target);
       }),
     );
     await withProgress(this.#session, what, all);
   }
 
-  async #gone({ kind, namespace, name, uid }: Target & { readonly uid: string | undefined }): Promise<void> {
+  async #waitForRemoval({ kind, namespace, name, uid }: Target & { readonly uid: string | undefined }): Promise<void> {
     const { clock, io } = this.#session;
-    const { timeoutMs } = this.#plan;
+    const { timeoutMs } = this.#settings;
     const ended = new AbortController();
     const end = () => ended.abort();
     if (io.signal.aborted) end();
@@ -266,12 +266,12 @@ class Deletion {
       fieldSelector: `metadata.name=${name}`,
       signal: ended.signal,
     };
-    let there = false;
+    let exists = false;
     try {
       for await (const { type, object } of this.#client.watch(kind.plural, criteria)) {
-        if (type === 'BOOKMARK' ? !there : object.metadata.name === name) {
+        if (type === 'BOOKMARK' ? !exists : object.metadata.name === name) {
           if (type === 'BOOKMARK' || type === 'DELETED' || object.metadata.uid !== uid) return;
-          there = true;
+          exists = true;
         }
       }
     } finally {

@@ -5,7 +5,7 @@ import { demo } from '../demo/demo.ts';
 import { runMirror } from '../demo/images.ts';
 import { Progress } from '../up/progress.ts';
 import { commandName } from '../up/say.ts';
-import { careful } from '../up/signals.ts';
+import { guardCleanup } from '../up/signals.ts';
 
 interface DemoFlags {
   readonly keep?: boolean;
@@ -27,14 +27,14 @@ export const command: CommandDefinition<DemoFlags> = {
       return 0;
     }
     const progress = new Progress(io.stderr, clock);
-    const ending = careful(signal, () => progress.say('still cleaning up'));
+    const interrupt = guardCleanup(signal, () => progress.log('still cleaning up'));
     const command = commandName(process.argv, process.cwd());
     const print = (line: string) => io.stdout.write(`${line}\n`);
     try {
       const keep = flags.keep ?? false;
-      return await demo({ keep, command, clock, progress, print, signal: ending.signal });
+      return await demo({ keep, command, clock, progress, print, signal: interrupt.signal });
     } finally {
-      ending.release();
+      interrupt.release();
     }
   },
 };

@@ -1,6 +1,6 @@
 // `troupe describe`: prints a readable description of one or more objects, with their Events.
 import type { Client } from '../../messaging/client/index.ts';
-import { setsOf } from '../../messaging/client/rollout/revisions.ts';
+import { ownedReplicaSets } from '../../messaging/client/rollout/revisions.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -21,7 +21,7 @@ import { describeObject } from '../describe/generic.ts';
 import { describeCronJob, describeJob } from '../describe/job.ts';
 import { describeLimitRange, describeNamespace, describeQuota } from '../describe/namespace.ts';
 import { describeNode } from '../describe/node.ts';
-import { Page } from '../describe/page.ts';
+import { DescribeWriter } from '../describe/page.ts';
 import { describePod } from '../describe/pod.ts';
 import { describeEndpoints, describeService, describeSlice } from '../describe/service.ts';
 import { describeDaemonSet, describeStatefulSet } from '../describe/sets.ts';
@@ -29,7 +29,7 @@ import { describeClaim, describeClass, describePersistentVolume } from '../descr
 import { describeConfigMap, describeSecret } from '../describe/values.ts';
 import { describeDeployment, describeReplicaSet } from '../describe/workload.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
-import { discoverSelections, pathOf } from '../resources.ts';
+import { discoverSelections, clientPath } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface DescribeOptions {
@@ -70,9 +70,9 @@ export const command: CommandDefinition<DescribeOptions> = {
         throw new UsageError('name cannot be provided when a selector is specified');
       }
       named ||= names.length > 0;
-      const { objects, missing } = await find(session, client, kind, names, options);
+      const { objects, missing } = await findObjects(session, client, kind, names, options);
       errors.push(...missing);
-      for (const object of objects) pages.push(await pageOf(session, client, kind, object, options));
+      for (const object of objects) pages.push(await describeOne(session, client, kind, object, options));
     }
     session.io.stdout.write(pages.join('\n\n'));
     for (const error of errors) session.warn(serverErrorText(error));
@@ -85,7 +85,7 @@ export const command: CommandDefinition<DescribeOptions> = {
 };
 
 /** A name that matches no object exactly is treated as a name prefix. */
-async function find(
+async function findObjects(
   session: Session,
   client: Client,
   kind: Kind,
@@ -99,7 +99,7 @@ async function find(
   const missing: TroupeError[] = [];
   for (const name of names) {
     try {
-      objects.push(await client.get(kind.plural, pathOf(kind, session.namespace, name)));
+      objects.push(await client.get(kind.plural, clientPath(kind, session.namespace, name)));
     } catch (error) {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
       const { items } = await client.list(kind.plural, criteria);
@@ -111,22 +111,22 @@ async function find(
   return { objects, missing };
 }
 
-async function pageOf(
+async function describeOne(
   session: Session,
   client: Client,
   kind: Kind,
   object: KubeObject,
   options: DescribeOptions,
 ): Promise<string> {
-  const page = new Page({ nowMs: session.clock.now(), zoneMinutes: session.io.zoneMinutes });
-  const wanted = String(options.showEvents ?? 'true') !== 'false' && kind.plural !== 'events';
-  const events = wanted ? await eventsOf(client, object) : undefined;
+  const page = new DescribeWriter({ nowMs: session.clock.now(), zoneMinutes: session.io.zoneMinutes });
+  const showEvents = String(options.showEvents ?? 'true') !== 'false' && kind.plural !== 'events';
+  const events = showEvents ? await eventsOf(client, object) : undefined;
   await describeByKind(page, client, kind, object, events);
   return page.toString();
 }
 
 async function describeByKind(
-  page: Page,
+  page: DescribeWriter,
   client: Client,
   kind: Kind,
   object: KubeObject,
@@ -136,7 +136,7 @@ async function describeByKind(
     case 'pods':
       return describePod(page, object as Pod, events);
     case 'nodes':
-      return describeNode(page, object as Node, await podsOf(client, object.metadata.name), events);
+      return describeNode(page, object as Node, await podsOnNode(client, object.metadata.name), events);
     case 'namespaces':
       return describeNamespace(page, object, ...(await limitsIn(client, object.metadata.name)));
     case 'resourcequotas':
@@ -159,25 +159,25 @@ async function describeByKind(
       return describeDeployment(
         page,
         object as Deployment,
-        await setsOf(client, object as Deployment),
+        await ownedReplicaSets(client, object as Deployment),
         events,
       );
     case 'replicasets':
     case 'replicationcontrollers':
-      return describeReplicaSet(page, object as ReplicaSet, await podsBeside(client, object), events);
+      return describeReplicaSet(page, object as ReplicaSet, await podsInNamespace(client, object), events);
     case 'daemonsets':
-      return describeDaemonSet(page, object as DaemonSet, await podsBeside(client, object), events);
+      return describeDaemonSet(page, object as DaemonSet, await podsInNamespace(client, object), events);
     case 'cronjobs':
       return describeCronJob(page, object as CronJob, events);
     case 'jobs':
       return describeJob(page, object as Job, events);
     case 'statefulsets':
-      return describeStatefulSet(page, object as StatefulSet, await podsBeside(client, object), events);
+      return describeStatefulSet(page, object as StatefulSet, await podsInNamespace(client, object), events);
     case 'persistentvolumes':
       return describePersistentVolume(page, object, events);
     case 'persistentvolumeclaims': {
-      const pods = await podsBeside(client, object);
-      return describeClaim(page, object, { pods, usedBytes: await usedBy(client, object), events });
+      const pods = await podsInNamespace(client, object);
+      return describeClaim(page, object, { pods, usedBytes: await measureUsedBytes(client, object), events });
     }
     case 'storageclasses':
       return describeClass(page, object, events);
@@ -201,7 +201,7 @@ async function eventsOf(client: Client, { kind, metadata }: KubeObject): Promise
 }
 
 /** The volume's usage is optional, because its node may be unreachable. */
-async function usedBy(client: Client, { metadata }: KubeObject): Promise<number | undefined> {
+async function measureUsedBytes(client: Client, { metadata }: KubeObject): Promise<number | undefined> {
   return client.measure(`${metadata.namespace}/${metadata.name}`).catch(() => undefined);
 }
 
@@ -212,11 +212,11 @@ async function slicesOf(client: Client, { metadata }: KubeObject): Promise<Endpo
 }
 
 /** Lists the pods in the object's namespace. */
-async function podsBeside(client: Client, { metadata }: KubeObject): Promise<Pod[]> {
+async function podsInNamespace(client: Client, { metadata }: KubeObject): Promise<Pod[]> {
   return (await client.list('pods', { namespace: metadata.namespace })).items as Pod[];
 }
 
-async function podsOf(client: Client, node: string): Promise<Pod[]> {
+async function podsOnNode(client: Client, node: string): Promise<Pod[]> {
   const fieldSelector = `spec.nodeName=${node},status.phase!=Succeeded,status.phase!=Failed`;
   return (await client.list('pods', { fieldSelector })).items as Pod[];
 }

@@ -2,8 +2,8 @@
 // given.
 import type { Command } from 'commander';
 import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
-import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
-import { type Place, type Plan, placeOf, readPlan } from '../../daemon/place.ts';
+import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
+import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../../daemon/place.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import { stateFiles } from '../../daemon/state-files.ts';
 import { takeDown } from '../../daemon/take-down.ts';
@@ -30,47 +30,47 @@ export const command: CommandDefinition<DownFlags> = {
       .option('--directory <path>', DIRECTORY_HELP),
   run: async ({ io, clock, globals }, _args, flags) => {
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const place = placeOf(flags.directory ?? stateDirectory(cluster, io.env));
-    const { directory } = place;
+    const paths = statePaths(flags.directory ?? defaultStateDirectory(cluster, io.env));
+    const { directory } = paths;
     const progress = new Progress(io.stderr, clock);
-    const plan = readPlan(place);
+    const plan = readPlan(paths);
     const name = plan?.cluster ?? cluster;
     const keepData = flags.keepData ?? false;
     const keepVolumes = keepData || flags.volumes !== true;
-    const erased = keepData ? '' : dataToErase(place, plan, keepVolumes).join(', ');
+    const erased = keepData ? '' : dataToErase(paths, plan, keepVolumes).join(', ');
     if (erased && !flags.yes && io.stdin.isTty && io.stdout.isTty && io.stderr.isTty) {
-      progress.say(`This erases from ${directory}: ${erased}. "troupe stop" keeps the data.`);
+      progress.log(`This erases from ${directory}: ${erased}. "troupe stop" keeps the data.`);
       if (!(await confirm(io, `Erase cluster "${name}"?`))) {
-        progress.say('nothing was changed');
+        progress.log('nothing was changed');
         return 1;
       }
     }
     const existed = await takeDown({ directory, clock, progress, keepData, keepVolumes });
     if (erased)
-      for (const line of [`erased from ${directory}: ${erased}`, ...keptLines(place, plan)])
-        progress.say(line);
+      for (const line of [`erased from ${directory}: ${erased}`, ...keptLines(paths, plan)])
+        progress.log(line);
     io.stdout.write(`cluster "${name}" is ${existed ? 'down' : 'not up'}\n`);
     return 0;
   },
 };
 
-function dataToErase(place: Place, plan: Plan | undefined, keepVolumes: boolean): string[] {
+function dataToErase(paths: StateDirectory, plan: ClusterPlan | undefined, keepVolumes: boolean): string[] {
   const data: string[] = [];
   if (plan?.privateServer) data.push('the store with all objects');
   if (plan?.runtime === 'containerd') data.push(plan.criSocket ? 'containers' : 'containers, images');
-  if (plan || roleProcesses(place.directory).length > 0) data.push('credentials, settings, logs');
-  const volumes = keepVolumes ? undefined : volumeCount(place);
+  if (plan || roleProcesses(paths.directory).length > 0) data.push('credentials, settings, logs');
+  const volumes = keepVolumes ? undefined : volumeCount(paths);
   return volumes ? [...data, volumes] : data;
 }
 
-function keptLines(place: Place, plan: Plan | undefined): string[] {
+function keptLines(paths: StateDirectory, plan: ClusterPlan | undefined): string[] {
   const lines: string[] = [];
-  const volumes = volumeCount(place);
+  const volumes = volumeCount(paths);
   if (volumes)
     lines.push(
-      `kept ${volumes} in ${realNodePaths(place.node).persistent}; erase with "troupe down --volumes"`,
+      `kept ${volumes} in ${realNodePaths(paths.node).persistent}; erase with "troupe down --volumes"`,
     );
-  const { foreign } = stateFiles(place.directory);
+  const { foreign } = stateFiles(paths.directory);
   const more = foreign.length > MAX_LISTED_FILES ? ` and ${foreign.length - MAX_LISTED_FILES} more` : '';
   if (foreign.length > 0)
     lines.push(
@@ -84,7 +84,7 @@ function keptLines(place: Place, plan: Plan | undefined): string[] {
   return lines;
 }
 
-function volumeCount({ node }: Place): string | undefined {
+function volumeCount({ node }: StateDirectory): string | undefined {
   const { length } = persistentVolumes(node);
   return length === 0 ? undefined : `${length} persistent volume${length === 1 ? '' : 's'}`;
 }

@@ -4,12 +4,12 @@ import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { dryRunOf, marked } from '../change/dry-run.ts';
+import { parseDryRun, markDryRun } from '../change/dry-run.ts';
 import type { CommandDefinition } from '../command.ts';
-import { Departure } from '../drain/departure.ts';
-import { sortPods } from '../drain/filters.ts';
-import { Told, UsageError } from '../errors.ts';
-import { nodesOf, setSchedulable } from '../nodes.ts';
+import { PodEvictor } from '../drain/departure.ts';
+import { selectPodsToDrain } from '../drain/filters.ts';
+import { AlreadyReportedError, UsageError } from '../errors.ts';
+import { selectNodes, setSchedulable } from '../nodes.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 
@@ -60,15 +60,15 @@ export const command: CommandDefinition<DrainOptions> = {
 };
 
 async function drain(session: Session, names: string[], options: DrainOptions): Promise<void> {
-  const dryRun = dryRunOf(options.dryRun);
-  const graceSeconds = graceOf(options.gracePeriod ?? '-1');
+  const dryRun = parseDryRun(options.dryRun);
+  const graceSeconds = parseGracePeriod(options.gracePeriod ?? '-1');
   const timeoutMs = parseDuration(options.timeout ?? '0');
   if (timeoutMs === undefined)
     throw new UsageError(`invalid argument "${options.timeout}" for "--timeout" flag`);
   const client = await session.client();
-  const nodes = await nodesOf(client, 'drain', names, options);
+  const nodes = await selectNodes(client, 'drain', names, options);
   for (const node of nodes) await setSchedulable(session, client, node, false, dryRun);
-  const departure = new Departure({
+  const evictor = new PodEvictor({
     session,
     client,
     dryRun,
@@ -77,13 +77,13 @@ async function drain(session: Session, names: string[], options: DrainOptions): 
     byEviction: options.disableEviction !== true,
   });
   const pending: string[] = [];
-  const faults: string[] = [];
+  const failures: string[] = [];
   for (const { metadata } of nodes) {
-    const errors = await emptied(session, client, metadata.name, options, departure);
-    if (errors.length === 0) session.print(marked(`node/${metadata.name} drained`, dryRun));
+    const errors = await drainNode(session, client, metadata.name, options, evictor);
+    if (errors.length === 0) session.print(markDryRun(`node/${metadata.name} drained`, dryRun));
     else {
       pending.push(metadata.name);
-      faults.push(...errors);
+      failures.push(...errors);
       const text = errors.length === 1 ? errors[0] : `[${errors.join(', ')}]`;
       session.warn(
         `error: unable to drain node "${metadata.name}" due to error: ${text}, continuing command...`,
@@ -92,21 +92,21 @@ async function drain(session: Session, names: string[], options: DrainOptions): 
   }
   if (pending.length === 0) return;
   session.warn(`There are pending nodes to be drained:\n${pending.map((name) => ` ${name}`).join('\n')}`);
-  for (const fault of faults) session.warn(fault);
-  throw new Told();
+  for (const fault of failures) session.warn(fault);
+  throw new AlreadyReportedError();
 }
 
 /** Evicts the node's pods. Resolves to the errors that prevented the drain. */
-async function emptied(
+async function drainNode(
   session: Session,
   client: Client,
   node: Node['metadata']['name'],
   options: DrainOptions,
-  departure: Departure,
+  evictor: PodEvictor,
 ): Promise<string[]> {
   const criteria = { fieldSelector: `spec.nodeName=${node}`, labelSelector: options.podSelector };
   const pods = (await client.list('pods', criteria)).items as Pod[];
-  const { leaving, warnings, errors } = sortPods(pods, {
+  const { evictable: leaving, warnings, errors } = selectPodsToDrain(pods, {
     ignoreDaemonsets: options.ignoreDaemonsets === true,
     deleteEmptydirData: options.deleteEmptydirData === true,
     force: options.force === true,
@@ -114,14 +114,14 @@ async function emptied(
   if (errors.length > 0) return [...errors];
   if (warnings !== '') session.warn(`Warning: ${warnings}`);
   try {
-    return await departure.of(leaving);
+    return await evictor.evictAll(leaving);
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN', 'INTERNAL', 'INVALID')) throw error;
     return [error.message];
   }
 }
 
-function graceOf(text: string): number | undefined {
+function parseGracePeriod(text: string): number | undefined {
   const seconds = Number(text);
   if (!Number.isInteger(seconds)) {
     throw new UsageError(

@@ -3,9 +3,9 @@
 import { eventColumns } from '../../schemas/columns/events.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { kindOfWord, kindsFor } from '../resources.ts';
+import { resolveKindName, kindsFor } from '../resources.ts';
 import type { Session } from '../session.ts';
-import { declareListing, type GetOptions, get } from './get.ts';
+import { declareListing, type GetOptions, getObjects } from './get.ts';
 
 interface EventsOptions extends GetOptions {
   readonly for?: string;
@@ -34,11 +34,11 @@ export const command: CommandDefinition<EventsOptions> = {
   },
   async run(session, args, options) {
     if (args.length > 0) throw new UsageError(`unexpected arguments: [${args.join(' ')}]`, 'events');
-    const about = await aboutOf(session, options.for);
-    const wanted = [options.fieldSelector, about.selector, typeSelector(options.types)].filter(Boolean);
-    const fieldSelector = wanted.length > 0 ? wanted.join(',') : undefined;
+    const about = await parseForFlag(session, options.for);
+    const selectors = [options.fieldSelector, about.selector, typeSelector(options.types)].filter(Boolean);
+    const fieldSelector = selectors.length > 0 ? selectors.join(',') : undefined;
     const allNamespaces = options.allNamespaces || about.isOfCluster;
-    return get(session, [{ kind: kindOfWord('events'), names: [] }], {
+    return getObjects(session, [{ kind: resolveKindName('events'), names: [] }], {
       ...options,
       fieldSelector,
       allNamespaces,
@@ -48,7 +48,7 @@ export const command: CommandDefinition<EventsOptions> = {
 };
 
 /** Events about cluster-scoped objects are stored in `default`, regardless of the user's namespace. */
-async function aboutOf(
+async function parseForFlag(
   session: Session,
   text: string | undefined,
 ): Promise<{ selector?: string; isOfCluster?: boolean }> {
@@ -57,7 +57,7 @@ async function aboutOf(
   if (word === '' || name === '' || more.length > 0) {
     throw new UsageError('--for must be in resource/name form', 'events');
   }
-  const kind = kindOfWord(word, await kindsFor(session, [word]));
+  const kind = resolveKindName(word, await kindsFor(session, [word]));
   return {
     selector: `involvedObject.kind=${kind.kind},involvedObject.name=${name}`,
     isOfCluster: !kind.namespaced,
@@ -66,10 +66,10 @@ async function aboutOf(
 
 function typeSelector(text: string | undefined): string | undefined {
   if (text === undefined) return undefined;
-  const asked = text
+  const requested = text
     .split(',')
     .map((type) => TYPES.find((each) => each.toLowerCase() === type.toLowerCase()));
-  if (asked.includes(undefined)) throw new UsageError('valid --types are Normal or Warning', 'events');
-  const [type, ...others] = new Set(asked);
+  if (requested.includes(undefined)) throw new UsageError('valid --types are Normal or Warning', 'events');
+  const [type, ...others] = new Set(requested);
   return others.length > 0 ? undefined : `type=${type}`;
 }

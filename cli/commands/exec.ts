@@ -1,10 +1,10 @@
 // `troupe exec`: runs a command in a container of a pod, and exits with that command's exit code.
-import { type CommandDefinition, noteDashed } from '../command.ts';
+import { type CommandDefinition, captureDashedArgs } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { containerOf, livingPod } from '../pods.ts';
-import { reached, WAIT_FLAG, type WaitFlags } from '../services/pods.ts';
+import { chooseContainer, getActivePod } from '../pods.ts';
+import { resolvePodArgument, WAIT_FLAG, type WaitFlags } from '../services/pods.ts';
 import type { Session } from '../session.ts';
-import { joinTerminal } from '../terminal.ts';
+import { pipeTerminal } from '../terminal.ts';
 
 interface ExecFlags extends WaitFlags {
   readonly stdin?: boolean;
@@ -25,7 +25,7 @@ export const command: CommandDefinition<ExecFlags> = {
       .option('-t, --tty', 'allocate a terminal')
       .option('-q, --quiet', "print only the command's output")
       .option(...WAIT_FLAG)
-      .hook('preAction', noteDashed)
+      .hook('preAction', captureDashedArgs)
       .addHelpText(
         'after',
         [
@@ -49,14 +49,14 @@ export const command: CommandDefinition<ExecFlags> = {
         'exec',
       );
     }
-    const path = `${session.namespace}/${(await reached(session, word, 'exec into', flags)).pod}`;
+    const path = `${session.namespace}/${(await resolvePodArgument(session, word, 'exec into', flags)).pod}`;
     const client = await session.client();
-    const pod = await livingPod(client, path, 'exec into');
-    const container = containerOf(session, pod, flags.container, flags.quiet);
+    const pod = await getActivePod(client, path, 'exec into');
+    const container = chooseContainer(session, pod, flags.container, flags.quiet);
     const stdin = flags.stdin === true;
     const tty = wantsTty(session, flags);
     const remote = await client.exec(path, command, { container, stdin, tty, signal: session.io.signal });
-    const code = await joinTerminal(session.io, remote, { stdin, tty });
+    const code = await pipeTerminal(session.io, remote, { stdin, tty });
     if (code !== 0 && !flags.quiet) session.warn(`command terminated with exit code ${code}`);
     return code;
   },

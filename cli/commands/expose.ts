@@ -1,18 +1,18 @@
 // `troupe expose`: creates a Service for an existing pod, workload or Service.
 import type { KubeObject } from '../../schemas/object.ts';
-import { type CommandDefinition, several } from '../command.ts';
+import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { forEachManifest } from '../manifests.ts';
-import { pathOf, selectionsOf } from '../resources.ts';
-import { type ExposeFlags, exposedService } from '../services/exposed.ts';
-import { type WriteCommandOptions, writeOne } from './apply.ts';
+import { clientPath, parseSelections } from '../resources.ts';
+import { type ExposeFlags, generateExposingService } from '../services/exposed.ts';
+import { type WriteCommandOptions, createGenerated } from './apply.ts';
 
 export const command: CommandDefinition<WriteCommandOptions & ExposeFlags> = {
   declare(command) {
     command
       .argument('[resources...]', 'KIND NAME or KIND/NAME: a pod, deployment, replica set or service')
       .usage('(-f FILENAME | KIND NAME | KIND/NAME) [--port=port] [--protocol=TCP|UDP|SCTP] [options]')
-      .option('-f, --filename <file>', 'manifest of the resource to expose; may be repeated', several)
+      .option('-f, --filename <file>', 'manifest of the resource to expose; may be repeated', collectRepeated)
       .option('-R, --recursive', 'read directories recursively')
       .option('--port <port>', 'service ports, separated by commas (default: from the resource)')
       .option('--target-port <port>', 'container port number or name (default: the service port)')
@@ -42,7 +42,7 @@ export const command: CommandDefinition<WriteCommandOptions & ExposeFlags> = {
   },
   async run(session, args, options) {
     const expose = (object: KubeObject) =>
-      writeOne(session, exposedService(object, options), options, 'exposed');
+      createGenerated(session, generateExposingService(object, options), options, 'exposed');
     if (options.filename) {
       if (args.length > 0) throw new UsageError(`Unexpected args: [${args.join(' ')}]`, 'expose');
       const failed = await forEachManifest(session, options, { verb: 'expose', doing: 'exposing' }, expose);
@@ -51,11 +51,11 @@ export const command: CommandDefinition<WriteCommandOptions & ExposeFlags> = {
     if (args.length === 0) {
       throw new UsageError('You must provide one or more resources by argument or filename', 'expose');
     }
-    for (const { kind, names } of selectionsOf(args, 'expose')) {
+    for (const { kind, names } of parseSelections(args, 'expose')) {
       if (names.length === 0) throw new UsageError('resource(s) were provided, but no name was specified');
       const client = await session.client();
       for (const name of names) {
-        await expose(await client.get(kind.plural, pathOf(kind, session.namespace, name)));
+        await expose(await client.get(kind.plural, clientPath(kind, session.namespace, name)));
       }
     }
     return 0;

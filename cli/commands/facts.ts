@@ -6,10 +6,10 @@ import { storagePlural } from '../../schemas/custom/custom-kind.ts';
 import { groupOf } from '../../schemas/kind.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { POINT_FORMS, pointOfFlag } from '../point-in-time.ts';
-import { outputOf } from '../print/output.ts';
+import { POINT_FORMS, parsePointFlag } from '../point-in-time.ts';
+import { parseOutputFormat } from '../print/output.ts';
 import { oneLine } from '../print/table.ts';
-import { kindOfWord, kindsFor } from '../resources.ts';
+import { resolveKindName, kindsFor } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface FactsOptions {
@@ -40,12 +40,12 @@ export const command: CommandDefinition<FactsOptions> = {
       );
   },
   async run(session, args, options) {
-    const output = outputOf(options.output, ['json']);
-    const left = options.count === undefined ? Number.POSITIVE_INFINITY : Number(options.count);
-    if (!(left >= 1)) throw new UsageError(`invalid argument "${options.count}" for "--count" flag`, 'facts');
-    const since = pointOfFlag('--since', options.since, session.clock.now());
+    const output = parseOutputFormat(options.output, ['json']);
+    const limit = options.count === undefined ? Number.POSITIVE_INFINITY : Number(options.count);
+    if (!(limit >= 1)) throw new UsageError(`invalid argument "${options.count}" for "--count" flag`, 'facts');
+    const since = parsePointFlag('--since', options.since, session.clock.now());
     const client = await session.client();
-    const facts = client.facts(await filterOf(session, args), { since });
+    const facts = client.facts(await parseFilter(session, args), { since });
     const end = () => void facts.return?.();
     session.io.signal.addEventListener('abort', end);
     if (session.io.signal.aborted) end();
@@ -54,7 +54,7 @@ export const command: CommandDefinition<FactsOptions> = {
       for await (const fact of facts) {
         session.print(output === 'json' ? JSON.stringify(fact) : factLine(fact));
         seen += 1;
-        if (seen >= left) break;
+        if (seen >= limit) break;
       }
     } finally {
       session.io.signal.removeEventListener('abort', end);
@@ -63,12 +63,12 @@ export const command: CommandDefinition<FactsOptions> = {
   },
 };
 
-async function filterOf(session: Session, [filter, ...more]: readonly string[]): Promise<string> {
+async function parseFilter(session: Session, [filter, ...more]: readonly string[]): Promise<string> {
   if (more.length > 0) throw new UsageError(`unexpected arguments: [${more.join(' ')}]`, 'facts');
   if (filter === undefined) return '>';
   if (/[.*>]/.test(filter)) return filter;
   const [word, name] = filter.split('/');
-  const kind = kindOfWord(word!, await kindsFor(session, [word!]));
+  const kind = resolveKindName(word!, await kindsFor(session, [word!]));
   const plural = kind.resource ? storagePlural(`${kind.resource}.${groupOf(kind)}`) : kind.plural;
   if (!name) return plural;
   return keyOf({ plural, namespace: kind.namespaced ? session.namespace : '', name });
@@ -78,7 +78,7 @@ async function filterOf(session: Session, [filter, ...more]: readonly string[]):
 export function factLine(fact: Fact): string {
   const { uid: _uid, revision, state: _state, ...more } = fact.data ?? {};
   const [, , kind = '', ...words] = fact.type.split('.');
-  const details = Object.entries(more).map(([key, value]) => `${key}=${shown(value)}`);
+  const details = Object.entries(more).map(([key, value]) => `${key}=${formatValue(value)}`);
   const parts = [clockTime(fact.time), `${kind} ${subjectOf(fact.subject)}`, words.join('.'), ...details];
   if (revision) parts.push(`#${revision}`);
   return oneLine(parts.join('  '));
@@ -97,7 +97,7 @@ function subjectOf(key: string): string {
   }
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   const text = typeof value === 'string' ? value : JSON.stringify(value);
   return /\s/.test(text) ? JSON.stringify(text) : text;
 }

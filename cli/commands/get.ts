@@ -9,10 +9,10 @@ import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
-import { POINT_FORMS, pointOfFlag } from '../point-in-time.ts';
-import { documentText, listOf, type OutputFormat, outputOf, typedName, typeName } from '../print/output.ts';
+import { POINT_FORMS, parsePointFlag } from '../point-in-time.ts';
+import { documentText, listOf, type OutputFormat, parseOutputFormat, typedName, typeName } from '../print/output.ts';
 import { Table } from '../print/table.ts';
-import { discoverSelections, pathOf, type Selection } from '../resources.ts';
+import { discoverSelections, clientPath, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface GetOptions {
@@ -60,9 +60,9 @@ export const command: CommandDefinition<GetOptions> = {
       );
   },
   run: async (session, args, options) =>
-    get(session, await discoverSelections(session, args, 'get'), {
+    getObjects(session, await discoverSelections(session, args, 'get'), {
       ...options,
-      asOf: pointOfFlag('--as-of', options.asOf, session.clock.now()),
+      asOf: parsePointFlag('--as-of', options.asOf, session.clock.now()),
     }),
 };
 
@@ -80,8 +80,8 @@ export function declareListing(command: Parameters<CommandDefinition['declare']>
     .option('--ignore-not-found', 'exit with 0 when the object does not exist');
 }
 
-export async function get(session: Session, selections: Selection[], options: Listing): Promise<number> {
-  const output = outputOf(options.output);
+export async function getObjects(session: Session, selections: Selection[], options: Listing): Promise<number> {
+  const output = parseOutputFormat(options.output);
   const named = selections.some(({ names }) => names.length > 0);
   if (named && (options.selector || options.fieldSelector)) {
     throw new UsageError('name cannot be provided when a selector is specified');
@@ -101,7 +101,7 @@ export async function get(session: Session, selections: Selection[], options: Li
     for (const name of names) {
       try {
         objects.push(
-          await client.get(kind.plural, pathOf(kind, session.namespace, name), { asOf: options.asOf }),
+          await client.get(kind.plural, clientPath(kind, session.namespace, name), { asOf: options.asOf }),
         );
       } catch (error) {
         if (!hasCode(error, 'NOT_FOUND')) throw error;
@@ -145,29 +145,29 @@ function print(
   } else if (output === 'name') {
     for (const object of all) session.print(typedName(object));
   } else if (all.length === 0) {
-    if (!named) tellNone(session, found, options);
+    if (!named) warnNoResources(session, found, options);
   } else {
-    const several = found.filter(({ objects }) => objects.length > 0).length > 1;
+    const hasSeveralKinds = found.filter(({ objects }) => objects.length > 0).length > 1;
     const tables = found
       .filter(({ objects }) => objects.length > 0)
-      .map(({ kind, objects }) => tableOf(kind, options, output, several).rows(objects, session.clock.now()));
+      .map(({ kind, objects }) => tableOf(kind, options, output, hasSeveralKinds).rows(objects, session.clock.now()));
     stdout.write(tables.join('\n'));
   }
 }
 
-function tellNone(session: Session, found: { kind: Kind }[], { allNamespaces }: GetOptions): void {
+function warnNoResources(session: Session, found: { kind: Kind }[], { allNamespaces }: GetOptions): void {
   const namespaced = found.some(({ kind }) => kind.namespaced);
   const where = namespaced && !allNamespaces ? ` in ${session.namespace} namespace.` : '';
   session.warn(`No resources found${where}`);
 }
 
-function tableOf(kind: Kind, options: Listing, output: OutputFormat | undefined, several: boolean): Table {
+function tableOf(kind: Kind, options: Listing, output: OutputFormat | undefined, hasSeveralKinds: boolean): Table {
   return new Table({
     columns: options.columns?.(output === 'wide') ?? columnsOf(kind, output === 'wide'),
     withNamespace: options.allNamespaces === true && kind.namespaced,
     showLabels: options.showLabels,
     noHeaders: options.headers === false,
-    prefix: several ? `${typeName(kind)}/` : '',
+    prefix: hasSeveralKinds ? `${typeName(kind)}/` : '',
   });
 }
 
@@ -205,7 +205,7 @@ async function watch(
     if (initial === undefined) {
       if (event.type !== 'BOOKMARK') show([event.object]);
     } else if (isInitialEnd(event)) {
-      if (name !== undefined && initial.length === 0) throw absent(kind, name);
+      if (name !== undefined && initial.length === 0) throw notFoundError(kind, name);
       if (!options.watchOnly) show(kind.plural === 'events' ? initial.sort(byLastSeen) : initial);
       initial = undefined;
     } else initial.push(event.object);
@@ -217,7 +217,7 @@ function isInitialEnd({ type }: WatchEvent): boolean {
   return type === 'BOOKMARK';
 }
 
-function absent(kind: Kind, name: string): TroupeError {
+function notFoundError(kind: Kind, name: string): TroupeError {
   return new TroupeError('NOT_FOUND', `${kind.plural} "${name}" not found`, {
     details: { name, kind: kind.plural },
   });

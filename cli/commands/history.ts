@@ -2,10 +2,10 @@
 import type { FieldChange, ObjectChange } from '../../messaging/history.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { POINT_FORMS, pointOfFlag } from '../point-in-time.ts';
-import { documentText, outputOf } from '../print/output.ts';
+import { POINT_FORMS, parsePointFlag } from '../point-in-time.ts';
+import { documentText, parseOutputFormat } from '../print/output.ts';
 import { oneLine } from '../print/table.ts';
-import { discoverSelections, pathOf } from '../resources.ts';
+import { discoverSelections, clientPath } from '../resources.ts';
 
 interface HistoryFlags {
   readonly output?: string;
@@ -35,14 +35,14 @@ export const command: CommandDefinition<HistoryFlags> = {
       );
   },
   async run(session, args, flags) {
-    const output = outputOf(flags.output, ['json', 'yaml'] as const);
-    const since = pointOfFlag('--since', flags.since, session.clock.now());
+    const output = parseOutputFormat(flags.output, ['json', 'yaml'] as const);
+    const since = parsePointFlag('--since', flags.since, session.clock.now());
     const [selection, ...more] = await discoverSelections(session, args, 'history');
     if (selection?.names.length !== 1 || more.length > 0)
       throw new UsageError('exactly one object is required', 'history');
     const { kind, names } = selection;
     const client = await session.client();
-    const history = await client.history(kind.plural, pathOf(kind, session.namespace, names[0]!), { since });
+    const history = await client.history(kind.plural, clientPath(kind, session.namespace, names[0]!), { since });
     const changes = flags.diff
       ? history.changes
       : history.changes.map(({ diff: _diff, truncated: _truncated, ...rest }) => rest);

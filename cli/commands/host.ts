@@ -2,22 +2,22 @@
 // can join from any machine.
 
 import type { Command } from 'commander';
-import { contextPath, DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
-import { placeOf, readPlan } from '../../daemon/place.ts';
+import { statePaths, readPlan } from '../../daemon/place.ts';
 import { machineName } from '../../daemon/start.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { apiListenOf, declareApi } from '../gateway/flag.ts';
-import { declareJoin, type JoinFlags, joinFrom } from '../join/command.ts';
-import { joinFirst } from '../join/foreground.ts';
-import { clusterLimitsOf, declareClusterLimits } from '../up/cluster-limit-flags.ts';
-import { declareLiveness, livenessOf } from '../up/liveness-flags.ts';
+import { parseApiListen, declareApi } from '../gateway/flag.ts';
+import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts';
+import { joinIfNeeded } from '../join/foreground.ts';
+import { parseClusterLimits, declareClusterLimits } from '../up/cluster-limit-flags.ts';
+import { declareLiveness, parseLivenessFlags } from '../up/liveness-flags.ts';
 import { declareRemembered } from '../up/remembered-flags.ts';
-import { declareReplicas, replicasOf } from '../up/replicas.ts';
-import { declareRetention, factRetentionOf, retentionOf } from '../up/retention-flags.ts';
-import { declareServices, loadBalancerPoolOf, servicesOf } from '../up/service-flags.ts';
+import { declareReplicas, parseReplicasFlag } from '../up/replicas.ts';
+import { declareRetention, parseFactRetention, parseHistoryRetention } from '../up/retention-flags.ts';
+import { declareServices, parseLoadBalancerPool, parseServiceRangeFlags } from '../up/service-flags.ts';
 
 interface HostFlags extends JoinFlags {
   readonly name?: string;
@@ -39,26 +39,26 @@ export const command: CommandDefinition<HostFlags> = {
     ),
   run: async (session, [action], flags) => {
     const { io, clock, globals } = session;
-    if (action !== undefined) return joinFrom(session, 'host', action, flags);
+    if (action !== undefined) return runJoinCommand(session, 'host', action, flags);
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
     const name = flags.name ?? `${machineName()}-host`;
     const trace = jsonTrace({ sink: io.stderr, clock });
-    const plan = flags.directory ? readPlan(placeOf(flags.directory)) : undefined;
+    const plan = flags.directory ? readPlan(statePaths(flags.directory)) : undefined;
     const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;
-    const replicas = replicasOf(flags.replicas, 'host');
-    const liveness = livenessOf(flags, 'host') ?? plan?.liveness;
-    const services = servicesOf(flags, 'host') ?? plan?.services;
-    const loadBalancerPool = loadBalancerPoolOf(flags, 'host') ?? plan?.loadBalancerPool;
-    const apiListen = apiListenOf(flags, 'host');
+    const replicas = parseReplicasFlag(flags.replicas, 'host');
+    const liveness = parseLivenessFlags(flags, 'host') ?? plan?.liveness;
+    const services = parseServiceRangeFlags(flags, 'host') ?? plan?.services;
+    const loadBalancerPool = parseLoadBalancerPool(flags, 'host') ?? plan?.loadBalancerPool;
+    const apiListen = parseApiListen(flags, 'host');
     const { directory } = flags;
     const { signal } = io;
-    const own = directory ?? stateDirectory(cluster, io.env);
-    await joinFirst({ flags, role: 'host', name, directory: own, contextFile, io, clock, trace });
+    const own = directory ?? defaultStateDirectory(cluster, io.env);
+    await joinIfNeeded({ flags, role: 'host', name, directory: own, contextFile, io, clock, trace });
     const ports = { clock, trace, signal };
-    const historyRetention = retentionOf(flags, 'host') ?? plan?.historyRetention;
-    const factRetention = factRetentionOf(flags, 'host') ?? plan?.factRetention;
-    const limits = { ...plan?.clusterLimits, ...clusterLimitsOf(flags, 'host') };
+    const historyRetention = parseHistoryRetention(flags, 'host') ?? plan?.historyRetention;
+    const factRetention = parseFactRetention(flags, 'host') ?? plan?.factRetention;
+    const limits = { ...plan?.clusterLimits, ...parseClusterLimits(flags, 'host') };
     const given = { limits, historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
     limitHeapGrowth();
     await runHost({ name, contextFile, directory, syncAlways, factRetention, ...given, ...ports });

@@ -1,8 +1,8 @@
 // `troupe kubeconfig`: prints the administrator's kubeconfig, and issues, lists and revokes credentials for users.
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { stateOf } from '../../actors/access/credentials.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { credentialState } from '../../actors/access/credentials.ts';
+import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { UserCredentials } from '../../daemon/user-credentials.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -12,7 +12,7 @@ import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
-import { documentText, outputOf } from '../print/output.ts';
+import { documentText, parseOutputFormat } from '../print/output.ts';
 import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
 import type { Session } from '../session.ts';
 
@@ -66,7 +66,7 @@ export const command: CommandDefinition<KubeconfigFlags> = {
     if (problem) throw new UsageError(problem, 'kubeconfig');
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const beside = globals.contextFile && dirname(globals.contextFile);
-    const directory = flags.directory ?? beside ?? stateDirectory(cluster, io.env);
+    const directory = flags.directory ?? beside ?? defaultStateDirectory(cluster, io.env);
     if (action === 'create') return createCredential(session, directory, name!, flags);
     if (action === '') {
       const { path, text } = adminKubeconfig(directory);
@@ -99,10 +99,10 @@ function usageProblem(
 }
 
 async function list(session: Session, credentials: UserCredentials, flags: KubeconfigFlags): Promise<void> {
-  const format = outputOf(flags.output, ['json', 'yaml'] as const);
+  const format = parseOutputFormat(flags.output, ['json', 'yaml'] as const);
   const rows = (await credentials.list()).map((credential) => {
     const { id, username, groups, role, publicKey, expiresAt } = credential;
-    const state = stateOf(credential, session.clock.now());
+    const state = credentialState(credential, session.clock.now());
     return {
       id,
       username,

@@ -1,53 +1,53 @@
 // `troupe lab`: runs a cluster on isolated machines inside this one, and injects faults: partitions, kills, pauses and
 // latency. No process holds the lab's state; each command finds the lab by its directory and name.
 import { spawn } from 'node:child_process';
-import { stateDirectory } from '../../daemon/context.ts';
-import { cutsOf } from '../../lab/machines/cuts.ts';
-import { foundLab } from '../../lab/machines/founding.ts';
+import { defaultStateDirectory } from '../../daemon/context.ts';
+import { partitionCuts } from '../../lab/machines/cuts.ts';
+import { createLab } from '../../lab/machines/founding.ts';
 import {
-  cut,
+  partitionMachines,
   fillDisks,
   heal,
   killMachine,
   type LabTools,
-  needsRoot,
+  requireRoot,
   pauseMachine,
-  raiseLab,
+  startLab,
   readLab,
   resumeMachine,
   shiftClocks,
   slow,
   startMachine,
-  statesOf,
+  machineStates,
 } from '../../lab/machines/lab.ts';
 import { serveNats } from '../../lab/machines/nats-part.ts';
-import { type LabPlan, type MachinePlan, placesOf } from '../../lab/machines/plan.ts';
-import { enter } from '../../lab/machines/power.ts';
+import { type LabPlan, type MachinePlan, labPaths } from '../../lab/machines/plan.ts';
+import { enterMachineCommand } from '../../lab/machines/power.ts';
 import { killProcesses, pauseProcesses, resumeProcesses } from '../../lab/machines/processes.ts';
 import { removeLab } from '../../lab/machines/removal.ts';
-import { needsWhole } from '../../lab/machines/whole.ts';
+import { requireCompleteLab } from '../../lab/machines/whole.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import {
-  imagesOf,
+  parseLabImages,
   type LabFlags,
-  labOf,
-  machinesOf,
-  needsSame,
-  offsetOf,
-  oneWayOf,
-  othersOf,
-  placeOfLab,
-  processesOf,
-  runThere,
-  slownessOf,
-  someMachines,
-  wishesOf,
+  requireLab,
+  findLabMachines,
+  checkSameTopology,
+  parseClockOffset,
+  parseOneWay,
+  parseFromFlag,
+  locateLab,
+  parseProcessNames,
+  checkRunsProcesses,
+  parseSlowFlags,
+  requireLabMachines,
+  parseLabTopology,
 } from '../lab/flags.ts';
 import { labTable } from '../lab/print.ts';
 import { declareLab } from '../lab/verbs.ts';
-import { documentText, outputOf } from '../print/output.ts';
+import { documentText, parseOutputFormat } from '../print/output.ts';
 import type { Session } from '../session.ts';
 import { ERROR_EXIT_CODE } from '../sim/flags.ts';
 import { Progress } from '../up/progress.ts';
@@ -58,66 +58,66 @@ type Verb = (session: Session, names: string[], flags: LabFlags) => Promise<numb
 const VERBS: Readonly<Record<string, Verb>> = {
   up,
   down,
-  status: async (session, _names, flags) => show(session, labOf(session, flags), flags),
+  status: async (session, _names, flags) => printStatus(session, requireLab(session, flags), flags),
   cut: onMachines('cut', async (plan, names, flags, tools) => {
-    const others = othersOf(flags);
-    machinesOf(plan, others);
-    await cut(plan, cutsOf({ machines: names, others, oneWay: oneWayOf(flags) }), tools);
+    const others = parseFromFlag(flags);
+    findLabMachines(plan, others);
+    await partitionMachines(plan, partitionCuts({ machines: names, others, oneWay: parseOneWay(flags) }), tools);
   }),
   slow: onMachines('slow', async (plan, names, flags, tools) => {
-    await slow(plan, names, slownessOf(flags), tools);
+    await slow(plan, names, parseSlowFlags(flags), tools);
   }),
   kill: onMachines('kill', async (plan, names, flags, tools) => {
-    const machines = machinesOf(plan, names);
-    const processes = processesOf(flags);
-    runThere(machines, processes ?? []);
+    const machines = findLabMachines(plan, names);
+    const processes = parseProcessNames(flags);
+    checkRunsProcesses(machines, processes ?? []);
     for (const machine of machines) {
       if (processes) killProcesses(directoryOf(plan, machine), processes);
       else await killMachine(plan, machine, tools);
     }
   }),
   start: onMachines('start', async (plan, names, _flags, tools) => {
-    for (const machine of machinesOf(plan, names)) await startMachine(plan, machine, tools);
+    for (const machine of findLabMachines(plan, names)) await startMachine(plan, machine, tools);
   }),
   pause: onMachines('pause', async (plan, names, flags, tools) => {
-    const machines = machinesOf(plan, names);
-    const processes = processesOf(flags);
-    runThere(machines, processes ?? []);
+    const machines = findLabMachines(plan, names);
+    const processes = parseProcessNames(flags);
+    checkRunsProcesses(machines, processes ?? []);
     for (const machine of machines) {
       if (processes) await pauseProcesses(directoryOf(plan, machine), processes, tools.clock);
       else await pauseMachine(plan, machine, tools);
     }
   }),
   resume: onMachines('resume', async (plan, names, flags) => {
-    const machines = machinesOf(plan, names);
-    const processes = processesOf(flags);
-    runThere(machines, processes ?? []);
+    const machines = findLabMachines(plan, names);
+    const processes = parseProcessNames(flags);
+    checkRunsProcesses(machines, processes ?? []);
     for (const machine of machines) {
       if (processes) resumeProcesses(directoryOf(plan, machine), processes);
       else resumeMachine(plan, machine);
     }
   }),
   clock: onMachines('clock', async (plan, names, flags, tools) => {
-    await shiftClocks(plan, names, offsetOf(flags), tools);
+    await shiftClocks(plan, names, parseClockOffset(flags), tools);
   }),
   disk: onMachines('disk', async (plan, names, flags, tools) => {
     if (!flags.full) throw new UsageError('lab disk needs --full', 'lab');
-    runThere(machinesOf(plan, names), ['nats']);
+    checkRunsProcesses(findLabMachines(plan, names), ['nats']);
     await fillDisks(plan, names, tools);
   }),
   heal: async (session, names, flags) => {
-    const plan = labOf(session, flags);
-    machinesOf(plan, names);
-    needsRoot();
-    needsWhole(plan);
+    const plan = requireLab(session, flags);
+    findLabMachines(plan, names);
+    requireRoot();
+    requireCompleteLab(plan);
     await heal(plan, names, toolsOf(session));
-    return show(session, plan, flags);
+    return printStatus(session, plan, flags);
   },
   exec,
   run: async (...args) => (await import('../lab/run.ts')).runLabScenario(...args),
-  'serve-leases': async (session, [ending], flags) => {
+  'serve-leases': async (session, [onExit], flags) => {
     const { serveLeases } = await import('../../lab/machines/scenario/lease-server.ts');
-    await serveLeases(labOf(session, flags), ending === 'remove', session.clock, session.io.signal);
+    await serveLeases(requireLab(session, flags), onExit === 'remove', session.clock, session.io.signal);
   },
   'serve-nats': async ({ clock, io }, _names, flags) => {
     if (flags.directory === undefined) throw new UsageError('flag needs an argument: --directory', 'lab');
@@ -128,7 +128,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
 };
 
 /** The subcommands that users can run. The `serve-` ones are internal. */
-const WORDS = Object.keys(VERBS).filter((word) => !word.startsWith('serve-'));
+const PUBLIC_VERBS = Object.keys(VERBS).filter((word) => !word.startsWith('serve-'));
 
 export const command: CommandDefinition<LabFlags> = {
   declare: declareLab,
@@ -137,28 +137,28 @@ export const command: CommandDefinition<LabFlags> = {
     const verb = VERBS[word ?? ''];
     if (!verb) {
       const problem = word === undefined ? 'a command is required' : `unknown command "${word}"`;
-      throw new UsageError(`${problem}: use one of ${WORDS.join(', ')}`, 'lab');
+      throw new UsageError(`${problem}: use one of ${PUBLIC_VERBS.join(', ')}`, 'lab');
     }
-    if (word !== 'run') outputOf(flags.output, ['json']);
+    if (word !== 'run') parseOutputFormat(flags.output, ['json']);
     return (await verb(session, names, flags)) ?? 0;
   },
 };
 
 async function up(session: Session, names: string[], flags: LabFlags): Promise<void> {
   if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab');
-  const images = imagesOf(flags);
-  const wishes = wishesOf(session, flags);
-  const known = readLab(wishes.directory);
-  if (known) {
-    needsWhole(known);
-    needsSame(known, wishes, flags);
-    session.print(`lab "${known.name}" is already up: ${known.directory}`);
-    return show(session, known, flags);
+  const images = parseLabImages(flags);
+  const requested = parseLabTopology(session, flags);
+  const existing = readLab(requested.directory);
+  if (existing) {
+    requireCompleteLab(existing);
+    checkSameTopology(existing, requested, flags);
+    session.print(`lab "${existing.name}" is already up: ${existing.directory}`);
+    return printStatus(session, existing, flags);
   }
   const tools = toolsOf(session);
-  const plan = await foundLab(wishes, session.clock);
+  const plan = await createLab(requested, session.clock);
   try {
-    await raiseLab(plan, images, tools);
+    await startLab(plan, images, tools);
   } catch (error) {
     // Remove a lab that failed to start.
     await removeLab({ ...plan, clock: session.clock });
@@ -167,19 +167,19 @@ async function up(session: Session, names: string[], flags: LabFlags): Promise<v
   if (flags.output === undefined) {
     session.print(`lab "${plan.name}" is up: ${plan.directory}`);
   }
-  await show(session, plan, flags);
-  if (flags.output === undefined) for (const line of nextLines(session, plan)) session.print(line);
+  await printStatus(session, plan, flags);
+  if (flags.output === undefined) for (const line of nextStepLines(session, plan)) session.print(line);
 }
 
 async function down(session: Session, _names: string[], flags: LabFlags): Promise<void> {
-  needsRoot();
-  const place = placeOfLab(session, flags);
-  const plan = readLab(place.directory);
-  const { name, directory } = plan ?? place;
+  requireRoot();
+  const location = locateLab(session, flags);
+  const plan = readLab(location.directory);
+  const { name, directory } = plan ?? location;
   const step = new Progress(session.io.stderr, session.clock).step('removing the lab');
   try {
-    const was = await removeLab({ name, directory, clock: session.clock });
-    session.print(`lab "${name}" is ${was ? 'down' : 'not up'}`);
+    const existed = await removeLab({ name, directory, clock: session.clock });
+    session.print(`lab "${name}" is ${existed ? 'down' : 'not up'}`);
   } finally {
     step.done();
   }
@@ -187,14 +187,14 @@ async function down(session: Session, _names: string[], flags: LabFlags): Promis
 
 /** Runs a command on a lab machine, with the standard streams of this process. */
 async function exec(session: Session, words: string[], flags: LabFlags): Promise<number> {
-  const plan = labOf(session, flags);
-  needsRoot();
+  const plan = requireLab(session, flags);
+  requireRoot();
   const [name = '', ...command] = words;
-  const [machine] = someMachines(plan, [name], 'exec');
+  const [machine] = requireLabMachines(plan, [name], 'exec');
   if (command.length === 0) throw new UsageError('lab exec needs a command after --', 'lab');
-  const way = enter(placesOf(plan.directory).machine(machine!.name));
-  if (!way) throw new TroupeError('SETUP', `machine ${name} is off`);
-  const [program, ...more] = [...way, ...command];
+  const enterCommand = enterMachineCommand(labPaths(plan.directory).machine(machine!.name));
+  if (!enterCommand) throw new TroupeError('SETUP', `machine ${name} is off`);
+  const [program, ...more] = [...enterCommand, ...command];
   const child = spawn(program!, more, { stdio: 'inherit' });
   return new Promise((resolve) => {
     child.once('error', () => resolve(127));
@@ -203,27 +203,27 @@ async function exec(session: Session, words: string[], flags: LabFlags): Promise
 }
 
 function directoryOf(plan: LabPlan, { name }: MachinePlan): string {
-  return placesOf(plan.directory).machine(name);
+  return labPaths(plan.directory).machine(name);
 }
 
-type Deed = (plan: LabPlan, names: string[], flags: LabFlags, tools: LabTools) => Promise<void>;
+type MachineOperation = (plan: LabPlan, names: string[], flags: LabFlags, tools: LabTools) => Promise<void>;
 
 /** Builds a subcommand that applies an operation to the named machines and then prints the lab's status. */
-function onMachines(word: string, deed: Deed): Verb {
+function onMachines(word: string, operation: MachineOperation): Verb {
   return async (session, names, flags) => {
-    const plan = labOf(session, flags);
-    someMachines(plan, names, word);
-    needsRoot();
-    needsWhole(plan);
-    await deed(plan, names, flags, toolsOf(session));
-    return show(session, plan, flags);
+    const plan = requireLab(session, flags);
+    requireLabMachines(plan, names, word);
+    requireRoot();
+    requireCompleteLab(plan);
+    await operation(plan, names, flags, toolsOf(session));
+    return printStatus(session, plan, flags);
   };
 }
 
-function show({ io }: Session, plan: LabPlan, flags: LabFlags): void {
-  const machines = statesOf(plan);
+function printStatus({ io }: Session, plan: LabPlan, flags: LabFlags): void {
+  const machines = machineStates(plan);
   const { name, cluster, directory, segments } = plan;
-  const { context } = placesOf(directory);
+  const { context } = labPaths(directory);
   if (flags.output === 'json') {
     io.stdout.write(documentText({ name, cluster, directory, context, segments, machines }, 'json'));
   } else io.stdout.write(`${labTable(machines)}\n`);
@@ -233,14 +233,14 @@ function toolsOf({ io, clock }: Session): LabTools {
   return { clock, progress: new Progress(io.stderr, clock), signal: io.signal };
 }
 
-function nextLines({ io }: Session, plan: LabPlan): string[] {
+function nextStepLines({ io }: Session, plan: LabPlan): string[] {
   const command = commandName(process.argv, process.cwd());
-  const { context } = placesOf(plan.directory);
-  const isUsual = plan.directory === stateDirectory(plan.name, io.env);
+  const { context } = labPaths(plan.directory);
+  const isDefaultDirectory = plan.directory === defaultStateDirectory(plan.name, io.env);
   const name = plan.name === 'lab' ? '' : ` --name ${plan.name}`;
-  const lab = isUsual ? name : `${name} --directory ${plan.directory}`;
+  const lab = isDefaultDirectory ? name : `${name} --directory ${plan.directory}`;
   const where =
-    isUsual && plan.cluster === plan.name ? `--cluster ${plan.cluster}` : `--context-file ${context}`;
+    isDefaultDirectory && plan.cluster === plan.name ? `--cluster ${plan.cluster}` : `--context-file ${context}`;
   return [
     'Next:',
     `  ${command} ${where} create deployment web --image=nginx`,

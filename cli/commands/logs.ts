@@ -2,13 +2,13 @@
 import type { Client } from '../../messaging/client/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { askedOf, type LogsAsked, type LogsFlags, whole } from '../logs/options.ts';
-import { Prefix } from '../logs/prefix.ts';
-import { type LogSource, podsOf, sourcesOf, wantedOf } from '../logs/sources.ts';
+import { parseLogOptions, type LogReadOptions, type LogsFlags, parseIntegerAtLeast } from '../logs/options.ts';
+import { LinePrefixer } from '../logs/prefix.ts';
+import { type LogSource, findLogPods, listLogSources, parseLogTarget } from '../logs/sources.ts';
 import { WAIT_FLAG } from '../services/pods.ts';
 import type { Session } from '../session.ts';
 
-const MOST_FOLLOWED = 5;
+const DEFAULT_MAX_LOG_REQUESTS = 5;
 
 export const command: CommandDefinition<LogsFlags> = {
   declare(command) {
@@ -29,7 +29,7 @@ export const command: CommandDefinition<LogsFlags> = {
       .option(
         '--max-log-requests <number>',
         'maximum number of logs to follow concurrently',
-        String(MOST_FOLLOWED),
+        String(DEFAULT_MAX_LOG_REQUESTS),
       )
       .option(...WAIT_FLAG)
       .option('--ignore-errors', 'continue if a log cannot be read')
@@ -46,20 +46,20 @@ export const command: CommandDefinition<LogsFlags> = {
       );
   },
   async run(session, args, flags) {
-    const wanted = wantedOf(args, flags);
-    const asked = askedOf(flags);
-    const most = whole('--max-log-requests', flags.maxLogRequests ?? String(MOST_FOLLOWED), 1);
+    const target = parseLogTarget(args, flags);
+    const logOptions = parseLogOptions(flags);
+    const maxRequests = parseIntegerAtLeast('--max-log-requests', flags.maxLogRequests ?? String(DEFAULT_MAX_LOG_REQUESTS), 1);
     const client = await session.client();
-    const pods = await podsOf(session, client, wanted, flags);
+    const pods = await findLogPods(session, client, target, flags);
     if (pods.length === 0) session.warn(`No resources found in ${session.namespace} namespace.`);
-    const sources = sourcesOf(session, pods, wanted, flags.allContainers === true);
-    if (flags.follow && sources.length > most) {
+    const sources = listLogSources(session, pods, target, flags.allContainers === true);
+    if (flags.follow && sources.length > maxRequests) {
       throw new UsageError(
-        `you are attempting to follow ${sources.length} log streams, but maximum allowed concurrency is ${most}, ` +
+        `you are attempting to follow ${sources.length} log streams, but maximum allowed concurrency is ${maxRequests}, ` +
           'use --max-log-requests to increase the limit',
       );
     }
-    const prints = sources.map((source) => () => print(session, client, source, asked, flags));
+    const prints = sources.map((source) => () => print(session, client, source, logOptions, flags));
     if (flags.follow) await Promise.all(prints.map((one) => one()));
     else for (const one of prints) await one();
     return 0;
@@ -70,15 +70,15 @@ async function print(
   session: Session,
   client: Client,
   source: LogSource,
-  asked: LogsAsked,
+  logOptions: LogReadOptions,
   flags: LogsFlags,
 ): Promise<void> {
   const { io } = session;
   const { pod, container } = source;
   const { name, namespace = 'default' } = pod.metadata;
-  const prefix = flags.prefix ? new Prefix(`[pod/${name}/${container}] `) : undefined;
+  const prefix = flags.prefix ? new LinePrefixer(`[pod/${name}/${container}] `) : undefined;
   try {
-    const options = { ...asked, container, signal: io.signal };
+    const options = { ...logOptions, container, signal: io.signal };
     for await (const bytes of client.logs(`${namespace}/${name}`, options)) {
       io.stdout.write(prefix ? prefix.take(bytes) : bytes);
       await io.stdout.drained();

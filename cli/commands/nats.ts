@@ -5,10 +5,10 @@ import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER } from '../../daemon/context.ts';
-import { keysIn, labelKeys } from '../../daemon/keys.ts';
+import { readKeyDirectory, saveKeyContext } from '../../daemon/keys.ts';
 import { saveNatsContext } from '../../daemon/nats-context.ts';
-import { foundServers, hostPort, renewServers } from '../../daemon/nats-server/index.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { generateServerFiles, hostPort, renewServers } from '../../daemon/nats-server/index.ts';
+import { statePaths } from '../../daemon/place.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -69,7 +69,7 @@ function actionNamed(name: string): Action {
 
 const context: Action = async ({ io, globals }, [given, ...extra], { directory }) => {
   if (extra.length > 0) throw new UsageError('context takes at most one name', 'nats');
-  const contextFile = globals.contextFile ?? (directory && placeOf(directory).context);
+  const contextFile = globals.contextFile ?? (directory && statePaths(directory).context);
   const chosen = await chooseContext({ ...globals, contextFile }, io.env);
   const name = given ?? `troupe-${chosen.cluster}`;
   const path = await saveNatsContext(name, chosen, io.env);
@@ -77,13 +77,13 @@ const context: Action = async ({ io, globals }, [given, ...extra], { directory }
 };
 
 const create: Action = async ({ io, clock, globals }, hosts, flags) => {
-  const cluster = clusterOf(globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER);
+  const cluster = parseClusterName(globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER);
   checkHosts(hosts);
-  const port = portOf('port', flags.port);
-  const routePort = portOf('route-port', flags.routePort);
+  const port = parsePort('port', flags.port);
+  const routePort = parsePort('route-port', flags.routePort);
   if (port === routePort) throw new UsageError('--port and --route-port must differ', 'nats');
-  const installDirectory = installOf(flags.installDirectory);
-  const { keys, folders, urls, ca } = await foundServers({
+  const installDirectory = parseInstallDirectory(flags.installDirectory);
+  const { keys, folders, urls, ca } = await generateServerFiles({
     directory: resolve(flags.directory),
     cluster,
     hosts,
@@ -93,7 +93,7 @@ const create: Action = async ({ io, clock, globals }, hosts, flags) => {
     syncAlways: flags.syncAlways ?? false,
     now: clock.now(),
   });
-  await labelKeys({ directory: keys, cluster, servers: { url: urls.join(','), ca } });
+  await saveKeyContext({ directory: keys, cluster, servers: { url: urls.join(','), ca } });
   const named = cluster === DEFAULT_CLUSTER ? '' : ` --cluster ${cluster}`;
   return [
     "# Copy each server's directory to its machine:",
@@ -109,19 +109,19 @@ const create: Action = async ({ io, clock, globals }, hosts, flags) => {
 };
 
 const renew: Action = async ({ clock }, given, flags) => {
-  const installDirectory = installOf(flags.installDirectory);
+  const installDirectory = parseInstallDirectory(flags.installDirectory);
   const directory = resolve(flags.directory);
-  const keys = await keysIn(join(directory, 'keys'));
+  const keys = await readKeyDirectory(join(directory, 'keys'));
   const urls = keys.servers.url.split(',').map((url) => new URL(url));
   const former = urls.map(({ hostname }) => hostname.replace(/^\[|\]$/g, ''));
   const hosts = given.length === 0 ? former : given;
   checkHosts(hosts);
-  const taken = hosts.find((host, index) => host !== former[index] && former.includes(host));
-  if (taken)
-    throw new UsageError(`${taken} is in the wrong position: the order is ${former.join(' ')}`, 'nats');
+  const misplaced = hosts.find((host, index) => host !== former[index] && former.includes(host));
+  if (misplaced)
+    throw new UsageError(`${misplaced} is in the wrong position: the order is ${former.join(' ')}`, 'nats');
   const folders = await renewServers({ directory, former, hosts, now: clock.now() });
   const url = hosts.map((host, index) => `tls://${hostPort(host, Number(urls[index]!.port))}`).join(',');
-  await labelKeys({ ...keys, servers: { ...keys.servers, url } });
+  await saveKeyContext({ ...keys, servers: { ...keys.servers, url } });
   if (hosts.every((host, index) => host === former[index])) {
     const reload = `nats-server --signal reload=${installDirectory}/nats-server.pid`;
     const files = ['server.crt', 'server.key'];
@@ -163,24 +163,24 @@ function quoted(path: string): string {
 }
 
 function checkHosts(hosts: readonly string[]): void {
-  const wrong = (why: string) => new UsageError(why, 'nats');
+  const usageError = (why: string) => new UsageError(why, 'nats');
   for (const host of hosts) {
-    const isReached = isIP(host) && !/^(127\..*|0\.0\.0\.0|::1?)$/.test(host);
-    if (!isReached)
-      throw wrong(`invalid address "${host}": use one at which other machines reach the server`);
+    const isRoutable = isIP(host) && !/^(127\..*|0\.0\.0\.0|::1?)$/.test(host);
+    if (!isRoutable)
+      throw usageError(`invalid address "${host}": use one at which other machines reach the server`);
   }
-  const twice = hosts.find((host, index) => hosts.indexOf(host) !== index);
-  if (twice) throw wrong(`${twice} is given twice: each server needs a machine of its own`);
+  const duplicate = hosts.find((host, index) => hosts.indexOf(host) !== index);
+  if (duplicate) throw usageError(`${duplicate} is given twice: each server needs a machine of its own`);
   if (hosts.length !== SERVERS)
-    throw wrong(`the addresses of three machines are needed, not ${hosts.length}`);
+    throw usageError(`the addresses of three machines are needed, not ${hosts.length}`);
 }
 
-function clusterOf(name: string): string {
+function parseClusterName(name: string): string {
   if (/^[\w.-]+$/.test(name)) return name;
   throw new UsageError(`invalid --cluster "${name}": use letters, digits, - and .`, 'nats');
 }
 
-function portOf(flag: string, text: string): number {
+function parsePort(flag: string, text: string): number {
   const port = Number(text);
   if (Number.isInteger(port) && port >= 1 && port <= 65_535) return port;
   throw new UsageError(`invalid --${flag} "${text}": use a number between 1 and 65535`, 'nats');
@@ -190,7 +190,7 @@ function portOf(flag: string, text: string): number {
  * Allows only safe characters, because the path appears in local and remote shell commands and in the server
  * configuration.
  */
-function installOf(path: string): string {
+function parseInstallDirectory(path: string): string {
   if (/^(\/[\w.@+-]+)+$/.test(path)) return path;
   throw new UsageError(`invalid --install-directory "${path}": use an absolute path without spaces`, 'nats');
 }

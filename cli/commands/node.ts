@@ -1,23 +1,23 @@
 // `troupe node`: runs the node agent in the foreground. Containers keep running when the agent exits, unless `--drain`
 // is given.
 import type { Command } from 'commander';
-import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
+import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { runNode } from '../../daemon/node-process.ts';
 import { machineName } from '../../daemon/start.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { declareJoin, type JoinFlags, joinFrom } from '../join/command.ts';
-import { joinFirst } from '../join/foreground.ts';
+import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts';
+import { joinIfNeeded } from '../join/foreground.ts';
 import {
   declareNodeLimits,
-  evictionHardOf,
-  imageThresholdsOf,
+  parseEvictionHard,
+  parseImageGcFlags,
   type NodeLimitFlags,
-  nodeIpOf,
-  nodeLimitsOf,
-  reservedFrom,
+  parseNodeIpFlag,
+  parseNodeLimits,
+  parseReservedFlags,
 } from '../up/node-flags.ts';
-import { declareProxy, proxyOf } from '../up/proxy-flags.ts';
+import { declareProxy, parseProxyFlags } from '../up/proxy-flags.ts';
 import { declareRemembered } from '../up/remembered-flags.ts';
 
 interface NodeFlags extends NodeLimitFlags, JoinFlags {
@@ -38,15 +38,15 @@ export const command: CommandDefinition<NodeFlags> = {
     ),
   run: async (session, [action], flags) => {
     const { io, clock, globals, version } = session;
-    if (action !== undefined) return joinFrom(session, 'node', action, flags);
+    if (action !== undefined) return runJoinCommand(session, 'node', action, flags);
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
-    const directory = flags.directory ?? stateDirectory(cluster, io.env);
+    const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
     const trace = jsonTrace({ sink: io.stderr, clock });
     const name = flags.name ?? machineName();
     const { criSocket, drain } = flags;
     const { signal } = io;
-    await joinFirst({ flags, role: 'node', name, directory, contextFile, io, clock, trace });
+    await joinIfNeeded({ flags, role: 'node', name, directory, contextFile, io, clock, trace });
     await runNode({
       name,
       contextFile,
@@ -54,12 +54,12 @@ export const command: CommandDefinition<NodeFlags> = {
       version: `v${version}`,
       criSocket,
       drain,
-      nodeIp: nodeIpOf(flags, 'node'),
-      limits: nodeLimitsOf(flags, 'node'),
-      imageThresholds: imageThresholdsOf(flags, 'node'),
-      evictionHard: evictionHardOf(flags, 'node'),
-      reserved: reservedFrom(flags, 'node'),
-      proxy: proxyOf(flags, 'node'),
+      nodeIp: parseNodeIpFlag(flags, 'node'),
+      limits: parseNodeLimits(flags, 'node'),
+      imageThresholds: parseImageGcFlags(flags, 'node'),
+      evictionHard: parseEvictionHard(flags, 'node'),
+      reserved: parseReservedFlags(flags, 'node'),
+      proxy: parseProxyFlags(flags, 'node'),
       clock,
       trace,
       signal,

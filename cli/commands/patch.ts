@@ -1,14 +1,14 @@
 // `troupe patch`: updates fields of an object.
 
-import { targetOf } from '../../messaging/client/target.ts';
+import { parseObjectId } from '../../messaging/client/target.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { isPlainObject } from '../../schemas/shape.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { changeText, outputOf } from '../print/output.ts';
-import { discoverSelections, pathOf } from '../resources.ts';
+import { changeText, parseOutputFormat } from '../print/output.ts';
+import { discoverSelections, clientPath } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface PatchCommandOptions {
@@ -69,20 +69,20 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
       `Invalid dry-run value (${dryRun === true ? '' : dryRun}). Must be "none" or "server".`,
     );
   }
-  const output = outputOf(options.output, ['json', 'yaml', 'name']);
+  const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
   const body = await bodyOf(session, options);
   const client = await session.client();
   for (const { kind, names } of await discoverSelections(session, args, 'patch')) {
     if (names.length === 0) throw new UsageError('resource(s) were provided, but no name was specified');
     const type = options.type ?? (kind.resource ? 'merge' : 'strategic');
     for (const name of names) {
-      const path = pathOf(kind, session.namespace, name);
+      const path = clientPath(kind, session.namespace, name);
       const request = {
         patch: body,
         type: MEDIA_TYPES[type]!,
         options: { subresource, fieldManager: 'troupe-patch', dryRun: dryRun === 'server' },
       };
-      const { value, headers } = await client.door.patch(targetOf(kind, path), request);
+      const { value, headers } = await client.door.patch(parseObjectId(kind, path), request);
       const isSame = headers[HEADER.result] === 'unchanged';
       const what = isSame ? 'patched (no change)' : 'patched';
       const mark = dryRun === 'server' ? ' (server dry run)' : '';

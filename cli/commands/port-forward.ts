@@ -5,13 +5,13 @@ import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
-import { type CommandDefinition, several } from '../command.ts';
+import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { forwardConnection } from '../forward/connection.ts';
 import { listenAt, type PortListener } from '../forward/listen.ts';
-import { addressesOf, type PortPair, portPairs } from '../forward/ports.ts';
-import { podPorts } from '../forward/service-ports.ts';
-import { reached, WAIT_FLAG, type WaitFlags } from '../services/pods.ts';
+import { parseListenAddresses, type PortPair, parsePortPairs } from '../forward/ports.ts';
+import { translateServicePorts } from '../forward/service-ports.ts';
+import { resolvePodArgument, WAIT_FLAG, type WaitFlags } from '../services/pods.ts';
 import type { Session } from '../session.ts';
 
 interface ForwardFlags extends WaitFlags {
@@ -26,7 +26,7 @@ export const command: CommandDefinition<ForwardFlags> = {
       .option(
         '--address <addresses>',
         'addresses to listen on, "localhost" or IPs (default localhost)',
-        several,
+        collectRepeated,
       )
       .option(...WAIT_FLAG)
       .addHelpText(
@@ -46,8 +46,8 @@ export const command: CommandDefinition<ForwardFlags> = {
   async run(session, [word, ...specs], flags) {
     if (word === undefined) throw new UsageError('TYPE/NAME and list of ports are required for port-forward');
     if (specs.length === 0) throw new UsageError('at least 1 PORT is required for port-forward');
-    const addresses = addressesOf(flags.address ?? ['localhost']);
-    const { pod: name, service } = await reached(session, word, 'forward ports of', flags);
+    const addresses = parseListenAddresses(flags.address ?? ['localhost']);
+    const { pod: name, service } = await resolvePodArgument(session, word, 'forward ports of', flags);
     const path = `${session.namespace}/${name}`;
     const client = await session.client();
     const pod = (await client.get('pods', path)) as Pod;
@@ -55,21 +55,21 @@ export const command: CommandDefinition<ForwardFlags> = {
       const phase = pod.status?.phase ?? 'Pending';
       throw new UsageError(`unable to forward port because pod is not running. Current status=${phase}`);
     }
-    const pairs = portPairs(service ? podPorts(specs, service, pod) : specs, pod);
-    const over = new AbortController();
-    const stop = () => over.abort();
+    const pairs = parsePortPairs(service ? translateServicePorts(specs, service, pod) : specs, pod);
+    const stopped = new AbortController();
+    const stop = () => stopped.abort();
     session.io.signal.addEventListener('abort', stop);
     const listeners: PortListener[] = [];
     try {
       for (const pair of pairs)
-        listeners.push(...(await listen(session, client, path, pair, addresses, over.signal)));
+        listeners.push(...(await listen(session, client, path, pair, addresses, stopped.signal)));
       if (listeners.length === 0) {
         const shown = pairs.map(({ local, remote }) => `{${local} ${remote}}`).join(' ');
         throw new UsageError(`unable to listen on any of the requested ports: [${shown}]`);
       }
-      return await untilOver(session, client, pod, over.signal);
+      return await waitUntilStopped(session, client, pod, stopped.signal);
     } finally {
-      over.abort();
+      stopped.abort();
       session.io.signal.removeEventListener('abort', stop);
       for (const listener of listeners) await listener.close();
     }
@@ -114,24 +114,24 @@ async function listen(
 }
 
 /** Resolves on Ctrl-C. Rejects when the pod terminates or its watch fails. */
-async function untilOver(session: Session, client: Client, pod: Pod, signal: AbortSignal): Promise<number> {
+async function waitUntilStopped(session: Session, client: Client, pod: Pod, signal: AbortSignal): Promise<number> {
   const { name, namespace = 'default', uid } = pod.metadata;
   const criteria = { namespace, fieldSelector: `metadata.name=${name}`, signal };
-  let isThere = false;
+  let exists = false;
   for await (const { type, object } of client.watch('pods', criteria)) {
     if (type === 'BOOKMARK') {
-      if (!isThere) throw lost(name, 'it was deleted');
+      if (!exists) throw lostConnectionError(name, 'it was deleted');
       continue;
     }
     if (object.metadata.name !== name) continue;
-    if (type === 'DELETED' || object.metadata.uid !== uid) throw lost(name, 'it was deleted');
+    if (type === 'DELETED' || object.metadata.uid !== uid) throw lostConnectionError(name, 'it was deleted');
     const { phase } = (object as Pod).status ?? {};
-    if (isTerminalPhase(phase)) throw lost(name, `its phase is ${phase}`);
-    isThere = true;
+    if (isTerminalPhase(phase)) throw lostConnectionError(name, `its phase is ${phase}`);
+    exists = true;
   }
   return session.io.signal.aborted ? 130 : 0;
 }
 
-function lost(name: string, why: string): TroupeError {
+function lostConnectionError(name: string, why: string): TroupeError {
   return new TroupeError('STREAM_BROKEN', `lost connection to pod "${name}": ${why}`);
 }

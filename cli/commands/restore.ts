@@ -1,10 +1,10 @@
 // `troupe restore FILE`: replaces all objects of a stopped cluster with those of a backup.
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { chooseContext, DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { type NatsServer, serverPaths } from '../../daemon/nats-server/index.ts';
-import { makePlace, type Place, placeOf, readPlan } from '../../daemon/place.ts';
+import { createStateDirectory, type StateDirectory, statePaths, readPlan } from '../../daemon/place.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import { checkNamesAreFree } from '../../daemon/state-files.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';
@@ -32,14 +32,14 @@ export const command: CommandDefinition<RestoreFlags> = {
   run: async (session, [file], { directory, encryptionKeyFile, dryRun }) => {
     const { globals, io, clock } = session;
     const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
-    const place = placeOf(directory ?? stateDirectory(named ?? DEFAULT_CLUSTER, io.env));
-    const key = encryptionKeyFile === undefined ? storeKey(place.nats) : readKeyFile(encryptionKeyFile);
+    const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
+    const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
     const snapshot = await readBackup(file!, key);
     const { cluster, records, revision } = snapshot;
     const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
     if (dryRun) return session.print(`${file} is valid: ${contents}`);
-    const plan = readPlan(place);
-    const external = await externalServer(session, place);
+    const plan = readPlan(paths);
+    const external = await externalServer(session, paths);
     const target = external?.cluster ?? plan?.cluster ?? named ?? DEFAULT_CLUSTER;
     if (target !== cluster)
       throw new UsageError(`${file} is a backup of cluster "${cluster}", not "${target}"`, 'restore');
@@ -48,11 +48,11 @@ export const command: CommandDefinition<RestoreFlags> = {
         loadSnapshot(access, snapshot, plan?.replicas),
       );
     } else {
-      if (roleProcesses(place.directory).length > 0)
+      if (roleProcesses(paths.directory).length > 0)
         throw new TroupeError('SETUP', `cluster "${cluster}" is running: run "troupe stop" first`);
-      if (!plan) checkNamesAreFree(place.directory, {});
-      const isNew = !existsSync(place.nats);
-      const store = { directory: makePlace(place.directory).nats, cluster, clock };
+      if (!plan) checkNamesAreFree(paths.directory, {});
+      const isNew = !existsSync(paths.nats);
+      const store = { directory: createStateDirectory(paths.directory).nats, cluster, clock };
       if (isNew) await prepareStore(store, { encryptionKeyFile });
       await restoreStore(store, snapshot);
     }
@@ -63,18 +63,18 @@ export const command: CommandDefinition<RestoreFlags> = {
 type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & { readonly cluster: string };
 
 /** Undefined if the target is the private server of the directory. */
-async function externalServer({ globals, io }: Session, place: Place): Promise<ExternalServer | undefined> {
-  const plan = readPlan(place);
+async function externalServer({ globals, io }: Session, paths: StateDirectory): Promise<ExternalServer | undefined> {
+  const plan = readPlan(paths);
   let choice = globals;
   if (!globals.server && !globals.context && !globals.contextFile && !io.env.TROUPE_SERVER) {
     if (!plan || plan.privateServer) return undefined;
     if (plan.servers) {
-      const credentials = { creds: serverPaths(place.nats).creds('admin'), ca: plan.servers.ca };
+      const credentials = { creds: serverPaths(paths.nats).creds('admin'), ca: plan.servers.ca };
       return { cluster: plan.cluster, url: plan.servers.url, credentials };
     }
-    if (!existsSync(place.context))
+    if (!existsSync(paths.context))
       throw new UsageError('this cluster uses your own NATS: pass --server and --cluster', 'restore');
-    choice = { ...globals, contextFile: place.context };
+    choice = { ...globals, contextFile: paths.context };
   }
   const { cluster, server, ...credentials } = await chooseContext(choice, io.env);
   return { cluster, url: server, credentials };

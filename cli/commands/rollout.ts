@@ -1,25 +1,25 @@
 // `troupe rollout`: shows the status and history of a workload's rollout, and pauses, resumes, restarts or undoes it.
-import { textOf } from '../../actors/workload/deployment/template.ts';
-import { again } from '../../messaging/client/again.ts';
+import { canonicalTemplate } from '../../actors/workload/deployment/template.ts';
+import { retryOnConflict } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
 import { RolloutError } from '../../messaging/client/rollout/error.ts';
-import { progressOf } from '../../messaging/client/rollout/progress.ts';
-import { type Former, formerToGoBackTo, historyOf } from '../../messaging/client/rollout/revisions.ts';
+import { rolloutProgress } from '../../messaging/client/rollout/progress.ts';
+import { type WorkloadRevision, findRollbackTarget, listRevisions } from '../../messaging/client/rollout/revisions.ts';
 import { rolledBack } from '../../messaging/client/rollout/undo.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
 import { RESTARTED } from '../../schemas/workload/notes.ts';
 import type { CommandDefinition } from '../command.ts';
-import { Page } from '../describe/page.ts';
+import { DescribeWriter } from '../describe/page.ts';
 import { describeTemplate } from '../describe/workload.ts';
 import { UsageError } from '../errors.ts';
-import { changeText, type ObjectFormat, outputOf, typedName } from '../print/output.ts';
+import { changeText, type ObjectFormat, parseOutputFormat, typedName } from '../print/output.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { parseDuration } from '../print/time.ts';
-import { pathsOf, selectionsOf, withEach } from '../resources.ts';
+import { resolveClientPaths, parseSelections, runForEach } from '../resources.ts';
 import type { Session } from '../session.ts';
-import { numberOf } from '../workloads/made.ts';
+import { parseNonNegativeFlag } from '../workloads/made.ts';
 
 interface RolloutOptions {
   readonly selector?: string;
@@ -30,18 +30,18 @@ interface RolloutOptions {
   readonly output?: string;
 }
 
-interface Asked extends Omit<RolloutOptions, 'output'> {
+interface StepOptions extends Omit<RolloutOptions, 'output'> {
   readonly output: ObjectFormat | undefined;
   /** The plural name of the workload's kind. */
   readonly plural: string;
 }
 
-type Step = (session: Session, client: Client, path: string, options: Asked) => Promise<void>;
+type Step = (session: Session, client: Client, path: string, options: StepOptions) => Promise<void>;
 
 /** The kinds that have rollouts, and below them the subcommands that DaemonSets and StatefulSets support. */
-const ROLLED: readonly string[] = ['deployments', 'daemonsets', 'statefulsets'];
-const OF_SETS: readonly string[] = ['status', 'history', 'undo', 'restart'];
-const CAUSE = 'kubernetes.io/change-cause';
+const ROLLOUT_KINDS: readonly string[] = ['deployments', 'daemonsets', 'statefulsets'];
+const SET_SUBCOMMANDS: readonly string[] = ['status', 'history', 'undo', 'restart'];
+const CHANGE_CAUSE = 'kubernetes.io/change-cause';
 
 export const command: CommandDefinition<RolloutOptions> = {
   declare(command) {
@@ -72,21 +72,21 @@ export const command: CommandDefinition<RolloutOptions> = {
     if (word === '') throw new UsageError(`must specify one of ${Object.keys(STEPS).join(', ')}`, 'rollout');
     if (!step) throw new UsageError(`unknown command "${word}" for "troupe rollout"`, 'rollout');
     if (args.length === 0) throw new UsageError('required resource not specified');
-    const selections = selectionsOf(args, `rollout ${word}`);
-    const other = selections.find(({ kind }) => !ROLLED.includes(kind.plural));
+    const selections = parseSelections(args, `rollout ${word}`);
+    const other = selections.find(({ kind }) => !ROLLOUT_KINDS.includes(kind.plural));
     if (other) throw new UsageError(`no rollout has been implemented for ${other.kind.plural}`);
-    const unfit = selections.find(({ kind }) => kind.plural !== 'deployments' && !OF_SETS.includes(word));
-    if (unfit) throw new UsageError(`rollout ${word} is not supported for ${unfit.kind.plural}`);
-    const output = outputOf(options.output, ['json', 'yaml', 'name']);
+    const unsupported = selections.find(({ kind }) => kind.plural !== 'deployments' && !SET_SUBCOMMANDS.includes(word));
+    if (unsupported) throw new UsageError(`rollout ${word} is not supported for ${unsupported.kind.plural}`);
+    const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
     const client = await session.client();
     const { selector } = options;
     const named: { plural: string; path: string }[] = [];
     for (const selection of selections) {
-      const paths = (await pathsOf(session, client, selection, { selector, all: true })) ?? [];
+      const paths = (await resolveClientPaths(session, client, selection, { selector, all: true })) ?? [];
       named.push(...paths.map((path) => ({ plural: selection.kind.plural, path })));
     }
     if (named.length === 0) session.warn(`No resources found in ${session.namespace} namespace.`);
-    return withEach(session, named, ({ plural, path }) =>
+    return runForEach(session, named, ({ plural, path }) =>
       step(session, client, path, { ...options, output, plural }).catch((error: unknown) => {
         throw error instanceof RolloutError ? new UsageError(error.message) : error;
       }),
@@ -94,27 +94,27 @@ export const command: CommandDefinition<RolloutOptions> = {
   },
 };
 
-const get = async (client: Client, path: string) => (await client.get('deployments', path)) as Deployment;
-const done = (session: Session, { output }: Asked, object: KubeObject, what: string) =>
+const getDeployment = async (client: Client, path: string) => (await client.get('deployments', path)) as Deployment;
+const printResult = (session: Session, { output }: StepOptions, object: KubeObject, what: string) =>
   session.io.stdout.write(changeText(object, what, output));
 
 const status: Step = async (session, client, path, options) => {
-  const revision = numberOf('revision', options.revision ?? '0');
+  const revision = parseNonNegativeFlag('revision', options.revision ?? '0');
   const timeoutMs = parseDuration(options.timeout ?? '0');
   if (timeoutMs === undefined) {
     throw new UsageError(`invalid argument "${options.timeout}" for "--timeout" flag`);
   }
   const { metadata } = await client.get(options.plural, path);
-  const over = new AbortController();
-  const end = () => over.abort();
+  const stopped = new AbortController();
+  const end = () => stopped.abort();
   session.io.signal.addEventListener('abort', end);
   const timer = timeoutMs > 0 ? session.clock.after(timeoutMs, end) : undefined;
   const criteria = { namespace: metadata.namespace, fieldSelector: `metadata.name=${metadata.name}` };
   try {
-    for await (const { type, object } of client.watch(options.plural, { ...criteria, signal: over.signal })) {
+    for await (const { type, object } of client.watch(options.plural, { ...criteria, signal: stopped.signal })) {
       if (type === 'BOOKMARK') continue;
       if (type === 'DELETED') throw new UsageError('object has been deleted');
-      const { text, isDone } = progressOf(object, revision);
+      const { text, isDone } = rolloutProgress(object, revision);
       session.print(text);
       if (isDone || options.watch === 'false') return;
     }
@@ -128,66 +128,66 @@ const status: Step = async (session, client, path, options) => {
 
 const history: Step = async (session, client, path, options) => {
   const workload = await client.get(options.plural, path);
-  const revision = numberOf('revision', options.revision ?? '0');
-  const all = await historyOf(client, workload);
-  const formers = all.filter(({ number }) => revision === 0 || number === revision);
+  const revision = parseNonNegativeFlag('revision', options.revision ?? '0');
+  const all = await listRevisions(client, workload);
+  const revisions = all.filter(({ number }) => revision === 0 || number === revision);
   const name = typedName(workload);
-  if (revision > 0 && formers.length === 0) throw new UsageError('unable to find the specified revision');
-  if (options.output) for (const { object } of formers) done(session, options, object, '');
+  if (revision > 0 && revisions.length === 0) throw new UsageError('unable to find the specified revision');
+  if (options.output) for (const { object } of revisions) printResult(session, options, object, '');
   else if (revision > 0) {
-    const page = new Page({ nowMs: session.clock.now(), zoneMinutes: session.io.zoneMinutes });
-    describeTemplate(page, formers[0]!.template);
+    const page = new DescribeWriter({ nowMs: session.clock.now(), zoneMinutes: session.io.zoneMinutes });
+    describeTemplate(page, revisions[0]!.template);
     session.print(`${name} with revision #${revision}\n${page}`);
-  } else session.print(`${name} \n${historyText(formers)}`);
+  } else session.print(`${name} \n${historyText(revisions)}`);
 };
 
-function historyText(formers: readonly Former[]): string {
-  if (formers.length === 0) return 'No rollout history found.';
-  const causeOf = ({ metadata }: KubeObject) => metadata.annotations?.[CAUSE] || '<none>';
-  const rows = formers.map(({ number, object }) => `${number}\t${causeOf(object)}`);
-  return `${alignTabs(['REVISION\tCHANGE-CAUSE', ...rows].join('\n'), { least: 0, padding: 2 })}\n`;
+function historyText(revisions: readonly WorkloadRevision[]): string {
+  if (revisions.length === 0) return 'No rollout history found.';
+  const causeOf = ({ metadata }: KubeObject) => metadata.annotations?.[CHANGE_CAUSE] || '<none>';
+  const rows = revisions.map(({ number, object }) => `${number}\t${causeOf(object)}`);
+  return `${alignTabs(['REVISION\tCHANGE-CAUSE', ...rows].join('\n'), { minWidth: 0, padding: 2 })}\n`;
 }
 
 const undo: Step = async (session, client, path, options) => {
-  const revision = numberOf('to-revision', options.toRevision ?? '0');
-  await again(async () => {
+  const revision = parseNonNegativeFlag('to-revision', options.toRevision ?? '0');
+  await retryOnConflict(async () => {
     const workload = await client.get(options.plural, path);
-    const former = formerToGoBackTo(workload, await historyOf(client, workload), revision);
+    const previous = findRollbackTarget(workload, await listRevisions(client, workload), revision);
     const { paused, template } = (workload as Deployment).spec!;
     if (paused) {
-      const cure = `resume it first with 'troupe rollout resume deployment/${workload.metadata.name}' and try again`;
-      throw new UsageError(`you cannot rollback a paused deployment; ${cure}`);
+      const fix = `resume it first with 'troupe rollout resume deployment/${workload.metadata.name}' and try again`;
+      throw new UsageError(`you cannot rollback a paused deployment; ${fix}`);
     }
-    if (textOf(former.template) === textOf(template)) {
+    if (canonicalTemplate(previous.template) === canonicalTemplate(template)) {
       const skipped = `skipped rollback (current template already matches revision ${revision})`;
-      done(session, options, workload, skipped);
-    } else done(session, options, await client.replace(rolledBack(workload, former)), 'rolled back');
+      printResult(session, options, workload, skipped);
+    } else printResult(session, options, await client.replace(rolledBack(workload, previous)), 'rolled back');
   });
 };
 
-const refused = ({ metadata }: Deployment, why: string) =>
+const deploymentError = ({ metadata }: Deployment, why: string) =>
   new UsageError(`deployments.apps "${metadata.name}" ${why}`);
 
 const restart: Step = async (session, client, path, options) => {
   const object = (await client.get(options.plural, path)) as Deployment;
   if (object.spec?.paused) {
-    throw refused(object, "can't restart paused deployment (run rollout resume first)");
+    throw deploymentError(object, "can't restart paused deployment (run rollout resume first)");
   }
   const annotations = { [RESTARTED]: timestamp(session.clock.now()) };
   const patch = { spec: { template: { metadata: { annotations } } } };
-  done(session, options, await client.patch(options.plural, path, patch), 'restarted');
+  printResult(session, options, await client.patch(options.plural, path, patch), 'restarted');
 };
 
 const pause: Step = async (session, client, path, options) => {
-  const deployment = await get(client, path);
-  if (deployment.spec?.paused) throw refused(deployment, 'is already paused');
-  done(session, options, await client.patch('deployments', path, { spec: { paused: true } }), 'paused');
+  const deployment = await getDeployment(client, path);
+  if (deployment.spec?.paused) throw deploymentError(deployment, 'is already paused');
+  printResult(session, options, await client.patch('deployments', path, { spec: { paused: true } }), 'paused');
 };
 
 const resume: Step = async (session, client, path, options) => {
-  const deployment = await get(client, path);
-  if (!deployment.spec?.paused) throw refused(deployment, 'is not paused');
-  done(session, options, await client.patch('deployments', path, { spec: { paused: null } }), 'resumed');
+  const deployment = await getDeployment(client, path);
+  if (!deployment.spec?.paused) throw deploymentError(deployment, 'is not paused');
+  printResult(session, options, await client.patch('deployments', path, { spec: { paused: null } }), 'resumed');
 };
 
 const STEPS = { status, history, undo, restart, pause, resume };

@@ -1,12 +1,12 @@
 // `troupe scale`: sets the replica count of a Deployment, ReplicaSet or StatefulSet.
 
-import { again } from '../../messaging/client/again.ts';
+import { retryOnConflict } from '../../messaging/client/again.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { changeText, outputOf } from '../print/output.ts';
-import { discoverSelections, pathsOf, withEach } from '../resources.ts';
-import { numberOf } from '../workloads/made.ts';
+import { changeText, parseOutputFormat } from '../print/output.ts';
+import { discoverSelections, resolveClientPaths, runForEach } from '../resources.ts';
+import { parseNonNegativeFlag } from '../workloads/made.ts';
 
 interface ScaleCommandOptions {
   readonly replicas?: string;
@@ -43,15 +43,15 @@ export const command: CommandDefinition<ScaleCommandOptions> = {
   },
   async run(session, args, options) {
     if (options.replicas === undefined) throw new UsageError('required flag(s) "replicas" not set', 'scale');
-    const replicas = numberOf('replicas', options.replicas);
+    const replicas = parseNonNegativeFlag('replicas', options.replicas);
     const { currentReplicas, resourceVersion } = options;
-    const output = outputOf(options.output, ['json', 'yaml', 'name']);
+    const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
     const expected =
-      currentReplicas === undefined ? undefined : numberOf('current-replicas', currentReplicas);
+      currentReplicas === undefined ? undefined : parseNonNegativeFlag('current-replicas', currentReplicas);
     const client = await session.client();
     const named: { kind: Kind; path: string }[] = [];
     for (const selection of await discoverSelections(session, args, 'scale')) {
-      const paths = await pathsOf(session, client, selection, options);
+      const paths = await resolveClientPaths(session, client, selection, options);
       if (!paths) throw new UsageError('resource(s) were provided, but no name was specified');
       named.push(...paths.map((path) => ({ kind: selection.kind, path })));
     }
@@ -59,16 +59,16 @@ export const command: CommandDefinition<ScaleCommandOptions> = {
     if (resourceVersion !== undefined && named.length > 1) {
       throw new UsageError('cannot use --resource-version with multiple resources');
     }
-    return withEach(session, named, async ({ kind, path }) => {
+    return runForEach(session, named, async ({ kind, path }) => {
       const scale = async () => {
-        const now = expected === undefined ? undefined : await client.scale(kind.plural, path);
-        if (now && now.spec?.replicas !== expected) {
-          throw new UsageError(`Expected replicas to be ${expected}, was ${now.spec?.replicas}`);
+        const current = expected === undefined ? undefined : await client.scale(kind.plural, path);
+        if (current && current.spec?.replicas !== expected) {
+          throw new UsageError(`Expected replicas to be ${expected}, was ${current.spec?.replicas}`);
         }
-        const version = resourceVersion ?? now?.metadata.resourceVersion;
+        const version = resourceVersion ?? current?.metadata.resourceVersion;
         await client.scale(kind.plural, path, replicas, version ? { resourceVersion: version } : {});
       };
-      await (resourceVersion === undefined ? again(scale) : scale());
+      await (resourceVersion === undefined ? retryOnConflict(scale) : scale());
       session.io.stdout.write(changeText(await client.get(kind.plural, path), 'scaled', output));
     });
   },

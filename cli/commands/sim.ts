@@ -4,7 +4,7 @@ import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { POINT_FORMS } from '../point-in-time.ts';
 import { declareInputs, declareModulesAndReport, ERROR_EXIT_CODE } from '../sim/flags.ts';
-import { deliver, prepareOutput } from '../sim/output.ts';
+import { deliverReport, prepareOutput } from '../sim/output.ts';
 import { replayFile } from '../sim/replay.ts';
 import { DEFAULT_SEEDS, runSeeds, type SimFlags } from '../sim/run-seeds.ts';
 
@@ -45,6 +45,6 @@ export const command: CommandDefinition<SimFlags> = {
     }
     await prepareOutput(flags);
     const report = verb === 'run' ? await runSeeds(session, flags) : await replayFile(session, path!, flags);
-    return deliver(session, report, flags);
+    return deliverReport(session, report, flags);
   },
 };

@@ -1,7 +1,7 @@
 // `troupe stop`: terminates the cluster's processes and containers on this machine and keeps its data.
 import type { Command } from 'commander';
-import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
-import { placeOf, readPlan } from '../../daemon/place.ts';
+import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
+import { statePaths, readPlan } from '../../daemon/place.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import type { CommandDefinition } from '../command.ts';
 import { Progress } from '../up/progress.ts';
@@ -11,9 +11,9 @@ export const command: CommandDefinition<{ readonly directory?: string }> = {
   run: async (session, _args, flags) => {
     const { io, clock, globals } = session;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const place = placeOf(flags.directory ?? stateDirectory(cluster, io.env));
-    const { directory } = place;
-    const plan = readPlan(place);
+    const paths = statePaths(flags.directory ?? defaultStateDirectory(cluster, io.env));
+    const { directory } = paths;
+    const plan = readPlan(paths);
     if (!(await stopCluster({ directory, clock, progress: new Progress(io.stderr, clock) })))
       return session.print(`cluster "${cluster}" is not up`);
     session.print(`cluster "${plan?.cluster ?? cluster}" is stopped on this machine; its data is kept`);

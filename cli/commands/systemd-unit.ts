@@ -2,10 +2,10 @@
 // absolute paths of Node.js and of this package, which differ between installations.
 import type { Command } from 'commander';
 import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
-import { type Place, type Plan, placeOf, readPlan } from '../../daemon/place.ts';
+import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
+import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../../daemon/place.ts';
 import {
-  endProcesses,
+  terminateProcesses,
   programPath,
   roleArguments,
   roleProcesses,
@@ -25,37 +25,37 @@ export const command: CommandDefinition<{ readonly directory?: string; readonly 
       .addOption(on.createOption('--stop').hideHelp()),
   run: async ({ io, globals, clock }, _args, flags) => {
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const place = placeOf(flags.directory ?? stateDirectory(cluster, io.env));
+    const paths = statePaths(flags.directory ?? defaultStateDirectory(cluster, io.env));
     if (flags.stop) {
-      await stopProcesses(place, clock);
+      await stopProcesses(paths, clock);
       return 0;
     }
-    const plan = readPlan(place);
+    const plan = readPlan(paths);
     if (!plan) {
       throw new TroupeError(
         'SETUP',
-        `${place.directory} holds no cluster: run "troupe up --detach" or join one first`,
+        `${paths.directory} holds no cluster: run "troupe up --detach" or join one first`,
       );
     }
-    io.stdout.write(unitText(place.directory, plan, io.env.NATS_SERVER));
+    io.stdout.write(unitText(paths.directory, plan, io.env.NATS_SERVER));
     return 0;
   },
 };
 
 /** The unit's stop step: terminates Troupe's processes in order, and leaves containerd, pods and files alone. */
-async function stopProcesses(place: Place, clock: Clock): Promise<void> {
+async function stopProcesses(paths: StateDirectory, clock: Clock): Promise<void> {
   const options = { clock, withinMs: STOP_MS };
   for (const roles of [['up'], ['host', 'node']]) {
-    const found = roleProcesses(place.directory).filter(({ role }) => roles.includes(role));
-    await endProcesses(
+    const found = roleProcesses(paths.directory).filter(({ role }) => roles.includes(role));
+    await terminateProcesses(
       found.map(({ pid }) => pid),
       options,
     );
   }
-  await endProcesses(serverProcesses(place.nats), options);
+  await terminateProcesses(serverProcesses(paths.nats), options);
 }
 
-function unitText(directory: string, { cluster, criSocket }: Plan, natsServer: string | undefined): string {
+function unitText(directory: string, { cluster, criSocket }: ClusterPlan, natsServer: string | undefined): string {
   const stop = commandLine([programPath(), 'systemd-unit', '--stop', '--directory', directory]);
   const environment = [`PATH=${systemPath()}`, ...(natsServer ? [`NATS_SERVER=${natsServer}`] : [])];
   return `[Unit]

@@ -1,13 +1,13 @@
 // `troupe taint`: adds and removes node taints, which prevent scheduling or evict pods.
 
-import { again } from '../../messaging/client/again.ts';
+import { retryOnConflict } from '../../messaging/client/again.ts';
 import type { Node } from '../../schemas/node.ts';
-import { dryRunOf, marked } from '../change/dry-run.ts';
-import { changed, taintsOf, wordOf } from '../change/taints.ts';
+import { parseDryRun, markDryRun } from '../change/dry-run.ts';
+import { applyTaintChange, parseTaintChange, taintResultText } from '../change/taints.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { nodesOf } from '../nodes.ts';
-import { kindOfWord } from '../resources.ts';
+import { selectNodes } from '../nodes.ts';
+import { resolveKindName } from '../resources.ts';
 
 interface TaintOptions {
   readonly selector?: string;
@@ -39,26 +39,26 @@ export const command: CommandDefinition<TaintOptions> = {
       );
   },
   async run(session, [word = '', ...args], options) {
-    if (word === '' || kindOfWord(word).plural !== 'nodes') {
+    if (word === '' || resolveKindName(word).plural !== 'nodes') {
       throw new UsageError(`invalid resource type ${word}, only [nodes] are supported`);
     }
     const first = args.findIndex((arg) => /[=:]|-$/.test(arg));
     const at = first < 0 ? args.length : first;
-    const change = taintsOf(args.slice(at));
+    const change = parseTaintChange(args.slice(at));
     if (change.add.length + change.remove.length === 0) {
       throw new UsageError('at least one taint update is required');
     }
-    const dryRun = dryRunOf(options.dryRun);
+    const dryRun = parseDryRun(options.dryRun);
     const client = await session.client();
-    for (const { metadata } of await nodesOf(client, 'taint', args.slice(0, at), options)) {
+    for (const { metadata } of await selectNodes(client, 'taint', args.slice(0, at), options)) {
       const { name } = metadata;
-      await again(async () => {
+      await retryOnConflict(async () => {
         const node = (await client.get('nodes', name)) as Node;
-        const taints = changed(name, node.spec?.taints ?? [], change, options.overwrite === true);
+        const taints = applyTaintChange(name, node.spec?.taints ?? [], change, options.overwrite === true);
         const { resourceVersion } = node.metadata;
         await client.patch('nodes', name, { spec: { taints } }, { dryRun, resourceVersion });
       });
-      session.print(marked(`node/${name} ${wordOf(change)}`, dryRun));
+      session.print(markDryRun(`node/${name} ${taintResultText(change)}`, dryRun));
     }
   },
 };

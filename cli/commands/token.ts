@@ -5,14 +5,14 @@ import type { Command } from 'commander';
 import type { JoinRole, Token } from '../../actors/cluster/joining/token.ts';
 import { existingObjects } from '../../actors/kernel/store/same-store.ts';
 import type { ConnectedWorld } from '../../daemon/connect.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { createToken, deleteToken, listTokens } from '../../daemon/join/tokens.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
-import { outputOf } from '../print/output.ts';
+import { parseOutputFormat } from '../print/output.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 
@@ -41,7 +41,7 @@ export const command: CommandDefinition<TokenFlags> = {
   run: async (session, [action, ...ids], flags) => {
     const { io, globals } = session;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const directory = flags.directory ?? stateDirectory(cluster, io.env);
+    const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
     if (action !== 'delete' && ids.length > 0)
       throw new UsageError(`unexpected arguments: ${ids.join(' ')}`, 'token');
     switch (action) {
@@ -52,7 +52,7 @@ export const command: CommandDefinition<TokenFlags> = {
       case 'delete':
         if (ids.length === 0) throw new UsageError('the id of a token is needed: troupe token list', 'token');
         return asAdministrator(session, directory, 'troupe token', async (world) => {
-          const bucket = await objectsOf(world);
+          const bucket = await openObjectBucket(world);
           for (const id of ids) {
             await deleteToken(bucket, id);
             session.print(`token "${id}" deleted`);
@@ -64,17 +64,17 @@ export const command: CommandDefinition<TokenFlags> = {
   },
 };
 
-const objectsOf = ({ world, context }: ConnectedWorld) => existingObjects(world, context.cluster);
+const openObjectBucket = ({ world, context }: ConnectedWorld) => existingObjects(world, context.cluster);
 
 async function create(session: Session, flags: TokenFlags, connected: ConnectedWorld): Promise<void> {
   const now = session.clock.now();
-  const role = roleOf(flags.role ?? 'node');
-  const expiresAt = now + durationOf('ttl', flags.ttl ?? '24h');
-  const credentialMs = durationOf('credential-ttl', flags.credentialTtl ?? '720h');
+  const role = parseRole(flags.role ?? 'node');
+  const expiresAt = now + parseDurationFlag('ttl', flags.ttl ?? '24h');
+  const credentialMs = parseDurationFlag('credential-ttl', flags.credentialTtl ?? '720h');
   const uses = Number(flags.uses ?? '1');
   if (!Number.isInteger(uses) || uses < 1)
     throw new UsageError(`invalid --uses "${flags.uses}": use a number`, 'token');
-  const format = outputOf(flags.output, ['json']);
+  const format = parseOutputFormat(flags.output, ['json']);
   if (flags.signs && role !== 'host') throw new UsageError('--signs needs --role host', 'token');
   const { context, world } = connected;
   const spec = { role, expiresAt, uses, credentialMs, ...(flags.signs && { signs: true }) };
@@ -93,8 +93,8 @@ async function create(session: Session, flags: TokenFlags, connected: ConnectedW
 }
 
 async function list(session: Session, flags: TokenFlags, connected: ConnectedWorld): Promise<void> {
-  const format = outputOf(flags.output, ['json']);
-  const tokens = await listTokens(await objectsOf(connected));
+  const format = parseOutputFormat(flags.output, ['json']);
+  const tokens = await listTokens(await openObjectBucket(connected));
   if (format === 'json') {
     const shown = tokens.map(({ id, role, uses, used, expiresAt, createdAt }) => {
       return { id, role, uses, used, created: createdAt, expires: timestamp(expiresAt) };
@@ -108,23 +108,23 @@ async function list(session: Session, flags: TokenFlags, connected: ConnectedWor
     token.id,
     token.role,
     `${token.used}/${token.uses}`,
-    leftOf(token, now),
+    expiryText(token, now),
   ]);
   for (const [id, role, used, left] of [['ID', 'ROLE', 'USED', 'EXPIRES'], ...rows]) {
     session.print(`${id!.padEnd(19)}${role!.padEnd(7)}${used!.padEnd(8)}${left}`);
   }
 }
 
-function leftOf({ expiresAt }: Token, now: number): string {
+function expiryText({ expiresAt }: Token, now: number): string {
   return expiresAt <= now ? 'expired' : `in ${humanDuration(expiresAt - now)}`;
 }
 
-function roleOf(text: string): JoinRole {
+function parseRole(text: string): JoinRole {
   if (text === 'node' || text === 'host') return text;
   throw new UsageError(`invalid --role "${text}": use node or host`, 'token');
 }
 
-function durationOf(flag: string, text: string): number {
+function parseDurationFlag(flag: string, text: string): number {
   const ms = parseDuration(text);
   if (ms !== undefined && ms > 0) return ms;
   throw new UsageError(`invalid --${flag} "${text}": use a duration such as 30m or 24h`, 'token');

@@ -4,7 +4,7 @@ import type { Node } from '../../schemas/node.ts';
 import type { MetricsList, NodeMetrics, PodMetrics } from '../../schemas/usage.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { documentText, outputOf } from '../print/output.ts';
+import { documentText, parseOutputFormat } from '../print/output.ts';
 import type { Session } from '../session.ts';
 import { nodeRows, podRows, type SortBy, topTable } from '../top/rows.ts';
 
@@ -42,9 +42,9 @@ export const command: CommandDefinition<TopOptions> = {
       );
   },
   async run(session, [word = '', name], options) {
-    const kind = kindOf(word);
-    const sortBy = sortOf(options.sortBy);
-    const output = outputOf(options.output, ['json', 'yaml'] as const);
+    const kind = parseKind(word);
+    const sortBy = parseSortBy(options.sortBy);
+    const output = parseOutputFormat(options.output, ['json', 'yaml'] as const);
     if (name !== undefined && options.selector !== undefined) {
       throw new UsageError('only one of NAME or --selector can be provided');
     }
@@ -59,11 +59,11 @@ export const command: CommandDefinition<TopOptions> = {
       session.io.stdout.write(documentText(list, output));
       return 0;
     }
-    if (list.items.length === 0) return nothing(session, client, kind, namespace, options.selector);
+    if (list.items.length === 0) return reportNoMetrics(session, client, kind, namespace, options.selector);
     const rows =
       kind === 'pods'
         ? podRows(list as MetricsList<PodMetrics>, options.containers === true, sortBy)
-        : nodeRows(list as MetricsList<NodeMetrics>, await nodesOf(client, name, options.selector), sortBy);
+        : nodeRows(list as MetricsList<NodeMetrics>, await listNodes(client, name, options.selector), sortBy);
     const table = {
       withNamespace: options.allNamespaces && kind === 'pods',
       noHeaders: options.headers === false,
@@ -73,19 +73,19 @@ export const command: CommandDefinition<TopOptions> = {
   },
 };
 
-function kindOf(word: string): 'pods' | 'nodes' {
+function parseKind(word: string): 'pods' | 'nodes' {
   if (['pod', 'pods', 'po'].includes(word)) return 'pods';
   if (['node', 'nodes', 'no'].includes(word)) return 'nodes';
   throw new UsageError(`unknown command "${word}": only pods and nodes have usage`, 'top');
 }
 
-function sortOf(text: string | undefined): SortBy | undefined {
+function parseSortBy(text: string | undefined): SortBy | undefined {
   if (text === undefined || text === 'cpu' || text === 'memory') return text;
   throw new UsageError('--sort-by accepts only cpu or memory');
 }
 
 /** Lists the selected nodes, so that nodes without metrics also get a row. */
-async function nodesOf(
+async function listNodes(
   client: Client,
   name: string | undefined,
   labelSelector: string | undefined,
@@ -96,7 +96,7 @@ async function nodesOf(
 }
 
 /** Handles an empty metrics list: either no objects match, or their metrics are not available yet. */
-async function nothing(
+async function reportNoMetrics(
   session: Session,
   client: Client,
   kind: 'pods' | 'nodes',

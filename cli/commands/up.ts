@@ -9,19 +9,19 @@ import {
   DEFAULT_CLUSTER,
   DIRECTORY_HELP,
   explicitContext,
-  stateDirectory,
+  defaultStateDirectory,
 } from '../../daemon/context.ts';
-import { type GivenKeys, keysIn } from '../../daemon/keys.ts';
-import { listenOf } from '../../daemon/listen.ts';
-import { type Plan, placeOf, readPlan } from '../../daemon/place.ts';
-import { sayWarnings } from '../../daemon/reporting.ts';
+import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/keys.ts';
+import { parseListenFlag } from '../../daemon/listen.ts';
+import { type ClusterPlan, statePaths, readPlan } from '../../daemon/place.ts';
+import { logWarnings } from '../../daemon/reporting.ts';
 import { isAlive, roleProcesses } from '../../daemon/roles.ts';
-import { bringUp, type Up } from '../../daemon/start.ts';
+import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
-import { type CommandDefinition, several } from '../command.ts';
+import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { declareApi } from '../gateway/flag.ts';
@@ -35,10 +35,10 @@ import { declareProxy } from '../up/proxy-flags.ts';
 import { declareRemembered, inheritedLine, mergeFlags, type SavedFlags } from '../up/remembered-flags.ts';
 import { declareReplicas } from '../up/replicas.ts';
 import { declareRetention } from '../up/retention-flags.ts';
-import { commandName, contextWords, nextLines, nodeLine } from '../up/say.ts';
+import { commandName, contextFileFlag, nextStepHints, nodeLine } from '../up/say.ts';
 import { declareServices } from '../up/service-flags.ts';
-import { checkRuntime, type SettingFlags, settingsOf } from '../up/settings.ts';
-import { careful } from '../up/signals.ts';
+import { checkRuntime, type SettingFlags, parseSettings } from '../up/settings.ts';
+import { guardCleanup } from '../up/signals.ts';
 import { declareStore } from '../up/store-flags.ts';
 
 interface UpFlags extends SettingFlags, StoreFlags {
@@ -52,7 +52,7 @@ interface UpFlags extends SettingFlags, StoreFlags {
   readonly supervise?: boolean;
 }
 
-const LOOK_MS = 300;
+const LOG_POLL_MS = 300;
 
 const FLAG_GROUPS = [
   declareRetention,
@@ -72,7 +72,7 @@ function declare(on: Command): void {
     .option('--directory <path>', DIRECTORY_HELP)
     .option('--node <name>', 'node name (default: the hostname)')
     .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
-    .option('--registry-mirror <name=url>', "pull a registry's images from this mirror", several)
+    .option('--registry-mirror <name=url>', "pull a registry's images from this mirror", collectRepeated)
     .option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root')
     .option(
       '--listen <address[:port]>',
@@ -88,7 +88,7 @@ function declare(on: Command): void {
 export const command: CommandDefinition<UpFlags> = {
   declare,
   run: async (session, _args, flags) => {
-    const keys = flags.natsKeys === undefined ? undefined : await keysIn(flags.natsKeys);
+    const keys = flags.natsKeys === undefined ? undefined : await readKeyDirectory(flags.natsKeys);
     const named = session.globals.cluster ?? session.io.env.TROUPE_CLUSTER;
     if (keys && named && named !== keys.cluster)
       throw new UsageError(
@@ -96,8 +96,8 @@ export const command: CommandDefinition<UpFlags> = {
         'up',
       );
     const chosen = keys?.cluster ?? named;
-    const { directory } = placeOf(
-      flags.directory ?? stateDirectory(chosen ?? DEFAULT_CLUSTER, session.io.env),
+    const { directory } = statePaths(
+      flags.directory ?? defaultStateDirectory(chosen ?? DEFAULT_CLUSTER, session.io.env),
     );
     if (flags.supervise)
       return runSupervisor({
@@ -107,50 +107,50 @@ export const command: CommandDefinition<UpFlags> = {
         out: session.io.stderr,
       });
     const progress = new Progress(session.io.stderr, session.clock);
-    const former = readPlan(placeOf(directory));
-    const cluster = chosen ?? former?.cluster ?? DEFAULT_CLUSTER;
-    const merged = mergeFlags(flags, former);
-    if (merged.inherited.length > 0) progress.say(inheritedLine(merged.inherited));
+    const previous = readPlan(statePaths(directory));
+    const cluster = chosen ?? previous?.cluster ?? DEFAULT_CLUSTER;
+    const merged = mergeFlags(flags, previous);
+    if (merged.inherited.length > 0) progress.log(inheritedLine(merged.inherited));
     const wasRunning = roleProcesses(directory).length > 0;
-    const up = await started(session, { directory, cluster, keys, ...merged, progress });
-    const changed = [...merged.changed, ...(cluster === former?.cluster ? [] : ['--cluster'])];
+    const up = await startFromFlags(session, { directory, cluster, keys, ...merged, progress });
+    const changed = [...merged.changed, ...(cluster === previous?.cluster ? [] : ['--cluster'])];
     if (wasRunning && changed.length > 0)
-      sayWarnings(progress, [
+      logWarnings(progress, [
         `not applied to the running cluster: ${changed.join(', ')}. Run "troupe stop" first.`,
       ]);
     const { env } = session.io;
     const command = commandName(process.argv, process.cwd());
-    const context = contextWords(up, stateDirectory(DEFAULT_CLUSTER, env));
+    const context = contextFileFlag(up, defaultStateDirectory(DEFAULT_CLUSTER, env));
     const word = up.already ? 'is already up' : 'is up';
-    session.print(`cluster "${up.plan.cluster}" ${word}: ${up.place.directory}`);
+    session.print(`cluster "${up.plan.cluster}" ${word}: ${up.paths.directory}`);
     session.print(nodeLine(up.node));
     session.print(`durability: ${up.durability}`);
     const tracing = tracingSettings(env);
-    sayWarnings(progress, [...up.warnings, ...tracing.warnings]);
+    logWarnings(progress, [...up.warnings, ...tracing.warnings]);
     if (wasRunning && tracing.exporter)
-      progress.say('OTEL_* variables apply only to new processes: to change them, run "troupe stop" first');
+      progress.log('OTEL_* variables apply only to new processes: to change them, run "troupe stop" first');
     if (up.already) return 0;
-    const place = flags.directory
+    const locationFlag = flags.directory
       ? ` --directory ${directory}`
       : cluster !== DEFAULT_CLUSTER
         ? ` --cluster ${cluster}`
         : '';
-    for (const line of nextLines(command, context, up.place, place)) session.print(line);
+    for (const line of nextStepHints(command, context, up.paths, locationFlag)) session.print(line);
     if (flags.detach) return 0;
     session.print('Press Ctrl-C to stop the cluster; its data is kept.');
-    const ending = careful(session.io.signal, () => progress.say('still cleaning up'));
+    const interrupt = guardCleanup(session.io.signal, () => progress.log('still cleaning up'));
     try {
-      return await foreground(session, up, progress, ending.signal);
+      return await foreground(session, up, progress, interrupt.signal);
     } finally {
-      ending.release();
+      interrupt.release();
     }
   },
 };
 
-interface Started {
+interface StartOptions {
   readonly directory: string;
   readonly cluster: string;
-  readonly keys: GivenKeys | undefined;
+  readonly keys: ClusterKeyDirectory | undefined;
   readonly flags: UpFlags;
   readonly saved: SavedFlags;
   readonly progress: Progress;
@@ -162,7 +162,7 @@ function systemUser(env: Session['io']['env']): Context['system'] {
   return user ? { user, pass } : undefined;
 }
 
-async function started(session: Session, given: Started): Promise<Up> {
+async function startFromFlags(session: Session, given: StartOptions): Promise<StartedCluster> {
   const { directory, cluster, keys, flags, progress } = given;
   const { io, clock, globals } = session;
   const explicit = await explicitContext(globals, io.env);
@@ -171,21 +171,21 @@ async function started(session: Session, given: Started): Promise<Up> {
   if (connectionFlag && !external)
     throw new UsageError(`${connectionFlag} requires --server or --context`, 'up');
   if (!external && (io.env.NATS_URL || io.env.NATS_CONTEXT))
-    progress.say('NATS_URL and NATS_CONTEXT do not apply to "troupe up": use --server or --context');
+    progress.log('NATS_URL and NATS_CONTEXT do not apply to "troupe up": use --server or --context');
   const withinMs = parseDuration(flags.wait ?? '60s');
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
   const { node, syncAlways } = flags;
-  const listen = flags.listen === undefined ? undefined : listenOf(flags.listen);
+  const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
   if (keys && external)
     throw new UsageError('--nats-keys already specifies the servers: omit --server', 'up');
-  const settings = { ...settingsOf(flags, 'up', runtimeOf(flags.runtime)), listen, flags: given.saved };
+  const settings = { ...parseSettings(flags, 'up', parseRuntime(flags.runtime)), listen, flags: given.saved };
   await checkRuntime(settings);
   const options = { directory, cluster, node, external, keys, syncAlways, settings, store: flags };
   return bringUp({ ...options, clock, progress, withinMs, signal: io.signal });
 }
 
-function runtimeOf(name: string | undefined): Plan['runtime'] {
+function parseRuntime(name: string | undefined): ClusterPlan['runtime'] {
   if (name === undefined || name === 'containerd' || name === 'simulated') return name ?? 'containerd';
   throw new UsageError(`unknown runtime "${name}": use containerd or simulated`, 'up');
 }
@@ -193,12 +193,12 @@ function runtimeOf(name: string | undefined): Plan['runtime'] {
 /** Prints the supervisor's log until Ctrl-C, then stops the cluster and keeps its data. */
 async function foreground(
   session: Session,
-  up: Up,
+  up: StartedCluster,
   progress: Progress,
   signal: AbortSignal,
 ): Promise<number> {
   const { io, clock } = session;
-  const log = up.place.log('up');
+  const log = up.paths.log('up');
   let shown = await sizeOf(log);
   while (!signal.aborted && up.supervisor !== undefined && isAlive(up.supervisor)) {
     const size = await sizeOf(log);
@@ -206,14 +206,14 @@ async function foreground(
       for await (const chunk of createReadStream(log, { start: shown, end: size - 1, encoding: 'utf8' }))
         io.stderr.write(chunk);
     shown = size;
-    await clock.sleep(LOOK_MS, signal);
+    await clock.sleep(LOG_POLL_MS, signal);
   }
   if (!signal.aborted) {
-    progress.say('the supervisor exited');
+    progress.log('the supervisor exited');
     return 1;
   }
-  await stopCluster({ directory: up.place.directory, clock, progress });
-  progress.say('the cluster has stopped; the data is kept');
+  await stopCluster({ directory: up.paths.directory, clock, progress });
+  progress.log('the cluster has stopped; the data is kept');
   return 0;
 }
 

@@ -3,7 +3,7 @@ import { decode } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { documentText, outputOf } from '../print/output.ts';
+import { documentText, parseOutputFormat } from '../print/output.ts';
 import type { Session } from '../session.ts';
 
 interface VersionOptions {
@@ -11,7 +11,7 @@ interface VersionOptions {
   readonly output?: string;
 }
 
-const ANSWER_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 export const command: CommandDefinition<VersionOptions> = {
   declare(command) {
@@ -24,7 +24,7 @@ export const command: CommandDefinition<VersionOptions> = {
   },
   async run(session, args, options) {
     if (args.length > 0) throw new UsageError(`unexpected arguments: [${args.join(' ')}]`, 'version');
-    const output = outputOf(options.output, ['json', 'yaml']);
+    const output = parseOutputFormat(options.output, ['json', 'yaml']);
     const clientVersion = `v${session.version}`;
     if (!output) session.print(`Client Version: ${clientVersion}`);
     const serverVersion = options.client ? undefined : await serverVersionOf(session);
@@ -38,8 +38,8 @@ export const command: CommandDefinition<VersionOptions> = {
 async function serverVersionOf(session: Session): Promise<string> {
   const { bus, client } = await session.connection();
   const subject = `$SRV.INFO.troupe-${client.cluster}`;
-  const answer = await bus.request(subject, new Uint8Array(), { timeoutMs: ANSWER_MS });
-  const { version } = (decode(answer.data) ?? {}) as { version?: string };
+  const reply = await bus.request(subject, new Uint8Array(), { timeoutMs: REQUEST_TIMEOUT_MS });
+  const { version } = (decode(reply.data) ?? {}) as { version?: string };
   if (!version) throw new TroupeError('INTERNAL', 'the host did not report its version');
   return `v${version}`;
 }

@@ -2,10 +2,10 @@
 import type { NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { documentText, outputOf } from '../print/output.ts';
+import { documentText, parseOutputFormat } from '../print/output.ts';
 import { oneLine } from '../print/table.ts';
 import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
-import { selectionsOf } from '../resources.ts';
+import { parseSelections } from '../resources.ts';
 
 interface WhyOptions {
   readonly output?: string;
@@ -28,33 +28,33 @@ export const command: CommandDefinition<WhyOptions> = {
       );
   },
   async run(session, args, options) {
-    const output = outputOf(options.output, ['json', 'yaml'] as const);
+    const output = parseOutputFormat(options.output, ['json', 'yaml'] as const);
     const words = args.length === 1 && !args[0]!.includes('/') ? ['pod', args[0]!] : args;
-    const [selection, ...more] = selectionsOf(words, 'why');
+    const [selection, ...more] = parseSelections(words, 'why');
     if (selection?.kind.plural !== 'pods' || selection.names.length !== 1 || more.length > 0) {
       throw new UsageError('exactly one pod is required', 'why');
     }
     const client = await session.client();
     const report = await client.why(`${session.namespace}/${selection.names[0]}`);
-    session.io.stdout.write(output ? documentText(report, output) : textOf(report));
+    session.io.stdout.write(output ? documentText(report, output) : formatPlacementReport(report));
     return 0;
   },
 };
 
 /** Formats the pod's state, the scheduling decision, and one row per node. */
-export function textOf(report: PlacementReport): string {
+export function formatPlacementReport(report: PlacementReport): string {
   const { metadata, phase, nodeName, nominatedNodeName, message, decided, nodes } = report;
   const name = `${metadata.namespace}/${metadata.name}`;
   const lines = [`Pod ${name} is ${phase}${nodeName ? ` on ${nodeName}` : ''}.`];
   if (nominatedNodeName) lines.push(`Nominated node: ${nominatedNodeName}`);
-  if (decided) lines.push(...decidedLines(decided));
+  if (decided) lines.push(...decisionLines(decided));
   lines.push(`${decided ? 'Now' : 'Placement'}: ${message}`, '');
-  const rows = nodes.map((node) => [node.name, node.fits ? 'yes' : 'no', scoreOf(node), becauseOf(node)]);
+  const rows = nodes.map((node) => [node.name, node.fits ? 'yes' : 'no', scoreOf(node), reasonText(node)]);
   const table = [['NODE', 'FITS', 'SCORE', 'WHY'], ...rows].map((cells) => cells.map(oneLine).join('\t'));
   return `${lines.map(oneLine).join('\n')}\n${alignTabs(table.join('\n'), TABLE_TABS)}\n`;
 }
 
-function decidedLines({
+function decisionLines({
   at,
   nodes,
   fit,
@@ -73,7 +73,7 @@ function scoreOf({ score }: NodeVerdict): string {
   return score === undefined ? '-' : String(score);
 }
 
-function becauseOf({ fits, reasons, scores = {}, answered, victims }: NodeVerdict): string {
+function reasonText({ fits, reasons, scores = {}, answered, victims }: NodeVerdict): string {
   if (!fits)
     return reasons.join(', ') + (victims ? `; would fit after preempting ${victims.join(', ')}` : '');
   const parts = Object.entries(scores).map(([name, score]) => `${name}=${score}`);

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { pack as newPack, type Pack } from 'tar-stream';
 import { UsageError } from '../errors.ts';
 
-const PIECE_BYTES = 64 * 1024;
+const CHUNK_BYTES = 64 * 1024;
 
 export interface PackOptions {
   /** Name of the top-level entry in the archive. */
@@ -70,12 +70,12 @@ async function addFile(
   });
   // The header fixes the size before the file is read, so a file that grows is truncated to that size.
   for (let at = 0; at < header.size; ) {
-    const piece = Buffer.alloc(Math.min(PIECE_BYTES, header.size - at));
-    const { bytesRead } = await file.read(piece, 0, piece.length, at);
+    const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, header.size - at));
+    const { bytesRead } = await file.read(chunk, 0, chunk.length, at);
     if (bytesRead === 0) throw new UsageError(`${source} became shorter while it was read`);
     at += bytesRead;
     onBytes(bytesRead);
-    await written(pack, entry!, piece.subarray(0, bytesRead));
+    await writeChunk(pack, entry!, chunk.subarray(0, bytesRead));
   }
   entry!.end();
   await added;
@@ -84,7 +84,7 @@ async function addFile(
 type Sink = ReturnType<Pack['entry']>;
 
 /** Resolves when the archive can accept more data. Rejects if the reader has closed the archive. */
-function written(pack: Pack, entry: Sink, piece: Uint8Array): Promise<void> {
+function writeChunk(pack: Pack, entry: Sink, chunk: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => () => {
       entry.off('drain', onDrain);
@@ -94,7 +94,7 @@ function written(pack: Pack, entry: Sink, piece: Uint8Array): Promise<void> {
     const onDrain = end(resolve);
     const onClose = end(() => reject(new UsageError('the reader of the archive has closed')));
     if (pack.destroyed) return onClose();
-    if (entry.write(piece)) return resolve();
+    if (entry.write(chunk)) return resolve();
     entry.on('drain', onDrain);
     pack.on('close', onClose);
   });

@@ -2,7 +2,7 @@
 import { CLEAR_LINE } from '../print/printable.ts';
 import type { Session } from '../session.ts';
 
-const EVERY_MS = 200;
+const REFRESH_MS = 200;
 const MIB = 1024 * 1024;
 
 export class CopyProgress {
@@ -19,7 +19,7 @@ export class CopyProgress {
   add(count: number): void {
     this.#bytes += count;
     const { clock, io } = this.#session;
-    if (!io.stderr.isTty || clock.monotonic() - this.#shownAt < EVERY_MS) return;
+    if (!io.stderr.isTty || clock.monotonic() - this.#shownAt < REFRESH_MS) return;
     this.#shownAt = clock.monotonic();
     this.#isShown = true;
     io.stderr.write(CLEAR_LINE);

@@ -34,10 +34,10 @@ export async function unpackTree(
   let count = 0;
   for await (const entry of extract) {
     const header = entry.header as Header;
-    const at = placeIn(options, header.name);
+    const at = localPathOf(options, header.name);
     switch (header.type) {
       case 'directory':
-        await makeDirectory(options.to, at);
+        await ensureDirectory(options.to, at);
         count += 1;
         break;
       case 'file':
@@ -49,7 +49,7 @@ export async function unpackTree(
         links.push({ at, target: header.linkname ?? '', name: header.name });
         break;
       case 'link':
-        await copyLinked(options, at, header);
+        await copyHardLink(options, at, header);
         count += 1;
         break;
       default:
@@ -58,22 +58,22 @@ export async function unpackTree(
     entry.resume();
   }
   await reading;
-  for (const link of links) count += await makeLink(options, link);
+  for (const link of links) count += await createSymlink(options, link);
   return count;
 }
 
 /** The local path of an entry. */
-function placeIn({ from, to }: UnpackOptions, name: string): string {
+function localPathOf({ from, to }: UnpackOptions, name: string): string {
   const parts = name.split('/').filter((part) => part !== '' && part !== '.');
-  const wrong = name.startsWith('/') || parts.includes('..') || parts[0] !== from || name.includes('\0');
-  if (wrong) {
+  const isUnsafe = name.startsWith('/') || parts.includes('..') || parts[0] !== from || name.includes('\0');
+  if (isUnsafe) {
     throw new TroupeError('BAD_REQUEST', `rejected the archive from the container: it contains "${name}"`);
   }
   return path.join(to, ...parts.slice(1));
 }
 
 /** Creates the missing directories between the destination and `at`. Existing ones must not be symlinks. */
-async function makeDirectory(to: string, at: string): Promise<void> {
+async function ensureDirectory(to: string, at: string): Promise<void> {
   const below = path.relative(to, at).split(path.sep).filter(Boolean);
   let folder = to;
   for (const part of ['', ...below]) {
@@ -90,9 +90,9 @@ async function makeDirectory(to: string, at: string): Promise<void> {
 }
 
 async function feed(archive: AsyncIterable<Uint8Array>, extract: Extract): Promise<void> {
-  for await (const piece of archive) {
+  for await (const chunk of archive) {
     if (extract.destroyed) return;
-    if (extract.write(piece)) continue;
+    if (extract.write(chunk)) continue;
     await new Promise<void>((resolve) => {
       const done = () => {
         extract.off('drain', done);
@@ -112,12 +112,12 @@ async function writeFile(
   mode: number,
   content: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  await clear(options, at);
+  await preparePath(options, at);
   const file = await open(at, 'wx', mode & 0o777);
   try {
-    for await (const piece of content) {
-      options.onBytes(piece.length);
-      await file.appendFile(piece);
+    for await (const chunk of content) {
+      options.onBytes(chunk.length);
+      await file.appendFile(chunk);
     }
     await file.chmod(mode & 0o777);
   } finally {
@@ -126,8 +126,8 @@ async function writeFile(
 }
 
 /** Extracts a hard link as a copy of a file that was already extracted. */
-async function copyLinked(options: UnpackOptions, at: string, { name, linkname }: Header): Promise<void> {
-  const first = placeIn(options, linkname ?? '');
+async function copyHardLink(options: UnpackOptions, at: string, { name, linkname }: Header): Promise<void> {
+  const first = localPathOf(options, linkname ?? '');
   const found = await lstat(first).catch(() => undefined);
   if (!found?.isFile()) {
     throw new TroupeError(
@@ -135,28 +135,28 @@ async function copyLinked(options: UnpackOptions, at: string, { name, linkname }
       `rejected the archive from the container: hard link "${name}" has no target file`,
     );
   }
-  await clear(options, at);
+  await preparePath(options, at);
   await copyFile(first, at);
 }
 
-async function makeLink(
+async function createSymlink(
   options: UnpackOptions,
   { at, target, name }: { readonly at: string; readonly target: string; readonly name: string },
 ): Promise<number> {
-  const leadsTo = path.resolve(path.dirname(at), target);
-  const isWithin = leadsTo === options.to || leadsTo.startsWith(options.to + path.sep);
+  const resolved = path.resolve(path.dirname(at), target);
+  const isWithin = resolved === options.to || resolved.startsWith(options.to + path.sep);
   if (path.isAbsolute(target) || !isWithin || at === options.to) {
     options.onSkipped(name, `it is a link to ${JSON.stringify(target)}, which is outside the copied tree`);
     return 0;
   }
-  await clear(options, at);
+  await preparePath(options, at);
   await symlink(target, at);
   return 1;
 }
 
 /** Prepares the path of a new entry: creates its parents and removes an existing file. Throws if it is a directory. */
-async function clear({ to }: UnpackOptions, at: string): Promise<void> {
-  if (at !== to) await makeDirectory(to, path.dirname(at));
+async function preparePath({ to }: UnpackOptions, at: string): Promise<void> {
+  if (at !== to) await ensureDirectory(to, path.dirname(at));
   const found = await lstat(at).catch(() => undefined);
   if (found?.isDirectory()) throw new TroupeError('BAD_REQUEST', `${at} is a directory`);
   if (found) await rm(at);

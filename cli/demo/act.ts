@@ -2,8 +2,8 @@
 // and has an IP, fetches its web page, and prints the pod table and the messages about the pod. The caller starts and
 // stops the cluster.
 
-import { connectFrom } from '../../daemon/connect.ts';
-import type { Up } from '../../daemon/start.ts';
+import { connectWithContext } from '../../daemon/connect.ts';
+import type { StartedCluster } from '../../daemon/start.ts';
 import { type Client, clientOf, type Fact, kindNamed } from '../../messaging/client/index.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
@@ -12,15 +12,15 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { Table } from '../print/table.ts';
 import type { Progress } from '../up/progress.ts';
-import { Conversation, conversationLines } from './conversation.ts';
-import { fetchPage, titleOf } from './page.ts';
+import { PodMessageLog, formatMessageLog } from './conversation.ts';
+import { fetchPage, pageTitle } from './page.ts';
 
 /** The first pull from the public registry can be slow. */
 const RUNNING_WITHIN_MS = 180_000;
 /** Time allowed for facts that are still in flight once the pod is running. */
-const LAST_WORDS_MS = 150;
+const FACT_DRAIN_MS = 150;
 
-export interface PlayOptions {
+export interface DemoStepOptions {
   /** A simulated pod serves no page. */
   readonly isSimulated?: boolean;
   readonly manifest: string;
@@ -30,65 +30,65 @@ export interface PlayOptions {
   readonly signal: AbortSignal;
 }
 
-export async function act(options: PlayOptions & { readonly up: Up }): Promise<void> {
+export async function connectAndRunDemo(options: DemoStepOptions & { readonly up: StartedCluster }): Promise<void> {
   const { up, clock, signal } = options;
   const { cluster } = up.plan;
   const connection = {
-    contextFile: up.place.context,
+    contextFile: up.paths.context,
     name: 'troupe demo',
     clock,
     trace: silentTrace,
     signal,
   };
-  const { world, nats } = await connectFrom({ ...connection, withinMs: 5_000 });
+  const { world, nats } = await connectWithContext({ ...connection, withinMs: 5_000 });
   try {
     await using client = clientOf({ ...world, cluster });
-    await play(client, world.bus, options);
+    await runDemoSteps(client, world.bus, options);
   } finally {
     await nats.close();
   }
 }
 
 /** Applies the manifest and prints the pod's facts, status and messages. */
-export async function play(client: Client, bus: Bus, options: PlayOptions): Promise<void> {
+export async function runDemoSteps(client: Client, bus: Bus, options: DemoStepOptions): Promise<void> {
   const pod = { namespace: 'default', name: 'nginx-pod' };
-  const conversation = new Conversation({ bus, clock: options.clock, cluster: client.cluster, ...pod });
+  const messageLog = new PodMessageLog({ bus, clock: options.clock, cluster: client.cluster, ...pod });
   const facts = showFacts(client, options);
   await bus.flush();
-  await runPod(client, conversation, options);
+  await runPod(client, messageLog, options);
   await facts.stop();
 }
 
-async function runPod(client: Client, conversation: Conversation, options: PlayOptions): Promise<void> {
+async function runPod(client: Client, messageLog: PodMessageLog, options: DemoStepOptions): Promise<void> {
   const { clock, print, signal } = options;
-  const begun = clock.monotonic();
+  const startedAt = clock.monotonic();
   for (const { object, result } of await client.apply(options.manifest)) {
     print(`${object.kind.toLowerCase()}/${object.metadata.name} ${result}`);
   }
-  const pod = await running(client, options);
-  await clock.sleep(LAST_WORDS_MS, signal);
-  conversation.close();
-  if (!options.isSimulated) await showPage(pod, begun, options);
+  const pod = await waitUntilRunning(client, options);
+  await clock.sleep(FACT_DRAIN_MS, signal);
+  messageLog.close();
+  if (!options.isSimulated) await showPage(pod, startedAt, options);
   print('');
   const table = new Table({ columns: columnsOf(kindNamed('pods'), true) });
   print(table.rows([await client.get('pods', 'nginx-pod')], clock.now()).trimEnd());
   print('');
   print(`Messages about the pod on ${options.isSimulated ? 'the in-memory bus' : 'NATS'}:`);
-  for (const line of conversationLines(conversation.lines)) print(line);
+  for (const line of formatMessageLog(messageLog.lines)) print(line);
   const hint = options.isSimulated ? '' : ` nats sub 'troupe.${client.cluster}.>' shows all.`;
-  print(`  and ${conversation.others} other messages, such as heartbeats.${hint}`);
+  print(`  and ${messageLog.others} other messages, such as heartbeats.${hint}`);
   print('');
 }
 
-async function showPage(pod: Pod, begun: number, { clock, print, signal }: PlayOptions): Promise<void> {
+async function showPage(pod: Pod, startedAt: number, { clock, print, signal }: DemoStepOptions): Promise<void> {
   const { podIP } = pod.status!;
   const page = await fetchPage(`http://${podIP}/`, clock, signal);
   if (page.status !== 200) throw new TroupeError('INTERNAL', `http://${podIP}/ answers ${page.status}`);
-  const seconds = ((clock.monotonic() - begun) / 1_000).toFixed(1);
-  print(`http://${podIP}/ answers 200, "${titleOf(page)}" from ${page.server}, ${seconds} s after apply`);
+  const seconds = ((clock.monotonic() - startedAt) / 1_000).toFixed(1);
+  print(`http://${podIP}/ answers 200, "${pageTitle(page)}" from ${page.server}, ${seconds} s after apply`);
 }
 
-async function running(client: Client, { progress, signal }: PlayOptions): Promise<Pod> {
+async function waitUntilRunning(client: Client, { progress, signal }: DemoStepOptions): Promise<Pod> {
   const step = progress.step('waiting for pod nginx-pod to run');
   try {
     return await client
@@ -104,13 +104,13 @@ async function running(client: Client, { progress, signal }: PlayOptions): Promi
 }
 
 /** Prints one line per fact, in arrival order. */
-function showFacts(client: Client, { clock, print }: PlayOptions): { stop(): Promise<void> } {
-  const begun = clock.monotonic();
+function showFacts(client: Client, { clock, print }: DemoStepOptions): { stop(): Promise<void> } {
+  const startedAt = clock.monotonic();
   const facts = client.facts('pods.default.nginx-pod');
   const show = async () => {
     for await (const fact of facts) {
-      const seconds = ((clock.monotonic() - begun) / 1_000).toFixed(3);
-      print(`  ${seconds.padStart(7)} s  ${factWords(fact)}`);
+      const seconds = ((clock.monotonic() - startedAt) / 1_000).toFixed(3);
+      print(`  ${seconds.padStart(7)} s  ${formatDemoFact(fact)}`);
     }
   };
   const shown = show();
@@ -123,7 +123,7 @@ function showFacts(client: Client, { clock, print }: PlayOptions): { stop(): Pro
 }
 
 /** Formats a fact as `pod default/nginx-pod scheduled (node=n1)`. */
-export function factWords({ type, subject, data }: Fact): string {
+export function formatDemoFact({ type, subject, data }: Fact): string {
   const [, , kind = '', ...words] = type.split('.');
   const [, namespace, name] = subject.split('.');
   const { uid: _uid, revision: _revision, state: _state, ...more } = data ?? {};

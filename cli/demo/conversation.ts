@@ -6,7 +6,7 @@ import type { Bus, Clock, Message } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import type { Untyped } from '../../schemas/any.ts';
 
-export interface Line {
+export interface MessageSummary {
   readonly atMs: number;
   readonly from: string;
   readonly to: string;
@@ -14,9 +14,9 @@ export interface Line {
 }
 
 /** Maximum number of messages kept. */
-const MOST_LINES = 500;
+const MAX_LINES = 500;
 
-export interface ConversationOptions {
+export interface PodMessageLogOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly cluster: string;
@@ -24,19 +24,19 @@ export interface ConversationOptions {
   readonly name: string;
 }
 
-export class Conversation {
-  readonly lines: Line[] = [];
+export class PodMessageLog {
+  readonly lines: MessageSummary[] = [];
   /** Number of messages unrelated to the pod, such as heartbeats. */
   others = 0;
-  readonly #options: ConversationOptions;
-  readonly #begunMs: number;
+  readonly #options: PodMessageLogOptions;
+  readonly #startedMs: number;
   readonly #stop: () => void;
 
-  constructor(options: ConversationOptions) {
+  constructor(options: PodMessageLogOptions) {
     this.#options = options;
-    this.#begunMs = options.clock.monotonic();
-    const heard = (message: Message) => this.#hear(message);
-    const subscription = options.bus.subscribe(subjectsOf(options.cluster).all, heard);
+    this.#startedMs = options.clock.monotonic();
+    const onMessage = (message: Message) => this.#record(message);
+    const subscription = options.bus.subscribe(subjectsOf(options.cluster).all, onMessage);
     this.#stop = () => subscription.unsubscribe();
   }
 
@@ -44,43 +44,43 @@ export class Conversation {
     this.#stop();
   }
 
-  #hear(message: Message): void {
-    const line = lineOf(message, this.#options);
+  #record(message: Message): void {
+    const line = summarizeMessage(message, this.#options);
     if (!line) this.others += 1;
-    else if (this.lines.length < MOST_LINES) {
-      this.lines.push({ ...line, atMs: this.#options.clock.monotonic() - this.#begunMs });
+    else if (this.lines.length < MAX_LINES) {
+      this.lines.push({ ...line, atMs: this.#options.clock.monotonic() - this.#startedMs });
     }
   }
 }
 
-type Pod = Pick<ConversationOptions, 'namespace' | 'name'>;
+type Pod = Pick<PodMessageLogOptions, 'namespace' | 'name'>;
 
 /**
  * Returns a subject's tokens from the family on, without the `from.<node>` prefix of a node's messages. Skips a node's
  * facts, because they are published again.
  */
-function wordsOf(subject: string): string[] {
+function subjectTokens(subject: string): string[] {
   const [, , family, , ...rest] = subject.split('.');
   if (family === 'from') return rest[0] === 'fact' ? [] : rest;
   return subject.split('.').slice(2);
 }
 
 /** Summarizes a message about the pod. Returns undefined for any other message. */
-export function lineOf(message: Message, pod: Pod): Omit<Line, 'atMs'> | undefined {
-  const [family, ...rest] = wordsOf(message.subject);
+export function summarizeMessage(message: Message, pod: Pod): Omit<MessageSummary, 'atMs'> | undefined {
+  const [family, ...rest] = subjectTokens(message.subject);
   const path = `pods.${pod.namespace}.${pod.name}`;
   const body = bodyOf(message);
-  const from = speaker(message.headers[HEADER.from]);
+  const from = senderName(message.headers[HEADER.from]);
   const isAbout = rest.join('.').includes(path);
   switch (family) {
     case 'api':
       if (!isAbout || rest[0] === 'get') return undefined;
       return { from, to: 'the API', words: `${rest[0]} ${path}` };
     case 'mail':
-      return isAbout ? { from, to: `pod ${pod.name}`, words: mailWords(body) } : undefined;
+      return isAbout ? { from, to: `pod ${pod.name}`, words: actorMessageText(body) } : undefined;
     case 'node':
       if (nameOf(body) !== pod.name) return undefined;
-      return { from, to: `node ${rest[0]}`, words: nodeWords(rest[1] ?? '', body) };
+      return { from, to: `node ${rest[0]}`, words: nodeRequestText(rest[1] ?? '', body) };
     case 'fact':
       return isAbout
         ? { from: `pod ${pod.name}`, to: 'everybody', words: `fact: ${rest.at(-1)}` }
@@ -101,7 +101,7 @@ function bodyOf(message: Message): Body {
 }
 
 /** `node/n1` → `node n1`; `pods.default.web` → `pod web`. */
-function speaker(from: string | undefined): string {
+function senderName(from: string | undefined): string {
   if (from === undefined || from === 'client') return 'you';
   const node = /^(node|host)\/(.+)$/.exec(from);
   if (node) return `${node[1]} ${node[2]}`;
@@ -113,7 +113,7 @@ function nameOf(body: Body): string | undefined {
   return body.name ?? body.pod?.metadata?.name;
 }
 
-function nodeWords(verb: string, body: Body): string {
+function nodeRequestText(verb: string, body: Body): string {
   switch (verb) {
     case 'offer':
       return 'reserve resources';
@@ -126,7 +126,7 @@ function nodeWords(verb: string, body: Body): string {
   }
 }
 
-function mailWords(body: Body): string {
+function actorMessageText(body: Body): string {
   if (body.type !== 'node.reported') return String(body.type ?? 'a message');
   const { phase, podIP, containerStatuses = [] } = body.status ?? {};
   const reasons = containerStatuses.map(({ state }: Body) => state?.waiting?.reason).filter(Boolean);
@@ -135,9 +135,9 @@ function mailWords(body: Body): string {
 }
 
 /** Formats the messages as aligned lines. Consecutive duplicates are collapsed into a count. */
-export function conversationLines(lines: readonly Line[]): string[] {
+export function formatMessageLog(lines: readonly MessageSummary[]): string[] {
   const first = lines[0]?.atMs ?? 0;
-  const widest = (pick: (line: Line) => string) => Math.max(0, ...lines.map((line) => pick(line).length));
+  const widest = (pick: (line: MessageSummary) => string) => Math.max(0, ...lines.map((line) => pick(line).length));
   const from = widest((line) => line.from);
   const to = widest((line) => line.to);
   const shown: string[] = [];

@@ -5,26 +5,26 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { realProbe } from '../../daemon/checks/probe.ts';
-import { namesOf } from '../../daemon/place.ts';
-import { sayWarnings } from '../../daemon/reporting.ts';
-import { bringUp, type Up } from '../../daemon/start.ts';
+import { nodeResourceNames } from '../../daemon/place.ts';
+import { logWarnings } from '../../daemon/reporting.ts';
+import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import { takeDown } from '../../daemon/take-down.ts';
 import { publicRegistryReachable } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { ownFile } from '../../messaging/system/index.ts';
+import { packageFile } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Progress } from '../up/progress.ts';
 import { nodeLine } from '../up/say.ts';
-import { act } from './act.ts';
+import { connectAndRunDemo } from './act.ts';
 import { startMirror } from './images.ts';
-import { type Difference, differences, type MachineState, machineState } from './machine-state.ts';
+import { type Difference, diffMachineState, type MachineState, machineState } from './machine-state.ts';
 import { containerProblem, simulatedDemo } from './simulated.ts';
 
 /** A Unix socket path is limited to 107 bytes, so a longer temporary directory cannot be used. */
-const LONGEST_TMP = 50;
+const MAX_TMP_LENGTH = 50;
 /** Interfaces and mounts disappear shortly after their processes exit. */
 const SETTLE_MS = 3_000;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 
 export interface DemoOptions {
   readonly keep: boolean;
@@ -39,8 +39,8 @@ export interface DemoOptions {
 /** Resolves to the exit code. Removes the cluster even on failure; `keep` retains it only after a successful run. */
 export async function demo(options: DemoOptions): Promise<number> {
   const { clock, print, keep } = options;
-  const begun = clock.monotonic();
-  const manifest = readFileSync(ownFile('examples/nginx-pod.yaml'), 'utf8');
+  const startedAt = clock.monotonic();
+  const manifest = readFileSync(packageFile('examples/nginx-pod.yaml'), 'utf8');
   const probe = realProbe();
   const problem = await containerProblem(probe, process.platform, process.getuid?.());
   if (problem !== undefined) {
@@ -51,25 +51,25 @@ export async function demo(options: DemoOptions): Promise<number> {
     await simulatedDemo({ ...options, manifest });
     return 0;
   }
-  const directory = mkdtempSync(join(temporary(), 'troupe-demo-'));
+  const directory = mkdtempSync(join(temporaryDirectory(), 'troupe-demo-'));
   const before = await machineState(probe, directory);
   let isKept = false;
   try {
-    const up = await begin(directory, options);
+    const up = await startDemoCluster(directory, options);
     print(`applying examples/nginx-pod.yaml`);
-    await act({ ...options, up, manifest });
+    await connectAndRunDemo({ ...options, up, manifest });
     isKept = keep;
-    if (keep) sayKept(up, options);
+    if (keep) printKeptHints(up, options);
   } finally {
-    if (!isKept) await end(directory, options);
+    if (!isKept) await cleanUp(directory, options);
   }
   if (isKept) return 0;
-  const left = await untilAsBefore(before, directory, clock);
-  const seconds = ((clock.monotonic() - begun) / 1_000).toFixed(1);
+  const left = await waitUntilRestored(before, directory, clock);
+  const seconds = ((clock.monotonic() - startedAt) / 1_000).toFixed(1);
   return report(left, directory, `${seconds} s`, print);
 }
 
-async function begin(directory: string, options: DemoOptions): Promise<Up> {
+async function startDemoCluster(directory: string, options: DemoOptions): Promise<StartedCluster> {
   const { clock, progress, print, signal } = options;
   const step = progress.step('checking the public registry');
   const isPublic = await publicRegistryReachable();
@@ -94,12 +94,12 @@ async function begin(directory: string, options: DemoOptions): Promise<Up> {
   });
   print(`a cluster is up: nats-server, one host, one node, in ${directory}`);
   print(nodeLine(up.node));
-  sayWarnings(progress, up.warnings);
+  logWarnings(progress, up.warnings);
   print('');
   return up;
 }
 
-async function end(directory: string, { clock, progress, print }: DemoOptions): Promise<void> {
+async function cleanUp(directory: string, { clock, progress, print }: DemoOptions): Promise<void> {
   const step = progress.step('cleaning up');
   try {
     await takeDown({ directory, clock, progress, keepData: false, keepVolumes: false });
@@ -111,12 +111,12 @@ async function end(directory: string, { clock, progress, print }: DemoOptions): 
 }
 
 /** Waits for the machine to return to its earlier state. Returns the differences that remain at the timeout. */
-async function untilAsBefore(before: MachineState, directory: string, clock: Clock): Promise<Difference[]> {
+async function waitUntilRestored(before: MachineState, directory: string, clock: Clock): Promise<Difference[]> {
   const until = clock.monotonic() + SETTLE_MS;
   for (;;) {
-    const left = differences(before, await machineState(realProbe(), directory));
+    const left = diffMachineState(before, await machineState(realProbe(), directory));
     if (left.length === 0 || clock.monotonic() >= until) return left;
-    await clock.sleep(LOOK_MS);
+    await clock.sleep(POLL_MS);
   }
 }
 
@@ -127,13 +127,13 @@ function report(
   took: string,
   print: (line: string) => void,
 ): number {
-  const { bridge } = namesOf(directory);
+  const { bridge } = nodeResourceNames(directory);
   const isOurs = ({ what, name }: Difference) =>
     what === 'ip_forward' || name.includes(bridge) || name.includes(directory) || name.includes('CNI-');
   const ours = left.filter(isOurs);
-  const words = ({ what, name, change }: Difference) => `  ${what} ${change}: ${name}`;
+  const describeDifference = ({ what, name, change }: Difference) => `  ${what} ${change}: ${name}`;
   for (const difference of left.filter((one) => !isOurs(one))) {
-    print(`changed by another program during the demo:${words(difference)}`);
+    print(`changed by another program during the demo:${describeDifference(difference)}`);
   }
   if (ours.length === 0) {
     print(
@@ -142,11 +142,11 @@ function report(
     return 0;
   }
   print('the demo left changes on the machine:');
-  for (const difference of ours) print(words(difference));
+  for (const difference of ours) print(describeDifference(difference));
   return 1;
 }
 
-function sayKept({ place }: Up, { command, print }: DemoOptions): void {
+function printKeptHints({ paths: place }: StartedCluster, { command, print }: DemoOptions): void {
   const context = `--context-file ${place.context}`;
   print('The cluster is still running. Try:');
   print(`  ${command} ${context} get pods -o wide`);
@@ -156,7 +156,7 @@ function sayKept({ place }: Up, { command, print }: DemoOptions): void {
   print(`  ${command} down --directory ${place.directory}`);
 }
 
-function temporary(): string {
+function temporaryDirectory(): string {
   const given = tmpdir();
-  return given.length <= LONGEST_TMP ? given : '/tmp';
+  return given.length <= MAX_TMP_LENGTH ? given : '/tmp';
 }

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { untilAborted } from '../../daemon/host-process.ts';
 import { spawnRole } from '../../daemon/parts.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { isAlive } from '../../daemon/roles.ts';
 import { serveDebianImages } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -13,9 +13,9 @@ import type { Progress } from '../up/progress.ts';
 
 /** The first build of the nginx image downloads several megabytes. */
 const SERVED_WITHIN_MS = 300_000;
-const LOOK_MS = 30;
+const POLL_MS = 30;
 
-const answerOf = (directory: string) => join(directory, 'mirrors.json');
+const mirrorsFile = (directory: string) => join(directory, 'mirrors.json');
 
 /** The mirror process: serves until `signal` is aborted. */
 export async function runMirror(options: {
@@ -26,9 +26,9 @@ export async function runMirror(options: {
   const { directory, signal, log } = options;
   const served = await serveDebianImages({ directory, progress: log });
   try {
-    const draft = `${answerOf(directory)}.new`;
+    const draft = `${mirrorsFile(directory)}.new`;
     writeFileSync(draft, JSON.stringify(served.mirrors), { mode: 0o600 });
-    renameSync(draft, answerOf(directory));
+    renameSync(draft, mirrorsFile(directory));
     await untilAborted(signal);
   } finally {
     await served.stop();
@@ -45,28 +45,28 @@ export interface MirrorOptions {
 /** Starts the mirror process and resolves to its URLs by registry. Errors: `SETUP`, with the end of its log. */
 export async function startMirror(options: MirrorOptions): Promise<Record<string, string>> {
   const { directory, clock, progress, signal } = options;
-  const place = placeOf(directory);
-  const { pid, release } = spawnRole('demo', ['--serve-images'], place);
+  const paths = statePaths(directory);
+  const { pid, release } = spawnRole('demo', ['--serve-images'], paths);
   release();
   const step = progress.step('serving images built from Debian’s packages');
   try {
     const until = clock.monotonic() + SERVED_WITHIN_MS;
     while (!signal.aborted && clock.monotonic() < until) {
-      const path = answerOf(directory);
+      const path = mirrorsFile(directory);
       if (existsSync(path)) return JSON.parse(readFileSync(path, 'utf8')) as Record<string, string>;
       if (pid === undefined || !isAlive(pid)) break;
-      const said = wordsOf(place.log('demo')).at(-1);
-      if (said) step.note(said);
-      await clock.sleep(LOOK_MS, signal);
+      const lastLine = lastLogLines(paths.log('demo')).at(-1);
+      if (lastLine) step.update(lastLine);
+      await clock.sleep(POLL_MS, signal);
     }
   } finally {
     step.done();
   }
   if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
-  throw new TroupeError('SETUP', `failed to serve the images:\n${wordsOf(place.log('demo')).join('\n')}`);
+  throw new TroupeError('SETUP', `failed to serve the images:\n${lastLogLines(paths.log('demo')).join('\n')}`);
 }
 
-function wordsOf(path: string): string[] {
+function lastLogLines(path: string): string[] {
   try {
     return readFileSync(path, 'utf8').trimEnd().split('\n').slice(-4);
   } catch {

@@ -1,6 +1,6 @@
 // Snapshots the machine state that the demo must not change: mounts, links, rules, routes, control groups, `ip_forward`
 // and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
-import type { Probe } from '../../daemon/checks/check.ts';
+import type { MachineProbe } from '../../daemon/checks/check.ts';
 
 /** Resource names, by resource type. */
 export type MachineState = Readonly<Record<string, readonly string[]>>;
@@ -13,7 +13,7 @@ export interface Difference {
 }
 
 /** Includes the processes whose command line contains `directory`. */
-export async function machineState(probe: Probe, directory: string): Promise<MachineState> {
+export async function machineState(probe: MachineProbe, directory: string): Promise<MachineState> {
   const [mounts, forwarding, links, routes, rules] = await Promise.all([
     probe.read('/proc/self/mountinfo'),
     probe.read('/proc/sys/net/ipv4/ip_forward'),
@@ -25,7 +25,7 @@ export async function machineState(probe: Probe, directory: string): Promise<Mac
     mount: mountsOf(mounts ?? ''),
     link: [...links.stdout.matchAll(/^\d+: ([^:@\s]+)/gm)].map(([, name]) => name!),
     route: linesOf(routes.stdout),
-    rule: rulesOf(rules.stdout),
+    rule: parseRuleset(rules.stdout),
     'control group': await cgroupsOf(probe),
     process: await processesOf(probe, directory),
     'CNI result': await probe.list('/var/lib/cni/results'),
@@ -34,7 +34,7 @@ export async function machineState(probe: Probe, directory: string): Promise<Mac
 }
 
 /** Returns the resources that were added or removed. */
-export function differences(before: MachineState, after: MachineState): Difference[] {
+export function diffMachineState(before: MachineState, after: MachineState): Difference[] {
   const found: Difference[] = [];
   for (const what of Object.keys(before)) {
     const was = before[what] ?? [];
@@ -55,7 +55,7 @@ function mountsOf(mountinfo: string): string[] {
 /**
  * Lists rules, each prefixed with its table and chain. Ignores counters, which change by themselves, and empty chains.
  */
-export function rulesOf(ruleset: string): string[] {
+export function parseRuleset(ruleset: string): string[] {
   const path: string[] = [];
   const rules: string[] = [];
   for (const line of linesOf(ruleset)) {
@@ -69,7 +69,7 @@ export function rulesOf(ruleset: string): string[] {
   return rules;
 }
 
-async function cgroupsOf(probe: Probe): Promise<string[]> {
+async function cgroupsOf(probe: MachineProbe): Promise<string[]> {
   const found = new Set<string>();
   for (const tree of ['', ...(await probe.list('/sys/fs/cgroup'))]) {
     for (const name of await probe.list(`/sys/fs/cgroup/${tree}`)) {
@@ -79,7 +79,7 @@ async function cgroupsOf(probe: Probe): Promise<string[]> {
   return [...found];
 }
 
-async function processesOf(probe: Probe, directory: string): Promise<string[]> {
+async function processesOf(probe: MachineProbe, directory: string): Promise<string[]> {
   const found: string[] = [];
   for (const pid of await probe.list('/proc')) {
     if (!/^\d+$/.test(pid) || Number(pid) === process.pid) continue;

@@ -3,24 +3,24 @@ import { get } from 'node:http';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
-const ANSWER_MS = 3_000;
+const REQUEST_TIMEOUT_MS = 3_000;
 /** A container is running shortly before its server listens. */
-const LISTENS_MS = 10_000;
+const STARTUP_TIMEOUT_MS = 10_000;
 const RETRY_MS = 30;
-const LARGEST_BYTES = 1024 * 1024;
+const MAX_BODY_BYTES = 1024 * 1024;
 
-export interface Page {
+export interface WebPage {
   readonly status: number;
   readonly server: string;
   readonly body: string;
 }
 
 /** Errors: `UNAVAILABLE` if the server does not respond within ten seconds. */
-export async function fetchPage(url: string, clock: Clock, signal: AbortSignal): Promise<Page> {
-  const until = clock.monotonic() + LISTENS_MS;
+export async function fetchPage(url: string, clock: Clock, signal: AbortSignal): Promise<WebPage> {
+  const until = clock.monotonic() + STARTUP_TIMEOUT_MS;
   for (;;) {
     try {
-      return await once(url);
+      return await fetchOnce(url);
     } catch (cause) {
       if (signal.aborted || clock.monotonic() >= until) {
         throw new TroupeError('UNAVAILABLE', `${url} is not responding: ${(cause as Error).message}`, {
@@ -32,20 +32,20 @@ export async function fetchPage(url: string, clock: Clock, signal: AbortSignal):
   }
 }
 
-function once(url: string): Promise<Page> {
+function fetchOnce(url: string): Promise<WebPage> {
   return new Promise((resolve, reject) => {
-    const request = get(url, { timeout: ANSWER_MS, agent: false }, (answer) => {
+    const request = get(url, { timeout: REQUEST_TIMEOUT_MS, agent: false }, (response) => {
       let body = '';
-      answer.setEncoding('utf8');
-      answer.on('data', (chunk: string) => {
+      response.setEncoding('utf8');
+      response.on('data', (chunk: string) => {
         body += chunk;
-        if (body.length > LARGEST_BYTES) request.destroy(new Error('the page is too large'));
+        if (body.length > MAX_BODY_BYTES) request.destroy(new Error('the page is too large'));
       });
-      answer.once('error', reject);
-      answer.once('end', () => {
+      response.once('error', reject);
+      response.once('end', () => {
         resolve({
-          status: answer.statusCode ?? 0,
-          server: String(answer.headers.server ?? 'a server'),
+          status: response.statusCode ?? 0,
+          server: String(response.headers.server ?? 'a server'),
           body,
         });
       });
@@ -56,7 +56,7 @@ function once(url: string): Promise<Page> {
 }
 
 /** Returns the page's title, or the start of its body. */
-export function titleOf({ body }: Page): string {
+export function pageTitle({ body }: WebPage): string {
   const title = /<title>([^<]*)<\/title>/i.exec(body)?.[1];
   return (title ?? body).trim().replace(/\s+/g, ' ').slice(0, 80);
 }

@@ -1,9 +1,9 @@
 // The demo for machines that cannot run containers: the same manifest on an in-process cluster with a simulated node.
 
-import type { Probe } from '../../daemon/checks/check.ts';
+import type { MachineProbe } from '../../daemon/checks/check.ts';
 import { startCluster } from '../../library/cluster.ts';
 import { machineChecks } from '../doctor/machine-checks.ts';
-import { type PlayOptions, play } from './act.ts';
+import { type DemoStepOptions, runDemoSteps } from './act.ts';
 
 /** The checks of `troupe doctor` without which no container starts. */
 const REQUIRED_CHECKS = [
@@ -18,7 +18,7 @@ const REQUIRED_CHECKS = [
 
 /** Returns why this machine cannot run containers, or undefined if it can. */
 export async function containerProblem(
-  probe: Probe,
+  probe: MachineProbe,
   platform: string,
   uid: number | undefined,
 ): Promise<string | undefined> {
@@ -29,8 +29,8 @@ export async function containerProblem(
   return failed && `${failed.name}: ${failed.found.split(/[;\n]/)[0]}`;
 }
 
-export async function simulatedDemo(options: PlayOptions): Promise<void> {
+export async function simulatedDemo(options: DemoStepOptions): Promise<void> {
   await using cluster = await startCluster({ cluster: 'demo' });
   options.print('applying examples/nginx-pod.yaml');
-  await play(cluster, cluster.hosts[0]!.kernel.world.bus, { ...options, isSimulated: true });
+  await runDemoSteps(cluster, cluster.hosts[0]!.kernel.world.bus, { ...options, isSimulated: true });
 }

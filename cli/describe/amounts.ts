@@ -5,17 +5,17 @@ import { addQuantities, compareQuantities, nanosOf } from '../../schemas/quantit
 /** Quantities by resource name. */
 export type Amounts = Readonly<Record<string, string>>;
 
-export interface Asked {
+export interface RequestsAndLimits {
   readonly requests: Amounts;
   readonly limits: Amounts;
 }
 
 /** A pod's effective requests and limits: the sum of its containers and sidecars, or its peak during init if higher. */
-export function podAmounts(pod: Pod): Asked {
+export function podAmounts(pod: Pod): RequestsAndLimits {
   return { requests: amountsOf(pod, 'requests'), limits: amountsOf(pod, 'limits') };
 }
 
-export function totalsOf(pods: readonly Pod[]): Asked {
+export function sumPodAmounts(pods: readonly Pod[]): RequestsAndLimits {
   const all = pods.map(podAmounts);
   return {
     requests: all.reduce<Amounts>((sum, { requests }) => add(sum, requests), {}),
@@ -23,7 +23,7 @@ export function totalsOf(pods: readonly Pod[]): Asked {
   };
 }
 
-function amountsOf({ spec }: Pod, which: keyof Asked): Amounts {
+function amountsOf({ spec }: Pod, which: keyof RequestsAndLimits): Amounts {
   let sum: Amounts = {};
   for (const { resources } of spec?.containers ?? []) sum = add(sum, resources?.[which] ?? {});
   let sidecars: Amounts = {};
@@ -36,11 +36,11 @@ function amountsOf({ spec }: Pod, which: keyof Asked): Amounts {
       peak = larger(peak, sidecars);
     } else peak = larger(peak, add(sidecars, own));
   }
-  const most = larger(sum, peak);
+  const effective = larger(sum, peak);
   const overhead = Object.entries(spec?.overhead ?? {});
-  if (which === 'requests') return add(most, spec?.overhead ?? {});
+  if (which === 'requests') return add(effective, spec?.overhead ?? {});
   // Overhead is added only to limits that are set.
-  return add(most, Object.fromEntries(overhead.filter(([resource]) => most[resource] !== undefined)));
+  return add(effective, Object.fromEntries(overhead.filter(([resource]) => effective[resource] !== undefined)));
 }
 
 function add(left: Amounts, right: Amounts): Amounts {

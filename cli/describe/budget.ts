@@ -5,9 +5,9 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { formatSelector, selectorOf } from '../../schemas/selector.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
-export function describeBudget(page: Page, object: KubeObject, events: readonly Event[] | undefined): void {
+export function describeBudget(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
   const { metadata, spec = {}, status = {} } = object as DisruptionBudget;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);

@@ -2,14 +2,14 @@
 
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ContainerState, ContainerStatus } from '../../schemas/pod/pod-status.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
 export type Container = NonNullable<Pod['spec']>['containers'][number];
 type Probe = NonNullable<Container['livenessProbe']>;
 type EnvVar = NonNullable<Container['env']>[number];
 
 export function describeContainers(
-  page: Page,
+  page: DescribeWriter,
   label: string,
   containers: readonly Container[],
   statuses: readonly ContainerStatus[] | undefined,
@@ -31,7 +31,7 @@ export function describeContainers(
 
 /** `space` is the extra indentation of the name in a pod template. */
 function describeBasics(
-  page: Page,
+  page: DescribeWriter,
   container: Container,
   status: ContainerStatus | undefined,
   space: string,
@@ -60,20 +60,20 @@ function describeBasics(
   if (profile) page.field(2, 'SeccompProfile', profile.type);
 }
 
-function describeText(page: Page, label: string, words: readonly string[] | undefined): void {
+function describeText(page: DescribeWriter, label: string, words: readonly string[] | undefined): void {
   if (!words?.length) return;
   page.line(2, `${label}:`);
   for (const line of words.flatMap((word) => word.split('\n'))) page.line(3, line);
 }
 
-function describeStatus(page: Page, status: ContainerStatus): void {
+function describeStatus(page: DescribeWriter, status: ContainerStatus): void {
   describeState(page, 'State', status.state ?? {});
   if (status.lastState?.terminated) describeState(page, 'Last State', status.lastState);
   page.field(2, 'Ready', status.ready ? 'True' : 'False');
   page.field(2, 'Restart Count', status.restartCount);
 }
 
-function describeState(page: Page, label: string, { running, terminated, waiting }: ContainerState): void {
+function describeState(page: DescribeWriter, label: string, { running, terminated, waiting }: ContainerState): void {
   if (running) {
     page.field(2, label, 'Running');
     page.field(3, 'Started', page.time(running.startedAt));
@@ -91,7 +91,7 @@ function describeState(page: Page, label: string, { running, terminated, waiting
   }
 }
 
-export function describeResources(page: Page, level: number, resources: Container['resources']): void {
+export function describeResources(page: DescribeWriter, level: number, resources: Container['resources']): void {
   for (const [label, map] of [
     ['Limits', resources?.limits],
     ['Requests', resources?.requests],
@@ -126,7 +126,7 @@ function probeText(probe: Probe): string {
   return `unknown ${when}`;
 }
 
-function describeEnvironment(page: Page, container: Container, pod: Pod): void {
+function describeEnvironment(page: DescribeWriter, container: Container, pod: Pod): void {
   const { env = [], envFrom = [] } = container;
   if (envFrom.length > 0) page.line(2, 'Environment Variables from:');
   for (const { configMapRef, secretRef, prefix } of envFrom) {
@@ -139,7 +139,7 @@ function describeEnvironment(page: Page, container: Container, pod: Pod): void {
   for (const variable of env) describeVariable(page, variable, pod);
 }
 
-function describeVariable(page: Page, { name, value = '', valueFrom }: EnvVar, pod: Pod): void {
+function describeVariable(page: DescribeWriter, { name, value = '', valueFrom }: EnvVar, pod: Pod): void {
   if (!valueFrom) {
     const [first, ...more] = value.split('\n');
     page.field(3, name, first);
@@ -169,7 +169,7 @@ function fieldText(pod: Pod, path: string): string {
   return value === undefined || typeof value === 'object' ? '' : String(value);
 }
 
-function describeMounts(page: Page, { volumeMounts = [], volumeDevices = [] }: Container): void {
+function describeMounts(page: DescribeWriter, { volumeMounts = [], volumeDevices = [] }: Container): void {
   page.line(2, volumeMounts.length === 0 ? 'Mounts:\t<none>' : 'Mounts:');
   const sorted = [...volumeMounts].sort((left, right) => (left.mountPath < right.mountPath ? -1 : 1));
   for (const { mountPath, name, readOnly, subPath } of sorted) {

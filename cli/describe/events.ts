@@ -2,9 +2,9 @@
 
 import { byLastSeen, seenText } from '../../schemas/columns/events.ts';
 import type { Event } from '../../schemas/event.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
-export function describeEvents(page: Page, events: readonly Event[] | undefined): void {
+export function describeEvents(page: DescribeWriter, events: readonly Event[] | undefined): void {
   if (events === undefined) return;
   if (events.length === 0) {
     page.field(0, 'Events', '<none>');

@@ -2,9 +2,9 @@
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
-export function describeObject(page: Page, object: KubeObject, events: readonly Event[] | undefined): void {
+export function describeObject(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
   const { apiVersion, kind, metadata, ...fields } = object;
   const { name, namespace = '', labels, annotations, managedFields: _managed, ...rest } = metadata;
   page.field(0, 'Name', name);
@@ -14,12 +14,12 @@ export function describeObject(page: Page, object: KubeObject, events: readonly 
   page.field(0, 'API Version', apiVersion);
   page.field(0, 'Kind', kind);
   page.line(0, 'Metadata:');
-  fieldsOf(page, 1, rest as Record<string, unknown>);
-  fieldsOf(page, 0, fields);
+  describeFields(page, 1, rest as Record<string, unknown>);
+  describeFields(page, 0, fields);
   describeEvents(page, events);
 }
 
-function fieldsOf(page: Page, level: number, fields: Readonly<Record<string, unknown>>): void {
+function describeFields(page: DescribeWriter, level: number, fields: Readonly<Record<string, unknown>>): void {
   const sorted = Object.entries(fields).sort(([left], [right]) => (left < right ? -1 : 1));
   for (const [key, value] of sorted) {
     if (value === null || value === undefined) continue;
@@ -27,12 +27,12 @@ function fieldsOf(page: Page, level: number, fields: Readonly<Record<string, unk
     if (typeof value !== 'object') page.line(level, `${label}:  ${value}`);
     else if (!Array.isArray(value)) {
       page.line(level, `${label}:`);
-      fieldsOf(page, level + 1, value as Record<string, unknown>);
+      describeFields(page, level + 1, value as Record<string, unknown>);
     } else {
       page.line(level, `${label}:`);
       for (const item of value) {
         if (typeof item !== 'object' || item === null) page.line(level + 1, String(item));
-        else fieldsOf(page, level + 1, item as Record<string, unknown>);
+        else describeFields(page, level + 1, item as Record<string, unknown>);
       }
     }
   }

@@ -6,12 +6,12 @@ import { controllerOf } from '../../schemas/owner.ts';
 import type { CronJob } from '../../schemas/workload/cron-job.ts';
 import type { Job } from '../../schemas/workload/job.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 import { describeTemplate } from './workload.ts';
 
 const UNSET = '<unset>';
 
-export function describeJob(page: Page, job: Job, events: readonly Event[] | undefined): void {
+export function describeJob(page: DescribeWriter, job: Job, events: readonly Event[] | undefined): void {
   const { metadata, spec, status = {} } = job;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);
@@ -40,12 +40,12 @@ export function describeJob(page: Page, job: Job, events: readonly Event[] | und
     page.field(0, 'Active Deadline Seconds', `${activeDeadlineSeconds}s`);
   const counts = `${active} Active (${ready} Ready) / ${succeeded} Succeeded / ${failed} Failed`;
   page.field(0, 'Pods Statuses', counts);
-  if (spec!.completionMode === 'Indexed') page.field(0, 'Completed Indexes', few(status.completedIndexes));
+  if (spec!.completionMode === 'Indexed') page.field(0, 'Completed Indexes', truncateIndexes(status.completedIndexes));
   describeTemplate(page, spec!.template);
   describeEvents(page, events);
 }
 
-export function describeCronJob(page: Page, cronJob: CronJob, events: readonly Event[] | undefined): void {
+export function describeCronJob(page: DescribeWriter, cronJob: CronJob, events: readonly Event[] | undefined): void {
   const { metadata, spec, status = {} } = cronJob;
   const { startingDeadlineSeconds: deadline, suspend, jobTemplate } = spec!;
   const { parallelism, completions, activeDeadlineSeconds, template } = jobTemplate.spec;
@@ -73,9 +73,9 @@ export function describeCronJob(page: Page, cronJob: CronJob, events: readonly E
 }
 
 /** A list of indexes is truncated at the first comma after this many characters. */
-const MOST_SHOWN = 50;
+const MAX_INDEXES_LENGTH = 50;
 
-function few(indexes = ''): string {
-  const end = indexes.indexOf(',', MOST_SHOWN);
+function truncateIndexes(indexes = ''): string {
+  const end = indexes.indexOf(',', MAX_INDEXES_LENGTH);
   return end < 0 ? indexes || '<none>' : `${indexes.slice(0, end)},...`;
 }

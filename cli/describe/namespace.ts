@@ -2,11 +2,11 @@
 import type { LimitRange } from '../../schemas/limit-range.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ResourceQuota } from '../../schemas/resource-quota.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
 /** A list is undefined if the user may not read it. */
 export function describeNamespace(
-  page: Page,
+  page: DescribeWriter,
   object: KubeObject,
   quotas: readonly ResourceQuota[] | undefined,
   ranges: readonly LimitRange[] | undefined,
@@ -21,7 +21,7 @@ export function describeNamespace(
   for (const range of ranges ?? []) describeLimitRange(page, range, 1);
 }
 
-export function describeQuota(page: Page, { metadata, spec, status }: ResourceQuota, level = 0): void {
+export function describeQuota(page: DescribeWriter, { metadata, spec, status }: ResourceQuota, level = 0): void {
   page.field(level, 'Name', metadata.name);
   if (level === 0) page.field(0, 'Namespace', metadata.namespace);
   if (spec?.scopes) page.field(level, 'Scopes', spec.scopes.join(', '));
@@ -32,7 +32,7 @@ export function describeQuota(page: Page, { metadata, spec, status }: ResourceQu
   table(page, level, ['Resource', 'Used', 'Hard'], rows);
 }
 
-export function describeLimitRange(page: Page, { metadata, spec }: LimitRange, level = 0): void {
+export function describeLimitRange(page: DescribeWriter, { metadata, spec }: LimitRange, level = 0): void {
   page.field(level, 'Name', metadata.name);
   if (level === 0) page.field(0, 'Namespace', metadata.namespace);
   const rows = (spec?.limits ?? []).flatMap((item) => {
@@ -48,7 +48,7 @@ export function describeLimitRange(page: Page, { metadata, spec }: LimitRange, l
   );
 }
 
-function table(page: Page, level: number, headers: string[], rows: string[][]): void {
+function table(page: DescribeWriter, level: number, headers: string[], rows: string[][]): void {
   for (const row of [headers, headers.map((text) => '-'.repeat(text.length)), ...rows])
     page.line(level, row.join('\t'));
 }

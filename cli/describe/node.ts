@@ -5,12 +5,12 @@ import { nodeRoles } from '../../schemas/columns/core.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { type Amounts, percentOf, podAmounts, totalsOf } from './amounts.ts';
+import { type Amounts, percentOf, podAmounts, sumPodAmounts } from './amounts.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
 export function describeNode(
-  page: Page,
+  page: DescribeWriter,
   node: Node,
   pods: readonly Pod[],
   events: readonly Event[] | undefined,
@@ -40,7 +40,7 @@ export function describeNode(
 }
 
 function describeConditions(
-  page: Page,
+  page: DescribeWriter,
   conditions: NonNullable<NonNullable<Node['status']>['conditions']>,
 ): void {
   if (conditions.length === 0) return;
@@ -60,7 +60,7 @@ function describeConditions(
 }
 
 function describeQuantities(
-  page: Page,
+  page: DescribeWriter,
   label: string,
   map: Readonly<Record<string, string>> | undefined,
 ): void {
@@ -69,7 +69,7 @@ function describeQuantities(
   for (const [name, quantity] of entries) page.field(1, name, quantity);
 }
 
-function describeSystem(page: Page, info: NonNullable<Node['status']>['nodeInfo']): void {
+function describeSystem(page: DescribeWriter, info: NonNullable<Node['status']>['nodeInfo']): void {
   page.line(0, 'System Info:');
   page.field(1, 'Machine ID', info?.machineID ?? '');
   page.field(1, 'System UUID', info?.systemUUID ?? '');
@@ -83,19 +83,19 @@ function describeSystem(page: Page, info: NonNullable<Node['status']>['nodeInfo'
   page.field(1, 'Kube-Proxy Version', info?.kubeProxyVersion ?? '');
 }
 
-function describePods(page: Page, pods: readonly Pod[], allocatable: Readonly<Record<string, string>>): void {
+function describePods(page: DescribeWriter, pods: readonly Pod[], allocatable: Readonly<Record<string, string>>): void {
   page.line(0, `Non-terminated Pods:\t(${pods.length} in total)`);
   page.line(1, 'Namespace\tName\t\tCPU Requests\tCPU Limits\tMemory Requests\tMemory Limits\tAge');
   page.line(1, '---------\t----\t\t------------\t----------\t---------------\t-------------\t---');
-  const of = (amounts: Amounts, resource: string) => {
+  const withPercent = (amounts: Amounts, resource: string) => {
     const amount = amounts[resource] ?? '0';
     return `${amount} (${percentOf(amount, allocatable[resource])}%)`;
   };
   for (const pod of pods) {
     const { requests, limits } = podAmounts(pod);
     const { namespace = '', name, creationTimestamp } = pod.metadata;
-    const cpu = `${of(requests, 'cpu')}\t${of(limits, 'cpu')}`;
-    const memory = `${of(requests, 'memory')}\t${of(limits, 'memory')}`;
+    const cpu = `${withPercent(requests, 'cpu')}\t${withPercent(limits, 'cpu')}`;
+    const memory = `${withPercent(requests, 'memory')}\t${withPercent(limits, 'memory')}`;
     page.line(
       1,
       `${namespace}\t${name}\t\t${cpu}\t${memory}\t${ageOf(creationTimestamp, page.setting.nowMs)}`,
@@ -104,16 +104,16 @@ function describePods(page: Page, pods: readonly Pod[], allocatable: Readonly<Re
   page.line(0, 'Allocated resources:\n  (Total limits may be over 100 percent, i.e., overcommitted.)');
   page.line(1, 'Resource\tRequests\tLimits');
   page.line(1, '--------\t--------\t------');
-  const { requests, limits } = totalsOf(pods);
-  for (const resource of ['cpu', 'memory', 'ephemeral-storage', ...extendedOf(allocatable)]) {
-    page.line(1, `${resource}\t${of(requests, resource)}\t${of(limits, resource)}`);
+  const { requests, limits } = sumPodAmounts(pods);
+  for (const resource of ['cpu', 'memory', 'ephemeral-storage', ...extendedResources(allocatable)]) {
+    page.line(1, `${resource}\t${withPercent(requests, resource)}\t${withPercent(limits, resource)}`);
   }
 }
 
 /** Returns the extended resources, such as huge pages and devices. */
-function extendedOf(allocatable: Readonly<Record<string, string>>): string[] {
-  const usual = ['cpu', 'memory', 'ephemeral-storage', 'pods', 'storage'];
+function extendedResources(allocatable: Readonly<Record<string, string>>): string[] {
+  const standard = ['cpu', 'memory', 'ephemeral-storage', 'pods', 'storage'];
   return Object.keys(allocatable)
-    .filter((resource) => !usual.includes(resource))
+    .filter((resource) => !standard.includes(resource))
     .sort();
 }

@@ -4,16 +4,16 @@ import { printable } from '../print/printable.ts';
 import { alignTabs, DESCRIBE_TABS } from '../print/tabs.ts';
 import { longTime } from '../print/time.ts';
 
-export interface Setting {
+export interface TimeSettings {
   readonly nowMs: number;
   readonly zoneMinutes: (ms: number) => number;
 }
 
-export class Page {
-  readonly setting: Setting;
+export class DescribeWriter {
+  readonly setting: TimeSettings;
   readonly #lines: string[] = [];
 
-  constructor(setting: Setting) {
+  constructor(setting: TimeSettings) {
     this.setting = setting;
   }
 
@@ -33,11 +33,11 @@ export class Page {
   }
 
   /** Adds a map such as labels, one pair per line, or `<none>` if it is empty. */
-  map(name: string, map: Readonly<Record<string, string>> | undefined, between = '='): void {
+  map(name: string, map: Readonly<Record<string, string>> | undefined, separator = '='): void {
     const pairs = Object.entries(map ?? {}).sort(([left], [right]) => (left < right ? -1 : 1));
     this.list(
       name,
-      pairs.map(([key, value]) => `${key}${between}${value}`),
+      pairs.map(([key, value]) => `${key}${separator}${value}`),
     );
   }
 

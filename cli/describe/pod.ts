@@ -8,12 +8,12 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { type Container, describeContainers, describeResources } from './container.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 import { describeVolumes } from './volumes.ts';
 
 type Toleration = NonNullable<NonNullable<Pod['spec']>['tolerations']>[number];
 
-export function describePod(page: Page, pod: Pod, events: readonly Event[] | undefined): void {
+export function describePod(page: DescribeWriter, pod: Pod, events: readonly Event[] | undefined): void {
   const { spec = { containers: [] }, status = {} } = pod;
   describeHead(page, pod);
   describeAddresses(page, pod);
@@ -41,7 +41,7 @@ export function describePod(page: Page, pod: Pod, events: readonly Event[] | und
   describeEvents(page, events);
 }
 
-function describeHead(page: Page, { metadata, spec, status = {} }: Pod): void {
+function describeHead(page: DescribeWriter, { metadata, spec, status = {} }: Pod): void {
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace ?? '');
   if (spec?.priority !== undefined) page.field(0, 'Priority', spec.priority);
@@ -52,8 +52,8 @@ function describeHead(page: Page, { metadata, spec, status = {} }: Pod): void {
   if (status.startTime) page.field(0, 'Start Time', page.time(status.startTime));
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
-  const ended = isTerminalPhase(status.phase);
-  if (metadata.deletionTimestamp && !ended) {
+  const isTerminal = isTerminalPhase(status.phase);
+  if (metadata.deletionTimestamp && !isTerminal) {
     page.field(0, 'Status', `Terminating (lasts ${ageOf(metadata.deletionTimestamp, page.setting.nowMs)})`);
     page.field(0, 'Termination Grace Period', `${metadata.deletionGracePeriodSeconds ?? 0}s`);
   } else page.field(0, 'Status', status.phase ?? '');
@@ -63,14 +63,14 @@ function describeHead(page: Page, { metadata, spec, status = {} }: Pod): void {
   if (profile) page.field(0, 'SeccompProfile', profile.type);
 }
 
-function describeAddresses(page: Page, { status = {} }: Pod): void {
+function describeAddresses(page: DescribeWriter, { status = {} }: Pod): void {
   page.field(0, 'IP', status.podIP ?? '');
   const addresses = status.podIPs ?? [];
   page.line(0, addresses.length === 0 ? 'IPs:\t<none>' : 'IPs:');
   for (const { ip } of addresses) page.field(1, 'IP', ip ?? '');
 }
 
-function describeConditions(page: Page, { spec, status = {} }: Pod): void {
+function describeConditions(page: DescribeWriter, { spec, status = {} }: Pod): void {
   const conditions = status.conditions ?? [];
   const gates = spec?.readinessGates ?? [];
   if (gates.length > 0) page.line(0, 'Readiness Gates:\n  Type\tStatus');

@@ -1,6 +1,6 @@
 // Describes Services, Endpoints and EndpointSlices in kubectl's layout.
 
-import { selectorOf, sliceText } from '../../schemas/columns/services.ts';
+import { serviceSelectorText, sliceText } from '../../schemas/columns/services.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Endpoint, EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
@@ -8,41 +8,41 @@ import type { Endpoints } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
 const UNSET = '<unset>';
 
 /** `slices` are the Service's EndpointSlices. */
 export function describeService(
-  page: Page,
+  page: DescribeWriter,
   object: KubeObject,
   slices: readonly EndpointSlice[],
   events: readonly Event[] | undefined,
 ): void {
   const service = object as Service;
   const { spec = {} } = service;
-  head(page, object);
-  page.field(0, 'Selector', selectorOf(service));
+  describeMetadata(page, object);
+  page.field(0, 'Selector', serviceSelectorText(service));
   page.field(0, 'Type', spec.type ?? '');
   if (spec.ipFamilyPolicy) page.field(0, 'IP Family Policy', spec.ipFamilyPolicy);
   page.field(0, 'IP Families', spec.ipFamilies?.join(',') || '<none>');
   page.field(0, 'IP', spec.clusterIP ?? '');
   page.field(0, 'IPs', spec.clusterIPs?.join(',') || '<none>');
-  describeOutside(page, service);
+  describeExternalAccess(page, service);
   for (const port of spec.ports ?? []) describePort(page, port, slices);
   page.field(0, 'Session Affinity', spec.sessionAffinity ?? '');
   describePolicies(page, spec);
   describeEvents(page, events);
 }
 
-function head(page: Page, { metadata }: KubeObject): void {
+function describeMetadata(page: DescribeWriter, { metadata }: KubeObject): void {
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
 }
 
-function describeOutside(page: Page, { spec = {}, status }: Service): void {
+function describeExternalAccess(page: DescribeWriter, { spec = {}, status }: Service): void {
   if (spec.externalIPs?.length) page.field(0, 'External IPs', spec.externalIPs.join(','));
   if (spec.loadBalancerIP) page.field(0, 'Desired LoadBalancer IP', spec.loadBalancerIP);
   if (spec.externalName) page.field(0, 'External Name', spec.externalName);
@@ -52,7 +52,7 @@ function describeOutside(page: Page, { spec = {}, status }: Service): void {
   page.field(0, 'LoadBalancer Ingress', text.join(', '));
 }
 
-function describePort(page: Page, port: ServicePort, slices: readonly EndpointSlice[]): void {
+function describePort(page: DescribeWriter, port: ServicePort, slices: readonly EndpointSlice[]): void {
   const { name = '', protocol = 'TCP', targetPort = port.port, nodePort } = port;
   const shown = name || UNSET;
   page.field(0, 'Port', `${shown}\t${port.port}/${protocol}`);
@@ -61,7 +61,7 @@ function describePort(page: Page, port: ServicePort, slices: readonly EndpointSl
   page.field(0, 'Endpoints', sliceText(slices, name));
 }
 
-function describePolicies(page: Page, spec: ServiceSpec): void {
+function describePolicies(page: DescribeWriter, spec: ServiceSpec): void {
   if (spec.externalTrafficPolicy) page.field(0, 'External Traffic Policy', spec.externalTrafficPolicy);
   if (spec.internalTrafficPolicy) page.field(0, 'Internal Traffic Policy', spec.internalTrafficPolicy);
   if (spec.trafficDistribution) page.field(0, 'Traffic Distribution', spec.trafficDistribution);
@@ -71,11 +71,11 @@ function describePolicies(page: Page, spec: ServiceSpec): void {
 }
 
 export function describeEndpoints(
-  page: Page,
+  page: DescribeWriter,
   object: KubeObject,
   events: readonly Event[] | undefined,
 ): void {
-  head(page, object);
+  describeMetadata(page, object);
   page.line(0, 'Subsets:');
   for (const { addresses = [], notReadyAddresses = [], ports = [] } of (object as Endpoints).subsets ?? []) {
     page.field(1, 'Addresses', addresses.map(({ ip }) => ip).join(',') || '<none>');
@@ -87,7 +87,7 @@ export function describeEndpoints(
 }
 
 function describePorts(
-  page: Page,
+  page: DescribeWriter,
   level: number,
   ports: readonly { name?: string; port?: number; protocol?: string }[],
 ): void {
@@ -99,9 +99,9 @@ function describePorts(
   }
 }
 
-export function describeSlice(page: Page, object: KubeObject, events: readonly Event[] | undefined): void {
+export function describeSlice(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
   const { addressType, ports = [], endpoints } = object as EndpointSlice;
-  head(page, object);
+  describeMetadata(page, object);
   page.field(0, 'AddressType', addressType);
   if (ports.length > 0) describePorts(page, 0, ports);
   else page.field(0, 'Ports', UNSET);
@@ -111,7 +111,7 @@ export function describeSlice(page: Page, object: KubeObject, events: readonly E
   describeEvents(page, events);
 }
 
-function describeEndpoint(page: Page, endpoint: Endpoint): void {
+function describeEndpoint(page: DescribeWriter, endpoint: Endpoint): void {
   const { addresses, conditions = {}, hostname, nodeName, targetRef, zone } = endpoint;
   page.line(1, `- Addresses:\t${addresses.join(', ')}`);
   page.line(2, 'Conditions:');

@@ -6,11 +6,11 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 import { describePhases, describeTemplate } from './workload.ts';
 
 export function describeDaemonSet(
-  page: Page,
+  page: DescribeWriter,
   set: DaemonSet,
   pods: readonly Pod[],
   events: readonly Event[] | undefined,
@@ -34,7 +34,7 @@ export function describeDaemonSet(
 }
 
 export function describeStatefulSet(
-  page: Page,
+  page: DescribeWriter,
   set: StatefulSet,
   pods: readonly Pod[],
   events: readonly Event[] | undefined,
@@ -58,7 +58,7 @@ export function describeStatefulSet(
 }
 
 function describeClaimTemplates(
-  page: Page,
+  page: DescribeWriter,
   { volumeClaimTemplates = [] }: NonNullable<StatefulSet['spec']>,
 ): void {
   if (volumeClaimTemplates.length === 0) {

@@ -1,5 +1,5 @@
 // Describes PersistentVolumes, PersistentVolumeClaims and StorageClasses in kubectl's layout.
-import { claimsOf } from '../../actors/volume/uses.ts';
+import { podClaimsOf } from '../../actors/volume/uses.ts';
 import { ageOf } from '../../schemas/columns/age.ts';
 import { claimOf } from '../../schemas/columns/volumes.ts';
 import type { Event } from '../../schemas/event.ts';
@@ -12,13 +12,13 @@ import { isDefaultClass } from '../../schemas/volume/default-class.ts';
 import type { PersistentVolume, VolumeSpec } from '../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../schemas/volume/storage-class.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
-import { rowsOf } from './volumes.ts';
+import type { DescribeWriter } from './page.ts';
+import { volumeSourceRows } from './volumes.ts';
 
 type Events = readonly Event[] | undefined;
 const NONE = '<none>';
 
-export function describePersistentVolume(page: Page, object: KubeObject, events: Events): void {
+export function describePersistentVolume(page: DescribeWriter, object: KubeObject, events: Events): void {
   const volume = object as PersistentVolume;
   const { metadata, spec = {}, status = {} } = volume;
   page.field(0, 'Name', metadata.name);
@@ -39,7 +39,7 @@ export function describePersistentVolume(page: Page, object: KubeObject, events:
   describeEvents(page, events);
 }
 
-interface ClaimSurroundings {
+interface ClaimDetails {
   /** The pods in the claim's namespace. */
   readonly pods: readonly KubeObject[];
   /** Bytes used on the claim's volume, or undefined if unknown. */
@@ -48,9 +48,9 @@ interface ClaimSurroundings {
 }
 
 export function describeClaim(
-  page: Page,
+  page: DescribeWriter,
   object: KubeObject,
-  { pods, usedBytes, events }: ClaimSurroundings,
+  { pods, usedBytes, events }: ClaimDetails,
 ): void {
   const { metadata, spec = {}, status = {} } = object as VolumeClaim;
   const isBound = Boolean(spec.volumeName);
@@ -71,17 +71,17 @@ export function describeClaim(
   for (const [label, value] of Object.entries({ APIGroup: apiGroup, Kind: kind, Name: name })) {
     if (value) page.field(1, label, value);
   }
-  const isUser = (pod: KubeObject) => claimsOf(pod).some(({ claim }) => claim === metadata.name);
+  const usesClaim = (pod: KubeObject) => podClaimsOf(pod).some(({ claim }) => claim === metadata.name);
   page.list(
     'Used By',
-    pods.filter(isUser).map((pod) => pod.metadata.name),
+    pods.filter(usesClaim).map((pod) => pod.metadata.name),
   );
   describeConditions(page, status.conditions ?? []);
   describeEvents(page, events);
 }
 
 function describeConditions(
-  page: Page,
+  page: DescribeWriter,
   conditions: NonNullable<VolumeClaim['status']>['conditions'] & {},
 ): void {
   if (conditions.length === 0) return;
@@ -93,7 +93,7 @@ function describeConditions(
   }
 }
 
-export function describeClass(page: Page, object: KubeObject, events: Events): void {
+export function describeClass(page: DescribeWriter, object: KubeObject, events: Events): void {
   const { metadata, provisioner, parameters = {}, mountOptions = [], ...more } = object as StorageClass;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'IsDefaultClass', isDefaultClass(object) ? 'Yes' : 'No');
@@ -101,8 +101,8 @@ export function describeClass(page: Page, object: KubeObject, events: Events): v
   page.field(0, 'Provisioner', provisioner);
   const pairs = Object.entries(parameters).map(([name, value]) => `${name}=${value}`);
   page.field(0, 'Parameters', pairs.sort().join(',') || NONE);
-  const { allowVolumeExpansion: may } = more;
-  page.field(0, 'AllowVolumeExpansion', may === undefined ? '<unset>' : may ? 'True' : 'False');
+  const { allowVolumeExpansion: allowsExpansion } = more;
+  page.field(0, 'AllowVolumeExpansion', allowsExpansion === undefined ? '<unset>' : allowsExpansion ? 'True' : 'False');
   page.list('MountOptions', mountOptions);
   page.field(0, 'ReclaimPolicy', more.reclaimPolicy ?? '');
   page.field(0, 'VolumeBindingMode', more.volumeBindingMode ?? '');
@@ -119,12 +119,12 @@ function finalizersOf({ metadata }: KubeObject): string {
   return `[${(metadata.finalizers ?? []).join(' ')}]`;
 }
 
-function statusOf({ setting }: Page, { metadata, status }: KubeObject): string {
+function statusOf({ setting }: DescribeWriter, { metadata, status }: KubeObject): string {
   const since = metadata.deletionTimestamp;
   return since ? `Terminating (lasts ${ageOf(since, setting.nowMs)})` : String(status?.phase ?? '');
 }
 
-function describeAffinity(page: Page, required: NodeSelector | undefined): void {
+function describeAffinity(page: DescribeWriter, required: NodeSelector | undefined): void {
   if (!required) {
     page.field(0, 'Node Affinity', NONE);
     return;
@@ -162,5 +162,5 @@ function sourceRows({ local, csi, ...others }: VolumeSpec): readonly (readonly [
     ];
   }
   const { hostPath, nfs } = others;
-  return rowsOf({ name: '', hostPath, nfs }) ?? [['Type', '<unknown>']];
+  return volumeSourceRows({ name: '', hostPath, nfs }) ?? [['Type', '<unknown>']];
 }

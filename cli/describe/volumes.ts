@@ -1,23 +1,23 @@
 // The volumes section of a pod's description.
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 
 type Volume = NonNullable<NonNullable<Pod['spec']>['volumes']>[number];
 type Rows = readonly (readonly [string, unknown])[];
 
 /** `space` is the extra indentation of the heading in a pod template. */
-export function describeVolumes(page: Page, volumes: readonly Volume[], space = ''): void {
+export function describeVolumes(page: DescribeWriter, volumes: readonly Volume[], space = ''): void {
   page.line(0, `${space}${volumes.length === 0 ? 'Volumes:\t<none>' : 'Volumes:'}`);
   for (const volume of volumes) {
     page.line(1, `${space && ' '}${volume.name}:`);
-    const rows = rowsOf(volume);
+    const rows = volumeSourceRows(volume);
     if (rows === undefined) page.line(1, '<unknown>');
     else for (const [name, value] of rows) page.field(2, name, value);
   }
 }
 
 /** Returns the rows that describe a volume's source, or undefined for an unknown source type. */
-export function rowsOf(volume: Volume): Rows | undefined {
+export function volumeSourceRows(volume: Volume): Rows | undefined {
   const { hostPath, emptyDir, secret, configMap, persistentVolumeClaim, downwardAPI, projected, nfs, csi } =
     volume;
   if (hostPath) {

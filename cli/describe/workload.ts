@@ -1,6 +1,6 @@
 // Describes Deployments and ReplicaSets in kubectl's layout.
 
-import { textOf } from '../../actors/workload/deployment/template.ts';
+import { canonicalTemplate } from '../../actors/workload/deployment/template.ts';
 import { selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -11,12 +11,12 @@ import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import type { ReplicaSet } from '../../schemas/workload/replica-set.ts';
 import { describeContainers } from './container.ts';
 import { describeEvents } from './events.ts';
-import type { Page } from './page.ts';
+import type { DescribeWriter } from './page.ts';
 import { tolerationText } from './pod.ts';
 import { describeVolumes } from './volumes.ts';
 
 export function describeDeployment(
-  page: Page,
+  page: DescribeWriter,
   deployment: Deployment,
   sets: readonly ReplicaSet[],
   events: readonly Event[] | undefined,
@@ -46,7 +46,7 @@ export function describeDeployment(
   }
   describeTemplate(page, template);
   describeConditions(page, status.conditions);
-  const newest = newestOf(deployment, sets);
+  const newest = findNewReplicaSet(deployment, sets);
   page.field(0, 'OldReplicaSets', setsText(sets.filter((set) => set !== newest)));
   page.field(0, 'NewReplicaSet', setsText(newest ? [newest] : []));
   describeEvents(page, events);
@@ -61,7 +61,7 @@ function setsText(sets: readonly ReplicaSet[]): string {
 }
 
 export function describeReplicaSet(
-  page: Page,
+  page: DescribeWriter,
   set: ReplicaSet,
   pods: readonly Pod[],
   events: readonly Event[] | undefined,
@@ -83,12 +83,12 @@ export function describeReplicaSet(
 
 /** Counts the workload's pods by phase. */
 export function describePhases(
-  page: Page,
+  page: DescribeWriter,
   { metadata }: Pick<KubeObject, 'metadata'>,
   pods: readonly Pod[],
 ): void {
-  const mine = pods.filter((pod) => controllerOf(pod)?.uid === metadata.uid);
-  const inPhase = (phase: string) => mine.filter((pod) => (pod.status?.phase ?? 'Pending') === phase).length;
+  const owned = pods.filter((pod) => controllerOf(pod)?.uid === metadata.uid);
+  const inPhase = (phase: string) => owned.filter((pod) => (pod.status?.phase ?? 'Pending') === phase).length;
   const phases = { Running: 'Running', Waiting: 'Pending', Succeeded: 'Succeeded', Failed: 'Failed' };
   const counts = Object.entries(phases).map(([word, phase]) => `${inPhase(phase)} ${word}`);
   page.field(0, 'Pods Status', counts.join(' / '));
@@ -96,18 +96,18 @@ export function describePhases(
 
 type Conditions = readonly { type: string; status: string; reason?: string }[];
 
-function describeConditions(page: Page, conditions: Conditions = []): void {
+function describeConditions(page: DescribeWriter, conditions: Conditions = []): void {
   if (conditions.length === 0) return;
   page.line(0, 'Conditions:\n  Type\tStatus\tReason');
   page.line(1, '----\t------\t------');
   for (const { type, status, reason = '' } of conditions) page.line(1, `${type} \t${status}\t${reason}`);
 }
 
-export function describeTemplate(page: Page, { metadata = {}, spec }: PodTemplate): void {
+export function describeTemplate(page: DescribeWriter, { metadata = {}, spec }: PodTemplate): void {
   page.line(0, 'Pod Template:');
   page.map('  Labels', metadata.labels);
-  const notes = Object.entries(metadata.annotations ?? {}).map(([name, value]) => `${name}: ${value}`);
-  if (notes.length > 0) page.list('  Annotations', notes);
+  const annotations = Object.entries(metadata.annotations ?? {}).map(([name, value]) => `${name}: ${value}`);
+  if (annotations.length > 0) page.list('  Annotations', annotations);
   if (spec.serviceAccountName) page.field(1, 'Service Account', spec.serviceAccountName);
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: '' }, spec } as Pod;
   if (spec.initContainers?.length) {
@@ -121,7 +121,7 @@ export function describeTemplate(page: Page, { metadata = {}, spec }: PodTemplat
 }
 
 /** The ReplicaSet of the current template. */
-function newestOf({ spec }: Deployment, sets: readonly ReplicaSet[]): ReplicaSet | undefined {
-  const text = textOf(spec!.template);
-  return sets.find((set) => textOf(set.spec!.template) === text);
+function findNewReplicaSet({ spec }: Deployment, sets: readonly ReplicaSet[]): ReplicaSet | undefined {
+  const text = canonicalTemplate(spec!.template);
+  return sets.find((set) => canonicalTemplate(set.spec!.template) === text);
 }

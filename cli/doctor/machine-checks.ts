@@ -1,9 +1,9 @@
 // Checks the machine itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
 import { readFileSync } from 'node:fs';
-import { type Check, missing, ok, type Probe, warning } from '../../daemon/checks/check.ts';
-import { ownFile } from '../../messaging/system/index.ts';
+import { type Check, missing, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
+import { packageFile } from '../../messaging/system/index.ts';
 
-const OLDEST_NODE = [20, 11] as const;
+const MIN_NODE_VERSION = [20, 11] as const;
 /** Bit numbers of the capabilities that are required to create containers. */
 const CAPABILITIES: Readonly<Record<string, number>> = {
   CAP_CHOWN: 0,
@@ -16,8 +16,8 @@ const CAPABILITIES: Readonly<Record<string, number>> = {
   CAP_MKNOD: 27,
 };
 const GIB = 1024 ** 3;
-const LEAST_BYTES = GIB / 2;
-const ENOUGH_BYTES = 2 * GIB;
+const MIN_FREE_BYTES = GIB / 2;
+const RECOMMENDED_FREE_BYTES = 2 * GIB;
 
 export interface MachineInput {
   readonly nodeVersion: string;
@@ -26,8 +26,8 @@ export interface MachineInput {
   readonly directory: string;
 }
 
-export async function machineChecks(probe: Probe, input: MachineInput): Promise<Check[]> {
-  const checks = [nodeCheck(input.nodeVersion), await rightsCheck(probe, input.uid)];
+export async function machineChecks(probe: MachineProbe, input: MachineInput): Promise<Check[]> {
+  const checks = [nodeCheck(input.nodeVersion), await privilegeCheck(probe, input.uid)];
   checks.push(...(await packageChecks(probe)));
   checks.push(
     await cgroupCheck(probe),
@@ -39,15 +39,15 @@ export async function machineChecks(probe: Probe, input: MachineInput): Promise<
 
 export function nodeCheck(version: string): Check {
   const [major = 0, minor = 0] = version.replace(/^v/, '').split('.').map(Number);
-  const [least, lesser] = OLDEST_NODE;
-  const fine = major > least || (major === least && minor >= lesser);
-  if (fine) return ok('node', version);
-  return missing('node', `${version} is too old`, `install Node.js ${OLDEST_NODE.join('.')} or newer`);
+  const [minMajor, minMinor] = MIN_NODE_VERSION;
+  const isSupported = major > minMajor || (major === minMajor && minor >= minMinor);
+  if (isSupported) return ok('node', version);
+  return missing('node', `${version} is too old`, `install Node.js ${MIN_NODE_VERSION.join('.')} or newer`);
 }
 
-async function rightsCheck(probe: Probe, uid: number | undefined): Promise<Check> {
-  const cure = 'run as root, or use troupe up --runtime simulated';
-  if (uid !== 0) return missing('root', `running as uid ${uid}`, cure);
+async function privilegeCheck(probe: MachineProbe, uid: number | undefined): Promise<Check> {
+  const fix = 'run as root, or use troupe up --runtime simulated';
+  if (uid !== 0) return missing('root', `running as uid ${uid}`, fix);
   const status = (await probe.read('/proc/self/status')) ?? '';
   const bits = BigInt(`0x${/^CapEff:\s*([0-9a-f]+)$/m.exec(status)?.[1] ?? '0'}`);
   const lacking = Object.entries(CAPABILITIES).filter(([, bit]) => ((bits >> BigInt(bit)) & 1n) === 0n);
@@ -67,20 +67,20 @@ interface PackageRow {
 
 /** Reads the list of packages that the setup script installs. */
 function packageTable(): PackageRow[] {
-  return (JSON.parse(readFileSync(ownFile('setup/debian.json'), 'utf8')) as { packages: PackageRow[] })
+  return (JSON.parse(readFileSync(packageFile('setup/debian.json'), 'utf8')) as { packages: PackageRow[] })
     .packages;
 }
 
-async function packageChecks(probe: Probe): Promise<Check[]> {
+async function packageChecks(probe: MachineProbe): Promise<Check[]> {
   const checks: Check[] = [];
   const found: string[] = [];
   for (const { name, why, provides } of packageTable()) {
     const lacking: string[] = [];
     for (const program of provides) {
-      const there = program.startsWith('/')
+      const exists = program.startsWith('/')
         ? ((await probe.mode(program)) ?? 0) & 0o111
         : await probe.program(program);
-      if (!there) lacking.push(program);
+      if (!exists) lacking.push(program);
     }
     if (lacking.length === 0) found.push(name);
     else if (!(await hasAlternative(probe, name)))
@@ -90,12 +90,12 @@ async function packageChecks(probe: Probe): Promise<Check[]> {
 }
 
 /** One OCI runtime is enough; the `runtime` check reports whether it works with this containerd. */
-async function hasAlternative(probe: Probe, name: string): Promise<boolean> {
+async function hasAlternative(probe: MachineProbe, name: string): Promise<boolean> {
   const other = { crun: 'runc', runc: 'crun' }[name];
   return other !== undefined && (await probe.program(other)) !== undefined;
 }
 
-async function cgroupCheck(probe: Probe): Promise<Check> {
+async function cgroupCheck(probe: MachineProbe): Promise<Check> {
   const mounts = (await probe.read('/proc/self/mounts')) ?? '';
   const v2 = / \/sys\/fs\/cgroup cgroup2 /.test(mounts);
   const v1 = / \/sys\/fs\/cgroup\/[^ ]+ cgroup /.test(mounts);
@@ -115,7 +115,7 @@ async function cgroupCheck(probe: Probe): Promise<Check> {
   return ok('cgroups', layout);
 }
 
-async function kernelChecks(probe: Probe): Promise<Check[]> {
+async function kernelChecks(probe: MachineProbe): Promise<Check[]> {
   const checks: Check[] = [];
   const systems = (await probe.read('/proc/filesystems')) ?? '';
   if (/\boverlay$/m.test(systems)) checks.push(ok('overlayfs', 'in the kernel'));
@@ -123,8 +123,8 @@ async function kernelChecks(probe: Probe): Promise<Check[]> {
   const bridged = (await probe.read('/proc/sys/net/bridge/bridge-nf-call-iptables'))?.trim();
   if (bridged === '1') checks.push(ok('bridge-nf', 'bridged packets pass the packet filter'));
   else {
-    const cure = 'modprobe br_netfilter && sysctl -w net.bridge.bridge-nf-call-iptables=1';
-    checks.push(warning('bridge-nf', 'pods on the same node cannot reach each other through Services', cure));
+    const fix = 'modprobe br_netfilter && sysctl -w net.bridge.bridge-nf-call-iptables=1';
+    checks.push(warning('bridge-nf', 'pods on the same node cannot reach each other through Services', fix));
   }
   const forward = (await probe.read('/proc/sys/net/ipv4/ip_forward'))?.trim();
   const forwarding = forward === '1' ? 'on' : 'off; troupe up enables it and troupe down restores it';
@@ -137,9 +137,9 @@ async function kernelChecks(probe: Probe): Promise<Check[]> {
 }
 
 /** Without IPVS, nftables proxies Services. */
-async function ipvsCheck(probe: Probe): Promise<Check> {
-  const isThere = (await probe.read('/proc/net/ip_vs')) !== undefined;
-  const isModule = isThere || (await probe.run('modprobe', ['-n', '-q', 'ip_vs'])).exitCode === 0;
+async function ipvsCheck(probe: MachineProbe): Promise<Check> {
+  const isLoaded = (await probe.read('/proc/net/ip_vs')) !== undefined;
+  const isModule = isLoaded || (await probe.run('modprobe', ['-n', '-q', 'ip_vs'])).exitCode === 0;
   if (!isModule)
     return ok('ip_vs', 'not in the kernel: Services use nftables, and --proxy-mode ipvs is unavailable');
   const isReady = (await probe.program('ipvsadm')) !== undefined;
@@ -147,10 +147,10 @@ async function ipvsCheck(probe: Probe): Promise<Check> {
   return ok('ip_vs', 'proxies Services for the first node on this machine; other nodes use nftables');
 }
 
-async function diskCheck(probe: Probe, directory: string): Promise<Check> {
+async function diskCheck(probe: MachineProbe, directory: string): Promise<Check> {
   const free = await probe.freeBytes(directory);
   if (free === undefined) return warning('disk', `free space at ${directory} is not known`);
   const text = `${(free / GIB).toFixed(1)} GiB free at ${directory}`;
-  if (free < LEAST_BYTES) return missing('disk', text, 'free some space: images need it');
-  return free < ENOUGH_BYTES ? warning('disk', text, 'larger images will not fit') : ok('disk', text);
+  if (free < MIN_FREE_BYTES) return missing('disk', text, 'free some space: images need it');
+  return free < RECOMMENDED_FREE_BYTES ? warning('disk', text, 'larger images will not fit') : ok('disk', text);
 }

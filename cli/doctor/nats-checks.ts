@@ -1,12 +1,12 @@
 // Checks NATS: the nats-server binary on this machine, and the reachability and durability of the server in the context
 // file.
 
-import { type Check, missing, ok, type Probe, warning } from '../../daemon/checks/check.ts';
-import { durabilityCure } from '../../daemon/checks/durability-cure.ts';
-import { connectFrom } from '../../daemon/connect.ts';
+import { type Check, missing, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
+import { durabilityFix } from '../../daemon/checks/durability-cure.ts';
+import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
-import { findServer, versionOf } from '../../daemon/nats-server/index.ts';
-import { placeOf, readPlan } from '../../daemon/place.ts';
+import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
+import { statePaths, readPlan } from '../../daemon/place.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';
 import type { Clock, Durability, World } from '../../messaging/ports.ts';
@@ -18,8 +18,8 @@ import { retentionChecks } from './retention-checks.ts';
 import { streamChecks } from './stream-checks.ts';
 
 const CONNECT_MS = 2_000;
-const LOOK_AGAIN_MS = 500;
-const UNTOLD =
+const RECHECK_MS = 500;
+const PERMISSION_HINT =
   "this credential lacks permission: run troupe doctor with an administrator's or a host's context";
 
 export interface NatsInput {
@@ -34,15 +34,15 @@ export interface NatsInput {
   readonly signal: AbortSignal;
 }
 
-export async function natsChecks(probe: Probe, input: NatsInput): Promise<Check[]> {
+export async function natsChecks(probe: MachineProbe, input: NatsInput): Promise<Check[]> {
   const checks = [await programCheck(input.env)];
   const contextFile = input.contextFile ?? contextPath(input.cluster, input.env);
   if (input.chosen) return serverChecks(contextFile, input);
   const mode = await probe.mode(contextFile);
   if (mode === undefined) return [...checks, ok('context', `none: no cluster "${input.cluster}" is up here`)];
   if ((mode & 0o077) !== 0) {
-    const cure = `chmod 600 ${contextFile}, and change the password if others use this machine`;
-    return [...checks, missing('context', `${contextFile} can be read by others`, cure)];
+    const fix = `chmod 600 ${contextFile}, and change the password if others use this machine`;
+    return [...checks, missing('context', `${contextFile} can be read by others`, fix)];
   }
   checks.push(ok('context', contextFile));
   return [...checks, ...(await serverChecks(contextFile, input))];
@@ -51,7 +51,7 @@ export async function natsChecks(probe: Probe, input: NatsInput): Promise<Check[
 async function programCheck(env: NodeJS.ProcessEnv): Promise<Check> {
   try {
     const program = findServer(env);
-    const version = await versionOf(program);
+    const version = await natsServerVersion(program);
     const { syncAlways, ttl } = featuresOf(version);
     const lacks = [syncAlways ? '' : 'sync_interval: always', ttl ? '' : 'replicas'].filter(Boolean);
     const found = `${version} at ${program}`;
@@ -70,13 +70,13 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
   const { clock, signal, directory, chosen } = input;
   const context = chosen ?? (await loadContext(contextFile));
   const address = withoutSecrets(context?.server ?? '');
-  const place = placeOf(directory);
-  const plan = chosen ? undefined : readPlan(place);
+  const paths = statePaths(directory);
+  const plan = chosen ? undefined : readPlan(paths);
   const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;
-  const natsDirectory = chosen ? undefined : place.nats;
+  const natsDirectory = chosen ? undefined : paths.nats;
   const own = { contextFile, chosen, name: 'troupe doctor', clock, trace: silentTrace, signal };
   try {
-    const { world, nats } = await connectFrom({
+    const { world, nats } = await connectWithContext({
       ...own,
       syncAlways,
       asksServers: true,
@@ -109,7 +109,7 @@ async function storeChecks(world: World, cluster: string): Promise<Check[]> {
     ];
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN')) throw error;
-    return [ok('durability', UNTOLD)];
+    return [ok('durability', PERMISSION_HINT)];
   }
 }
 
@@ -118,14 +118,14 @@ function durabilityChecks(durability: Durability): Check[] {
   return [
     ...durability.servers.map((server) => ok('nats', serverLine(server))),
     ...durability.buckets.map(({ name, replicas, storage }) =>
-      ok('bucket', `${name}: ${replicas} ${replicas === 1 ? 'copy' : 'copies'}, ${PLACES[storage]}`),
+      ok('bucket', `${name}: ${replicas} ${replicas === 1 ? 'copy' : 'copies'}, ${STORAGE_LABELS[storage]}`),
     ),
     ok('durability', durabilityLine(durability)),
-    ...durability.warnings.map((text) => warning('durability', text, durabilityCure(text))),
+    ...durability.warnings.map((text) => warning('durability', text, durabilityFix(text))),
   ];
 }
 
-const PLACES = { file: 'on disk', memory: 'in memory' };
+const STORAGE_LABELS = { file: 'on disk', memory: 'in memory' };
 
 /**
  * Finds consumers of watches that were never closed: those without a pending pull request in two consecutive checks.
@@ -133,16 +133,16 @@ const PLACES = { file: 'on disk', memory: 'in memory' };
 async function consumerCheck({ bus, clock }: World, cluster: string): Promise<Check> {
   const subject = `$JS.API.CONSUMER.LIST.KV_${bucketsOf(cluster).objects}`;
   const idle = async () => {
-    const answer = await bus.request(subject, encode({}), { timeoutMs: CONNECT_MS });
-    const { consumers = [] } = decode(answer.data) as { consumers?: Consumer[] };
+    const reply = await bus.request(subject, encode({}), { timeoutMs: CONNECT_MS });
+    const { consumers = [] } = decode(reply.data) as { consumers?: Consumer[] };
     return new Set(consumers.filter(({ num_waiting: waiting }) => !waiting).map(({ name }) => name));
   };
   const before = await idle();
-  if (before.size > 0) await clock.sleep(LOOK_AGAIN_MS);
-  const lasting = before.size > 0 ? [...(await idle())].filter((name) => before.has(name)) : [];
-  if (lasting.length === 0) return ok('consumers', 'all have a subscriber');
-  const cure = 'none needed: they expire within minutes';
-  return warning('consumers', `${lasting.length} left by watches that did not close cleanly`, cure);
+  if (before.size > 0) await clock.sleep(RECHECK_MS);
+  const abandoned = before.size > 0 ? [...(await idle())].filter((name) => before.has(name)) : [];
+  if (abandoned.length === 0) return ok('consumers', 'all have a subscriber');
+  const fix = 'none needed: they expire within minutes';
+  return warning('consumers', `${abandoned.length} left by watches that did not close cleanly`, fix);
 }
 
 interface Consumer {

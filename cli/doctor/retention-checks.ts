@@ -1,7 +1,7 @@
 // Checks that the object store's history is bounded and that old Secret values can be erased.
 
 import { readMark } from '../../actors/kernel/store/compaction-mark.ts';
-import { readKept } from '../../actors/kernel/store/kept.ts';
+import { readPlainRecord } from '../../actors/kernel/store/kept.ts';
 import {
   clusterId,
   DEFAULT_RETENTION,
@@ -12,7 +12,7 @@ import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 
 export async function retentionChecks(bucket: Bucket, cluster: string): Promise<Check[]> {
-  const retention = retentionIn((await readKept(bucket, clusterId(cluster)))?.record);
+  const retention = retentionIn((await readPlainRecord(bucket, clusterId(cluster)))?.record);
   const { sizeBytes, entries, canErase } = await bucket.usage();
   const { compactedRevision } = await readMark(bucket);
   const size = `the store holds ${mebibytes(sizeBytes)} in ${entries} entries`;

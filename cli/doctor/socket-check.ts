@@ -2,16 +2,16 @@
 // sockets.
 import { createServer } from 'node:net';
 import { type Check, missing, ok } from '../../daemon/checks/check.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 
 /** Includes the terminating NUL byte. */
-const LONGEST_SOCKET = 108;
+const MAX_SOCKET_PATH_BYTES = 108;
 
 export async function socketCheck(directory: string): Promise<Check> {
-  const socket = `${placeOf(directory).node}/containerd/containerd.sock.ttrpc`;
-  const over = Buffer.byteLength(socket) + 1 - LONGEST_SOCKET;
-  if (over > 0) {
-    return missing('sockets', `${directory} is too long by ${over} bytes`, 'choose a shorter --directory');
+  const socket = `${statePaths(directory).node}/containerd/containerd.sock.ttrpc`;
+  const excess = Buffer.byteLength(socket) + 1 - MAX_SOCKET_PATH_BYTES;
+  if (excess > 0) {
+    return missing('sockets', `${directory} is too long by ${excess} bytes`, 'choose a shorter --directory');
   }
   const problem = await listenProblem();
   if (problem !== undefined) return missing('sockets', problem, 'free some ports on 127.0.0.1');

@@ -3,10 +3,10 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { marked } from '../change/dry-run.ts';
+import { markDryRun } from '../change/dry-run.ts';
 import type { Session } from '../session.ts';
 
-export interface DepartureOptions {
+export interface PodEvictorOptions {
   readonly session: Session;
   readonly client: Client;
   readonly dryRun: boolean;
@@ -19,28 +19,28 @@ export interface DepartureOptions {
 
 const RETRY_MS = 5_000;
 
-export class Departure {
-  private readonly options: DepartureOptions;
-  private readonly endsAt: number;
+export class PodEvictor {
+  private readonly options: PodEvictorOptions;
+  private readonly deadline: number;
 
-  constructor(options: DepartureOptions) {
+  constructor(options: PodEvictorOptions) {
     this.options = options;
     const { session, timeoutMs } = options;
-    this.endsAt = timeoutMs > 0 ? session.clock.monotonic() + timeoutMs : Number.POSITIVE_INFINITY;
+    this.deadline = timeoutMs > 0 ? session.clock.monotonic() + timeoutMs : Number.POSITIVE_INFINITY;
   }
 
   /** Resolves to the error messages once all pods are deleted or the timeout expires. */
-  async of(pods: readonly Pod[]): Promise<string[]> {
-    const ending = new AbortController();
+  async evictAll(pods: readonly Pod[]): Promise<string[]> {
+    const cancelled = new AbortController();
     const { session, timeoutMs } = this.options;
-    const end = () => ending.abort();
+    const end = () => cancelled.abort();
     session.io.signal.addEventListener('abort', end);
-    const leftMs = this.endsAt - session.clock.monotonic();
+    const leftMs = this.deadline - session.clock.monotonic();
     const timer = timeoutMs > 0 ? session.clock.after(Math.max(0, leftMs), end) : undefined;
     try {
-      const outcomes = await Promise.all(pods.map((pod) => this.one(pod, ending.signal)));
+      const outcomes = await Promise.all(pods.map((pod) => this.evictPod(pod, cancelled.signal)));
       if (session.io.signal.aborted) throw session.interrupted();
-      return outcomes.every(Boolean) ? [] : [`drain did not complete within ${durationOf(timeoutMs)}`];
+      return outcomes.every(Boolean) ? [] : [`drain did not complete within ${formatGoDuration(timeoutMs)}`];
     } finally {
       end();
       timer?.cancel();
@@ -49,14 +49,14 @@ export class Departure {
   }
 
   /** Resolves to false if the timeout expires before the pod is deleted. */
-  private async one(pod: Pod, signal: AbortSignal): Promise<boolean> {
+  private async evictPod(pod: Pod, signal: AbortSignal): Promise<boolean> {
     const { session, dryRun, byEviction } = this.options;
     const { name, namespace } = pod.metadata;
     while (!signal.aborted) {
       const line = `${byEviction ? 'evicting' : 'deleting'} pod ${namespace}/${name}`;
-      session.print(marked(line, dryRun));
+      session.print(markDryRun(line, dryRun));
       try {
-        if (await this.ask(pod)) break;
+        if (await this.requestEviction(pod)) break;
         if (!dryRun) session.print(`pod/${name} ${byEviction ? 'evicted' : 'deleted'}`);
         return true;
       } catch (error) {
@@ -68,13 +68,13 @@ export class Departure {
       }
     }
     if (dryRun) return true;
-    if (signal.aborted || !(await this.gone(pod, signal))) return false;
+    if (signal.aborted || !(await this.waitForDeletion(pod, signal))) return false;
     session.print(`pod/${name} ${byEviction ? 'evicted' : 'deleted'}`);
     return true;
   }
 
   /** Resolves to false if the pod no longer exists. */
-  private async ask({ metadata }: Pod): Promise<boolean> {
+  private async requestEviction({ metadata }: Pod): Promise<boolean> {
     const { client, dryRun, graceSeconds: gracePeriodSeconds, byEviction } = this.options;
     const path = `${metadata.namespace}/${metadata.name}`;
     const options = {
@@ -92,22 +92,22 @@ export class Departure {
     }
   }
 
-  private async gone({ metadata }: Pod, signal: AbortSignal): Promise<boolean> {
+  private async waitForDeletion({ metadata }: Pod, signal: AbortSignal): Promise<boolean> {
     const { client } = this.options;
     const { name, namespace, uid } = metadata;
-    let isThere = false;
+    let exists = false;
     const criteria = { namespace, fieldSelector: `metadata.name=${name}`, signal };
     for await (const { type, object } of client.watch('pods', criteria)) {
-      if (type === 'BOOKMARK' ? isThere : object.metadata.name !== name) continue;
+      if (type === 'BOOKMARK' ? exists : object.metadata.name !== name) continue;
       if (type === 'BOOKMARK' || type === 'DELETED' || object.metadata.uid !== uid) return true;
-      isThere = true;
+      exists = true;
     }
     return false;
   }
 }
 
 /** Formats a duration as Go does: `1m30s`. */
-function durationOf(ms: number): string {
+function formatGoDuration(ms: number): string {
   const seconds = ms / 1_000;
   const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor((seconds % 3_600) / 60)];
   const rest = `${Math.round((seconds % 60) * 1_000) / 1_000}s`;

@@ -11,71 +11,71 @@ export interface FilterOptions {
 }
 
 interface Verdict {
-  readonly leaves: boolean;
+  readonly evict: boolean;
   readonly warning?: string;
   readonly error?: string;
 }
 
-export interface Sorted {
-  readonly leaving: readonly Pod[];
+export interface DrainSelection {
+  readonly evictable: readonly Pod[];
   /** `ignoring DaemonSet-managed Pods: a/b; …`, or empty. */
   readonly warnings: string;
   /** `cannot delete Pods that declare no controller (use --force to override): a/b`. */
   readonly errors: readonly string[];
 }
 
-const LEAVES: Verdict = { leaves: true };
+const EVICT: Verdict = { evict: true };
 const MIRROR = 'kubernetes.io/config.mirror';
 
 /** Applied in order. The first filter that keeps a pod decides; otherwise the last filter does. */
 const FILTERS: readonly ((pod: Pod, options: FilterOptions) => Verdict)[] = [
-  ({ metadata }) => ({ leaves: metadata.annotations?.[MIRROR] === undefined }),
+  ({ metadata }) => ({ evict: metadata.annotations?.[MIRROR] === undefined }),
   (pod, { ignoreDaemonsets }) => {
-    if (controllerOf(pod)?.kind !== 'DaemonSet' || hasEnded(pod)) return LEAVES;
-    if (ignoreDaemonsets) return { leaves: false, warning: 'ignoring DaemonSet-managed Pods' };
-    return { leaves: false, error: 'DaemonSet-managed Pods (use --ignore-daemonsets to ignore)' };
+    if (controllerOf(pod)?.kind !== 'DaemonSet' || isTerminal(pod)) return EVICT;
+    if (ignoreDaemonsets) return { evict: false, warning: 'ignoring DaemonSet-managed Pods' };
+    return { evict: false, error: 'DaemonSet-managed Pods (use --ignore-daemonsets to ignore)' };
   },
   (pod, { deleteEmptydirData }) => {
     const isLocal = pod.spec?.volumes?.some(({ emptyDir }) => emptyDir !== undefined) === true;
-    if (!isLocal || hasEnded(pod)) return LEAVES;
-    if (deleteEmptydirData) return { leaves: true, warning: 'deleting Pods with local storage' };
-    return { leaves: false, error: 'Pods with local storage (use --delete-emptydir-data to override)' };
+    if (!isLocal || isTerminal(pod)) return EVICT;
+    if (deleteEmptydirData) return { evict: true, warning: 'deleting Pods with local storage' };
+    return { evict: false, error: 'Pods with local storage (use --delete-emptydir-data to override)' };
   },
   (pod, { force }) => {
-    if (controllerOf(pod) !== undefined || hasEnded(pod)) return LEAVES;
-    if (force) return { leaves: true, warning: 'deleting Pods that declare no controller' };
-    return { leaves: false, error: 'Pods that declare no controller (use --force to override)' };
+    if (controllerOf(pod) !== undefined || isTerminal(pod)) return EVICT;
+    if (force) return { evict: true, warning: 'deleting Pods that declare no controller' };
+    return { evict: false, error: 'Pods that declare no controller (use --force to override)' };
   },
 ];
 
-export function sortPods(pods: readonly Pod[], options: FilterOptions): Sorted {
-  const leaving: Pod[] = [];
+export function selectPodsToDrain(pods: readonly Pod[], options: FilterOptions): DrainSelection {
+  const evictable: Pod[] = [];
   const warnings = new Map<string, string[]>();
   const errors = new Map<string, string[]>();
   for (const pod of pods) {
-    const { leaves, warning, error } = verdictOn(pod, options);
-    if (leaves) leaving.push(pod);
+    const { evict, warning, error } = applyFilters(pod, options);
+    if (evict) evictable.push(pod);
     const name = `${pod.metadata.namespace}/${pod.metadata.name}`;
     if (warning) warnings.set(warning, [...(warnings.get(warning) ?? []), name]);
     if (error) errors.set(error, [...(errors.get(error) ?? []), name]);
   }
   const listed = ([text, names]: [string, string[]]) => `${text}: ${names.join(', ')}`;
   return {
-    leaving,
+    evictable,
     warnings: [...warnings].map(listed).join('; '),
     errors: [...errors].map((entry) => `cannot delete ${listed(entry)}`),
   };
 }
 
-function verdictOn(pod: Pod, options: FilterOptions): Verdict {
-  let verdict = LEAVES;
+function applyFilters(pod: Pod, options: FilterOptions): Verdict {
+  let verdict = EVICT;
   for (const filter of FILTERS) {
     verdict = filter(pod, options);
-    if (!verdict.leaves) break;
+    if (!verdict.evict) break;
   }
   return verdict;
 }
 
-function hasEnded({ status }: Pod): boolean {
+function isTerminal({ status }: Pod): boolean {
   return isTerminalPhase(status?.phase);
 }

@@ -13,10 +13,10 @@ export async function forwardConnection(
   let remote: RemoteConnection | undefined;
   try {
     remote = await open();
-    const leave = remote;
-    socket.once('close', () => void leave.close());
-    pumpUp(socket, remote).catch(() => leave.close());
-    for await (const bytes of remote) await written(socket, bytes);
+    const connection = remote;
+    socket.once('close', () => void connection.close());
+    pipeToPod(socket, remote).catch(() => connection.close());
+    for await (const bytes of remote) await writeChunk(socket, bytes);
     await new Promise<void>((resolve) => {
       if (socket.destroyed) resolve();
       else socket.end(() => resolve());
@@ -29,13 +29,13 @@ export async function forwardConnection(
   }
 }
 
-async function pumpUp(socket: Socket, remote: RemoteConnection): Promise<void> {
+async function pipeToPod(socket: Socket, remote: RemoteConnection): Promise<void> {
   for await (const bytes of socket.iterator({ destroyOnReturn: false })) await remote.write(bytes as Buffer);
   if (!socket.destroyed) await remote.end();
 }
 
 /** Resolves when the socket has drained or closed. */
-function written(socket: Socket, bytes: Uint8Array): Promise<void> {
+function writeChunk(socket: Socket, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     if (socket.destroyed || socket.write(bytes)) return resolve();
     const done = () => {

@@ -9,23 +9,23 @@ export interface PortPair {
 }
 
 /** Parses `8080:80`, `80`, `:80` and `0:80`. The remote port can also be the name of a container port. */
-export function portPairs(specs: readonly string[], pod: Pod): PortPair[] {
+export function parsePortPairs(specs: readonly string[], pod: Pod): PortPair[] {
   return specs.map((spec) => {
     const [first = '', second, ...more] = spec.split(':');
     if (more.length > 0) throw new UsageError(`invalid port format '${spec}'`);
-    const remote = remoteOf(second ?? first, pod);
-    const local = second === undefined ? remote : localOf(first);
+    const remote = parseRemotePort(second ?? first, pod);
+    const local = second === undefined ? remote : parseLocalPort(first);
     return { local, remote };
   });
 }
 
-function localOf(text: string): number {
+function parseLocalPort(text: string): number {
   const port = text === '' ? 0 : Number(text);
   if (Number.isInteger(port) && port >= 0 && port <= 65_535) return port;
   throw new UsageError(`error parsing local port '${text}': must be between 0 and 65535`);
 }
 
-function remoteOf(text: string, pod: Pod): number {
+function parseRemotePort(text: string, pod: Pod): number {
   if (/^\d+$/.test(text)) {
     const port = Number(text);
     if (port === 0) throw new UsageError('remote port must be > 0');
@@ -39,7 +39,7 @@ function remoteOf(text: string, pod: Pod): number {
 }
 
 /** Expands `localhost` to the IPv4 and IPv6 loopback addresses. */
-export function addressesOf(given: readonly string[]): string[] {
+export function parseListenAddresses(given: readonly string[]): string[] {
   const words = given.flatMap((text) => text.split(',')).map((word) => word.trim());
   return [...new Set(words.flatMap((word) => (word === 'localhost' ? ['127.0.0.1', '::1'] : [word])))];
 }

@@ -8,14 +8,14 @@ import { UsageError } from '../errors.ts';
 /**
  * Replaces the Service port with the pod's port: `8080:http` becomes `8080:8000`. A malformed spec is left unchanged.
  */
-export function podPorts(specs: readonly string[], service: Service, pod: Pod): string[] {
+export function translateServicePorts(specs: readonly string[], service: Service, pod: Pod): string[] {
   return specs.map((spec) => {
     const [first = '', second, ...more] = spec.split(':');
     if (more.length > 0) return spec;
     const word = second ?? first;
     const number = /^\d+$/.test(word) ? Number(word) : namedPort(service, word);
     checkProtocol(service, word, number);
-    const target = targetOf(service, pod, number);
+    const target = resolveTargetPort(service, pod, number);
     const local = second === undefined ? String(number) : first;
     return `${local}:${target}`;
   });
@@ -27,7 +27,7 @@ function namedPort({ metadata, spec }: Service, name: string): number {
   throw new UsageError(`Service '${metadata.name}' does not have a named port '${name}'`);
 }
 
-function targetOf(service: Service, pod: Pod, number: number): number {
+function resolveTargetPort(service: Service, pod: Pod, number: number): number {
   if (isHeadless(service.spec ?? {})) return number;
   const port = service.spec?.ports?.find((one) => one.port === number && isTcp(one));
   if (!port) throw new UsageError(`Service ${service.metadata.name} does not have a service port ${number}`);

@@ -1,7 +1,7 @@
 // `--api-listen`: the address on which the Kubernetes API is exposed to other machines.
 import type { Command } from 'commander';
-import { listenOf } from '../../daemon/listen.ts';
-import type { Plan } from '../../daemon/place.ts';
+import { parseListenFlag } from '../../daemon/listen.ts';
+import type { ClusterPlan } from '../../daemon/place.ts';
 
 export interface ApiFlags {
   readonly apiListen?: string;
@@ -15,6 +15,6 @@ export function declareApi(on: Command): Command {
 }
 
 /** Returns undefined if the flag is not set. */
-export function apiListenOf({ apiListen }: ApiFlags, command: string): Plan['apiListen'] {
-  return apiListen === undefined ? undefined : listenOf(apiListen, 'api-listen', command);
+export function parseApiListen({ apiListen }: ApiFlags, command: string): ClusterPlan['apiListen'] {
+  return apiListen === undefined ? undefined : parseListenFlag(apiListen, 'api-listen', command);
 }

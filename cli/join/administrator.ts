@@ -1,11 +1,11 @@
 // Connects a command to the cluster with the administrator's context file, for direct access to the bus and the store.
 
-import { type ConnectedWorld, connectFrom } from '../../daemon/connect.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { type ConnectedWorld, connectWithContext } from '../../daemon/connect.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import type { Session } from '../session.ts';
 
-const WITHIN_MS = 5_000;
+const CONNECT_TIMEOUT_MS = 5_000;
 
 /**
  * Uses the context file in `directory`, unless `--context-file` is set. Errors: connection errors, and those of `work`.
@@ -16,9 +16,9 @@ export async function asAdministrator(
   name: string,
   work: (world: ConnectedWorld) => Promise<void>,
 ): Promise<void> {
-  const contextFile = globals.contextFile ?? placeOf(directory).context;
+  const contextFile = globals.contextFile ?? statePaths(directory).context;
   const options = { contextFile, name, clock, trace: silentTrace, signal: io.signal };
-  const connected = await connectFrom({ ...options, withinMs: WITHIN_MS });
+  const connected = await connectWithContext({ ...options, withinMs: CONNECT_TIMEOUT_MS });
   try {
     await work(connected);
   } finally {

@@ -1,18 +1,18 @@
 // The flags and output of `troupe node join` and `troupe host join`.
 import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { startJoined } from '../../daemon/join/start.ts';
-import { placeOf, readPlan, type Settings } from '../../daemon/place.ts';
+import { statePaths, readPlan, type PlanSettings } from '../../daemon/place.ts';
 import { machineName } from '../../daemon/start.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
-import { several } from '../command.ts';
+import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
-import { checkRuntime, type SettingFlags, settingsOf } from '../up/settings.ts';
-import { givenToken, isGiven, type TokenFlags } from './given-token.ts';
+import { checkRuntime, type SettingFlags, parseSettings } from '../up/settings.ts';
+import { readJoinToken, hasJoinToken, type TokenFlags } from './given-token.ts';
 
 export interface JoinFlags extends TokenFlags, SettingFlags {
   readonly name?: string;
@@ -31,10 +31,10 @@ export function declareJoin(on: Command, role: JoinRole): Command {
   if (role === 'host') return on;
   return on
     .option('--runtime <name>', 'join: containerd (default), or simulated: no real containers, no root')
-    .option('--registry-mirror <name=url>', "join: pull a registry's images from this mirror", several);
+    .option('--registry-mirror <name=url>', "join: pull a registry's images from this mirror", collectRepeated);
 }
 
-export async function joinFrom(
+export async function runJoinCommand(
   session: Session,
   role: JoinRole,
   action: string,
@@ -46,22 +46,22 @@ export async function joinFrom(
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration`, role);
   // Report a mistyped flag before waiting for a token on standard input.
-  settingsOf(flags, role, runtimeOf(flags, role));
-  const token = isGiven(flags, io) ? await givenToken(flags, io, role) : undefined;
+  parseSettings(flags, role, parseRuntime(flags, role));
+  const token = hasJoinToken(flags, io) ? await readJoinToken(flags, io, role) : undefined;
   const cluster = token?.cluster ?? session.globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-  const directory = flags.directory ?? stateDirectory(cluster, io.env);
-  const former = readPlan(placeOf(directory));
-  const merged = mergeFlags(flags, former?.joined?.role === role ? former : undefined);
+  const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
+  const previous = readPlan(statePaths(directory));
+  const merged = mergeFlags(flags, previous?.joined?.role === role ? previous : undefined);
   if (merged.inherited.length > 0) session.warn(inheritedLine(merged.inherited));
-  const plan = { ...settingsOf(merged.flags, role, runtimeOf(merged.flags, role)), flags: merged.saved };
+  const plan = { ...parseSettings(merged.flags, role, parseRuntime(merged.flags, role)), flags: merged.saved };
   await checkRuntime(plan);
-  const name = flags.name ?? former?.joined?.name ?? ownName(role);
+  const name = flags.name ?? previous?.joined?.name ?? defaultName(role);
   const started = await startJoined({
     token,
     role,
     name,
     directory,
-    say: (line) => session.print(line),
+    log: (line) => session.print(line),
     clock,
     signal: io.signal,
     withinMs,
@@ -74,12 +74,12 @@ export async function joinFrom(
   return 0;
 }
 
-function runtimeOf({ runtime = 'containerd' }: JoinFlags, role: JoinRole): Settings['runtime'] {
+function parseRuntime({ runtime = 'containerd' }: JoinFlags, role: JoinRole): PlanSettings['runtime'] {
   if (role === 'host') return 'simulated';
   if (runtime === 'containerd' || runtime === 'simulated') return runtime;
   throw new UsageError(`invalid --runtime "${runtime}": use containerd or simulated`, role);
 }
 
-function ownName(role: JoinRole): string {
+function defaultName(role: JoinRole): string {
   return role === 'host' ? `${machineName()}-host` : machineName();
 }

@@ -4,17 +4,17 @@
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
-import { makePlace } from '../../daemon/place.ts';
+import { createStateDirectory } from '../../daemon/place.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
-import { givenToken, isGiven, type TokenFlags } from './given-token.ts';
+import { readJoinToken, hasJoinToken, type TokenFlags } from './given-token.ts';
 
 const FIRST_RETRY_MS = 100;
-const MOST_RETRY_MS = 2_000;
+const MAX_RETRY_MS = 2_000;
 
-export interface ForegroundOptions {
+export interface ForegroundJoinOptions {
   readonly flags: TokenFlags;
   readonly role: JoinRole;
   readonly name: string;
@@ -26,25 +26,25 @@ export interface ForegroundOptions {
 }
 
 /** Does nothing without a token. Errors: those of joining, except that an unreachable cluster is retried. */
-export async function joinFirst(options: ForegroundOptions): Promise<void> {
+export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void> {
   const { flags, role, name, directory, contextFile, io, clock, trace } = options;
-  if (!isGiven(flags, io)) return;
-  const place = makePlace(directory);
-  if (hasJoined(place, role, clock.now())) {
+  if (!hasJoinToken(flags, io)) return;
+  const paths = createStateDirectory(directory);
+  if (hasJoined(paths, role, clock.now())) {
     trace.log('info', 'already joined: starting with the saved credential', { role, name });
     return;
   }
-  const token = await givenToken(flags, io, role);
+  const token = await readJoinToken(flags, io, role);
   const { signal } = io;
   for (let failures = 0; ; failures += 1) {
     try {
-      await joinCluster({ token, role, name, place, contextFile, clock, signal });
+      await joinCluster({ token, role, name, paths, contextFile, clock, signal });
       trace.log('info', 'has joined', { role, name, cluster: token.cluster });
       return;
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'CONFLICT') || signal.aborted) throw error;
       trace.log('warn', 'has not joined yet', { message: error.message });
     }
-    await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
+    await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
   }
 }

@@ -1,7 +1,7 @@
 // Reads a join token from a flag, a file, standard input or the environment. The flag is the least safe source, because
 // every user of the machine can read command lines.
 
-import { type JoinToken, readTokenText } from '../../daemon/join/token-text.ts';
+import { type JoinToken, parseJoinToken } from '../../daemon/join/token-text.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
@@ -12,12 +12,12 @@ export interface TokenFlags {
 }
 
 /** Returns true if any source provides a token. */
-export function isGiven({ token, tokenFile }: TokenFlags, { env }: Io): boolean {
+export function hasJoinToken({ token, tokenFile }: TokenFlags, { env }: Io): boolean {
   return token !== undefined || tokenFile !== undefined || Boolean(env.TROUPE_TOKEN);
 }
 
 /** Errors: a UsageError if there is no token, `BAD_REQUEST` if it is malformed. */
-export async function givenToken(
+export async function readJoinToken(
   { token, tokenFile }: TokenFlags,
   io: Io,
   command: string,
@@ -26,13 +26,13 @@ export async function givenToken(
     throw new UsageError('--token and --token-file cannot be used together', command);
   }
   const file = token === '-' ? '-' : tokenFile;
-  if (file !== undefined) return readTokenText(await textOf(file, io));
+  if (file !== undefined) return parseJoinToken(await readText(file, io));
   const text = token ?? io.env.TROUPE_TOKEN;
   if (!text) throw new UsageError('a token is needed: --token-file FILE, --token - or TROUPE_TOKEN', command);
-  return readTokenText(text);
+  return parseJoinToken(text);
 }
 
-async function textOf(file: string, io: Io): Promise<string> {
+async function readText(file: string, io: Io): Promise<string> {
   if (file !== '-') {
     const [only, ...others] = await io.files(file);
     if (!only || others.length > 0) throw new UsageError(`error reading ${file}: it is not a file`);
@@ -43,9 +43,9 @@ async function textOf(file: string, io: Io): Promise<string> {
   for await (const part of io.stdin.read(io.signal)) {
     parts.push(part);
     size += part.length;
-    if (size > LONGEST) throw new TroupeError('TOO_LARGE', 'standard input is not a token: it is too long');
+    if (size > MAX_TOKEN_BYTES) throw new TroupeError('TOO_LARGE', 'standard input is not a token: it is too long');
   }
   return Buffer.concat(parts).toString();
 }
 
-const LONGEST = 65_536;
+const MAX_TOKEN_BYTES = 65_536;

@@ -1,29 +1,29 @@
 // Parses the arguments and flags of `troupe lab`, and validates them against the target lab. Read-only.
 import { resolve } from 'node:path';
-import { stateDirectory } from '../../daemon/context.ts';
+import { defaultStateDirectory } from '../../daemon/context.ts';
 import { findServer } from '../../daemon/nats-server/index.ts';
 import { LAB_IMAGES, type LabImage } from '../../lab/machines/images.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import {
-  type Amounts,
+  type LabCapacity,
   LAB_NAME,
   type LabPlan,
-  type LabWishes,
+  type LabPlanOptions,
   type MachinePlan,
-  MOST_HOSTS,
-  MOST_NODES,
-  type Part,
+  MAX_LAB_HOSTS,
+  MAX_LAB_NODES,
+  type MachineRole,
 } from '../../lab/machines/plan.ts';
 import { PROCESSES, type ProcessName, processNames } from '../../lab/machines/processes.ts';
-import type { Slowness } from '../../lab/machines/relay.ts';
-import { takeDown } from '../../lab/machines/whole.ts';
+import type { LinkImpairment } from '../../lab/machines/relay.ts';
+import { labRemovalHint } from '../../lab/machines/whole.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { bytesOf, cpuMillis, parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
-import { type LivenessFlags, livenessOf } from '../up/liveness-flags.ts';
-import { loadBalancerPoolOf, type ServiceFlags, servicesOf, serviceWords } from '../up/service-flags.ts';
+import { type LivenessFlags, parseLivenessFlags } from '../up/liveness-flags.ts';
+import { parseLoadBalancerPool, type ServiceFlags, parseServiceRangeFlags, serviceArguments } from '../up/service-flags.ts';
 
 export interface LabFlags extends LivenessFlags, ServiceFlags {
   readonly name?: string;
@@ -47,18 +47,18 @@ export interface LabFlags extends LivenessFlags, ServiceFlags {
 }
 
 /** The flags that set a count in the lab's topology. */
-type Counted = 'nodes' | 'hosts' | 'nats' | 'segments';
+type CountFlag = 'nodes' | 'hosts' | 'nats' | 'segments';
 
-const MOST_SEGMENTS = 8;
-const MOST_DELAY_MS = 10_000;
+const MAX_SEGMENTS = 8;
+const MAX_DELAY_MS = 10_000;
 const DEFAULT_NAME = 'lab';
 
-export interface LabPlace {
+export interface LabLocation {
   readonly name: string;
   readonly directory: string;
 }
 
-export function placeOfLab({ io }: Session, flags: LabFlags): LabPlace {
+export function locateLab({ io }: Session, flags: LabFlags): LabLocation {
   const name = flags.name ?? DEFAULT_NAME;
   if (!LAB_NAME.test(name)) {
     throw new UsageError(
@@ -66,62 +66,62 @@ export function placeOfLab({ io }: Session, flags: LabFlags): LabPlace {
       'lab',
     );
   }
-  return { name, directory: resolve(flags.directory ?? stateDirectory(name, io.env)) };
+  return { name, directory: resolve(flags.directory ?? defaultStateDirectory(name, io.env)) };
 }
 
 /** Reads the plan of the lab that the command targets. Errors: `SETUP` if there is no such lab. */
-export function labOf(session: Session, flags: LabFlags): LabPlan {
-  const { name, directory } = placeOfLab(session, flags);
+export function requireLab(session: Session, flags: LabFlags): LabPlan {
+  const { name, directory } = locateLab(session, flags);
   const plan = readLab(directory);
   if (plan) return plan;
   throw new TroupeError('SETUP', `there is no lab "${name}" in ${directory} - is it up? (troupe lab up)`);
 }
 
 /** Parses the requested topology. Errors: a UsageError; `SETUP` if NATS_SERVER is not an executable. */
-export function wishesOf(session: Session, flags: LabFlags): Omit<LabWishes, 'taken' | 'box'> {
-  const { name, directory } = placeOfLab(session, flags);
+export function parseLabTopology(session: Session, flags: LabFlags): Omit<LabPlanOptions, 'taken' | 'box'> {
+  const { name, directory } = locateLab(session, flags);
   return {
     name,
     directory,
     cluster: session.globals.cluster ?? name,
-    nodes: numberOf('nodes', flags.nodes, 3, MOST_NODES),
-    hosts: numberOf('hosts', flags.hosts, 1, MOST_HOSTS),
-    nats: natsOf(flags.nats),
-    segments: numberOf('segments', flags.segments, 1, MOST_SEGMENTS),
+    nodes: parseCountFlag('nodes', flags.nodes, 3, MAX_LAB_NODES),
+    hosts: parseCountFlag('hosts', flags.hosts, 1, MAX_LAB_HOSTS),
+    nats: parseNatsCount(flags.nats),
+    segments: parseCountFlag('segments', flags.segments, 1, MAX_SEGMENTS),
     isShared: flags.shared ?? false,
-    claims: claimsOf(flags),
-    hostWords: hostWordsOf(flags),
+    claims: parseCapacity(flags),
+    hostWords: hostArguments(flags),
     natsServer: session.io.env.NATS_SERVER && findServer(session.io.env),
   };
 }
 
 /** Checks that the counts set by flags match the running lab. Errors: `SETUP`. */
-export function needsSame(plan: LabPlan, wishes: Pick<LabWishes, Counted>, flags: LabFlags): void {
+export function checkSameTopology(plan: LabPlan, requested: Pick<LabPlanOptions, CountFlag>, flags: LabFlags): void {
   const parts = plan.machines.flatMap((machine) => machine.parts);
-  const count = (part: Part) => parts.filter((one) => one === part).length;
-  const there = {
+  const count = (part: MachineRole) => parts.filter((one) => one === part).length;
+  const actual = {
     nodes: count('node'),
     hosts: count('host'),
     nats: count('nats'),
     segments: plan.segments.length,
   };
-  for (const what of Object.keys(there) as Counted[]) {
-    if (flags[what] === undefined || wishes[what] === there[what]) continue;
+  for (const what of Object.keys(actual) as CountFlag[]) {
+    if (flags[what] === undefined || requested[what] === actual[what]) continue;
     const word = what === 'nats' ? 'nats-servers' : what;
-    const found = `lab "${plan.name}" has ${there[what]} ${word} and not ${wishes[what]}`;
-    throw new TroupeError('SETUP', `${found}: ${takeDown(plan)}, or choose another --name`);
+    const found = `lab "${plan.name}" has ${actual[what]} ${word} and not ${requested[what]}`;
+    throw new TroupeError('SETUP', `${found}: ${labRemovalHint(plan)}, or choose another --name`);
   }
 }
 
 /** Parses each node's capacity: `--cpu 500m --memory 2Gi`. */
-function claimsOf({ cpu, memory }: LabFlags): Partial<Amounts> {
-  const claims: { cpuMillis?: number; memoryBytes?: number } = {};
-  if (cpu !== undefined) claims.cpuMillis = amountOf('cpu', cpu, cpuMillis);
-  if (memory !== undefined) claims.memoryBytes = amountOf('memory', memory, bytesOf);
-  return claims;
+function parseCapacity({ cpu, memory }: LabFlags): Partial<LabCapacity> {
+  const capacity: { cpuMillis?: number; memoryBytes?: number } = {};
+  if (cpu !== undefined) capacity.cpuMillis = parseAmount('cpu', cpu, cpuMillis);
+  if (memory !== undefined) capacity.memoryBytes = parseAmount('memory', memory, bytesOf);
+  return capacity;
 }
 
-function amountOf(flag: string, text: string, read: (text: string) => number): number {
+function parseAmount(flag: string, text: string, read: (text: string) => number): number {
   const parsed = parseQuantity(text);
   const why = parsed.ok ? 'must be greater than 0' : parsed.message;
   if (parsed.ok && read(text) > 0) return read(text);
@@ -129,20 +129,20 @@ function amountOf(flag: string, text: string, read: (text: string) => number): n
 }
 
 /** Returns the flags that are passed on to each `troupe host`. */
-function hostWordsOf(flags: LabFlags): string[] {
+function hostArguments(flags: LabFlags): string[] {
   // Validate here, so that an error reaches the user instead of a machine's log.
-  livenessOf(flags, 'lab');
-  servicesOf(flags, 'lab');
-  loadBalancerPoolOf(flags, 'lab');
+  parseLivenessFlags(flags, 'lab');
+  parseServiceRangeFlags(flags, 'lab');
+  parseLoadBalancerPool(flags, 'lab');
   const { nodeMonitorGracePeriod: period, nodeEvictionRate: rate } = flags;
-  const words = serviceWords(flags);
-  if (period !== undefined) words.push('--node-monitor-grace-period', period);
-  if (rate !== undefined) words.push('--node-eviction-rate', rate);
-  return words;
+  const args = serviceArguments(flags);
+  if (period !== undefined) args.push('--node-monitor-grace-period', period);
+  if (rate !== undefined) args.push('--node-eviction-rate', rate);
+  return args;
 }
 
 /** Parses `--process agent,host --process nats`. Undefined means the whole machine. */
-export function processesOf({ process }: LabFlags): ProcessName[] | undefined {
+export function parseProcessNames({ process }: LabFlags): ProcessName[] | undefined {
   return process
     ?.flatMap((text) => text.split(','))
     .map((name) => {
@@ -153,15 +153,15 @@ export function processesOf({ process }: LabFlags): ProcessName[] | undefined {
 }
 
 /** Checks that every machine runs all of the named processes. */
-export function runThere(machines: readonly MachinePlan[], names: readonly ProcessName[]): void {
+export function checkRunsProcesses(machines: readonly MachinePlan[], names: readonly ProcessName[]): void {
   for (const machine of machines) {
-    const lacks = names.find((name) => !processNames(machine).includes(name));
-    if (lacks) throw new UsageError(`${machine.name} runs no ${lacks}: it runs ${machine.parts.join(', ')}`);
+    const absent = names.find((name) => !processNames(machine).includes(name));
+    if (absent) throw new UsageError(`${machine.name} runs no ${absent}: it runs ${machine.parts.join(', ')}`);
   }
 }
 
 /** Parses a clock offset: `10m` is ahead and `-10m` is behind. */
-export function offsetOf({ offset }: LabFlags): number {
+export function parseClockOffset({ offset }: LabFlags): number {
   if (offset === undefined) throw new UsageError('lab clock needs --offset', 'lab');
   const [, sign, text] = /^([+-]?)(.*)$/.exec(offset)!;
   const ms = parseDuration(text!);
@@ -170,7 +170,7 @@ export function offsetOf({ offset }: LabFlags): number {
 }
 
 /** Looks up machines by name, in the order given. */
-export function machinesOf(plan: LabPlan, names: readonly string[]): MachinePlan[] {
+export function findLabMachines(plan: LabPlan, names: readonly string[]): MachinePlan[] {
   return names.map((name) => {
     const machine = plan.machines.find((one) => one.name === name);
     if (machine) return machine;
@@ -179,18 +179,18 @@ export function machinesOf(plan: LabPlan, names: readonly string[]): MachinePlan
   });
 }
 
-/** Like `machinesOf`, but requires at least one name. */
-export function someMachines(plan: LabPlan, names: readonly string[], word: string): MachinePlan[] {
+/** Like `findLabMachines`, but requires at least one name. */
+export function requireLabMachines(plan: LabPlan, names: readonly string[], word: string): MachinePlan[] {
   if (names.length === 0) throw new UsageError(`lab ${word} needs at least one machine`, 'lab');
-  return machinesOf(plan, names);
+  return findLabMachines(plan, names);
 }
 
 /** Parses `--from n2,n3 --from n4`. */
-export function othersOf(flags: LabFlags): string[] {
+export function parseFromFlag(flags: LabFlags): string[] {
   return (flags.from ?? []).flatMap((text) => text.split(',')).filter((name) => name !== '');
 }
 
-export function oneWayOf({ oneWay }: LabFlags): 'in' | 'out' | undefined {
+export function parseOneWay({ oneWay }: LabFlags): 'in' | 'out' | undefined {
   if (oneWay === undefined || oneWay === 'in' || oneWay === 'out') return oneWay;
   throw new UsageError(
     `invalid --one-way "${oneWay}": use in (incoming traffic) or out (outgoing traffic)`,
@@ -199,42 +199,42 @@ export function oneWayOf({ oneWay }: LabFlags): 'in' | 'out' | undefined {
 }
 
 /** Parses `--delay 50 --loss 2`. At least one of the two is required. */
-export function slownessOf({ delay, loss }: LabFlags): Slowness {
+export function parseSlowFlags({ delay, loss }: LabFlags): LinkImpairment {
   if (delay === undefined && loss === undefined)
     throw new UsageError('lab slow needs --delay or --loss', 'lab');
-  const delayMs = withinOf('delay', delay, MOST_DELAY_MS);
-  return { delayMs, lossPercent: withinOf('loss', loss, 100) };
+  const delayMs = parseInRange('delay', delay, MAX_DELAY_MS);
+  return { delayMs, lossPercent: parseInRange('loss', loss, 100) };
 }
 
-function withinOf(flag: string, text: string | undefined, most: number): number {
+function parseInRange(flag: string, text: string | undefined, max: number): number {
   if (text === undefined) return 0;
-  if (/^\d+(\.\d+)?$/.test(text) && Number(text) <= most) return Number(text);
+  if (/^\d+(\.\d+)?$/.test(text) && Number(text) <= max) return Number(text);
   throw new UsageError(
-    `invalid argument "${text}" for "--${flag}" flag: must be in range [0-${most}]`,
+    `invalid argument "${text}" for "--${flag}" flag: must be in range [0-${max}]`,
     'lab',
   );
 }
 
-export function imagesOf({ image }: LabFlags): LabImage[] {
-  const asked = image ?? [...LAB_IMAGES];
-  return asked.map((name) => {
+export function parseLabImages({ image }: LabFlags): LabImage[] {
+  const requested = image ?? [...LAB_IMAGES];
+  return requested.map((name) => {
     const known = LAB_IMAGES.find((one) => one === name);
     if (known) return known;
     throw new UsageError(`invalid --image "${name}": use one of ${LAB_IMAGES.join(', ')}`, 'lab');
   });
 }
 
-export function numberOf(flag: string, text: string | undefined, usual: number, most: number): number {
-  if (text === undefined) return usual;
+export function parseCountFlag(flag: string, text: string | undefined, fallback: number, max: number): number {
+  if (text === undefined) return fallback;
   const number = Number(text);
-  if (/^\d+$/.test(text) && number >= 1 && number <= most) return number;
+  if (/^\d+$/.test(text) && number >= 1 && number <= max) return number;
   throw new UsageError(
-    `invalid argument "${text}" for "--${flag}" flag: must be in range [1-${most}]`,
+    `invalid argument "${text}" for "--${flag}" flag: must be in range [1-${max}]`,
     'lab',
   );
 }
 
-function natsOf(text: string | undefined): number {
+function parseNatsCount(text: string | undefined): number {
   if (text === undefined || text === '1') return 1;
   if (text === '3') return 3;
   throw new UsageError(`invalid argument "${text}" for "--nats" flag: must be 1 or 3`, 'lab');

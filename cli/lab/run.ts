@@ -2,23 +2,23 @@
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { definitionsFor } from '../../lab/engine/request-outcomes.ts';
 import type { RunResult } from '../../lab/engine/result.ts';
-import { foundLab } from '../../lab/machines/founding.ts';
-import { needsRoot, raiseLab, readLab } from '../../lab/machines/lab.ts';
-import { placesOf } from '../../lab/machines/plan.ts';
+import { createLab } from '../../lab/machines/founding.ts';
+import { requireRoot, startLab, readLab } from '../../lab/machines/lab.ts';
+import { labPaths } from '../../lab/machines/plan.ts';
 import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
 import { checkHealthy, cleanupOf, runOnMachines } from '../../lab/machines/scenario/machine-run.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
-import { needsWhole } from '../../lab/machines/whole.ts';
+import { requireCompleteLab } from '../../lab/machines/whole.ts';
 import { singleRunReport } from '../../lab/reports/build.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
 import { firstSeed, type RunFlags } from '../sim/flags.ts';
 import { type Inputs, readInputs } from '../sim/inputs.ts';
-import { deliver, prepareOutput } from '../sim/output.ts';
+import { deliverReport, prepareOutput } from '../sim/output.ts';
 import { moduleLoader, requireOwn } from '../sim/user-modules.ts';
 import { Progress } from '../up/progress.ts';
-import { imagesOf, type LabFlags, needsSame, wishesOf } from './flags.ts';
+import { parseLabImages, type LabFlags, checkSameTopology, parseLabTopology } from './flags.ts';
 
 type Flags = LabFlags & RunFlags;
 
@@ -37,7 +37,7 @@ export async function runLabScenario(session: Session, names: string[], flags: F
     throw inputs.explain(error);
   });
   const elapsedMs = session.clock.monotonic() - startedAt;
-  return deliver(
+  return deliverReport(
     session,
     singleRunReport(result, { scenario, world: 'machines', elapsedMs, warnings }),
     flags,
@@ -54,7 +54,7 @@ async function runInLab(
   const { signal, stderr } = session.io;
   checkMachineSupport(scenario);
   const seed = firstSeed(flags);
-  const images = imagesOf(flags);
+  const images = parseLabImages(flags);
   const { definitions: given, invariants } = moduleLoader(flags.module ?? [])();
   const definitions = [...given, ...definitionsFor(scenario)];
   const topology = {
@@ -62,21 +62,21 @@ async function runInLab(
     nodes: `${scenario.cluster.nodes.length}`,
     hosts: `${scenario.cluster.hosts}`,
   };
-  const wishes = wishesOf(session, topology);
-  needsRoot();
-  const existing = readLab(wishes.directory);
+  const requested = parseLabTopology(session, topology);
+  requireRoot();
+  const existing = readLab(requested.directory);
   if (existing) {
-    needsWhole(existing);
-    needsSame(existing, wishes, topology);
+    requireCompleteLab(existing);
+    checkSameTopology(existing, requested, topology);
     checkHealthy(existing);
   }
   const progress = new Progress(stderr, clock);
-  const plan = existing ?? (await foundLab(wishes, clock));
+  const plan = existing ?? (await createLab(requested, clock));
   await using leases = new LeaseClient(plan, !existing);
-  if (!existing) await raiseLab(plan, images, { clock, progress, signal });
+  if (!existing) await startLab(plan, images, { clock, progress, signal });
   await using world = await MachineWorld.open(plan, leases, clock, signal);
   const library = (): typeof import('../../library/connect.ts') => requireOwn('troupe');
-  const contextFile = placesOf(plan.directory).context;
+  const contextFile = labPaths(plan.directory).context;
   await using _kinds =
     definitions.length > 0 ? await library().hostKinds({ definitions, contextFile }) : undefined;
   let step = progress.step('waiting for the manifests to settle');

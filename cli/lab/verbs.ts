@@ -1,6 +1,6 @@
 // Declares the verbs of `troupe lab`, each with its own flags and help.
 import { type Command, Option } from 'commander';
-import { several } from '../command.ts';
+import { collectRepeated } from '../command.ts';
 import { declareInputs, declareModulesAndReport } from '../sim/flags.ts';
 import { declareLiveness } from '../up/liveness-flags.ts';
 import { declareServices } from '../up/service-flags.ts';
@@ -57,7 +57,7 @@ function declareTopology(up: Command): void {
     .option('--shared', "run hosts and NATS servers on the nodes' machines")
     .option('--cpu <quantity>', 'CPU capacity of each node (default: its share of this computer)')
     .option('--memory <quantity>', 'memory capacity of each node (default: its share of this computer)')
-    .option('--image <name>', 'image to serve, busybox or nginx; may be repeated (default: both)', several);
+    .option('--image <name>', 'image to serve, busybox or nginx; may be repeated (default: both)', collectRepeated);
   declareServices(declareLiveness(up));
 }
 
@@ -68,10 +68,10 @@ function declareFaults(lab: Command): void {
     verb.option(
       '--process <names>',
       'only these processes: agent, containerd, host or nats; may be repeated',
-      several,
+      collectRepeated,
     );
   fault('cut', 'Partition machines from the network', 'n3 --from h1 --one-way in')
-    .option('--from <machines>', 'drop only traffic to and from these machines; may be repeated', several)
+    .option('--from <machines>', 'drop only traffic to and from these machines; may be repeated', collectRepeated)
     .option('--one-way <direction>', 'drop only inbound (in) or outbound (out) traffic');
   fault('slow', 'Add network latency or packet loss', 'n1 --delay 50 --loss 2')
     .option('--delay <milliseconds>', 'latency in each direction (default: 0)')

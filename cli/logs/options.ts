@@ -23,7 +23,7 @@ export interface LogsFlags extends WaitFlags {
 /** The default of `--tail` when pods are chosen by a selector. */
 const SELECTOR_TAIL = 10;
 
-export interface LogsAsked {
+export interface LogReadOptions {
   readonly follow: boolean | undefined;
   readonly previous: boolean | undefined;
   readonly timestamps: boolean | undefined;
@@ -33,7 +33,7 @@ export interface LogsAsked {
   readonly limitBytes: number | undefined;
 }
 
-export function askedOf(flags: LogsFlags): LogsAsked {
+export function parseLogOptions(flags: LogsFlags): LogReadOptions {
   const { follow, previous, timestamps, since, sinceTime } = flags;
   if (since !== undefined && sinceTime !== undefined) {
     throw new UsageError('at most one of `sinceTime` or `sinceSeconds` may be specified');
@@ -57,20 +57,20 @@ export function askedOf(flags: LogsFlags): LogsAsked {
     timestamps,
     sinceTime,
     sinceSeconds: sinceMs === undefined ? undefined : Math.ceil(sinceMs / 1_000),
-    tailLines: tailOf(flags),
-    limitBytes: flags.limitBytes === undefined ? undefined : whole('--limit-bytes', flags.limitBytes, 1),
+    tailLines: parseTail(flags),
+    limitBytes: flags.limitBytes === undefined ? undefined : parseIntegerAtLeast('--limit-bytes', flags.limitBytes, 1),
   };
 }
 
-function tailOf({ tail, selector }: LogsFlags): number | undefined {
+function parseTail({ tail, selector }: LogsFlags): number | undefined {
   if (tail === undefined) return selector === undefined ? undefined : SELECTOR_TAIL;
-  const lines = whole('--tail', tail, -1);
+  const lines = parseIntegerAtLeast('--tail', tail, -1);
   return lines < 0 ? undefined : lines;
 }
 
 /** Parses an integer that is at least `min`. */
-export function whole(flag: string, text: string, least: number): number {
+export function parseIntegerAtLeast(flag: string, text: string, min: number): number {
   const value = Number(text);
-  if (Number.isInteger(value) && value >= least) return value;
-  throw new UsageError(`${flag} must be greater than or equal to ${least}: "${text}"`, 'logs');
+  if (Number.isInteger(value) && value >= min) return value;
+  throw new UsageError(`${flag} must be greater than or equal to ${min}: "${text}"`, 'logs');
 }

@@ -2,7 +2,7 @@
 // sources do not interleave.
 const NEWLINE = 10;
 
-export class Prefix {
+export class LinePrefixer {
   readonly #prefix: Buffer;
   #rest: Buffer = Buffer.alloc(0);
 

@@ -4,9 +4,9 @@ import type { Client } from '../../messaging/client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { UsageError } from '../errors.ts';
-import { containerOf } from '../pods.ts';
-import { selectionsOf } from '../resources.ts';
-import { podsBehind, selectsPods, waitMsOf } from '../services/pods.ts';
+import { chooseContainer } from '../pods.ts';
+import { parseSelections } from '../resources.ts';
+import { rankSelectedPods, selectsPods, parsePodRunningTimeout } from '../services/pods.ts';
 import type { Session } from '../session.ts';
 import type { LogsFlags } from './options.ts';
 
@@ -19,7 +19,7 @@ const EXPECTED =
   "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\n" +
   'POD or TYPE/NAME is a required argument for the logs command';
 
-export interface Wanted {
+export interface LogTarget {
   /** Undefined if a selector is used. */
   readonly name?: string;
   /** The kind of the named object if it selects pods. Undefined if the name is a pod's. */
@@ -27,7 +27,7 @@ export interface Wanted {
   readonly container?: string;
 }
 
-export function wantedOf(args: readonly string[], flags: LogsFlags): Wanted {
+export function parseLogTarget(args: readonly string[], flags: LogsFlags): LogTarget {
   const [first, second, ...more] = args;
   if (flags.selector !== undefined && first !== undefined) {
     throw new UsageError('only a selector (-l) or a POD name is allowed', 'logs');
@@ -42,7 +42,7 @@ export function wantedOf(args: readonly string[], flags: LogsFlags): Wanted {
     throw new UsageError(why, 'logs');
   }
   if (first === undefined || !first.includes('/')) return { name: first, container };
-  const [selection] = selectionsOf([first], 'logs');
+  const [selection] = parseSelections([first], 'logs');
   const { kind, names } = selection!;
   const { plural } = kind;
   if (plural === 'pods') return { name: names[0]!, container };
@@ -51,43 +51,43 @@ export function wantedOf(args: readonly string[], flags: LogsFlags): Wanted {
 }
 
 /** Resolves the target to pods, sorted by name. */
-export async function podsOf(
+export async function findLogPods(
   session: Session,
   client: Client,
-  wanted: Wanted,
+  target: LogTarget,
   flags: LogsFlags,
 ): Promise<Pod[]> {
   const { namespace } = session;
-  if (wanted.plural) {
-    const object = await client.get(wanted.plural, `${namespace}/${wanted.name}`);
-    return [await podBehind(session, client, object, flags)];
+  if (target.plural) {
+    const object = await client.get(target.plural, `${namespace}/${target.name}`);
+    return [await pickSelectedPod(session, client, object, flags)];
   }
-  if (wanted.name !== undefined) return [(await client.get('pods', `${namespace}/${wanted.name}`)) as Pod];
+  if (target.name !== undefined) return [(await client.get('pods', `${namespace}/${target.name}`)) as Pod];
   const { items } = await client.list('pods', { namespace, labelSelector: flags.selector });
   return items as Pod[];
 }
 
-async function podBehind(
+async function pickSelectedPod(
   session: Session,
   client: Client,
   object: KubeObject,
   flags: LogsFlags,
 ): Promise<Pod> {
-  const pods = await podsBehind(session, client, object, 'get the logs of', waitMsOf(flags));
+  const pods = await rankSelectedPods(session, client, object, 'get the logs of', parsePodRunningTimeout(flags));
   const [best] = pods;
   if (pods.length > 1) session.warn(`Found ${pods.length} pods, using pod/${best!.metadata.name}`);
   return best!;
 }
 
-export function sourcesOf(session: Session, pods: readonly Pod[], wanted: Wanted, all: boolean): LogSource[] {
+export function listLogSources(session: Session, pods: readonly Pod[], target: LogTarget, all: boolean): LogSource[] {
   return pods.flatMap((pod) => {
-    if (all) return inOrder(pod).map((container) => ({ pod, container }));
-    return [{ pod, container: containerOf(session, pod, wanted.container) }];
+    if (all) return containerNames(pod).map((container) => ({ pod, container }));
+    return [{ pod, container: chooseContainer(session, pod, target.container) }];
   });
 }
 
 /** Lists container names in the order in which they run, init containers first. */
-function inOrder({ spec }: Pod): string[] {
+function containerNames({ spec }: Pod): string[] {
   return [
     ...(spec?.initContainers ?? []),
     ...(spec?.containers ?? []),

@@ -8,7 +8,7 @@ export const OUTPUTS = ['json', 'yaml', 'name', 'wide'] as const;
 export type OutputFormat = (typeof OUTPUTS)[number];
 
 /** Parses the output format. Errors: a UsageError that lists the allowed formats. */
-export function outputOf<Format extends OutputFormat = OutputFormat>(
+export function parseOutputFormat<Format extends OutputFormat = OutputFormat>(
   text: string | undefined,
   allowed: readonly Format[] = OUTPUTS as readonly unknown[] as readonly Format[],
 ): Format | undefined {

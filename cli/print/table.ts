@@ -3,7 +3,7 @@
 import type { Column } from '../../schemas/columns/column.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { printable } from './printable.ts';
-import { lengthOf, TABLE_TABS } from './tabs.ts';
+import { codePointCount, TABLE_TABS } from './tabs.ts';
 
 export interface TableOptions {
   readonly columns: readonly Column[];
@@ -17,21 +17,21 @@ export interface TableOptions {
 export class Table {
   readonly #options: TableOptions;
   readonly #widths: number[] = [];
-  #headed: boolean;
+  #isHeaderDone: boolean;
 
   constructor(options: TableOptions) {
     this.#options = options;
-    this.#headed = options.noHeaders === true;
+    this.#isHeaderDone = options.noHeaders === true;
   }
 
   /** Formats the rows of these objects. The first call includes the header. */
   rows(objects: readonly KubeObject[], nowMs: number): string {
     const lines = objects.map((object) => this.#cells(object, nowMs));
-    if (!this.#headed) lines.unshift(this.#headers());
-    this.#headed = true;
+    if (!this.#isHeaderDone) lines.unshift(this.#headers());
+    this.#isHeaderDone = true;
     for (const cells of lines) {
       for (const [column, cell] of cells.slice(0, -1).entries()) {
-        const width = Math.max(TABLE_TABS.least, lengthOf(cell) + TABLE_TABS.padding);
+        const width = Math.max(TABLE_TABS.minWidth, codePointCount(cell) + TABLE_TABS.padding);
         this.#widths[column] = Math.max(this.#widths[column] ?? 0, width);
       }
     }
@@ -57,18 +57,18 @@ export class Table {
   #line(cells: readonly string[]): string {
     return cells
       .map((cell, column) =>
-        column === cells.length - 1 ? cell : cell + ' '.repeat(this.#widths[column]! - lengthOf(cell)),
+        column === cells.length - 1 ? cell : cell + ' '.repeat(this.#widths[column]! - codePointCount(cell)),
       )
       .join('');
   }
 }
 
 /** `a=1,b=2`, or `<none>`. */
-export function labelsText(labels: Readonly<Record<string, string>> | undefined, between = ','): string {
+export function labelsText(labels: Readonly<Record<string, string>> | undefined, separator = ','): string {
   const pairs = Object.entries(labels ?? {})
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([key, value]) => `${key}=${value}`);
-  return pairs.length > 0 ? pairs.join(between) : '<none>';
+  return pairs.length > 0 ? pairs.join(separator) : '<none>';
 }
 
 /** Escapes line breaks and control characters, so that user-supplied text cannot break the table or the terminal. */

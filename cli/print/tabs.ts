@@ -3,15 +3,15 @@
 
 export interface TabOptions {
   /** Minimum width of a column, including padding. */
-  readonly least: number;
+  readonly minWidth: number;
   /** Spaces between the longest text of a column and the next column. */
   readonly padding: number;
 }
 
 /** The settings of kubectl's tables. */
-export const TABLE_TABS: TabOptions = { least: 6, padding: 3 };
+export const TABLE_TABS: TabOptions = { minWidth: 6, padding: 3 };
 /** The settings of `kubectl describe`. */
-export const DESCRIBE_TABS: TabOptions = { least: 0, padding: 2 };
+export const DESCRIBE_TABS: TabOptions = { minWidth: 0, padding: 2 };
 
 /** Replaces tabs with the spaces that align the columns. */
 export function alignTabs(text: string, options: TabOptions): string {
@@ -38,9 +38,9 @@ function measure(
   for (let row = from; row < to; row += 1) {
     if (column >= lines[row]!.length - 1) continue;
     const first = row;
-    let width = options.least;
+    let width = options.minWidth;
     for (; row < to && column < lines[row]!.length - 1; row += 1) {
-      const length = lengthOf(lines[row]![column]!);
+      const length = codePointCount(lines[row]![column]!);
       width = Math.max(width, length + options.padding);
     }
     for (let line = first; line < row; line += 1) widths[line]![column] = width;
@@ -50,12 +50,12 @@ function measure(
 }
 
 /** Counts code points, as tabwriter does. */
-export function lengthOf(text: string): number {
+export function codePointCount(text: string): number {
   let length = 0;
   for (const _ of text) length += 1;
   return length;
 }
 
 function pad(cell: string, width: number | undefined): string {
-  return width === undefined ? cell : cell + ' '.repeat(Math.max(0, width - lengthOf(cell)));
+  return width === undefined ? cell : cell + ' '.repeat(Math.max(0, width - codePointCount(cell)));
 }

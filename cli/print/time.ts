@@ -12,7 +12,7 @@ export function longTime(time: string | undefined, zoneMinutes: (ms: number) => 
   if (ms === undefined) return 'Mon, 01 Jan 0001 00:00:00 +0000';
   const zone = zoneMinutes(ms);
   const text = new Date(ms + zone * MINUTE * SECOND).toUTCString().slice(0, -4);
-  const away = Math.abs(zone);
+  const offset = Math.abs(zone);
   const digits = (number: number) => String(number).padStart(2, '0');
-  return `${text} ${zone < 0 ? '-' : '+'}${digits(Math.floor(away / 60))}${digits(away % 60)}`;
+  return `${text} ${zone < 0 ? '-' : '+'}${digits(Math.floor(offset / 60))}${digits(offset % 60)}`;
 }

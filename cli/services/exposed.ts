@@ -22,7 +22,7 @@ export interface ExposeFlags {
 }
 
 /** Maximum length of a Service name. */
-const MOST_NAME = 63;
+const MAX_NAME_LENGTH = 63;
 
 interface Port {
   readonly port: number;
@@ -30,11 +30,11 @@ interface Port {
 }
 
 /** Errors: a UsageError with kubectl's message. */
-export function exposedService(object: KubeObject, flags: ExposeFlags): KubeObject {
+export function generateExposingService(object: KubeObject, flags: ExposeFlags): KubeObject {
   const known = portsIn(object);
-  const selector = flags.selector ? pairsIn(flags.selector) : selectorIn(object);
-  const labels = flags.labels ? pairsIn(flags.labels) : object.metadata.labels;
-  const ports = portsOf(flags, known);
+  const selector = flags.selector ? parseLabels(flags.selector) : selectorIn(object);
+  const labels = flags.labels ? parseLabels(flags.labels) : object.metadata.labels;
+  const ports = generatePorts(flags, known);
   const { type, externalIp, clusterIp, sessionAffinity, loadBalancerIp } = flags;
   if (sessionAffinity && sessionAffinity !== 'None' && sessionAffinity !== 'ClientIP') {
     throw new UsageError(`unknown session affinity: ${sessionAffinity}`);
@@ -48,7 +48,7 @@ export function exposedService(object: KubeObject, flags: ExposeFlags): KubeObje
     ...(sessionAffinity && { sessionAffinity }),
     ...(loadBalancerIp && type === 'LoadBalancer' && { loadBalancerIP: loadBalancerIp }),
   } as ServiceSpec;
-  const name = flags.name || object.metadata.name.slice(0, MOST_NAME);
+  const name = flags.name || object.metadata.name.slice(0, MAX_NAME_LENGTH);
   const metadata = { name, ...(labels && Object.keys(labels).length > 0 && { labels }) };
   return { apiVersion: 'v1', kind: 'Service', metadata, spec };
 }
@@ -93,7 +93,7 @@ function selectorIn(object: KubeObject): Record<string, string> {
 }
 
 /** Parses `a=b,c=d`. */
-function pairsIn(text: string): Record<string, string> {
+function parseLabels(text: string): Record<string, string> {
   return Object.fromEntries(
     text.split(',').map((pair) => {
       const [key, value, ...more] = pair.split('=');
@@ -106,31 +106,31 @@ function pairsIn(text: string): Record<string, string> {
 }
 
 /** Generates one Service port per port and protocol, unless `--protocol` selects one protocol. */
-function portsOf(
+function generatePorts(
   { port, protocol, targetPort, clusterIp }: ExposeFlags,
   known: readonly Port[],
 ): ServicePort[] {
-  const asked = port ? port.split(',').map(numberOf) : [...new Set(known.map((one) => one.port))];
-  if (asked.length === 0 && clusterIp !== 'None') {
+  const numbers = port ? port.split(',').map(parsePort) : [...new Set(known.map((one) => one.port))];
+  if (numbers.length === 0 && clusterIp !== 'None') {
     throw new UsageError("couldn't find port via --port flag or introspection");
   }
-  return asked.flatMap((number, i) => {
-    const has = known.filter((one) => one.port === number).map((one) => one.protocol);
-    const protocols = protocol ? [protocol] : has.length > 0 ? [...new Set(has)] : ['TCP'];
+  return numbers.flatMap((number, i) => {
+    const declared = known.filter((one) => one.port === number).map((one) => one.protocol);
+    const protocols = protocol ? [protocol] : declared.length > 0 ? [...new Set(declared)] : ['TCP'];
     return protocols.map((each) => {
       const name = protocols.length > 1 ? `port-${i + 1}-${each.toLowerCase()}` : `port-${i + 1}`;
-      const isNamed = asked.length > 1 || protocols.length > 1;
-      const target = targetPort ? targetOf(targetPort) : number;
+      const isNamed = numbers.length > 1 || protocols.length > 1;
+      const target = targetPort ? parseTargetPort(targetPort) : number;
       return { ...(isNamed && { name }), port: number, protocol: each as 'TCP', targetPort: target };
     });
   });
 }
 
-function targetOf(text: string): number | string {
+function parseTargetPort(text: string): number | string {
   return /^\d+$/.test(text) ? Number(text) : text;
 }
 
-function numberOf(text: string): number {
+function parsePort(text: string): number {
   if (/^\d+$/.test(text)) return Number(text);
   throw new UsageError(`--port: Invalid value: "${text}": must be a number`, 'expose');
 }

@@ -19,25 +19,25 @@ const TYPES: Readonly<Record<string, NonNullable<ServiceSpec['type']>>> = {
 };
 
 /** Flags that apply to only one Service type. */
-const OF_TYPE = { nodePort: 'nodeport', clusterip: 'clusterip', externalName: 'externalname' } as const;
+const TYPE_OF_FLAG = { nodePort: 'nodeport', clusterip: 'clusterip', externalName: 'externalname' } as const;
 const FLAGS = { nodePort: '--node-port', clusterip: '--clusterip', externalName: '--external-name' } as const;
 
 /** `word` is `clusterip`, `nodeport`, `loadbalancer` or `externalname`. Errors: a UsageError with kubectl's message. */
-export function madeService(word: string, name: string, flags: ServiceFlags): KubeObject {
+export function generateService(word: string, name: string, flags: ServiceFlags): KubeObject {
   const type = Object.hasOwn(TYPES, word) ? TYPES[word] : undefined;
   if (!type) throw new UsageError(`unknown command "${word}"`, 'create');
-  for (const flag of Object.keys(OF_TYPE) as (keyof typeof OF_TYPE)[]) {
-    if (flags[flag] !== undefined && OF_TYPE[flag] !== word) {
+  for (const flag of Object.keys(TYPE_OF_FLAG) as (keyof typeof TYPE_OF_FLAG)[]) {
+    if (flags[flag] !== undefined && TYPE_OF_FLAG[flag] !== word) {
       throw new UsageError(`unknown flag: ${FLAGS[flag]}`, 'create');
     }
   }
   const { clusterip, externalName } = flags;
-  const ports = (flags.tcp ?? []).flatMap((text) => text.split(',')).map(portOf);
+  const ports = (flags.tcp ?? []).flatMap((text) => text.split(',')).map(parseServicePort);
   if (type === 'ExternalName') checkName(externalName);
   else if (ports.length === 0 && clusterip !== 'None') {
     throw new UsageError('at least one tcp port specifier must be provided');
   }
-  const nodePort = flags.nodePort === undefined ? 0 : numberOf(flags.nodePort, '--node-port', 0);
+  const nodePort = flags.nodePort === undefined ? 0 : parsePortNumber(flags.nodePort, '--node-port', 0);
   const spec: ServiceSpec = {
     type,
     selector: { app: name },
@@ -49,26 +49,26 @@ export function madeService(word: string, name: string, flags: ServiceFlags): Ku
 }
 
 /** Parses `80`, `80:8080` or `80:http`. */
-function portOf(text: string): ServicePort {
+function parseServicePort(text: string): ServicePort {
   const [first = '', second = first] = text.split(':');
-  const port = numberOf(first, '--tcp', 1);
+  const port = parsePortNumber(first, '--tcp', 1);
   return {
     name: text.replaceAll(':', '-'),
     port,
     protocol: 'TCP',
-    targetPort: /^\d+$/.test(second) ? numberOf(second, '--tcp', 1) : namedOf(second),
+    targetPort: /^\d+$/.test(second) ? parsePortNumber(second, '--tcp', 1) : parsePortName(second),
   };
 }
 
-function numberOf(text: string, flag: string, least: 0 | 1): number {
+function parsePortNumber(text: string, flag: string, min: 0 | 1): number {
   const number = Number(text);
-  if (/^\d+$/.test(text) && (number === least || portNumberErrors(number).length === 0)) return number;
+  if (/^\d+$/.test(text) && (number === min || portNumberErrors(number).length === 0)) return number;
   const range =
-    least === 0 ? 'must be between 0 and 65535, inclusive' : 'must be between 1 and 65535, inclusive';
+    min === 0 ? 'must be between 0 and 65535, inclusive' : 'must be between 1 and 65535, inclusive';
   throw new UsageError(`${flag}: Invalid value: "${text}": ${range}`, 'create');
 }
 
-function namedOf(text: string): string {
+function parsePortName(text: string): string {
   const errors = portNameErrors(text);
   if (errors.length === 0) return text;
   throw new UsageError(`--tcp: Invalid value: "${text}": ${errors.join(', ')}`, 'create');

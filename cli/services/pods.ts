@@ -10,53 +10,53 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
-import { selectionsOf } from '../resources.ts';
+import { parseSelections } from '../resources.ts';
 import type { Session } from '../session.ts';
 
-export interface Reached {
+export interface ResolvedPod {
   /** Name of the pod. */
   readonly pod: string;
   /** The Service through which the pod was selected. */
   readonly service?: Service;
 }
 
-const WAIT = '1m';
+const DEFAULT_WAIT = '1m';
 
 /** The flag of commands that accept a Service or workload in place of a pod. */
 export const WAIT_FLAG = [
   '--pod-running-timeout <duration>',
   'wait so long until what is named has a pod',
-  WAIT,
+  DEFAULT_WAIT,
 ] as const;
 
 export interface WaitFlags {
   readonly podRunningTimeout?: string;
 }
 
-export async function reached(
+export async function resolvePodArgument(
   session: Session,
   word: string,
   verb: string,
   flags: WaitFlags,
-): Promise<Reached> {
+): Promise<ResolvedPod> {
   if (!word.includes('/')) return { pod: word };
-  const [selection] = selectionsOf([word], verb);
+  const [selection] = parseSelections([word], verb);
   const name = selection!.names[0]!;
   const { plural } = selection!.kind;
   if (plural === 'pods') return { pod: name };
   if (!selectsPods(plural)) {
     throw new UsageError(
-      `cannot ${verb} ${plural}: only pods and resources that select pods are supported: ${SELECTING.join(', ')}`,
+      `cannot ${verb} ${plural}: only pods and resources that select pods are supported: ${POD_SELECTING_KINDS.join(', ')}`,
     );
   }
   const client = await session.client();
   const object = await client.get(plural, `${session.namespace}/${name}`);
-  const [best] = await podsBehind(session, client, object, verb, waitMsOf(flags));
+  const [best] = await rankSelectedPods(session, client, object, verb, parsePodRunningTimeout(flags));
   const pod = best!.metadata.name;
   return plural === 'services' ? { pod, service: object as Service } : { pod };
 }
 
-const SELECTING = [
+const POD_SELECTING_KINDS = [
   'services',
   'deployments',
   'replicasets',
@@ -67,13 +67,13 @@ const SELECTING = [
 ];
 
 export function selectsPods(plural: string): boolean {
-  return SELECTING.includes(plural);
+  return POD_SELECTING_KINDS.includes(plural);
 }
 
 /**
  * Resolves to at least one pod, best first. Errors: `SETUP` on timeout, a UsageError for a Service without a selector.
  */
-export async function podsBehind(
+export async function rankSelectedPods(
   session: Session,
   client: Client,
   object: KubeObject,
@@ -92,29 +92,29 @@ export async function podsBehind(
   }
   const criteria = { namespace: session.namespace, labelSelector };
   const { items } = await client.list('pods', criteria);
-  if (items.length > 0) return [...(items as Pod[])].sort(byHope);
-  return [await firstOf(session, client, criteria, withinMs)];
+  if (items.length > 0) return [...(items as Pod[])].sort(compareByRank);
+  return [await waitForFirstPod(session, client, criteria, withinMs)];
 }
 
-export function waitMsOf({ podRunningTimeout = WAIT }: WaitFlags): number {
+export function parsePodRunningTimeout({ podRunningTimeout = DEFAULT_WAIT }: WaitFlags): number {
   const ms = parseDuration(podRunningTimeout);
   if (ms !== undefined && ms > 0) return ms;
   const flag = `invalid argument "${podRunningTimeout}" for "--pod-running-timeout" flag`;
   throw new UsageError(`${flag}: must be higher than zero`);
 }
 
-async function firstOf(
+async function waitForFirstPod(
   session: Session,
   client: Client,
   criteria: { namespace: string; labelSelector: string },
   withinMs: number,
 ): Promise<Pod> {
-  const over = new AbortController();
-  const timer = session.clock.after(withinMs, () => over.abort());
-  const stop = () => over.abort();
+  const stopped = new AbortController();
+  const timer = session.clock.after(withinMs, () => stopped.abort());
+  const stop = () => stopped.abort();
   session.io.signal.addEventListener('abort', stop);
   try {
-    for await (const { type, object } of client.watch('pods', { ...criteria, signal: over.signal })) {
+    for await (const { type, object } of client.watch('pods', { ...criteria, signal: stopped.signal })) {
       if (type === 'ADDED' || type === 'MODIFIED') return object as Pod;
     }
   } finally {
@@ -129,24 +129,24 @@ async function firstOf(
 const PHASES = ['Pending', 'Unknown', 'Running'];
 
 /** Ranks pods: scheduled first, then by phase, ready, not terminating, ready for longer, fewer restarts, and older. */
-function byHope(left: Pod, right: Pod): number {
-  const [a, b] = [hopeOf(left), hopeOf(right)];
+function compareByRank(left: Pod, right: Pod): number {
+  const [a, b] = [rankKey(left), rankKey(right)];
   const at = a.findIndex((value, i) => value !== b[i]);
   return at < 0 ? 0 : a[at]! < b[at]! ? 1 : -1;
 }
 
 /** Returns a pod's sort key. The pod with the greater value at the first difference ranks higher. */
-function hopeOf({ metadata, spec, status }: Pod): (number | boolean)[] {
+function rankKey({ metadata, spec, status }: Pod): (number | boolean)[] {
   const ready = findCondition(status?.conditions, 'Ready');
   const restarts = (status?.containerStatuses ?? []).map(({ restartCount = 0 }) => restartCount);
-  const before = (time: string | undefined | null) => -Date.parse(time ?? '2100-01-01T00:00:00Z');
+  const earlierFirst = (time: string | undefined | null) => -Date.parse(time ?? '2100-01-01T00:00:00Z');
   return [
     Boolean(spec?.nodeName),
     PHASES.indexOf(status?.phase ?? 'Pending'),
     ready?.status === 'True',
     metadata.deletionTimestamp === undefined,
-    before(ready?.lastTransitionTime),
+    earlierFirst(ready?.lastTransitionTime),
     -Math.max(0, ...restarts),
-    before(metadata.creationTimestamp),
+    earlierFirst(metadata.creationTimestamp),
   ];
 }

@@ -1,6 +1,6 @@
 // The flags that `troupe sim` and `troupe lab run` share.
 import type { Command } from 'commander';
-import { several } from '../command.ts';
+import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { FileOptions } from '../manifests.ts';
 
@@ -17,7 +17,7 @@ export interface RunFlags extends FileOptions {
 
 export function declareInputs(command: Command): Command {
   return command
-    .option('-f, --filename <path>', 'manifest file or directory, or - for stdin; may be repeated', several)
+    .option('-f, --filename <path>', 'manifest file or directory, or - for stdin; may be repeated', collectRepeated)
     .option('-R, --recursive', 'read directories recursively')
     .option('--scenario <file>', 'scenario with the faults and invariants');
 }
@@ -27,7 +27,7 @@ export function declareModulesAndReport(command: Command): Command {
     .option(
       '--module <file>',
       'TypeScript or JavaScript module that exports invariants or kinds; may be repeated',
-      several,
+      collectRepeated,
     )
     .option('--report <directory>', 'write HTML, JSON and JUnit reports to this directory')
     .addHelpText(

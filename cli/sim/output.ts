@@ -36,7 +36,7 @@ export async function prepareOutput({ output, report }: RunFlags): Promise<void>
 }
 
 /** Resolves to the exit code. */
-export async function deliver(session: Session, report: Report, flags: RunFlags): Promise<number> {
+export async function deliverReport(session: Session, report: Report, flags: RunFlags): Promise<number> {
   const format = FORMATS[flags.output as keyof typeof FORMATS] ?? terminalReport;
   session.io.stdout.write(format(report));
   if (flags.report !== undefined) {

@@ -8,7 +8,7 @@ import { type Fork, forkCluster } from '../../lab/fork/fork.ts';
 import { buildReport, type RunSummary, summaryOf } from '../../lab/reports/build.ts';
 import { counted, type FailureReport, hasFailed, type Report } from '../../lab/reports/report.ts';
 import { UsageError } from '../errors.ts';
-import { pointOfFlag } from '../point-in-time.ts';
+import { parsePointFlag } from '../point-in-time.ts';
 import type { Session } from '../session.ts';
 import { Progress } from '../up/progress.ts';
 import { firstSeed, integerFlag, type RunFlags } from './flags.ts';
@@ -39,7 +39,7 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Repor
   const { objects, scenario, warnings, explain } = await readInputs(
     session,
     flags,
-    await forkOf(session, flags),
+    await forkIfRequested(session, flags),
   );
   await using pool = new WorkerPool(workers, flags.module ?? [], io);
   const progress = new Progress(io.stderr, clock).step(`0/${count} seeds`);
@@ -58,11 +58,11 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Repor
       await saveReplay(result, flags);
       done += 1;
       if (hasFailed(result)) failed += 1;
-      progress.note(`${done}/${count} seeds, ${failed} failed`);
+      progress.update(`${done}/${count} seeds, ${failed} failed`);
       return summaryOf(result);
     });
     const groups = groupFailures(runs);
-    progress.note(`shrinking ${counted(groups.length, 'failure')}`);
+    progress.update(`shrinking ${counted(groups.length, 'failure')}`);
     const failures = await pool.map(groups, async (group, run): Promise<FailureReport> => {
       const original = examples.get(outcomeOf(group.example))!;
       const shrunk =
@@ -95,8 +95,8 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Repor
 
 const faultCount = ({ steps }: SimResult): number => steps.filter(({ isFault }) => isFault).length;
 
-async function forkOf(session: Session, flags: SimFlags): Promise<Fork | undefined> {
-  const asOf = pointOfFlag('--as-of', flags.asOf, session.clock.now());
+async function forkIfRequested(session: Session, flags: SimFlags): Promise<Fork | undefined> {
+  const asOf = parsePointFlag('--as-of', flags.asOf, session.clock.now());
   if (asOf !== undefined && !flags.fromCluster)
     throw new UsageError('--as-of requires --from-cluster', 'sim run');
   if (!flags.fromCluster) return undefined;

@@ -2,7 +2,7 @@
 import { once, setMaxListeners } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { SimResult } from '../../lab/engine/result.ts';
-import { ownFile } from '../../messaging/system/own-files.ts';
+import { packageFile } from '../../messaging/system/own-files.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
 import type { Task, TaskReply } from './sim-worker.ts';
@@ -57,7 +57,7 @@ export class WorkerPool implements AsyncDisposable {
   }
 
   #start(): Worker {
-    const worker = new Worker(ownFile('dist/bin/sim-worker.js'), { workerData: this.#modules, stdout: true });
+    const worker = new Worker(packageFile('dist/bin/sim-worker.js'), { workerData: this.#modules, stdout: true });
     // Standard output is for the report, whatever the user's code prints.
     worker.stdout.setEncoding('utf8').on('data', (text: string) => this.#io.stderr.write(text));
     const fail = (reason: string): void => this.#failed.abort(new Error(`a simulation worker ${reason}`));

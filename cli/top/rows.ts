@@ -28,7 +28,7 @@ export interface TopTable {
 const MEBIBYTE = 1024 * 1024;
 const UNKNOWN = '<unknown>';
 
-export function podRows({ items }: MetricsList<PodMetrics>, each: boolean, sortBy?: SortBy): TopRow[] {
+export function podRows({ items }: MetricsList<PodMetrics>, perContainer: boolean, sortBy?: SortBy): TopRow[] {
   const rows = items.flatMap(({ metadata, containers }) => {
     const { name, namespace = '' } = metadata;
     const row = (container: string, amounts: readonly UsedAmounts[]): TopRow => ({
@@ -39,7 +39,7 @@ export function podRows({ items }: MetricsList<PodMetrics>, each: boolean, sortB
       cpuShare: '',
       memoryShare: '',
     });
-    if (!each)
+    if (!perContainer)
       return [
         row(
           '',
@@ -69,8 +69,8 @@ export function nodeRows(
       memoryShare: share(used.memoryBytes, memory === undefined ? 0 : bytesOf(memory)),
     };
   });
-  const silent = [...nodes.keys()].filter((name) => !measured.has(name)).sort();
-  return [...sorted(rows, sortBy), ...silent.map(unknown)];
+  const unmeasured = [...nodes.keys()].filter((name) => !measured.has(name)).sort();
+  return [...sorted(rows, sortBy), ...unmeasured.map(unknownRow)];
 }
 
 export function topTable(kind: 'pods' | 'nodes', rows: readonly TopRow[], options: TopTable): string {
@@ -129,9 +129,9 @@ function share(used: number, all: number): string {
   return all > 0 ? `${Math.floor((used / all) * 100)}%` : UNKNOWN;
 }
 
-function unknown(name: string): TopRow {
-  const nothing = { namespace: '', container: '', cpuMillis: 0, memoryBytes: 0 };
-  return { name, ...nothing, cpuShare: UNKNOWN, memoryShare: UNKNOWN };
+function unknownRow(name: string): TopRow {
+  const empty = { namespace: '', container: '', cpuMillis: 0, memoryBytes: 0 };
+  return { name, ...empty, cpuShare: UNKNOWN, memoryShare: UNKNOWN };
 }
 
 function sorted(rows: readonly TopRow[], sortBy: SortBy | undefined): TopRow[] {

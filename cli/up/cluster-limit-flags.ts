@@ -1,7 +1,7 @@
 // The flags that limit the size of workloads and the number of pods.
 import type { Command } from 'commander';
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
-import type { Plan } from '../../daemon/place.ts';
+import type { ClusterPlan } from '../../daemon/place.ts';
 import { UsageError } from '../errors.ts';
 
 export interface ClusterLimitFlags {
@@ -22,13 +22,13 @@ export function declareClusterLimits(on: Command): Command {
 }
 
 /** Undefined if none of the flags is given. Errors: a UsageError. */
-export function clusterLimitsOf(flags: ClusterLimitFlags, command: string): Plan['clusterLimits'] {
+export function parseClusterLimits(flags: ClusterLimitFlags, command: string): ClusterPlan['clusterLimits'] {
   const { maxReplicas, maxClusterPods, terminatedPodGcThreshold: threshold } = flags;
   if ((maxReplicas ?? maxClusterPods ?? threshold) === undefined) return undefined;
-  const count = (flag: string, text: string, least = 1) => {
-    if (/^(0|[1-9]\d{0,9})$/.test(text) && Number(text) >= least) return Number(text);
-    const wanted = least === 0 ? 'a non-negative integer' : 'a positive integer';
-    throw new UsageError(`invalid argument "${text}" for "${flag}" flag: must be ${wanted}`, command);
+  const count = (flag: string, text: string, min = 1) => {
+    if (/^(0|[1-9]\d{0,9})$/.test(text) && Number(text) >= min) return Number(text);
+    const expected = min === 0 ? 'a non-negative integer' : 'a positive integer';
+    throw new UsageError(`invalid argument "${text}" for "${flag}" flag: must be ${expected}`, command);
   };
   return {
     ...(maxReplicas !== undefined && { maxReplicas: count('--max-replicas', maxReplicas) }),

@@ -1,8 +1,8 @@
 // Recovers the flags from a plan that was written before plans stored them. New flags need no entry here.
-import type { Plan } from '../../daemon/place.ts';
+import type { ClusterPlan } from '../../daemon/place.ts';
 
 // COMPAT(0.1.0): this file reads plans without `flags`.
-export function legacyFlags(plan: Plan): NonNullable<Plan['flags']> {
+export function legacyFlags(plan: ClusterPlan): NonNullable<ClusterPlan['flags']> {
   const { limits, liveness, services, imageThresholds, proxy } = plan;
   const mirrors = Object.entries(plan.registryMirrors ?? {}).map(([name, url]) => `${name}=${url}`);
   const values = {
@@ -43,12 +43,12 @@ function withUnit(amount: number | undefined, unit: string): string | undefined 
   return amount === undefined ? undefined : `${amount}${unit}`;
 }
 
-function addressText(listen: Plan['listen']): string | undefined {
+function addressText(listen: ClusterPlan['listen']): string | undefined {
   if (listen?.port === undefined) return listen?.address;
   return `${listen.address.includes(':') ? `[${listen.address}]` : listen.address}:${listen.port}`;
 }
 
-function reservedText(reserved: NonNullable<Plan['reserved']>): string {
+function reservedText(reserved: NonNullable<ClusterPlan['reserved']>): string {
   const { cpuMillis = 0, memoryBytes = 0, storageBytes = 0, processes = 0 } = reserved;
   return `cpu=${cpuMillis}m,memory=${memoryBytes},ephemeral-storage=${storageBytes},pid=${processes}`;
 }

@@ -11,7 +11,7 @@ export interface LivenessFlags {
 }
 
 /** Two heartbeat intervals, so that one lost heartbeat has no effect. */
-const LEAST_MS = 2_000;
+const MIN_GRACE_PERIOD_MS = 2_000;
 
 export function declareLiveness(on: Command): Command {
   return on
@@ -23,13 +23,13 @@ export function declareLiveness(on: Command): Command {
 }
 
 /** Returns undefined if neither flag is set, so that Kubernetes' defaults apply. */
-export function livenessOf(flags: LivenessFlags, command: string): Partial<LivenessLimits> | undefined {
+export function parseLivenessFlags(flags: LivenessFlags, command: string): Partial<LivenessLimits> | undefined {
   const { nodeMonitorGracePeriod: period, nodeEvictionRate: rate } = flags;
   if (period === undefined && rate === undefined) return undefined;
   const limits: { silentMs?: number; evictEveryMs?: number } = {};
   if (period !== undefined) {
     const ms = parseDuration(period);
-    if (ms === undefined || ms < LEAST_MS) {
+    if (ms === undefined || ms < MIN_GRACE_PERIOD_MS) {
       throw invalid('--node-monitor-grace-period', period, 'must be at least 2s', command);
     }
     limits.silentMs = ms;

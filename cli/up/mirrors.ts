@@ -2,11 +2,11 @@
 import { UsageError } from '../errors.ts';
 
 /** Errors: a UsageError for an invalid HTTP URL or registry name. */
-export function mirrorsOf(given: readonly string[]): Record<string, string> {
+export function parseRegistryMirrors(given: readonly string[]): Record<string, string> {
   const mirrors: Record<string, string> = {};
   for (const text of given) {
     const [, name = '_default', url = ''] = /^(?:([^=/]+)=)?(.*)$/.exec(text) ?? [];
-    if (!isAddress(url) || !/^[\w.:-]+$/.test(name)) {
+    if (!isHttpUrl(url) || !/^[\w.:-]+$/.test(name)) {
       throw new UsageError(
         `invalid --registry-mirror "${text}": use NAME=URL, such as docker.io=http://127.0.0.1:5000`,
         'up',
@@ -17,7 +17,7 @@ export function mirrorsOf(given: readonly string[]): Record<string, string> {
   return mirrors;
 }
 
-function isAddress(text: string): boolean {
+function isHttpUrl(text: string): boolean {
   try {
     return ['http:', 'https:'].includes(new URL(text).protocol);
   } catch {

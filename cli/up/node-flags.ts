@@ -1,14 +1,14 @@
 // The flags that set a node's IP address and limits. They are named as in kubelet.
 
 import type { Command } from 'commander';
-import { type Threshold, thresholdsOf } from '../../actors/node/agent/eviction/thresholds.ts';
+import { type Threshold, parseEvictionThresholds } from '../../actors/node/agent/eviction/thresholds.ts';
 import {
   IMAGE_THRESHOLDS,
   type ImageThresholds,
   thresholdProblem,
 } from '../../actors/node/agent/images/thresholds.ts';
 import { nodeIpProblem } from '../../actors/node/agent/real/real-machine.ts';
-import { bothReserved, type Reserved, reservedOf } from '../../actors/node/agent/resources/reserved.ts';
+import { sumReserved, type ReservedResources, parseReserved } from '../../actors/node/agent/resources/reserved.ts';
 import type { NodeLimits } from '../../daemon/place.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
@@ -60,47 +60,47 @@ export function declareNodeLimits(on: Command): Command {
 }
 
 /** Returns undefined if the flag is not set, so that the address of the default route is used. */
-export function nodeIpOf({ nodeIp }: NodeLimitFlags, command: string): string | undefined {
+export function parseNodeIpFlag({ nodeIp }: NodeLimitFlags, command: string): string | undefined {
   const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
   if (problem) throw invalid('--node-ip', nodeIp!, problem, command);
   return nodeIp;
 }
 
 /** Returns undefined if the flag is not set, so that kubelet's defaults apply. */
-export function evictionHardOf(
+export function parseEvictionHard(
   { evictionHard }: NodeLimitFlags,
   command: string,
 ): readonly Threshold[] | undefined {
   if (evictionHard === undefined) return undefined;
   try {
-    return thresholdsOf(evictionHard);
+    return parseEvictionThresholds(evictionHard);
   } catch (error) {
     throw invalid('--eviction-hard', evictionHard, (error as Error).message, command);
   }
 }
 
 /** Returns the sum of both flags, or undefined if neither is set and nothing is reserved. */
-export function reservedFrom(
+export function parseReservedFlags(
   { kubeReserved, systemReserved }: NodeLimitFlags,
   command: string,
-): Reserved | undefined {
+): ReservedResources | undefined {
   if (kubeReserved === undefined && systemReserved === undefined) return undefined;
   const read = (flag: string, text = '') => {
     try {
-      return reservedOf(text);
+      return parseReserved(text);
     } catch (error) {
       throw invalid(flag, text, (error as Error).message, command);
     }
   };
-  return bothReserved(read('--kube-reserved', kubeReserved), read('--system-reserved', systemReserved));
+  return sumReserved(read('--kube-reserved', kubeReserved), read('--system-reserved', systemReserved));
 }
 
 /** Returns undefined if neither flag is set, so that kubelet's defaults apply. */
-export function imageThresholdsOf(flags: NodeLimitFlags, command: string): ImageThresholds | undefined {
+export function parseImageGcFlags(flags: NodeLimitFlags, command: string): ImageThresholds | undefined {
   const { imageGcHighThreshold, imageGcLowThreshold } = flags;
   if (imageGcHighThreshold === undefined && imageGcLowThreshold === undefined) return undefined;
-  const percent = (flag: string, text: string | undefined, usual: number) => {
-    if (text === undefined) return usual;
+  const percent = (flag: string, text: string | undefined, fallback: number) => {
+    if (text === undefined) return fallback;
     if (/^\d{1,3}$/.test(text) && Number(text) <= 100) return Number(text);
     throw invalid(flag, text, 'must be in range [0-100]', command);
   };
@@ -113,10 +113,10 @@ export function imageThresholdsOf(flags: NodeLimitFlags, command: string): Image
   return thresholds;
 }
 
-export function nodeLimitsOf(flags: NodeLimitFlags, command: string): NodeLimits {
+export function parseNodeLimits(flags: NodeLimitFlags, command: string): NodeLimits {
   const { containerLogMaxSize, containerLogMaxFiles, podMaxPids } = flags;
   const limits: { -readonly [Key in keyof NodeLimits]: NodeLimits[Key] } = {};
-  if (containerLogMaxSize !== undefined) limits.logFileBytes = bytes(containerLogMaxSize, command);
+  if (containerLogMaxSize !== undefined) limits.logFileBytes = parseLogMaxSize(containerLogMaxSize, command);
   if (containerLogMaxFiles !== undefined) {
     const files = Number(containerLogMaxFiles);
     if (!Number.isInteger(files) || files < 2) {
@@ -141,7 +141,7 @@ export function nodeLimitsOf(flags: NodeLimitFlags, command: string): NodeLimits
   return limits;
 }
 
-function bytes(text: string, command: string): number {
+function parseLogMaxSize(text: string, command: string): number {
   const parsed = parseQuantity(text);
   const flag = '--container-log-max-size';
   if (!parsed.ok) throw invalid(flag, text, parsed.message, command);

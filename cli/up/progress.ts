@@ -5,9 +5,9 @@ import type { Output, Step } from '../../daemon/reporting.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import { CLEAR_LINE } from '../print/printable.ts';
 
-const FIRST_MS = 1_000;
+const INITIAL_DELAY_MS = 1_000;
 /** Updates are less frequent when lines cannot be overwritten. */
-const EACH_MS = { terminal: 1_000, file: 5_000 };
+const REFRESH_MS = { terminal: 1_000, file: 5_000 };
 
 export class Progress {
   readonly #out: Output;
@@ -18,7 +18,7 @@ export class Progress {
     this.#clock = clock;
   }
 
-  say(line: string): void {
+  log(line: string): void {
     this.#out.write(`${line}\n`);
   }
 
@@ -26,8 +26,8 @@ export class Progress {
   step(text: string): Step {
     const clock = this.#clock;
     const out = this.#out;
-    const begun = clock.monotonic();
-    const seconds = () => (clock.monotonic() - begun) / 1_000;
+    const startedAt = clock.monotonic();
+    const seconds = () => (clock.monotonic() - startedAt) / 1_000;
     let shown = text;
     let isLive = false;
     let timer: Timer;
@@ -36,12 +36,12 @@ export class Progress {
       if (out.isTty) out.write(CLEAR_LINE);
       out.write(out.isTty ? line : `${line}\n`);
       isLive = out.isTty;
-      timer = clock.after(out.isTty ? EACH_MS.terminal : EACH_MS.file, tick);
+      timer = clock.after(out.isTty ? REFRESH_MS.terminal : REFRESH_MS.file, tick);
     };
-    timer = clock.after(FIRST_MS, tick);
+    timer = clock.after(INITIAL_DELAY_MS, tick);
     return {
-      note: (now) => {
-        shown = now;
+      update: (newText) => {
+        shown = newText;
       },
       done: (line) => {
         timer.cancel();

@@ -1,12 +1,12 @@
 // `up` and `join` store their flags in the plan, as typed, and use them as defaults at the next start. Every
 // declared flag is remembered unless it is in ONE_SHOT. A remembered flag must have no commander default.
 import { type Command, Option } from 'commander';
-import type { Plan } from '../../daemon/place.ts';
-import { several } from '../command.ts';
+import type { ClusterPlan } from '../../daemon/place.ts';
+import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { legacyFlags } from './legacy-flags.ts';
 
-export type SavedFlags = NonNullable<Plan['flags']>;
+export type SavedFlags = NonNullable<ClusterPlan['flags']>;
 
 export interface ForgetFlags {
   readonly forget?: readonly string[];
@@ -29,7 +29,7 @@ export function declareRemembered(on: Command): Command {
   const collect = (text: string, before: string[] | undefined) => {
     const option = remembered.find((one) => one.name() === text.replace(/^--/, ''));
     if (!option) throw new UsageError(`invalid --forget "${text}": not a remembered flag`, on.name());
-    return several(option.attributeName(), before);
+    return collectRepeated(option.attributeName(), before);
   };
   const about = 'reset a remembered flag to its default; may be repeated';
   return on.addOption(new Option('--forget <flag>', about).argParser(collect));
@@ -46,9 +46,9 @@ export interface MergedFlags<Flags> {
   readonly changed: readonly string[];
 }
 
-export function mergeFlags<Flags extends ForgetFlags>(given: Flags, former?: Plan): MergedFlags<Flags> {
+export function mergeFlags<Flags extends ForgetFlags>(given: Flags, previous?: ClusterPlan): MergedFlags<Flags> {
   // COMPAT(0.1.0): reads plans without `flags`.
-  const before = former ? (former.flags ?? legacyFlags(former)) : {};
+  const before = previous ? (previous.flags ?? legacyFlags(previous)) : {};
   const kept = Object.entries(before).filter(([name]) => !(name in given || given.forget?.includes(name)));
   const flags = { ...Object.fromEntries(kept), ...given };
   const saved = Object.fromEntries(

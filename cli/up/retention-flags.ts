@@ -19,7 +19,7 @@ export function declareRetention(on: Command): Command {
 }
 
 /** Undefined if the flag is not given. Errors: a UsageError. */
-export function factRetentionOf(
+export function parseFactRetention(
   { factRetention: age }: RetentionFlags,
   command: string,
 ): Retention | false | undefined {
@@ -34,7 +34,7 @@ export function factRetentionOf(
 }
 
 /** Undefined if neither flag is given. Errors: a UsageError. */
-export function retentionOf(flags: RetentionFlags, command: string): Retention | undefined {
+export function parseHistoryRetention(flags: RetentionFlags, command: string): Retention | undefined {
   const { historyRetention: age, historyMaxBytes: size } = flags;
   const invalid = (flag: string, value: string, expected: string) =>
     new UsageError(`invalid argument "${value}" for "${flag}" flag: must be ${expected}`, command);

@@ -1,7 +1,7 @@
 // The summary that `up` prints when the cluster is ready: the node, and suggested next commands.
 import { basename, relative } from 'node:path';
-import type { Place } from '../../daemon/place.ts';
-import type { Up } from '../../daemon/start.ts';
+import type { StateDirectory } from '../../daemon/place.ts';
+import type { StartedCluster } from '../../daemon/start.ts';
 import type { Node } from '../../schemas/node.ts';
 
 /** Returns the command with which the user invoked this program, for hints that can be copied. */
@@ -13,8 +13,8 @@ export function commandName(argv: readonly string[], workingDirectory: string): 
 }
 
 /** Returns the flag that other commands need to find a cluster outside the default directory. */
-export function contextWords(up: Pick<Up, 'place'>, defaultDirectory: string): string {
-  return up.place.directory === defaultDirectory ? '' : ` --context-file ${up.place.context}`;
+export function contextFileFlag(up: Pick<StartedCluster, 'paths'>, defaultDirectory: string): string {
+  return up.paths.directory === defaultDirectory ? '' : ` --context-file ${up.paths.context}`;
 }
 
 export function nodeLine(node: Node): string {
@@ -24,10 +24,10 @@ export function nodeLine(node: Node): string {
   return `node ${node.metadata.name}: ${runtime}, ${capacity.cpu} cpus, ${capacity.memory} memory, pods ${cidr}`;
 }
 
-export function nextLines(
+export function nextStepHints(
   command: string,
   context: string,
-  { kubeconfig }: Place,
+  { kubeconfig }: StateDirectory,
   directory: string,
 ): string[] {
   return [

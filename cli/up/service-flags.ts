@@ -34,7 +34,7 @@ export function declareServices(on: Command): Command {
 }
 
 /** Returns undefined if no flag is set, so that the cluster keeps its ranges. */
-export function servicesOf(flags: ServiceFlags, command: string): Partial<ServiceRanges> | undefined {
+export function parseServiceRangeFlags(flags: ServiceFlags, command: string): Partial<ServiceRanges> | undefined {
   const { serviceClusterIpRange: network, serviceNodePortRange: nodePorts } = flags;
   const pods = checked('cluster-cidr', flags.clusterCidr, command, (text) =>
     network === undefined ? checkedRanges({ podNetwork: text }) : { podNetwork: checkedPodNetwork(text) },
@@ -52,21 +52,21 @@ export function servicesOf(flags: ServiceFlags, command: string): Partial<Servic
 /**
  * Returns undefined if the flag is not set. Without `--service-cluster-ip-range`, the cluster checks for overlap later.
  */
-export function loadBalancerPoolOf(flags: ServiceFlags, command: string): string | undefined {
+export function parseLoadBalancerPool(flags: ServiceFlags, command: string): string | undefined {
   const { loadBalancerPool, serviceClusterIpRange } = flags;
   const check = (text: string) => balancerPool(text, serviceClusterIpRange);
   return checked('load-balancer-pool', loadBalancerPool, command, check)?.text;
 }
 
 /** Converts the flags back to arguments for `troupe host`. */
-export function serviceWords(flags: ServiceFlags): string[] {
+export function serviceArguments(flags: ServiceFlags): string[] {
   const { serviceClusterIpRange: network, serviceNodePortRange: nodePorts, loadBalancerPool } = flags;
-  const words: string[] = [];
-  if (flags.clusterCidr !== undefined) words.push('--cluster-cidr', flags.clusterCidr);
-  if (network !== undefined) words.push('--service-cluster-ip-range', network);
-  if (nodePorts !== undefined) words.push('--service-node-port-range', nodePorts);
-  if (loadBalancerPool !== undefined) words.push('--load-balancer-pool', loadBalancerPool);
-  return words;
+  const args: string[] = [];
+  if (flags.clusterCidr !== undefined) args.push('--cluster-cidr', flags.clusterCidr);
+  if (network !== undefined) args.push('--service-cluster-ip-range', network);
+  if (nodePorts !== undefined) args.push('--service-node-port-range', nodePorts);
+  if (loadBalancerPool !== undefined) args.push('--load-balancer-pool', loadBalancerPool);
+  return args;
 }
 
 function checked<Value extends object>(

@@ -1,24 +1,24 @@
 // Parses the flags that `up`, `host join` and `node join` share into the settings of a plan.
 import { checkProxy } from '../../actors/node/drivers/network/packet-rules.ts';
-import type { Settings } from '../../daemon/place.ts';
+import type { PlanSettings } from '../../daemon/place.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type ApiFlags, apiListenOf } from '../gateway/flag.ts';
-import { type ClusterLimitFlags, clusterLimitsOf } from './cluster-limit-flags.ts';
-import { type LivenessFlags, livenessOf } from './liveness-flags.ts';
-import { mirrorsOf } from './mirrors.ts';
+import { type ApiFlags, parseApiListen } from '../gateway/flag.ts';
+import { type ClusterLimitFlags, parseClusterLimits } from './cluster-limit-flags.ts';
+import { type LivenessFlags, parseLivenessFlags } from './liveness-flags.ts';
+import { parseRegistryMirrors } from './mirrors.ts';
 import {
-  evictionHardOf,
-  imageThresholdsOf,
+  parseEvictionHard,
+  parseImageGcFlags,
   type NodeLimitFlags,
-  nodeIpOf,
-  nodeLimitsOf,
-  reservedFrom,
+  parseNodeIpFlag,
+  parseNodeLimits,
+  parseReservedFlags,
 } from './node-flags.ts';
-import { type ProxyFlags, proxyOf } from './proxy-flags.ts';
+import { type ProxyFlags, parseProxyFlags } from './proxy-flags.ts';
 import type { ForgetFlags } from './remembered-flags.ts';
-import { replicasOf } from './replicas.ts';
-import { factRetentionOf, type RetentionFlags, retentionOf } from './retention-flags.ts';
-import { loadBalancerPoolOf, type ServiceFlags, servicesOf } from './service-flags.ts';
+import { parseReplicasFlag } from './replicas.ts';
+import { parseFactRetention, type RetentionFlags, parseHistoryRetention } from './retention-flags.ts';
+import { parseLoadBalancerPool, type ServiceFlags, parseServiceRangeFlags } from './service-flags.ts';
 
 export interface SettingFlags
   extends ApiFlags,
@@ -36,30 +36,30 @@ export interface SettingFlags
 }
 
 /** Errors: a UsageError. */
-export function settingsOf(flags: SettingFlags, command: string, runtime: Settings['runtime']): Settings {
+export function parseSettings(flags: SettingFlags, command: string, runtime: PlanSettings['runtime']): PlanSettings {
   return {
     runtime,
     criSocket: flags.criSocket,
-    registryMirrors: mirrorsOf(flags.registryMirror ?? []),
-    nodeIp: nodeIpOf(flags, command),
-    limits: nodeLimitsOf(flags, command),
-    imageThresholds: imageThresholdsOf(flags, command),
-    evictionHard: evictionHardOf(flags, command),
-    reserved: reservedFrom(flags, command),
-    proxy: proxyOf(flags, command),
-    apiListen: apiListenOf(flags, command),
-    replicas: replicasOf(flags.replicas, command),
-    liveness: livenessOf(flags, command),
-    factRetention: factRetentionOf(flags, command),
-    historyRetention: retentionOf(flags, command),
-    clusterLimits: clusterLimitsOf(flags, command),
-    services: servicesOf(flags, command),
-    loadBalancerPool: loadBalancerPoolOf(flags, command),
+    registryMirrors: parseRegistryMirrors(flags.registryMirror ?? []),
+    nodeIp: parseNodeIpFlag(flags, command),
+    limits: parseNodeLimits(flags, command),
+    imageThresholds: parseImageGcFlags(flags, command),
+    evictionHard: parseEvictionHard(flags, command),
+    reserved: parseReservedFlags(flags, command),
+    proxy: parseProxyFlags(flags, command),
+    apiListen: parseApiListen(flags, command),
+    replicas: parseReplicasFlag(flags.replicas, command),
+    liveness: parseLivenessFlags(flags, command),
+    factRetention: parseFactRetention(flags, command),
+    historyRetention: parseHistoryRetention(flags, command),
+    clusterLimits: parseClusterLimits(flags, command),
+    services: parseServiceRangeFlags(flags, command),
+    loadBalancerPool: parseLoadBalancerPool(flags, command),
   };
 }
 
 /** Errors: `SETUP` if this user or machine cannot run the chosen runtime. */
-export async function checkRuntime({ runtime, proxy }: Settings): Promise<void> {
+export async function checkRuntime({ runtime, proxy }: PlanSettings): Promise<void> {
   if (runtime !== 'containerd') return;
   if (process.getuid?.() !== 0)
     throw new TroupeError('SETUP', 'running containers needs root. Run as root, or try --runtime simulated.');

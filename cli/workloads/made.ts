@@ -11,7 +11,7 @@ export interface DeploymentFlags {
 }
 
 /** Errors: a UsageError with kubectl's message. */
-export function madeDeployment(
+export function generateDeployment(
   name: string,
   { image = [], replicas = '1', port, dashed: command = [] }: DeploymentFlags,
 ): KubeObject {
@@ -22,23 +22,23 @@ export function madeDeployment(
   }
   const labels = { app: name };
   const containers = images.map((image, index) => ({
-    name: nameFor(image),
+    name: containerNameFor(image),
     image,
     ...(command.length > 0 && { command }),
-    ...(index === 0 && port !== undefined && { ports: [{ containerPort: numberOf('port', port) }] }),
+    ...(index === 0 && port !== undefined && { ports: [{ containerPort: parseNonNegativeFlag('port', port) }] }),
   }));
   const template = { metadata: { labels }, spec: { containers } };
-  const spec = { replicas: numberOf('replicas', replicas), selector: { matchLabels: labels }, template };
+  const spec = { replicas: parseNonNegativeFlag('replicas', replicas), selector: { matchLabels: labels }, template };
   return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name, labels }, spec };
 }
 
 /** Derives a container name from an image: `registry/nginx:1.27` becomes `nginx`. */
-function nameFor(image: string): string {
+function containerNameFor(image: string): string {
   const [name = ''] = image.slice(image.lastIndexOf('/') + 1).split(/[:@]/);
   return name.replace(/[_.]/g, '-');
 }
 
-export function numberOf(flag: string, text: string): number {
+export function parseNonNegativeFlag(flag: string, text: string): number {
   if (/^\d+$/.test(text)) return Number(text);
   throw new UsageError(`invalid argument "${text}" for "--${flag}" flag: must be a number of at least 0`);
 }

@@ -13,7 +13,7 @@ export interface Check {
 }
 
 /** Read-only access to the machine. */
-export interface Probe {
+export interface MachineProbe {
   /** Returns a file's text, or undefined if it cannot be read. */
   read(path: string): Promise<string | undefined>;
   /** Returns the names in a directory, or an empty list if it cannot be read. */

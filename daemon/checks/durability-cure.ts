@@ -1,6 +1,6 @@
 // Suggests a fix for each durability warning about the NATS servers.
 
-export function durabilityCure(text: string): string {
+export function durabilityFix(text: string): string {
   if (text.includes('different versions')) return 'upgrade the older servers, one at a time';
   if (text.includes('does not exist')) return 'troupe up, or restore the bucket before a host is started';
   if (/increase the streams' replicas|fewer replicas/.test(text))

@@ -2,15 +2,15 @@
 // never edits other programs' tables, so it reports the problem with the command that fixes it.
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
-import { type Check, ok, type Probe, warning } from './check.ts';
+import { type Check, ok, type MachineProbe, warning } from './check.ts';
 
 /** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
 const LEGACY_TABLES = '/proc/net/ip_tables_names';
 
-type End = 'saddr' | 'daddr';
+type AddressField = 'saddr' | 'daddr';
 
 /** For each hook, the directions that pods need, and the impact if they are dropped. */
-const NEEDS: Readonly<Record<string, { readonly ends: readonly End[]; readonly lost: string }>> = {
+const HOOK_REQUIREMENTS: Readonly<Record<string, { readonly ends: readonly AddressField[]; readonly lost: string }>> = {
   forward: { ends: ['saddr', 'daddr'], lost: 'pods and Services may be unreachable' },
   input: { ends: ['saddr'], lost: 'pods may be unable to reach cluster DNS' },
 };
@@ -20,11 +20,11 @@ interface Rule {
   /** `accept`, or the chain to jump to. */
   readonly target?: string;
   /** The rule's only condition, an address match. Null for any other condition; undefined if it matches all packets. */
-  readonly asks?: { readonly end: End; readonly range: string } | null;
+  readonly asks?: { readonly end: AddressField; readonly range: string } | null;
 }
 
 /** A chain with a drop policy. */
-interface Dropping {
+interface DropPolicyChain {
   /** A table such as `ip filter`, or `iptables-legacy`. */
   readonly table: string;
   readonly name: string;
@@ -34,33 +34,33 @@ interface Dropping {
 }
 
 /** Returns no check if the rules cannot be read, for lack of nftables or of privileges. */
-export async function firewallChecks(probe: Probe, podNetwork: string = POD_NETWORK): Promise<Check[]> {
+export async function firewallChecks(probe: MachineProbe, podNetwork: string = POD_NETWORK): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
-  const isTold = exitCode === 0;
-  const dropping = [...(isTold ? await shown(probe, stdout) : []), ...(await legacy(probe))];
-  const warnings = dropping.flatMap((chain) => checkOf(chain, podNetwork) ?? []);
-  if (warnings.length > 0 || !isTold) return warnings;
+  const isListed = exitCode === 0;
+  const dropping = [...(isListed ? await nftDropChains(probe, stdout) : []), ...(await legacyDropChains(probe))];
+  const warnings = dropping.flatMap((chain) => checkChain(chain, podNetwork) ?? []);
+  if (warnings.length > 0 || !isListed) return warnings;
   return [ok('firewall', 'no policy drops pod traffic')];
 }
 
-function checkOf({ table, name, hook, rules }: Dropping, podNetwork: string): Check | undefined {
-  const { ends, lost } = NEEDS[hook]!;
+function checkChain({ table, name, hook, rules }: DropPolicyChain, podNetwork: string): Check | undefined {
+  const { ends, lost } = HOOK_REQUIREMENTS[hook]!;
   const lacking = ends.filter((end) => !accepts(rules, name, end, podNetwork));
   if (lacking.length === 0) return undefined;
   const isUfw = rules.some(({ chain }) => chain.startsWith('ufw-'));
-  const cures = lacking.map((end) => {
+  const fixes = lacking.map((end) => {
     const isFrom = end === 'saddr';
     if (isUfw) return `ufw ${hook === 'input' ? '' : 'route '}allow ${isFrom ? 'from' : 'to'} ${podNetwork}`;
     if (table === LEGACY) return `${LEGACY} -I ${name} ${isFrom ? '-s' : '-d'} ${podNetwork} -j ACCEPT`;
     return `nft insert rule ${table} ${name} ip ${end} ${podNetwork} accept`;
   });
-  const words = lacking.map((end) => (end === 'saddr' ? 'from' : 'to')).join(' and ');
-  const found = `${table} ${name} has a drop policy, and no rule accepts all traffic ${words} ${podNetwork}: ${lost}`;
-  return warning('firewall', found, cures.join(' && '));
+  const directions = lacking.map((end) => (end === 'saddr' ? 'from' : 'to')).join(' and ');
+  const found = `${table} ${name} has a drop policy, and no rule accepts all traffic ${directions} ${podNetwork}: ${lost}`;
+  return warning('firewall', found, fixes.join(' && '));
 }
 
 /** Returns true if a rule reachable from chain `first` accepts all packets with a pod address in the `wanted` field. */
-function accepts(rules: readonly Rule[], first: string, wanted: End, podNetwork: string): boolean {
+function accepts(rules: readonly Rule[], first: string, wanted: AddressField, podNetwork: string): boolean {
   const reached = new Set([first]);
   // The iteration also visits chains that are added to the set during the loop.
   for (const name of reached) {
@@ -74,7 +74,7 @@ function accepts(rules: readonly Rule[], first: string, wanted: End, podNetwork:
   return false;
 }
 
-interface Listed {
+interface NftEntry {
   readonly chain?: {
     readonly family: string;
     readonly table: string;
@@ -97,38 +97,38 @@ interface Expression {
   readonly counter?: unknown;
 }
 
-const listed = (text: string) => (JSON.parse(text) as { nftables: readonly Listed[] }).nftables;
+const parseNftJson = (text: string) => (JSON.parse(text) as { nftables: readonly NftEntry[] }).nftables;
 
 /** Finds the chains with a drop policy in nftables, which includes those of iptables-nft. */
-async function shown(probe: Probe, chains: string): Promise<Dropping[]> {
-  const found: Dropping[] = [];
-  for (const { chain } of listed(chains)) {
+async function nftDropChains(probe: MachineProbe, chains: string): Promise<DropPolicyChain[]> {
+  const found: DropPolicyChain[] = [];
+  for (const { chain } of parseNftJson(chains)) {
     const { family = '', table = '', name = '', hook = '', policy } = chain ?? {};
-    if (policy !== 'drop' || !(hook in NEEDS) || !['ip', 'inet'].includes(family)) continue;
+    if (policy !== 'drop' || !(hook in HOOK_REQUIREMENTS) || !['ip', 'inet'].includes(family)) continue;
     const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'table', family, table]);
     if (exitCode !== 0) continue;
-    const rules = listed(stdout).flatMap(({ rule }) => (rule ? [ruleOf(rule.chain, rule.expr)] : []));
+    const rules = parseNftJson(stdout).flatMap(({ rule }) => (rule ? [parseRule(rule.chain, rule.expr)] : []));
     found.push({ table: `${family} ${table}`, name, hook, rules });
   }
   return found;
 }
 
-function ruleOf(chain: string, all: readonly Expression[]): Rule {
+function parseRule(chain: string, all: readonly Expression[]): Rule {
   const last = all.at(-1) ?? {};
   const target = 'accept' in last ? 'accept' : (last.jump ?? last.goto)?.target;
   const [first, ...more] = all.slice(0, -1).filter((one) => !('counter' in one));
   if (!first) return { chain, target };
   const { op, left, right } = first.match ?? {};
   const { protocol, field } = left?.payload ?? {};
-  const isEnd = op === '==' && protocol === 'ip' && (field === 'saddr' || field === 'daddr');
-  if (!isEnd || !right?.prefix || more.length > 0) return { chain, target, asks: null };
+  const isAddressMatch = op === '==' && protocol === 'ip' && (field === 'saddr' || field === 'daddr');
+  if (!isAddressMatch || !right?.prefix || more.length > 0) return { chain, target, asks: null };
   return { chain, target, asks: { end: field, range: `${right.prefix.addr}/${right.prefix.len}` } };
 }
 
 const LEGACY = 'iptables-legacy';
 const LEGACY_RULE = /^-A (\S+)(?: -([sd]) (\S+))?( .+)? -[jg] (\S+)/;
 
-async function legacy(probe: Probe): Promise<Dropping[]> {
+async function legacyDropChains(probe: MachineProbe): Promise<DropPolicyChain[]> {
   const tables = (await probe.read(LEGACY_TABLES)) ?? '';
   if (!/^filter$/m.test(tables)) return [];
   const { exitCode, stdout } = await probe.run(LEGACY, ['-S']);

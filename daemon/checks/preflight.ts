@@ -10,13 +10,13 @@ import { selectOciRuntimes } from '../../actors/node/drivers/runtime/oci-runtime
 import { networksOf } from '../../actors/service/settled.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { type Plan, placeOf } from '../place.ts';
-import { type Check, missing, ok, type Probe } from './check.ts';
+import { type ClusterPlan, statePaths } from '../place.ts';
+import { type Check, missing, ok, type MachineProbe } from './check.ts';
 import { firewallChecks } from './firewall-checks.ts';
 import { realProbe } from './probe.ts';
 import { routeChecks } from './route-checks.ts';
 
-export interface NodeSetup extends Partial<Pick<Plan, 'runtime' | 'criSocket' | 'services'>> {
+export interface NodeSetup extends Partial<Pick<ClusterPlan, 'runtime' | 'criSocket' | 'services'>> {
   /** The networks that the cluster reports. Default: those that the node stored, or else those of `services`. */
   readonly networks?: ClusterNetworks;
 }
@@ -25,14 +25,14 @@ export interface NodeSetup extends Partial<Pick<Plan, 'runtime' | 'criSocket' | 
 export async function preflight(directory: string, setup: NodeSetup, clock: Clock): Promise<string[]> {
   const checks = await nodeChecks(realProbe(), directory, setup, clock);
   const lines = (wanted: Check['verdict']) =>
-    checks.filter(({ verdict }) => verdict === wanted).map(({ found, cure }) => `${found}. To fix: ${cure}`);
+    checks.filter(({ verdict }) => verdict === wanted).map(({ found, cure: fix }) => `${found}. To fix: ${fix}`);
   const errors = lines('missing');
   if (errors.length > 0) throw new TroupeError('SETUP', errors.join('\n'));
   return lines('warning');
 }
 
 export async function nodeChecks(
-  probe: Probe,
+  probe: MachineProbe,
   directory: string,
   setup: NodeSetup,
   clock: Clock,
@@ -40,7 +40,7 @@ export async function nodeChecks(
   if (setup.runtime === 'simulated') return [];
   // An existing runtime brings its own network.
   if (setup.criSocket !== undefined) return [await existingRuntimeCheck(probe, setup.criSocket, clock)];
-  const stored = (name: string) => probe.read(join(realNodePaths(placeOf(directory).node).files, name));
+  const stored = (name: string) => probe.read(join(realNodePaths(statePaths(directory).node).files, name));
   const networks =
     setup.networks ?? parseShape(await stored(SHAPE_FILE))?.networks ?? networksOf(setup.services);
   const hasPodCidr = (await stored(NODE_FILE))?.includes('"podCIDR"') ?? false;
@@ -51,25 +51,25 @@ export async function nodeChecks(
   ];
 }
 
-async function privateRuntimeCheck(probe: Probe): Promise<Check> {
+async function privateRuntimeCheck(probe: MachineProbe): Promise<Check> {
   try {
     return ok('runtime', (await selectOciRuntimes(probe)).summary);
   } catch (error) {
     if (!hasCode(error, 'SETUP')) throw error;
-    const [found = '', cure = ''] = error.message.split('. ');
-    return missing('runtime', found, cure);
+    const [found = '', fix = ''] = error.message.split('. ');
+    return missing('runtime', found, fix);
   }
 }
 
-async function existingRuntimeCheck(probe: Probe, socket: string, clock: Clock): Promise<Check> {
+async function existingRuntimeCheck(probe: MachineProbe, socket: string, clock: Clock): Promise<Check> {
   try {
     const driver = await cgroupDriverOf({ socket, clock });
     const found = `${socket} uses the ${driver} cgroup driver`;
     if (driver === 'cgroupfs') return ok('runtime', found);
     const { exitCode } = await probe.run('busctl', ['status', 'org.freedesktop.systemd1']);
     if (exitCode === 0) return ok('runtime', found);
-    const cure = 'start dbus, or set SystemdCgroup = false in the configuration of the runtime';
-    return missing('runtime', `${found}, but systemd does not answer on D-Bus`, cure);
+    const fix = 'start dbus, or set SystemdCgroup = false in the configuration of the runtime';
+    return missing('runtime', `${found}, but systemd does not answer on D-Bus`, fix);
   } catch (error) {
     if (!hasCode(error, 'SETUP')) throw error;
     return missing(

@@ -3,9 +3,9 @@ import { readdir, readFile, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import type { Probe } from './check.ts';
+import type { MachineProbe } from './check.ts';
 
-export function realProbe(): Probe {
+export function realProbe(): MachineProbe {
   return {
     read: (path) => readFile(path, 'utf8').catch(() => undefined),
     list: (path) => readdir(path).catch(() => []),

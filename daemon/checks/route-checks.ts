@@ -4,8 +4,8 @@ import { isDefaultRoute } from '../../actors/node/agent/real/real-machine.ts';
 import { type KernelRoute, routeText } from '../../actors/node/drivers/network/foreign-routes.ts';
 import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import { NODE_PREFIX } from '../../actors/node/effects.ts';
-import { overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
-import { type Check, missing, ok, type Probe, warning } from './check.ts';
+import { overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
+import { type Check, missing, ok, type MachineProbe, warning } from './check.ts';
 
 /** Candidates for a free network to suggest. Docker allocates from 172.17.0.0 upwards. */
 const SPARE_NETWORKS = ['172.28.0.0/14', '10.240.0.0/12', '100.64.0.0/10', '198.18.0.0/15'];
@@ -14,7 +14,7 @@ const ROUTES_SHOWN = 3;
 
 /** `hasPodCidr`: the node already has its range, so an overlap cannot keep it from starting. */
 export async function routeChecks(
-  probe: Probe,
+  probe: MachineProbe,
   { podNetwork, serviceNetwork }: ClusterNetworks,
   hasPodCidr: boolean,
 ): Promise<Check[]> {
@@ -44,16 +44,16 @@ export async function routeChecks(
     pods && `--cluster-cidr ${forPods}`,
     services && `--service-cluster-ip-range ${forServices}`,
   ];
-  const cure = `remove the route, or create the cluster with ${flags.filter(Boolean).join(' ')}`;
-  if (isBlocked) checks.push(missing('routes', `${pods}: no pod range is left for this node`, cure));
-  else if (pods) checks.push(warning('routes', `${pods}: addresses in both may be unreachable`, cure));
-  if (services) checks.push(warning('routes', `${services}: a cluster IP may hide a remote address`, cure));
+  const fix = `remove the route, or create the cluster with ${flags.filter(Boolean).join(' ')}`;
+  if (isBlocked) checks.push(missing('routes', `${pods}: no pod range is left for this node`, fix));
+  else if (pods) checks.push(warning('routes', `${pods}: addresses in both may be unreachable`, fix));
+  if (services) checks.push(warning('routes', `${services}: a cluster IP may hide a remote address`, fix));
   return checks.length > 0 ? checks : [ok('routes', `none overlaps ${podNetwork} or ${serviceNetwork}`)];
 }
 
 function freeRanges(network: string, prefix: number, taken: readonly string[]): string[] {
   const inside = taken.filter((other) => overlaps(other, network));
-  return [...rangesOf(network, prefix)].filter((range) => !inside.some((other) => overlaps(other, range)));
+  return [...subnetsOf(network, prefix)].filter((range) => !inside.some((other) => overlaps(other, range)));
 }
 
 /** Leaves out the routes of every Troupe node on this machine. */

@@ -5,13 +5,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { ADMINISTRATORS } from '../../schemas/access/user.ts';
 import {
-  type Certified,
+  type CertificateWithKey,
   derivedAuthority,
   newClientCertificate,
   newServerCertificate,
 } from '../nats-server/certificate.ts';
 import { newCredentials, readSeeds, writePrivate } from '../nats-server/index.ts';
-import type { Place, Plan } from '../place.ts';
+import type { StateDirectory, ClusterPlan } from '../place.ts';
 
 export const PROXY_NAME = 'front-proxy-client';
 const DAY_MS = 86_400_000;
@@ -19,13 +19,13 @@ const AUTHORITY_MS = 3_650 * DAY_MS;
 /** A running host reissues the certificates daily. A copy of the kubeconfig stays valid for this long. */
 const CERTIFICATE_MS = 365 * DAY_MS;
 /** The labels of the DNS names by which pods reach the API. */
-const NAMES = ['kubernetes', 'default', 'svc', 'cluster', 'local'];
+const SERVICE_NAME_LABELS = ['kubernetes', 'default', 'svc', 'cluster', 'local'];
 
 /**
  * Returns the secret from which the authority is derived, or undefined if this machine has no cluster keys. Errors:
  * `SETUP`.
  */
-export function secretOf({ nats, apiKey }: Place, plan: Plan | undefined): string | undefined {
+export function apiAuthoritySecret({ nats, apiKey }: StateDirectory, plan: ClusterPlan | undefined): string | undefined {
   const seeds = readSeeds(nats);
   if (seeds) return seeds.operator;
   // With password-based NATS servers there are no cluster keys, so the first machine generates a secret instead.
@@ -36,15 +36,15 @@ export function secretOf({ nats, apiKey }: Place, plan: Plan | undefined): strin
 
 export interface ApiCertificates {
   readonly authority: string;
-  readonly server: Certified;
+  readonly server: CertificateWithKey;
   /** A separate authority, so that no user's certificate can pass for the proxy's. */
   readonly proxyAuthority: string;
-  readonly proxyClient: Certified;
-  readonly administrator: Certified;
+  readonly proxyClient: CertificateWithKey;
+  readonly administrator: CertificateWithKey;
 }
 
 /** `addresses` are the IP addresses and DNS names that the server certificate must cover. */
-export async function certificatesFor(
+export async function issueApiCertificates(
   secret: string,
   cluster: string,
   addresses: readonly string[],
@@ -52,8 +52,8 @@ export async function certificatesFor(
 ): Promise<ApiCertificates> {
   const authority = await derivedAuthority(secret, `troupe ${cluster} api`, now, AUTHORITY_MS);
   const proxy = await derivedAuthority(secret, `troupe ${cluster} front proxy`, now, AUTHORITY_MS);
-  const inPods = NAMES.map((_name, index) => NAMES.slice(0, index + 1).join('.'));
-  const names = [...new Set([...addresses, '127.0.0.1', 'localhost', ...inPods])];
+  const serviceNames = SERVICE_NAME_LABELS.map((_name, index) => SERVICE_NAME_LABELS.slice(0, index + 1).join('.'));
+  const names = [...new Set([...addresses, '127.0.0.1', 'localhost', ...serviceNames])];
   const admin = { name: 'admin', groups: [ADMINISTRATORS] };
   return {
     authority: authority.certificate,

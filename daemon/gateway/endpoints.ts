@@ -10,14 +10,14 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { EndpointSubset, Endpoints } from '../../schemas/service/endpoints.ts';
 
 const NAME = 'default/kubernetes';
-const LOOK_MS = 15_000;
-const ANSWER_MS = 2_000;
+const RECONCILE_MS = 15_000;
+const PROBE_TIMEOUT_MS = 2_000;
 /** Consecutive failed probes after which a gateway is removed. */
-const MOST_SILENT = 3;
+const MAX_FAILED_PROBES = 3;
 /** Gateways that start at the same time conflict on their updates. */
-const MOST_ATTEMPTS = 20;
+const MAX_ATTEMPTS = 20;
 
-export interface Announced {
+export interface GatewayEndpointOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly trace: Trace;
@@ -26,7 +26,7 @@ export interface Announced {
   /** The reconcile interval. Default: 15,000. */
   readonly lookMs?: number;
   /** Probes another gateway. Default: a TCP connection attempt. */
-  readonly isThere?: (place: Address) => Promise<boolean>;
+  readonly isThere?: (gateway: Address) => Promise<boolean>;
 }
 
 export interface Address {
@@ -37,32 +37,32 @@ export interface Address {
 /**
  * Keeps the gateway's address published. Returns a function that stops this and resolves once the address is removed.
  */
-export function announce(announced: Announced): () => Promise<void> {
-  const ending = new AbortController();
-  const kept = keepEntered(announced, ending.signal).catch((error: unknown) => {
-    announced.trace.log('warn', 'failed to publish the address of the Kubernetes API', {
+export function publishGatewayEndpoint(options: GatewayEndpointOptions): () => Promise<void> {
+  const stopping = new AbortController();
+  const running = reconcileUntilAborted(options, stopping.signal).catch((error: unknown) => {
+    options.trace.log('warn', 'failed to publish the address of the Kubernetes API', {
       message: String(error),
     });
   });
   return () => {
-    ending.abort();
-    return kept;
+    stopping.abort();
+    return running;
   };
 }
 
-async function keepEntered(announced: Announced, signal: AbortSignal): Promise<void> {
-  const { client, clock, trace, address, port, lookMs = LOOK_MS } = announced;
-  const { isThere = (other) => answers(clock, other) } = announced;
+async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: AbortSignal): Promise<void> {
+  const { client, clock, trace, address, port, lookMs = RECONCILE_MS } = options;
+  const { isThere: isPresent = (other) => acceptsConnection(clock, other) } = options;
   const { address: ip } = await lookup(address);
   const own = { ip, port };
   /** Consecutive failed probes, by address. */
-  const silent = new Map<string, number>();
+  const failedProbes = new Map<string, number>();
   while (!signal.aborted) {
     try {
-      for (const other of await enter(client, own)) {
+      for (const other of await register(client, own)) {
         const key = `${other.ip} ${other.port}`;
-        silent.set(key, (await isThere(other)) ? 0 : (silent.get(key) ?? 0) + 1);
-        if (silent.get(key)! >= MOST_SILENT) await change(client, (now) => without(now, other));
+        failedProbes.set(key, (await isPresent(other)) ? 0 : (failedProbes.get(key) ?? 0) + 1);
+        if (failedProbes.get(key)! >= MAX_FAILED_PROBES) await updateEndpoints(client, (now) => without(now, other));
       }
     } catch (error) {
       const fields = { message: String(error) };
@@ -70,56 +70,56 @@ async function keepEntered(announced: Announced, signal: AbortSignal): Promise<v
     }
     await clock.sleep(lookMs, signal);
   }
-  await change(client, (now) => without(now, own));
+  await updateEndpoints(client, (now) => without(now, own));
 }
 
 /** Adds this gateway's address, and resolves to the addresses of the others. */
-async function enter(client: Client, own: Address): Promise<Address[]> {
-  const places = await change(client, (now) => {
-    const isThere = now.some(({ ip, port }) => ip === own.ip && port === own.port);
-    return isThere ? now : [...now, own];
+async function register(client: Client, own: Address): Promise<Address[]> {
+  const gateways = await updateEndpoints(client, (now) => {
+    const isPresent = now.some(({ ip, port }) => ip === own.ip && port === own.port);
+    return isPresent ? now : [...now, own];
   });
-  return without(places, own);
+  return without(gateways, own);
 }
 
 /** Updates the Endpoints if the addresses change, and retries on conflict. */
-async function change(client: Client, to: (places: Address[]) => Address[]): Promise<Address[]> {
+async function updateEndpoints(client: Client, to: (gateways: Address[]) => Address[]): Promise<Address[]> {
   for (let attempt = 1; ; attempt += 1) {
     const current = await client.get('endpoints', NAME).catch((error: unknown) => {
       if (hasCode(error, 'NOT_FOUND')) return undefined;
       throw error;
     });
-    const before = placesIn(current as Endpoints | undefined);
+    const before = gatewayAddressesIn(current as Endpoints | undefined);
     const after = to(before);
     if (current && after.length === before.length) return after;
     const resourceVersion = current?.metadata.resourceVersion;
-    const object = endpointsOf(after, resourceVersion);
+    const object = gatewayEndpoints(after, resourceVersion);
     try {
       await (current ? client.replace(object) : client.create(object));
       return after;
     } catch (error) {
-      const isOvertaken = hasCode(error, 'CONFLICT', 'ALREADY_EXISTS', 'NOT_FOUND');
-      if (!isOvertaken || attempt >= MOST_ATTEMPTS) throw error;
+      const isConflict = hasCode(error, 'CONFLICT', 'ALREADY_EXISTS', 'NOT_FOUND');
+      if (!isConflict || attempt >= MAX_ATTEMPTS) throw error;
     }
   }
 }
 
-function without(places: readonly Address[], { ip, port }: Address): Address[] {
-  return places.filter((place) => place.ip !== ip || place.port !== port);
+function without(gateways: readonly Address[], { ip, port }: Address): Address[] {
+  return gateways.filter((gateway) => gateway.ip !== ip || gateway.port !== port);
 }
 
 /** Lists the addresses in an Endpoints object. Exported for its spec. */
-export function placesIn(endpoints: Pick<Endpoints, 'subsets'> | undefined): Address[] {
+export function gatewayAddressesIn(endpoints: Pick<Endpoints, 'subsets'> | undefined): Address[] {
   return (endpoints?.subsets ?? []).flatMap(({ addresses = [], ports = [] }) =>
     ports.flatMap(({ port }) => addresses.map(({ ip }) => ({ ip, port }))),
   );
 }
 
 /** Builds the Endpoints object, with one subset per port. Exported for its spec. */
-export function endpointsOf(places: readonly Address[], resourceVersion?: string): KubeObject {
-  const ports = [...new Set(places.map(({ port }) => port))].sort((left, right) => left - right);
+export function gatewayEndpoints(gateways: readonly Address[], resourceVersion?: string): KubeObject {
+  const ports = [...new Set(gateways.map(({ port }) => port))].sort((left, right) => left - right);
   const subsets: EndpointSubset[] = ports.map((port) => ({
-    addresses: places.filter((place) => place.port === port).map(({ ip }) => ({ ip })),
+    addresses: gateways.filter((gateway) => gateway.port === port).map(({ ip }) => ({ ip })),
     ports: [{ name: 'https', port, protocol: 'TCP' }],
   }));
   const metadata = { name: 'kubernetes', namespace: 'default', ...(resourceVersion && { resourceVersion }) };
@@ -127,15 +127,15 @@ export function endpointsOf(places: readonly Address[], resourceVersion?: string
 }
 
 /** Resolves to true if the address accepts a TCP connection. */
-function answers(clock: Clock, { ip, port }: Address): Promise<boolean> {
+function acceptsConnection(clock: Clock, { ip, port }: Address): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: ip, port });
-    const end = (isThere: boolean) => {
+    const end = (isPresent: boolean) => {
       timer.cancel();
       socket.destroy();
-      resolve(isThere);
+      resolve(isPresent);
     };
-    const timer = clock.after(ANSWER_MS, () => end(false));
+    const timer = clock.after(PROBE_TIMEOUT_MS, () => end(false));
     socket.once('connect', () => end(true));
     socket.once('error', () => end(false));
   });

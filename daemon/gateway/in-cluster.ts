@@ -2,9 +2,9 @@
 import { X509Certificate } from 'node:crypto';
 import { connect, isIP } from 'node:net';
 import { ROOT_CA_RECORD } from '../../actors/access/service-account/root-ca.ts';
-import { changeKept, keptRecord, readKept } from '../../actors/kernel/store/kept.ts';
+import { updatePlainRecord, plainRecord, readPlainRecord } from '../../actors/kernel/store/kept.ts';
 import type { Client } from '../../messaging/client/index.ts';
-import { sharedEnding } from '../../messaging/ending.ts';
+import { sharedAbortController } from '../../messaging/ending.ts';
 import type { Message, World } from '../../messaging/ports.ts';
 import { acceptStream } from '../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../messaging/stream/tunnel.ts';
@@ -22,7 +22,7 @@ type Authority = {
 /** Resolves to whether pods trust this authority. A temporary one never replaces a permanent one. */
 export async function publishAuthority({ store }: World, cluster: string, spec: Authority): Promise<boolean> {
   const bucket = await store.bucket(bucketsOf(cluster).objects);
-  const stored = (await readKept(bucket, ROOT_CA_RECORD))?.record.object.spec as Authority | undefined;
+  const stored = (await readPlainRecord(bucket, ROOT_CA_RECORD))?.record.object.spec as Authority | undefined;
   if (stored && spec.isTemporary && !stored.isTemporary) return false;
   if (stored && isEquivalent(new X509Certificate(stored.certificate), new X509Certificate(spec.certificate)))
     return true;
@@ -32,7 +32,7 @@ export async function publishAuthority({ store }: World, cluster: string, spec: 
     metadata: { name: ROOT_CA_RECORD.name },
     spec,
   };
-  await changeKept(bucket, ROOT_CA_RECORD, () => keptRecord(object));
+  await updatePlainRecord(bucket, ROOT_CA_RECORD, () => plainRecord(object));
   return true;
 }
 
@@ -54,9 +54,9 @@ export function acceptTunnels(
   cluster: string,
   listener: { readonly host: string; readonly port: number },
 ): () => void {
-  const ending = sharedEnding();
+  const stopping = sharedAbortController();
   const accept = (message: Message): void => {
-    const stream = acceptStream(message, { ...TUNNEL, bus, clock, peer: 'the node', signal: ending.signal });
+    const stream = acceptStream(message, { ...TUNNEL, bus, clock, peer: 'the node', signal: stopping.signal });
     if (!stream) return;
     stream.accept();
     void splice(stream, connect({ ...listener, noDelay: true }));
@@ -64,6 +64,6 @@ export function acceptTunnels(
   const subscription = bus.subscribe(subjectsOf(cluster).fromNodes.tunnel, accept, { queue: 'q' });
   return () => {
     subscription.unsubscribe();
-    ending.abort();
+    stopping.abort();
   };
 }

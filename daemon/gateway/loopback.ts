@@ -9,7 +9,7 @@ import { type Gateway, startGateway } from '../../gateway/index.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
-import { certificatesFor } from './certificates.ts';
+import { issueApiCertificates } from './certificates.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
@@ -35,7 +35,7 @@ export async function serveOnLoopback(cluster: string, world: World): Promise<Lo
   };
   try {
     const addresses = await serviceAddresses(client);
-    const certificates = await certificatesFor(
+    const certificates = await issueApiCertificates(
       randomBytes(32).toString('hex'),
       cluster,
       addresses,

@@ -11,67 +11,67 @@ import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Context } from '../context.ts';
-import { isReadyHere } from '../here.ts';
-import type { Place } from '../place.ts';
+import { isLocalAgentReady } from '../here.ts';
+import type { StateDirectory } from '../place.ts';
 import { isReady } from '../ready.ts';
 
-const LOOK_MS = 50;
-const ANSWERS_MS = 250;
+const POLL_MS = 50;
+const PING_WINDOW_MS = 250;
 
-export interface HeardOptions {
+export interface MemberWaitOptions {
   readonly context: Context;
   readonly role: JoinRole;
   readonly name: string;
-  readonly place: Place;
+  readonly paths: StateDirectory;
   readonly clock: Clock;
   /** Returns true when the wait should be abandoned. */
-  readonly isOver: () => boolean;
+  readonly shouldGiveUp: () => boolean;
 }
 
-export async function clusterHears(options: HeardOptions): Promise<boolean> {
+export async function waitForMember(options: MemberWaitOptions): Promise<boolean> {
   const { context, clock } = options;
   const { server, creds, ca } = context;
   const shared = { name: 'troupe join', clock, random: systemRandom(), trace: silentTrace };
   const nats = await connectNats({ ...shared, servers: server.split(','), creds, ca });
   try {
-    return await (options.role === 'node' ? nodeIsReady(nats, options) : hostServes(nats, options));
+    return await (options.role === 'node' ? waitForNode(nats, options) : waitForHost(nats, options));
   } finally {
     await nats.close();
   }
 }
 
-async function nodeIsReady(nats: NatsWorld, options: HeardOptions): Promise<boolean> {
-  const { name: node, clock, context, place } = options;
+async function waitForNode(nats: NatsWorld, options: MemberWaitOptions): Promise<boolean> {
+  const { name: node, clock, context, paths } = options;
   const world = { ...nats, clock, random: systemRandom(), trace: silentTrace };
   const wire = new Wire({ world, cluster: context.cluster, node, shards: 1, limits: AGENT_LIMITS });
-  while (!options.isOver()) {
+  while (!options.shouldGiveUp()) {
     try {
-      const found = await wire.ask('get', { plural: 'nodes', namespace: '', name: node });
-      if (isReady(found as Node) && isReadyHere(place)) return true;
+      const found = await wire.callApi('get', { plural: 'nodes', namespace: '', name: node });
+      if (isReady(found as Node) && isLocalAgentReady(paths)) return true;
     } catch (error) {
       if (!hasCode(error, 'NOT_FOUND', 'UNAVAILABLE', 'TIMEOUT')) throw error;
     }
-    await clock.sleep(LOOK_MS);
+    await clock.sleep(POLL_MS);
   }
   return false;
 }
 
 /** Every host replies to the ping of the cluster's NATS micro service. */
-async function hostServes(
+async function waitForHost(
   { bus }: NatsWorld,
-  { name, clock, context, isOver }: HeardOptions,
+  { name, clock, context, shouldGiveUp }: MemberWaitOptions,
 ): Promise<boolean> {
-  let isHeard = false;
-  const hear = ({ data }: Message) => {
+  let hasReplied = false;
+  const onReply = ({ data }: Message) => {
     const { metadata } = decode(data) as { metadata?: { host?: string } };
-    isHeard ||= metadata?.host === name;
+    hasReplied ||= metadata?.host === name;
   };
   const subject = `$SRV.PING.troupe-${context.cluster}`;
-  while (!isHeard && !isOver()) {
-    const asked = bus.channel(subject, new Uint8Array(0), undefined, hear, () => {});
-    asked.send();
-    await clock.sleep(ANSWERS_MS);
-    asked.close();
+  while (!hasReplied && !shouldGiveUp()) {
+    const ping = bus.channel(subject, new Uint8Array(0), undefined, onReply, () => {});
+    ping.send();
+    await clock.sleep(PING_WINDOW_MS);
+    ping.close();
   }
-  return isHeard;
+  return hasReplied;
 }

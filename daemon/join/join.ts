@@ -3,31 +3,31 @@
 // before, or was interrupted while joining, reuses its key, which proves that it owns its name.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Joined } from '../../actors/cluster/joining/desk.ts';
-import { askOne } from '../../actors/cluster/joining/reception.ts';
+import type { JoinReply } from '../../actors/cluster/joining/desk.ts';
+import { requestFirstResponder } from '../../actors/cluster/joining/reception.ts';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
-import { newSealKey, newUser, readCreds, type UserKeys, userOf } from '../../messaging/nats/trust.ts';
+import { newSealKey, newUser, readCreds, type UserKeys, userKeysFromSeed } from '../../messaging/nats/trust.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';
-import { keepKeys, writePrivate } from '../nats-server/index.ts';
-import type { Place } from '../place.ts';
-import { keepSigned } from './signed.ts';
+import { saveSigningKeys, writePrivate } from '../nats-server/index.ts';
+import type { StateDirectory } from '../place.ts';
+import { saveIssuedCredentials } from './signed.ts';
 import type { JoinToken } from './token-text.ts';
 
 const CONNECT_MS = 5_000;
-const ANSWER_MS = 4_000;
+const REQUEST_TIMEOUT_MS = 4_000;
 const ATTEMPTS = 6;
-const PAUSE_MS = 500;
+const RETRY_DELAY_MS = 500;
 
 export interface JoinOptions {
   readonly token: JoinToken;
   readonly role: JoinRole;
   readonly name: string;
-  readonly place: Place;
+  readonly paths: StateDirectory;
   /** Where to write the context file. Default: in the state directory. */
   readonly contextFile?: string;
   readonly clock: Clock;
@@ -36,67 +36,67 @@ export interface JoinOptions {
 
 /** Errors: `UNAUTHORIZED` for an invalid token, `ALREADY_EXISTS`, `UNAVAILABLE`. */
 export async function joinCluster(options: JoinOptions): Promise<void> {
-  const { token, role, place, contextFile = place.context } = options;
-  const creds = credsOf(place, role);
-  const { publicKey, seed } = keptKey(place, role);
+  const { token, role, paths, contextFile = paths.context } = options;
+  const creds = credsFile(paths, role);
+  const { publicKey, seed } = loadOrCreateKey(paths, role);
   const seal = newSealKey();
-  const joined = await credentialFor(options, publicKey, seal.publicKey);
+  const joined = await requestCredential(options, publicKey, seal.publicKey);
   const { servers = token.servers, keys } = joined;
-  if (keys) await keepKeys(place.nats, seal.open(keys.text, keys.by));
-  keepSigned(creds, joined, seed);
-  rmSync(keyFile(place, role), { force: true });
+  if (keys) await saveSigningKeys(paths.nats, seal.open(keys.text, keys.by));
+  saveIssuedCredentials(creds, joined, seed);
+  rmSync(keyFile(paths, role), { force: true });
   const { cluster, ca } = token;
   await saveContext(contextFile, { cluster, server: servers.join(','), creds, ca });
 }
 
 /** Returns true if a saved credential exists and has not expired. It cannot detect a revocation. */
-export function hasJoined(place: Place, role: JoinRole, now: number): boolean {
-  const creds = credsOf(place, role);
+export function hasJoined(paths: StateDirectory, role: JoinRole, now: number): boolean {
+  const creds = credsFile(paths, role);
   if (!existsSync(creds)) return false;
   const { expiresAt = Number.POSITIVE_INFINITY } = readCreds(readFileSync(creds, 'utf8'), creds);
   return expiresAt > now;
 }
 
-const credsOf = ({ directory }: Place, role: JoinRole) => join(directory, `${role}.creds`);
-const keyFile = ({ directory }: Place, role: JoinRole) => join(directory, `${role}.nk`);
+const credsFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.creds`);
+const keyFile = ({ directory }: StateDirectory, role: JoinRole) => join(directory, `${role}.nk`);
 
 /** The key is saved before the request, so that a retry after a lost reply has the same identity. */
-function keptKey(place: Place, role: JoinRole): UserKeys {
-  const creds = credsOf(place, role);
+function loadOrCreateKey(paths: StateDirectory, role: JoinRole): UserKeys {
+  const creds = credsFile(paths, role);
   if (existsSync(creds)) return readCreds(readFileSync(creds, 'utf8'), creds);
-  const file = keyFile(place, role);
-  if (existsSync(file)) return userOf(readFileSync(file, 'utf8'), file);
+  const file = keyFile(paths, role);
+  if (existsSync(file)) return userKeysFromSeed(readFileSync(file, 'utf8'), file);
   const user = newUser();
   writePrivate(file, `${user.seed}\n`);
   return user;
 }
 
-async function credentialFor(options: JoinOptions, publicKey: string, sealTo: string): Promise<Joined> {
-  const { token, role, name, place, clock, signal } = options;
+async function requestCredential(options: JoinOptions, publicKey: string, sealTo: string): Promise<JoinReply> {
+  const { token, role, name, paths, clock, signal } = options;
   // The client reads credentials from files only.
-  const borrowed = join(place.directory, `${role}-token.creds`);
-  writePrivate(borrowed, token.creds);
+  const tokenCreds = join(paths.directory, `${role}-token.creds`);
+  writePrivate(tokenCreds, token.creds);
   let nats: NatsWorld | undefined;
   try {
-    nats = await connected(options, borrowed);
+    nats = await connectWithToken(options, tokenCreds);
     const subject = subjectsOf(token.cluster).join(token.id);
-    const asked = { role, name, publicKey, ...(role === 'host' && { sealTo }) };
+    const request = { role, name, publicKey, ...(role === 'host' && { sealTo }) };
     for (let attempt = 1; ; attempt += 1) {
       try {
-        return (await askOne(nats.bus, subject, asked, ANSWER_MS)) as Joined;
+        return (await requestFirstResponder(nats.bus, subject, request, REQUEST_TIMEOUT_MS)) as JoinReply;
       } catch (error) {
-        const isPassing = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'CONFLICT') && !signal.aborted;
-        if (!isPassing || attempt >= ATTEMPTS) throw error;
+        const isTransient = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'CONFLICT') && !signal.aborted;
+        if (!isTransient || attempt >= ATTEMPTS) throw error;
       }
-      await clock.sleep(PAUSE_MS * attempt, signal);
+      await clock.sleep(RETRY_DELAY_MS * attempt, signal);
     }
   } finally {
-    rmSync(borrowed, { force: true });
+    rmSync(tokenCreds, { force: true });
     await nats?.close();
   }
 }
 
-async function connected({ token, clock }: JoinOptions, creds: string): Promise<NatsWorld> {
+async function connectWithToken({ token, clock }: JoinOptions, creds: string): Promise<NatsWorld> {
   const { servers, ca, creds: text } = token;
   const { expiresAt = Number.POSITIVE_INFINITY } = readCreds(text, 'the token');
   try {

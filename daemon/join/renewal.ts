@@ -2,21 +2,21 @@
 // the old credential expires, the server closes the connection, and the process reconnects with the new file.
 
 import { existsSync, readFileSync } from 'node:fs';
-import type { Joined } from '../../actors/cluster/joining/desk.ts';
-import { answerOf } from '../../messaging/envelope.ts';
+import type { JoinReply } from '../../actors/cluster/joining/desk.ts';
+import { decodeReply } from '../../messaging/envelope.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Bus, Clock, Trace } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { type Context, saveContext } from '../context.ts';
-import { keepSigned, systemCredsBeside } from './signed.ts';
+import { saveIssuedCredentials, systemCredsBeside } from './signed.ts';
 
-const ANSWER_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 const FIRST_RETRY_MS = 500;
-const MOST_RETRY_MS = 60_000;
+const MAX_RETRY_MS = 60_000;
 /** The longest single sleep, so that a machine that was suspended notices a due renewal. */
-const LONGEST_MS = 3_600_000;
+const MAX_SLEEP_MS = 3_600_000;
 
 export interface RenewalOptions {
   readonly context: Context;
@@ -30,43 +30,43 @@ export interface RenewalOptions {
 }
 
 /** Runs until `signal` is aborted. Returns immediately if there is no credential or it never expires. Never throws. */
-export async function keepCredential(options: RenewalOptions): Promise<void> {
+export async function keepCredentialRenewed(options: RenewalOptions): Promise<void> {
   const { context, clock, trace, signal, member } = options;
   const { creds } = context;
   if (creds === undefined) return;
   for (let failures = 0; !signal.aborted; ) {
     try {
-      const dueMs = untilDue(creds, clock.now());
+      const dueMs = msUntilRenewal(creds, clock.now());
       if (dueMs === undefined) return;
       // COMPAT(0.1.0): supports hosts that joined without a system credential.
       // A host that joined before there were two credentials asks for the other at once.
-      const lacksOne = member.role === 'host' && !existsSync(systemCredsBeside(creds));
-      if (dueMs <= 0 || lacksOne) {
+      const lacksSystemCreds = member.role === 'host' && !existsSync(systemCredsBeside(creds));
+      if (dueMs <= 0 || lacksSystemCreds) {
         await renew(creds, options);
         trace.log('info', 'the credential was renewed', { member: `${member.role}/${member.name}` });
       }
       failures = 0;
-      await clock.sleep(Math.min(Math.max(dueMs, 0), LONGEST_MS), signal);
+      await clock.sleep(Math.min(Math.max(dueMs, 0), MAX_SLEEP_MS), signal);
     } catch (error) {
       trace.log('warn', 'failed to renew the credential', { message: (error as Error).message });
-      await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
+      await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
       failures += 1;
     }
   }
 }
 
 /** Returns the milliseconds until half of the credential's lifetime has passed, or undefined if it never expires. */
-function untilDue(creds: string, now: number): number | undefined {
+function msUntilRenewal(creds: string, now: number): number | undefined {
   const { expiresAt, issuedAt } = readCreds(readFileSync(creds, 'utf8'), creds);
   return expiresAt === undefined ? undefined : issuedAt + (expiresAt - issuedAt) / 2 - now;
 }
 
 async function renew(creds: string, { context, contextFile, member, bus }: RenewalOptions): Promise<void> {
   const subject = subjectsOf(context.cluster).renewal(member.role, member.name);
-  const message = await bus.request(subject, new Uint8Array(0), { timeoutMs: ANSWER_MS });
-  const joined = answerOf(message) as Joined;
+  const message = await bus.request(subject, new Uint8Array(0), { timeoutMs: REQUEST_TIMEOUT_MS });
+  const joined = decodeReply(message) as JoinReply;
   const { servers = [] } = joined;
-  keepSigned(creds, joined, readCreds(readFileSync(creds, 'utf8'), creds).seed);
+  saveIssuedCredentials(creds, joined, readCreds(readFileSync(creds, 'utf8'), creds).seed);
   const server = servers.join(',');
   if (server !== '' && server !== context.server) await saveContext(contextFile, { ...context, server });
 }

@@ -1,7 +1,7 @@
 // Saves the credentials issued to a joined machine: its own and, for a host, a second one for the NATS system account.
 // Both belong to the machine's one key.
 import { dirname } from 'node:path';
-import type { Joined } from '../../actors/cluster/joining/desk.ts';
+import type { JoinReply } from '../../actors/cluster/joining/desk.ts';
 import { credsText, readCreds } from '../../messaging/nats/trust.ts';
 import { serverPaths, writePrivate } from '../nats-server/index.ts';
 
@@ -9,14 +9,14 @@ import { serverPaths, writePrivate } from '../nats-server/index.ts';
 export const systemCredsBeside = (creds: string): string => serverPaths(dirname(creds)).creds('system');
 
 /** Writes each file atomically. Errors: `SETUP`, with nothing written, if the credential is not for this key. */
-export function keepSigned(creds: string, { jwt, system }: Joined, seed: string): void {
-  const own = checked(jwt, seed);
+export function saveIssuedCredentials(creds: string, { jwt, system }: JoinReply, seed: string): void {
+  const own = validatedCreds(jwt, seed);
   // Written last, because its expiry determines when both are renewed.
-  if (system !== undefined) writePrivate(systemCredsBeside(creds), checked(system, seed));
+  if (system !== undefined) writePrivate(systemCredsBeside(creds), validatedCreds(system, seed));
   writePrivate(creds, own);
 }
 
-function checked(jwt: string, seed: string): string {
+function validatedCreds(jwt: string, seed: string): string {
   const text = credsText(jwt, seed);
   readCreds(text, 'the answer');
   return text;

@@ -7,68 +7,68 @@ import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { loadContext } from '../context.ts';
 import { spawnRole } from '../parts.ts';
-import { makePlace, namesOf, type Place, placeOf, readPlan, type Settings, writePlan } from '../place.ts';
-import { lastWords } from '../ready.ts';
+import { createStateDirectory, nodeResourceNames, type StateDirectory, statePaths, readPlan, type PlanSettings, writePlan } from '../place.ts';
+import { logTails } from '../ready.ts';
 import { isAlive, SUPERVISE } from '../roles.ts';
-import { checkSameRuntime, supervisorOf } from '../start.ts';
+import { checkSameRuntime, supervisorPid } from '../start.ts';
 import { checkNamesAreFree, removeStateFiles } from '../state-files.ts';
 import { UsageError } from '../usage-error.ts';
-import { clusterHears } from './heard.ts';
+import { waitForMember } from './heard.ts';
 import { hasJoined, type JoinOptions, joinCluster } from './join.ts';
 import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
-export interface StartJoinedOptions extends Omit<JoinOptions, 'place' | 'token'> {
+export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token'> {
   /** Not needed if this machine has joined before. */
   readonly token: JoinToken | undefined;
   readonly directory: string;
-  readonly plan: Settings;
+  readonly plan: PlanSettings;
   readonly withinMs: number;
   /** Receives progress messages. */
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
-export interface Started {
+export interface JoinResult {
   readonly cluster: string;
   /** True if the machine had joined before and reused its credential. */
   readonly again: boolean;
 }
 
 /** Errors: those of joining; `TIMEOUT`, with the end of the logs, if the process does not become ready. */
-export async function startJoined(options: StartJoinedOptions): Promise<Started> {
+export async function startJoined(options: StartJoinedOptions): Promise<JoinResult> {
   const { directory, role, name } = options;
-  const former = readPlan(placeOf(directory));
-  if (former && (former.joined?.role !== role || former.joined.name !== name)) {
-    const what = former.joined ? `${former.joined.role} "${former.joined.name}"` : 'something else';
+  const previous = readPlan(statePaths(directory));
+  if (previous && (previous.joined?.role !== role || previous.joined.name !== name)) {
+    const what = previous.joined ? `${previous.joined.role} "${previous.joined.name}"` : 'something else';
     throw new UsageError(`${directory} belongs to ${what}: choose another --directory`, role);
   }
-  if (supervisorOf(placeOf(directory).directory) !== undefined) {
+  if (supervisorPid(statePaths(directory).directory) !== undefined) {
     throw new UsageError(
       `${role} "${name}" is already running from ${directory}: run "troupe stop" first`,
       role,
     );
   }
-  if (former) checkSameRuntime(directory, options.plan, former);
+  if (previous) checkSameRuntime(directory, options.plan, previous);
   else checkNamesAreFree(directory, { joined: { role } });
-  const again = former !== undefined && (await isStillIn(options));
-  const place = placeOf(directory);
+  const again = previous !== undefined && (await hasValidCredential(options));
+  const paths = statePaths(directory);
   if (again) {
-    options.say(`${role} "${name}" has already joined: starting with its saved credential and settings`);
-    writePlan(place, { ...former, ...options.plan });
-  } else await joinAnew(options);
-  for (const warning of await joinPreflight(place, options.clock)) options.say(`WARNING: ${warning}`);
-  await untilHeard(options, place);
-  return { cluster: readPlan(place)!.cluster, again };
+    options.log(`${role} "${name}" has already joined: starting with its saved credential and settings`);
+    writePlan(paths, { ...previous, ...options.plan });
+  } else await joinWithToken(options);
+  for (const warning of await joinPreflight(paths, options.clock)) options.log(`WARNING: ${warning}`);
+  await startAndWait(options, paths);
+  return { cluster: readPlan(paths)!.cluster, again };
 }
 
 /**
  * Checks the saved credential. If the cluster is unreachable it is assumed valid, and the started process waits for the
  * cluster.
  */
-async function isStillIn({ directory, role, name, token, clock }: StartJoinedOptions): Promise<boolean> {
-  const place = placeOf(directory);
-  const context = await loadContext(place.context);
-  if (context && hasJoined(place, role, clock.now())) {
+async function hasValidCredential({ directory, role, name, token, clock }: StartJoinedOptions): Promise<boolean> {
+  const paths = statePaths(directory);
+  const context = await loadContext(paths.context);
+  if (context && hasJoined(paths, role, clock.now())) {
     const { server, creds, ca } = context;
     const ports = { clock, random: systemRandom(), trace: silentTrace };
     try {
@@ -90,24 +90,24 @@ async function isStillIn({ directory, role, name, token, clock }: StartJoinedOpt
   throw new TroupeError('UNAUTHORIZED', text);
 }
 
-async function joinAnew(options: StartJoinedOptions): Promise<void> {
+async function joinWithToken(options: StartJoinedOptions): Promise<void> {
   const { directory, role, name, token } = options;
   if (!token) {
     const how = 'a token is needed: --token-file FILE, --token - or TROUPE_TOKEN';
     throw new UsageError(how, role);
   }
   const isNew = !existsSync(directory);
-  const place = makePlace(directory);
+  const paths = createStateDirectory(directory);
   try {
-    await joinCluster({ ...options, token, place });
+    await joinCluster({ ...options, token, paths });
   } catch (error) {
     // A failed join leaves no files behind.
-    if (isNew) await removeStateFiles(place.directory, { joined: { role } }, []);
+    if (isNew) await removeStateFiles(paths.directory, { joined: { role } }, []);
     throw error;
   }
-  writePlan(place, {
+  writePlan(paths, {
     ...options.plan,
-    ...namesOf(place.directory),
+    ...nodeResourceNames(paths.directory),
     cluster: token.cluster,
     node: name,
     privateServer: false,
@@ -117,18 +117,18 @@ async function joinAnew(options: StartJoinedOptions): Promise<void> {
 }
 
 /** Starts the supervisor, and waits until the host or node is active in the cluster. */
-async function untilHeard(options: StartJoinedOptions, place: Place): Promise<void> {
+async function startAndWait(options: StartJoinedOptions, paths: StateDirectory): Promise<void> {
   const { role, name, clock, signal, withinMs } = options;
-  const supervisor = spawnRole('up', [SUPERVISE], place);
+  const supervisor = spawnRole('up', [SUPERVISE], paths);
   supervisor.release();
   const until = clock.monotonic() + withinMs;
-  const context = (await loadContext(place.context))!;
-  const isOver = () =>
+  const context = (await loadContext(paths.context))!;
+  const shouldGiveUp = () =>
     !supervisor.pid || !isAlive(supervisor.pid) || signal.aborted || clock.monotonic() >= until;
-  if (await clusterHears({ context, role, name, place, clock, isOver })) return;
+  if (await waitForMember({ context, role, name, paths, clock, shouldGiveUp })) return;
   if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
   throw new TroupeError(
     'TIMEOUT',
-    `${role} "${name}" is not ready within ${withinMs / 1_000} s${lastWords(place)}`,
+    `${role} "${name}" is not ready within ${withinMs / 1_000} s${logTails(paths)}`,
   );
 }

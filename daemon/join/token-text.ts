@@ -14,32 +14,32 @@ export interface JoinToken {
 }
 
 const PREFIX = 'troupe1.';
-const LONGEST = 16_384;
+const MAX_TOKEN_LENGTH = 16_384;
 
-export function tokenText(token: JoinToken): string {
+export function encodeJoinToken(token: JoinToken): string {
   return PREFIX + Buffer.from(JSON.stringify(token)).toString('base64url');
 }
 
 /** Errors: `BAD_REQUEST`. The message never quotes the token. */
-export function readTokenText(text: string): JoinToken {
+export function parseJoinToken(text: string): JoinToken {
   const trimmed = text.trim();
-  if (!trimmed.startsWith(PREFIX) || trimmed.length > LONGEST) throw rubbish();
+  if (!trimmed.startsWith(PREFIX) || trimmed.length > MAX_TOKEN_LENGTH) throw malformedTokenError();
   let value: Partial<JoinToken> | undefined;
   try {
     value = JSON.parse(
       Buffer.from(trimmed.slice(PREFIX.length), 'base64url').toString(),
     ) as Partial<JoinToken>;
   } catch {
-    throw rubbish();
+    throw malformedTokenError();
   }
   const { cluster, servers, ca, id, creds } = value ?? {};
   const texts = [cluster, id, creds, ...(Array.isArray(servers) ? servers : [undefined])];
-  const isSound = texts.every((one) => typeof one === 'string' && one !== '') && servers!.length > 0;
-  if (!isSound || (ca !== undefined && typeof ca !== 'string')) throw rubbish();
+  const isValid = texts.every((one) => typeof one === 'string' && one !== '') && servers!.length > 0;
+  if (!isValid || (ca !== undefined && typeof ca !== 'string')) throw malformedTokenError();
   return { cluster: cluster!, servers: servers!, ca, id: id!, creds: creds! };
 }
 
-function rubbish(): TroupeError {
+function malformedTokenError(): TroupeError {
   return new TroupeError(
     'BAD_REQUEST',
     'this is not a token: expected the single line that troupe token create prints',

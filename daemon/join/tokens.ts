@@ -3,40 +3,40 @@
 import { createHash } from 'node:crypto';
 import { type Token, type TokenSpec, tokenKey, tokenOf } from '../../actors/cluster/joining/token.ts';
 import type { SignedToken } from '../../actors/cluster/joining/trust-desk.ts';
-import { deleteKept, listKept } from '../../actors/kernel/store/kept.ts';
+import { deletePlainRecord, listPlainRecords } from '../../actors/kernel/store/kept.ts';
 import { credsText, newUser } from '../../messaging/nats/trust.ts';
 import type { Bucket, Bus, Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Context } from '../context.ts';
-import { askSigner } from './signer.ts';
-import { tokenText } from './token-text.ts';
+import { requestSigner } from './signer.ts';
+import { encodeJoinToken } from './token-text.ts';
 
 const ID_LENGTH = 16;
 
-export interface MadeToken {
+export interface CreatedToken {
   readonly id: string;
   readonly text: string;
 }
 
-export interface TokenMaker {
+export interface TokenConnection {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly context: Context;
 }
 
 /** Errors: `UNAVAILABLE` if no host with the signing keys replies. */
-export async function createToken(maker: TokenMaker, spec: TokenSpec): Promise<MadeToken> {
+export async function createToken(connection: TokenConnection, spec: TokenSpec): Promise<CreatedToken> {
   const { publicKey, seed } = newUser();
   const id = createHash('sha256').update(publicKey).digest('hex').slice(0, ID_LENGTH);
-  const { cluster, server, ca } = maker.context;
-  const { jwt, servers } = (await askSigner(maker, 'token', { id, publicKey, spec })) as SignedToken;
+  const { cluster, server, ca } = connection.context;
+  const { jwt, servers } = (await requestSigner(connection, 'token', { id, publicKey, spec })) as SignedToken;
   const all = [...new Set([...servers, ...server.split(',')])];
-  return { id, text: tokenText({ cluster, servers: all, ca, id, creds: credsText(jwt, seed) }) };
+  return { id, text: encodeJoinToken({ cluster, servers: all, ca, id, creds: credsText(jwt, seed) }) };
 }
 
 /** Lists all tokens, including expired ones, oldest first. */
 export async function listTokens(bucket: Bucket): Promise<Token[]> {
-  const tokens = (await listKept(bucket, 'tokens')).map(tokenOf);
+  const tokens = (await listPlainRecords(bucket, 'tokens')).map(tokenOf);
   return tokens.sort((left, right) => left.createdAt.localeCompare(right.createdAt));
 }
 
@@ -44,5 +44,5 @@ export async function listTokens(bucket: Bucket): Promise<Token[]> {
 export async function deleteToken(bucket: Bucket, id: string): Promise<void> {
   const missing = `tokens "${id}" not found`;
   if (!/^[0-9a-f]{1,64}$/.test(id)) throw new TroupeError('NOT_FOUND', missing);
-  await deleteKept(bucket, tokenKey(id), missing);
+  await deletePlainRecord(bucket, tokenKey(id), missing);
 }

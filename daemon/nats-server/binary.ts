@@ -5,20 +5,20 @@ import { delimiter, join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 
 /** Standard install locations that a user's PATH often omits. */
-const USUAL = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin'];
+const STANDARD_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin'];
 const VERSION_TIMEOUT_MS = 5_000;
 
 /**
  * Returns `NATS_SERVER` or the first `nats-server` on PATH. Errors: `SETUP`, with install instructions, if there is
  * none.
  */
-export function findServer(environment: NodeJS.ProcessEnv, usual: readonly string[] = USUAL): string {
+export function findServer(environment: NodeJS.ProcessEnv, fallbacks: readonly string[] = STANDARD_DIRECTORIES): string {
   const given = environment.NATS_SERVER;
   if (given) {
     if (isProgram(given)) return given;
     throw new TroupeError('SETUP', `NATS_SERVER is "${given}", which is not an executable`);
   }
-  for (const directory of [...(environment.PATH ?? '').split(delimiter), ...usual]) {
+  for (const directory of [...(environment.PATH ?? '').split(delimiter), ...fallbacks]) {
     const path = join(directory, 'nats-server');
     if (directory !== '' && isProgram(path)) return path;
   }
@@ -30,7 +30,7 @@ export function findServer(environment: NodeJS.ProcessEnv, usual: readonly strin
 }
 
 /** Resolves to a version such as `2.9.10`. */
-export function versionOf(program: string): Promise<string> {
+export function natsServerVersion(program: string): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(program, ['--version'], { timeout: VERSION_TIMEOUT_MS }, (cause, output) => {
       const found = /v(\d+\.\d+\.\d+\S*)/.exec(output)?.[1];

@@ -12,12 +12,12 @@ import { isIP } from 'node:net';
 import type { CertificateRequest } from './x509.ts';
 
 /** A certificate and its private key, as PEM. */
-export interface Certified {
+export interface CertificateWithKey {
   readonly certificate: string;
   readonly key: string;
 }
 
-export function newAuthority(name: string, now: number, lifeMs: number): Promise<Certified> {
+export function newAuthority(name: string, now: number, lifeMs: number): Promise<CertificateWithKey> {
   return issue({ usage: 'authority', name, now, lifeMs });
 }
 
@@ -27,8 +27,8 @@ export function derivedAuthority(
   name: string,
   now: number,
   lifeMs: number,
-): Promise<Certified> {
-  return issue({ usage: 'authority', name, now, lifeMs }, undefined, keysFrom(secret, name));
+): Promise<CertificateWithKey> {
+  return issue({ usage: 'authority', name, now, lifeMs }, undefined, deriveKeys(secret, name));
 }
 
 /** A client's user name and groups. */
@@ -39,28 +39,28 @@ export interface Subject {
 
 /** Valid for client authentication only. */
 export function newClientCertificate(
-  authority: Certified,
+  authority: CertificateWithKey,
   { name, groups }: Subject,
   now: number,
   lifeMs: number,
-): Promise<Certified> {
+): Promise<CertificateWithKey> {
   return issue({ usage: 'client', name, groups, now, lifeMs }, authority);
 }
 
 /** Valid for a server at these IP addresses and DNS names. */
 export function newServerCertificate(
-  authority: Certified,
+  authority: CertificateWithKey,
   hosts: readonly string[],
   now: number,
   lifeMs: number,
-): Promise<Certified> {
+): Promise<CertificateWithKey> {
   return issue({ usage: 'server', name: hosts[0]!, hosts, now, lifeMs }, authority);
 }
 
 /** True if the authority signed the certificate, it covers the names, and it stays valid for more than `spareMs`. */
-export function isGood(
+export function isCertificateUsable(
   certificate: string,
-  authority: Certified,
+  authority: CertificateWithKey,
   names: readonly string[],
   now: number,
   spareMs: number,
@@ -77,9 +77,9 @@ export function isGood(
 
 async function issue(
   request: CertificateRequest,
-  authority?: Certified,
+  authority?: CertificateWithKey,
   keys = newKeys(),
-): Promise<Certified> {
+): Promise<CertificateWithKey> {
   const { signCertificate } = await import('./x509.ts');
   const issuerKey = authority ? createPrivateKey(authority.key) : keys.privateKey;
   const certificate = await signCertificate(request, keys.publicKey, issuerKey, authority?.certificate);
@@ -91,7 +91,7 @@ function newKeys() {
 }
 
 /** Derives a P-256 key from the secret. About one derived number in four billion is too large, and is derived again. */
-function keysFrom(secret: string, name: string): { publicKey: KeyObject; privateKey: KeyObject } {
+function deriveKeys(secret: string, name: string): { publicKey: KeyObject; privateKey: KeyObject } {
   const curve = createECDH('prime256v1');
   for (let attempt = 0; ; attempt += 1) {
     const number = Buffer.from(hkdfSync('sha256', secret, name, `certificate authority ${attempt}`, 32));

@@ -6,7 +6,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSy
 import { join } from 'node:path';
 import { OWN_MAX_PAYLOAD_BYTES } from '../../messaging/checks.ts';
 import { MANAGED_SERVER_TAG } from '../../messaging/nats/features.ts';
-import type { TrustTexts } from '../../messaging/nats/trust.ts';
+import type { TrustConfig } from '../../messaging/nats/trust.ts';
 import { type Permissions, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
@@ -26,7 +26,7 @@ export interface Password {
 }
 
 /** The settings that are saved between starts. */
-export interface Remembered {
+export interface SavedServerSettings {
   readonly port: number;
   // COMPAT(0.1.0): missing in state from builds before this release.
   /** The listen address. Absent in files of earlier releases, which means loopback. */
@@ -50,7 +50,7 @@ export interface ClusterSettings {
   readonly credentials: Password;
 }
 
-export interface ConfigurationInput extends Remembered {
+export interface ConfigurationInput extends SavedServerSettings {
   readonly name: string;
   readonly host: string;
   readonly syncAlways: boolean;
@@ -62,7 +62,7 @@ export interface ConfigurationInput extends Remembered {
   readonly system?: Password;
   readonly cluster?: ClusterSettings;
   /** Set if the server uses signed credentials (JWTs). */
-  readonly trust?: TrustTexts;
+  readonly trust?: TrustConfig;
   /** Paths of the server's certificate, key and CA certificate, used for both clients and routes. */
   readonly tls?: { readonly certificate: string; readonly key: string; readonly authority: string };
 }
@@ -76,7 +76,7 @@ const RESOLVER_TIMES = 'interval: "2s", timeout: "200ms"';
 /** No limit but the disk. The default is a share of the space that is free at the start, and never grows. */
 const MAX_FILE_STORE = 2 ** 50;
 
-export function pathsOf(directory: string) {
+export function serverPaths(directory: string) {
   return {
     directory,
     configuration: join(directory, 'nats-server.conf'),
@@ -92,7 +92,7 @@ export function pathsOf(directory: string) {
     certificate: join(directory, 'server.crt'),
     key: join(directory, 'server.key'),
     /** Returns the path of a user's credentials. */
-    creds: (who: string) => join(directory, `${who}.creds`),
+    creds: (userName: string) => join(directory, `${userName}.creds`),
     log: join(directory, 'nats-server.log'),
     pid: join(directory, 'nats-server.pid'),
   };
@@ -112,9 +112,9 @@ export function hostPort(host: string, port: number): string {
   return `${bracketed(host)}:${port}`;
 }
 
-export type Paths = ReturnType<typeof pathsOf>;
+export type ServerPaths = ReturnType<typeof serverPaths>;
 
-export function prepareDirectory(paths: Paths): void {
+export function prepareDirectory(paths: ServerPaths): void {
   for (const path of [paths.directory, paths.store]) {
     mkdirSync(path, { recursive: true, mode: 0o700 });
     chmodSync(path, 0o700);
@@ -125,7 +125,7 @@ export function newCredentials(user = 'troupe'): Password {
   return { user, pass: randomBytes(24).toString('base64url') };
 }
 
-export function recall(paths: Paths): Remembered | undefined {
+export function readSavedSettings(paths: ServerPaths): SavedServerSettings | undefined {
   let text: string;
   try {
     text = readFileSync(paths.remembered, 'utf8');
@@ -133,9 +133,9 @@ export function recall(paths: Paths): Remembered | undefined {
     return undefined;
   }
   try {
-    const { port, host, credentials } = JSON.parse(text) as Remembered;
-    const isSound = credentials === undefined || Boolean(credentials.user && credentials.pass);
-    if (Number.isInteger(port) && isSound) return { port, host, credentials };
+    const { port, host, credentials } = JSON.parse(text) as SavedServerSettings;
+    const isValid = credentials === undefined || Boolean(credentials.user && credentials.pass);
+    if (Number.isInteger(port) && isValid) return { port, host, credentials };
   } catch {
     // Falls through to the error.
   }
@@ -148,11 +148,11 @@ export function recall(paths: Paths): Remembered | undefined {
 const MAINTENANCE_MARK = '# Temporary maintenance server.\n';
 
 /** True if the last server started from this directory was a maintenance server. */
-export function isMaintenance({ configuration }: Paths): boolean {
+export function isMaintenance({ configuration }: ServerPaths): boolean {
   return existsSync(configuration) && readFileSync(configuration, 'utf8').startsWith(MAINTENANCE_MARK);
 }
 
-export function writeConfiguration(paths: Paths, input: ConfigurationInput): void {
+export function writeConfiguration(paths: ServerPaths, input: ConfigurationInput): void {
   if (input.maintenance) {
     writePrivate(paths.configuration, MAINTENANCE_MARK + configurationText(paths, input));
     return;
@@ -166,7 +166,7 @@ export function writeConfiguration(paths: Paths, input: ConfigurationInput): voi
 }
 
 /** `paths` are the file locations on the server's own machine. */
-export function configurationText(paths: Paths, input: ConfigurationInput): string {
+export function configurationText(paths: ServerPaths, input: ConfigurationInput): string {
   const sync = input.syncAlways ? '\n  sync_interval: always' : '';
   const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';
   return `server_name: ${quote(input.name)}
@@ -188,7 +188,7 @@ ${input.cluster ? clusterText(input.cluster, input) : ''}`;
  * skips the ping on a connection that it wrote to within the interval, so the interval is shorter than the gaps between
  * messages.
  */
-const PULSE = 'ping_interval: "50ms"\nping_max: 30\n';
+const PING_SETTINGS = 'ping_interval: "50ms"\nping_max: 30\n';
 
 /** Servers trust everything that arrives over a route, so routes require authentication. */
 function clusterText(
@@ -196,8 +196,8 @@ function clusterText(
   { host: own, tls }: ConfigurationInput,
 ): string {
   const { user, pass } = credentials;
-  const words = [user, pass].map(encodeURIComponent).join(':');
-  const urls = routes.map((route) => `    ${quote(`nats-route://${words}@${route}`)}`);
+  const userInfo = [user, pass].map(encodeURIComponent).join(':');
+  const urls = routes.map((route) => `    ${quote(`nats-route://${userInfo}@${route}`)}`);
   return `cluster {
   name: ${quote(name)}
   listen: ${quote(hostPort(host ?? own, port))}
@@ -207,13 +207,13 @@ ${urls.join('\n')}
   ]
 }
 server_tags: [${quote(MANAGED_SERVER_TAG)}]
-${PULSE}`;
+${PING_SETTINGS}`;
 }
 
 /** The full resolver shares account updates between servers and stores them, so revocations survive a restart. */
 function accessText(
   { credentials, system, trust, tls }: ConfigurationInput,
-  { accounts: folder }: Paths,
+  { accounts: folder }: ServerPaths,
 ): string {
   const lines: string[] = [];
   if (trust) {
@@ -233,8 +233,8 @@ function accessText(
 }
 
 function userText({ user, pass }: Password, permissions?: Permissions): string {
-  const may = permissions ? `, permissions: ${JSON.stringify(permissions)}` : '';
-  return `{ user: ${quote(user)}, password: ${quote(pass)}${may} }`;
+  const permissionsText = permissions ? `, permissions: ${JSON.stringify(permissions)}` : '';
+  return `{ user: ${quote(user)}, password: ${quote(pass)}${permissionsText} }`;
 }
 
 function tlsText({ certificate, key, authority }: NonNullable<ConfigurationInput['tls']>, more = ''): string {

@@ -4,10 +4,10 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
-import { configurationText, hostPort, newCredentials, pathsOf, writePrivate } from './configuration.ts';
+import { configurationText, hostPort, newCredentials, serverPaths, writePrivate } from './configuration.ts';
 import { prepareTls, prepareTrust } from './trust-files.ts';
 
-export interface FoundingOptions {
+export interface ServerFilesOptions {
   /** Created if missing. */
   readonly directory: string;
   readonly cluster: string;
@@ -21,7 +21,7 @@ export interface FoundingOptions {
   readonly now: number;
 }
 
-export interface Founded {
+export interface GeneratedServerFiles {
   /** The directory with the keys and the administrator's credentials. */
   readonly keys: string;
   /** Each server's directory, in the order of `hosts`. */
@@ -33,15 +33,15 @@ export interface Founded {
 }
 
 /** Errors: `SETUP` if the directory already has keys, because they signed the credentials of every joined machine. */
-export async function foundServers(options: FoundingOptions): Promise<Founded> {
+export async function generateServerFiles(options: ServerFilesOptions): Promise<GeneratedServerFiles> {
   const { directory, cluster, hosts, port, routePort, installDirectory, syncAlways, now } = options;
-  const keys = pathsOf(join(directory, 'keys'));
+  const keys = serverPaths(join(directory, 'keys'));
   if (existsSync(keys.seeds)) {
-    const cure = 'choose another --directory, or remove this one if no server uses the keys';
-    throw new TroupeError('SETUP', `${keys.directory} already contains cluster keys: ${cure}`);
+    const fix = 'choose another --directory, or remove this one if no server uses the keys';
+    throw new TroupeError('SETUP', `${keys.directory} already contains cluster keys: ${fix}`);
   }
   const { texts: trust } = await prepareTrust(keys, cluster, []);
-  const installed = pathsOf(installDirectory);
+  const installed = serverPaths(installDirectory);
   const shared = {
     name: `troupe-${cluster}`,
     port: routePort,
@@ -51,7 +51,7 @@ export async function foundServers(options: FoundingOptions): Promise<Founded> {
   let ca = '';
   const folders: string[] = [];
   for (const host of hosts) {
-    const paths = pathsOf(join(directory, host));
+    const paths = serverPaths(join(directory, host));
     mkdirSync(paths.directory, { recursive: true, mode: 0o700 });
     ({ ca } = await prepareTls(paths, cluster, [host], now, keys));
     const own = { name: host, host, port, syncAlways, cluster: shared, trust, tls: installed };

@@ -1,5 +1,5 @@
 // Runs private nats-servers, as a single server or as a cluster.
-export { findServer, versionOf } from './binary.ts';
+export { findServer, natsServerVersion } from './binary.ts';
 export {
   type ClusterSettings,
   type Credentials,
@@ -7,13 +7,13 @@ export {
   isLoopback,
   newCredentials,
   type Password,
-  pathsOf as serverPaths,
+  serverPaths,
   writePrivate,
 } from './configuration.ts';
-export { type Founded, foundServers } from './founding.ts';
+export { type GeneratedServerFiles, generateServerFiles } from './founding.ts';
 export { type NatsCluster, type NatsClusterOptions, startNatsCluster } from './nats-cluster.ts';
 export { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
-export { greeting } from './process.ts';
+export { fetchServerInfo } from './process.ts';
 export { renewServers } from './renewing.ts';
-export { hasRoom } from './room.ts';
-export { issueTrust, keepKeys, prepareTrust, readSeeds, systemCreds, systemCredsIn } from './trust-files.ts';
+export { hasFreeDiskSpace } from './room.ts';
+export { issueTrust, saveSigningKeys, prepareTrust, readSeeds, systemCreds, ensureSystemCreds } from './trust-files.ts';

@@ -10,13 +10,13 @@ import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { type Credentials, newCredentials, type Password, pathsOf, writePrivate } from './configuration.ts';
+import { type Credentials, newCredentials, type Password, serverPaths, writePrivate } from './configuration.ts';
 import { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
-import { eventually, freePort, greeting } from './process.ts';
+import { eventually, freePort, fetchServerInfo } from './process.ts';
 import { issueTrust, prepareTrust } from './trust-files.ts';
 
 const READY_MS = 30_000;
-const ASK_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 1_000;
 const ATTEMPTS = 3;
 
 export interface NatsClusterOptions
@@ -42,12 +42,12 @@ export interface NatsCluster {
   /** The directory of the signing keys. */
   readonly keys: string;
   /** Returns the path of a local user's credentials. */
-  creds(who: 'admin' | 'system' | Member): string;
+  creds(user: 'admin' | 'system' | Member): string;
   stop(): Promise<void>;
 }
 
 /** The servers' shared credentials, and each server's ports. */
-interface Shared {
+interface SharedSettings {
   readonly credentials: Password;
   readonly system: Password;
   readonly routes: Password;
@@ -59,25 +59,25 @@ export async function startNatsCluster(options: NatsClusterOptions): Promise<Nat
   const { directory, servers: count = 3, clock = systemClock() } = options;
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const file = join(directory, 'cluster.json');
-  const kept = recallShared(file);
+  const saved = readSharedSettings(file);
   for (let attempt = 1; ; attempt += 1) {
-    const shared = kept ?? (await newShared(count, options.host));
+    const shared = saved ?? (await newShared(count, options.host));
     writePrivate(file, `${JSON.stringify(shared, null, 2)}\n`);
     try {
       return await startAll(options, shared, clock);
     } catch (error) {
       // Another process took one of the free ports first.
       const isTaken = hasCode(error, 'SETUP') && /address already in use/.test(error.message);
-      if (kept || !isTaken || attempt >= ATTEMPTS) throw error;
+      if (saved || !isTaken || attempt >= ATTEMPTS) throw error;
     }
   }
 }
 
-async function startAll(options: NatsClusterOptions, shared: Shared, clock: Clock): Promise<NatsCluster> {
+async function startAll(options: NatsClusterOptions, shared: SharedSettings, clock: Clock): Promise<NatsCluster> {
   const { directory, name = 'troupe', host = '127.0.0.1', syncAlways, detached, environment } = options;
   const { ports } = shared;
   const keys = join(directory, 'keys');
-  const { creds } = pathsOf(keys);
+  const { creds } = serverPaths(keys);
   if (options.trust) await issueAll(options.trust, keys, directory, host, ports.length, clock);
   const routes = ports.map(({ route }) => `${host}:${route}`);
   const starting = ports.map(({ client, route }, index) =>
@@ -104,13 +104,13 @@ async function startAll(options: NatsClusterOptions, shared: Shared, clock: Cloc
     if (failed) throw failed.reason;
     const { ca } = servers[0]!.credentials;
     credentials = options.trust ? { creds: creds('admin'), ca } : shared.credentials;
-    await untilOne(host, { urls, credentials, clock });
+    await waitForCluster(host, { urls, credentials, clock });
   } catch (error) {
     await stop();
     throw error;
   }
-  const credsOf: NatsCluster['creds'] = (who) =>
-    creds(typeof who === 'string' ? who : `${who.role}-${who.name}`);
+  const credsOf: NatsCluster['creds'] = (user) =>
+    creds(typeof user === 'string' ? user : `${user.role}-${user.name}`);
   const system = options.trust ? { creds: creds('system') } : shared.system;
   return { servers, urls, credentials, system, keys, creds: credsOf, stop };
 }
@@ -124,45 +124,45 @@ async function issueAll(
   count: number,
   clock: Clock,
 ): Promise<void> {
-  await prepareTrust(pathsOf(keys), cluster, members);
+  await prepareTrust(serverPaths(keys), cluster, members);
   const servers = Array.from({ length: count }, (_, index) => join(directory, String(index + 1)));
   const issued = servers.map((one) => ({ directory: one, host }));
   await issueTrust(keys, issued, cluster, clock.now());
 }
 
-interface Reached {
+interface ClusterAccess {
   readonly urls: readonly string[];
   readonly credentials: Credentials;
   readonly clock: Clock;
 }
 
 /** Resolves when every server knows all the others and JetStream has a leader. */
-async function untilOne(host: string, { urls, credentials, clock }: Reached): Promise<void> {
+async function waitForCluster(host: string, { urls, credentials, clock }: ClusterAccess): Promise<void> {
   const ports = urls.map((url) => Number(new URL(url).port));
-  const known = await eventually(clock, READY_MS, async () => {
-    const infos = await Promise.all(ports.map((port) => greeting(host, port)));
+  const isFormed = await eventually(clock, READY_MS, async () => {
+    const infos = await Promise.all(ports.map((port) => fetchServerInfo(host, port)));
     return infos.every((info) => new Set(info?.connect_urls).size >= ports.length);
   });
-  if (!known) throw new TroupeError('TIMEOUT', 'the NATS servers failed to form a cluster');
+  if (!isFormed) throw new TroupeError('TIMEOUT', 'the NATS servers failed to form a cluster');
   const options = { name: 'cluster', clock, random: systemRandom(), trace: silentTrace };
   const { bus, close } = await connectNats({ servers: urls, ...credentials, ...options });
   try {
-    const led = await eventually(clock, READY_MS, async () => {
+    const hasLeader = await eventually(clock, READY_MS, async () => {
       try {
-        const answer = await bus.request('$JS.API.INFO', new Uint8Array(0), { timeoutMs: ASK_MS });
-        return !('error' in (decode(answer.data) as object));
+        const reply = await bus.request('$JS.API.INFO', new Uint8Array(0), { timeoutMs: REQUEST_TIMEOUT_MS });
+        return !('error' in (decode(reply.data) as object));
       } catch (error) {
         if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return false;
         throw error;
       }
     });
-    if (!led) throw new TroupeError('TIMEOUT', 'the JetStream cluster has no leader');
+    if (!hasLeader) throw new TroupeError('TIMEOUT', 'the JetStream cluster has no leader');
   } finally {
     await close();
   }
 }
 
-async function newShared(count: number, host = '127.0.0.1'): Promise<Shared> {
+async function newShared(count: number, host = '127.0.0.1'): Promise<SharedSettings> {
   const ports: { client: number; route: number }[] = [];
   for (let index = 0; index < count; index += 1) {
     ports.push({ client: await freePort(host), route: await freePort(host) });
@@ -175,7 +175,7 @@ async function newShared(count: number, host = '127.0.0.1'): Promise<Shared> {
   };
 }
 
-function recallShared(file: string): Shared | undefined {
+function readSharedSettings(file: string): SharedSettings | undefined {
   let text: string;
   try {
     text = readFileSync(file, 'utf8');
@@ -183,7 +183,7 @@ function recallShared(file: string): Shared | undefined {
     return undefined;
   }
   try {
-    const shared = JSON.parse(text) as Shared;
+    const shared = JSON.parse(text) as SharedSettings;
     if (shared.ports.length > 0 && shared.credentials.pass && shared.system.pass && shared.routes.pass)
       return shared;
   } catch {

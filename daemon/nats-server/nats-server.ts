@@ -8,7 +8,7 @@ import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { findServer, versionOf } from './binary.ts';
+import { findServer, natsServerVersion } from './binary.ts';
 import {
   type ClusterSettings,
   type ConfigurationInput,
@@ -18,15 +18,15 @@ import {
   isMaintenance,
   newCredentials,
   type Password,
-  type Paths,
-  pathsOf,
+  type ServerPaths,
+  serverPaths,
   prepareDirectory,
-  type Remembered,
-  recall,
+  type SavedServerSettings,
+  readSavedSettings,
   writeConfiguration,
 } from './configuration.ts';
 import { storeKey } from './encryption.ts';
-import { eventually, freePort, greeting, hasExited, livingPid, send } from './process.ts';
+import { eventually, freePort, fetchServerInfo, hasExited, runningServerPid, sendSignal } from './process.ts';
 import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
@@ -82,7 +82,7 @@ export interface NatsServer {
   /** Kills the server immediately; its store is kept. */
   kill(): Promise<void>;
   /** Returns the path of a local user's credentials. */
-  creds(who: 'admin' | 'system' | Member): string;
+  creds(user: 'admin' | 'system' | Member): string;
   /** Renews the certificate if it expires soon; true if it was renewed. */
   renew(): Promise<boolean>;
   /** Stops it if need be and starts it again, with the same port, credentials and store. */
@@ -92,7 +92,7 @@ export interface NatsServer {
 /** Starts a private nats-server. Errors: `SETUP` if it is not installed, the port is in use or startup fails. */
 export async function startNatsServer(options: NatsServerOptions): Promise<NatsServer> {
   const program = findServer(options.environment ?? process.env);
-  const version = await versionOf(program);
+  const version = await natsServerVersion(program);
   const server = new PrivateServer(options, program, version);
   await server.start();
   return server;
@@ -100,8 +100,8 @@ export async function startNatsServer(options: NatsServerOptions): Promise<NatsS
 
 /** True if a server other than a maintenance server runs from this directory. */
 export function isServing(directory: string, environment: NodeJS.ProcessEnv = process.env): boolean {
-  const paths = pathsOf(resolve(directory));
-  return livingPid(paths, findServer(environment)) !== undefined && !isMaintenance(paths);
+  const paths = serverPaths(resolve(directory));
+  return runningServerPid(paths, findServer(environment)) !== undefined && !isMaintenance(paths);
 }
 
 type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
@@ -109,10 +109,10 @@ type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
 const LOOPBACK = '127.0.0.1';
 
 /** The state of one server process. */
-interface Life {
+interface ProcessState {
   /** Undefined for an adopted process. */
   readonly child?: ChildProcess;
-  isOver: boolean;
+  exited: boolean;
 }
 
 class PrivateServer implements NatsServer {
@@ -124,16 +124,16 @@ class PrivateServer implements NatsServer {
   adopted = false;
   readonly #options: NatsServerOptions;
   readonly #program: string;
-  readonly #paths: Paths;
+  readonly #paths: ServerPaths;
   readonly #host: string;
   readonly #clock: Clock;
-  #life: Life = { isOver: false };
+  #state: ProcessState = { exited: false };
   #access: Access = {};
 
   constructor(options: NatsServerOptions, program: string, version: string) {
     this.#options = options;
     this.#program = program;
-    this.#paths = pathsOf(resolve(options.directory));
+    this.#paths = serverPaths(resolve(options.directory));
     this.#host = options.host ?? LOOPBACK;
     this.#clock = options.clock ?? systemClock();
     this.version = version;
@@ -154,26 +154,26 @@ class PrivateServer implements NatsServer {
     return `${isSecure ? 'tls' : 'nats'}://${hostPort(this.#host, this.port)}`;
   }
 
-  creds(who: 'admin' | 'system' | Member): string {
-    return this.#paths.creds(typeof who === 'string' ? who : `${who.role}-${who.name}`);
+  creds(user: 'admin' | 'system' | Member): string {
+    return this.#paths.creds(typeof user === 'string' ? user : `${user.role}-${user.name}`);
   }
 
   async renew(): Promise<boolean> {
     const { trust } = this.#options;
     if (!trust || trust === 'issued' || isLoopback(this.#host)) return false;
     if (!(await prepareTls(this.#paths, trust.cluster, [this.#host], this.#clock.now())).isNew) return false;
-    send(this.pid, 'SIGHUP');
+    sendSignal(this.pid, 'SIGHUP');
     return true;
   }
 
   async start(): Promise<void> {
     prepareDirectory(this.#paths);
-    const remembered = this.#options.maintenance ? undefined : recall(this.#paths);
-    await this.#endOther(remembered);
-    this.#access = await this.#prepare(remembered);
+    const saved = this.#options.maintenance ? undefined : readSavedSettings(this.#paths);
+    await this.#stopIncompatible(saved);
+    this.#access = await this.#prepare(saved);
     if (await this.#adopt()) return;
     const wanted = this.#options.port ?? 'free';
-    const fixed = wanted !== 'free' ? wanted : remembered?.port;
+    const fixed = wanted !== 'free' ? wanted : saved?.port;
     for (let attempt = 1; ; attempt += 1) {
       this.port = fixed ?? (await freePort(this.#host));
       const reason = await this.#spawn();
@@ -186,11 +186,11 @@ class PrivateServer implements NatsServer {
   }
 
   async stop(): Promise<void> {
-    await this.#end('SIGTERM', TERM_MS);
+    await this.#terminate('SIGTERM', TERM_MS);
   }
 
   async kill(): Promise<void> {
-    await this.#end('SIGKILL', KILL_MS);
+    await this.#terminate('SIGKILL', KILL_MS);
   }
 
   async restart(): Promise<void> {
@@ -199,10 +199,10 @@ class PrivateServer implements NatsServer {
   }
 
   /** Prepares the server's authentication and TLS settings, and sets the credentials for local clients. */
-  async #prepare(remembered: Remembered | undefined): Promise<Access> {
+  async #prepare(saved: SavedServerSettings | undefined): Promise<Access> {
     const { trust } = this.#options;
     if (!trust) {
-      const credentials = this.#options.credentials ?? remembered?.credentials ?? newCredentials();
+      const credentials = this.#options.credentials ?? saved?.credentials ?? newCredentials();
       this.credentials = credentials;
       return { credentials };
     }
@@ -224,27 +224,27 @@ class PrivateServer implements NatsServer {
    * Stops a running server that cannot be adopted, because its address or authentication mode differs or it is a
    * maintenance server.
    */
-  async #endOther(remembered: Remembered | undefined): Promise<void> {
-    const pid = livingPid(this.#paths, this.#program);
+  async #stopIncompatible(saved: SavedServerSettings | undefined): Promise<void> {
+    const pid = runningServerPid(this.#paths, this.#program);
     if (pid === undefined) return;
-    const isTrusting = remembered?.credentials === undefined;
+    const usesTrust = saved?.credentials === undefined;
     const wantsTrust = this.#options.trust !== undefined;
-    const fits = !remembered || ((remembered.host ?? LOOPBACK) === this.#host && isTrusting === wantsTrust);
+    const fits = !saved || ((saved.host ?? LOOPBACK) === this.#host && usesTrust === wantsTrust);
     if (fits && !isMaintenance(this.#paths)) return;
     this.pid = pid;
-    this.#life = { isOver: false };
+    this.#state = { exited: false };
     await this.stop();
   }
 
   async #adopt(): Promise<boolean> {
-    const pid = livingPid(this.#paths, this.#program);
-    const remembered = pid === undefined ? undefined : recall(this.#paths);
-    if (pid === undefined || !remembered) return false;
+    const pid = runningServerPid(this.#paths, this.#program);
+    const saved = pid === undefined ? undefined : readSavedSettings(this.#paths);
+    if (pid === undefined || !saved) return false;
     if (this.#options.maintenance)
       throw new TroupeError('SETUP', `nats-server (pid ${pid}) is using the store`);
     this.pid = pid;
-    this.#life = { isOver: false };
-    this.port = remembered.port;
+    this.#state = { exited: false };
+    this.port = saved.port;
     this.adopted = true;
     if (await this.#isReady()) return true;
     throw new TroupeError(
@@ -277,51 +277,51 @@ class PrivateServer implements NatsServer {
       }),
     );
     closeSync(log);
-    const life: Life = { child, isOver: false };
-    this.#life = life;
+    const state: ProcessState = { child, exited: false };
+    this.#state = state;
     let failure: string | undefined;
     child.on('error', (error) => {
       failure = error.message;
-      life.isOver = true;
+      state.exited = true;
     });
     child.on('exit', () => {
-      life.isOver = true;
+      state.exited = true;
     });
     child.unref();
     this.pid = child.pid ?? 0;
     if (await this.#isReady()) return undefined;
-    const reason = failure ?? this.#lastWords();
-    if (!life.isOver) await this.kill();
+    const reason = failure ?? this.#loggedFailure();
+    if (!state.exited) await this.kill();
     return reason;
   }
 
   #isReady(): Promise<boolean> {
     return eventually(this.#clock, READY_MS, async () => {
-      if (this.#life.isOver) return true;
-      const info = await greeting(this.#host, this.port);
+      if (this.#state.exited) return true;
+      const info = await fetchServerInfo(this.#host, this.port);
       // Another server may respond on a port that this one failed to bind.
       return info?.jetstream === true && this.#isAlive();
     }).then((ended) => ended && this.#isAlive());
   }
 
   #isAlive(): boolean {
-    const { child, isOver } = this.#life;
+    const { child, exited } = this.#state;
     // A child counts as alive until its exit event, because only then are its port and files released.
-    if (child) return !isOver;
+    if (child) return !exited;
     return this.pid > 1 && !hasExited(this.pid, this.#paths, this.#program);
   }
 
-  async #end(signal: 'SIGTERM' | 'SIGKILL', withinMs: number): Promise<void> {
+  async #terminate(signal: 'SIGTERM' | 'SIGKILL', withinMs: number): Promise<void> {
     if (!this.#isAlive()) return;
-    send(this.pid, signal);
+    sendSignal(this.pid, signal);
     if (await eventually(this.#clock, withinMs, () => !this.#isAlive())) return;
-    send(this.pid, 'SIGKILL');
+    sendSignal(this.pid, 'SIGKILL');
     if (await eventually(this.#clock, KILL_MS, () => !this.#isAlive())) return;
     throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) did not exit`);
   }
 
   /** Returns the failure reason from the server's log. */
-  #lastWords(): string {
+  #loggedFailure(): string {
     try {
       const lines = readFileSync(this.#paths.log, 'utf8').trim().split('\n');
       const fatal = lines.findLast((line) => /\[(FTL|ERR)\]/.test(line)) ?? lines.at(-1);

@@ -5,53 +5,53 @@ import { connect, createServer } from 'node:net';
 import type { Clock } from '../../messaging/ports.ts';
 import { isExiting } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { Paths } from './configuration.ts';
+import type { ServerPaths } from './configuration.ts';
 import { HAS_PROC, trackedPids } from './tracked-process.ts';
 
 const POLL_MS = 10;
 const PROBE_MS = 500;
 
 /** Returns the pid in the pid file, if that process runs `program` with this directory's configuration. */
-export function livingPid(paths: Paths, program: string): number | undefined {
+export function runningServerPid(paths: ServerPaths, program: string): number | undefined {
   let pid: number;
   try {
     pid = Number(readFileSync(paths.pid, 'utf8').trim());
   } catch {
     return undefined;
   }
-  return Number.isInteger(pid) && pid > 1 && isOurs(pid, paths, program) ? pid : undefined;
+  return Number.isInteger(pid) && pid > 1 && isOwnServer(pid, paths, program) ? pid : undefined;
 }
 
 /** The pid may have been reused, so the program and its arguments must match too. */
-function isOurs(pid: number, paths: Paths, program: string): boolean {
+function isOwnServer(pid: number, paths: ServerPaths, program: string): boolean {
   if (!HAS_PROC) return trackedPids(paths.directory, 'nats-server').includes(pid);
   try {
     const executable = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, '');
-    const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
+    const argv = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
     const isServer = executable === program || executable.endsWith('/nats-server');
-    return isServer && words.includes(paths.configuration);
+    return isServer && argv.includes(paths.configuration);
   } catch {
     return false;
   }
 }
 
 /** An exiting server has no command line, but its port is not free yet. */
-export function hasExited(pid: number, paths: Paths, program: string): boolean {
-  return !isOurs(pid, paths, program) && !isExiting(pid);
+export function hasExited(pid: number, paths: ServerPaths, program: string): boolean {
+  return !isOwnServer(pid, paths, program) && !isExiting(pid);
 }
 
-export interface Greeting {
+export interface NatsServerInfo {
   readonly jetstream?: boolean;
   /** The client addresses of the servers in the NATS cluster. */
   readonly connect_urls?: readonly string[];
 }
 
 /** Resolves to the INFO message that a server sends on connect, or to undefined if no NATS server listens there. */
-export function greeting(host: string, port: number): Promise<Greeting | undefined> {
+export function fetchServerInfo(host: string, port: number): Promise<NatsServerInfo | undefined> {
   return new Promise((resolve) => {
     let text = '';
     const socket = connect({ host, port });
-    const end = (info: Greeting | undefined) => {
+    const end = (info: NatsServerInfo | undefined) => {
       socket.destroy();
       resolve(info);
     };
@@ -67,9 +67,9 @@ export function greeting(host: string, port: number): Promise<Greeting | undefin
   });
 }
 
-function parseInfo(line: string): Greeting | undefined {
+function parseInfo(line: string): NatsServerInfo | undefined {
   try {
-    return JSON.parse(line) as Greeting;
+    return JSON.parse(line) as NatsServerInfo;
   } catch {
     return undefined;
   }
@@ -89,7 +89,7 @@ export async function eventually(
   }
 }
 
-export function send(pid: number, signal: 'SIGTERM' | 'SIGKILL' | 'SIGHUP'): void {
+export function sendSignal(pid: number, signal: 'SIGTERM' | 'SIGKILL' | 'SIGHUP'): void {
   try {
     process.kill(pid, signal);
   } catch (error) {

@@ -4,12 +4,12 @@ import { statfsSync } from 'node:fs';
 import type { Clock } from '../../messaging/ports.ts';
 
 /** Below this the disk counts as full. */
-const LEAST_BYTES = 1024 ** 2;
+const MIN_FREE_BYTES = 1024 ** 2;
 const SAMPLE_MS = 10;
 
 /** Returns false if the directory's file system is almost full. */
-export function hasRoom(directory: string): boolean {
-  return freeBytes(directory) >= LEAST_BYTES;
+export function hasFreeDiskSpace(directory: string): boolean {
+  return freeBytes(directory) >= MIN_FREE_BYTES;
 }
 
 /** Reports the free space below the directory, cheaply enough to be called before every write. */

@@ -12,27 +12,27 @@ import {
   revocationsIn,
   type Seeds,
   systemJwt,
-  type TrustTexts,
-  trustTexts,
+  type TrustConfig,
+  buildTrustConfig,
   userJwt,
 } from '../../messaging/nats/trust.ts';
 import { type Member, permissionsOf, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type Certified, isGood, newAuthority, newServerCertificate } from './certificate.ts';
-import { isLoopback, type Paths, pathsOf, prepareDirectory, writePrivate } from './configuration.ts';
+import { type CertificateWithKey, isCertificateUsable, newAuthority, newServerCertificate } from './certificate.ts';
+import { isLoopback, type ServerPaths, serverPaths, prepareDirectory, writePrivate } from './configuration.ts';
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_MS = 3_650 * DAY_MS;
 const CERTIFICATE_MS = 90 * DAY_MS;
 /** A certificate is reissued when its remaining validity falls below this. */
-const SPARE_MS = 30 * DAY_MS;
+const RENEW_BEFORE_MS = 30 * DAY_MS;
 /** The global account, which a server with password authentication uses. */
-const FORMER_ACCOUNT = '$G';
+const GLOBAL_ACCOUNT = '$G';
 
 /** Reads the stored seeds, or generates them if there are none. Errors: `SETUP` if they cannot be read. */
-export function keptSeeds(paths: Paths): Seeds {
-  const kept = readSeeds(paths.directory);
-  if (kept) return kept;
+export function loadOrCreateSeeds(paths: ServerPaths): Seeds {
+  const stored = readSeeds(paths.directory);
+  if (stored) return stored;
   const seeds = newSeeds();
   writePrivate(paths.seeds, `${JSON.stringify(seeds, null, 2)}\n`);
   return seeds;
@@ -40,7 +40,7 @@ export function keptSeeds(paths: Paths): Seeds {
 
 /** Reads the seeds in a server's directory. Returns undefined if this machine has no signing keys. */
 export function readSeeds(directory: string): Seeds | undefined {
-  const paths = pathsOf(directory);
+  const paths = serverPaths(directory);
   if (!existsSync(paths.seeds)) return undefined;
   try {
     const seeds = JSON.parse(readFileSync(paths.seeds, 'utf8')) as Partial<Seeds>;
@@ -53,25 +53,25 @@ export function readSeeds(directory: string): Seeds | undefined {
 
 /** Returns the path of the system account credentials, or undefined if the directory has none. */
 export function systemCreds(directory: string): string | undefined {
-  const path = pathsOf(directory).creds('system');
+  const path = serverPaths(directory).creds('system');
   return existsSync(path) ? path : undefined;
 }
 
-export interface Trusted {
-  readonly texts: TrustTexts;
+export interface PreparedTrust {
+  readonly texts: TrustConfig;
   /** Path of the administrator's credentials. */
   readonly admin: string;
 }
 
 /** Prepares the server's operator and account JWTs, and credentials for the administrator and each member. */
 export async function prepareTrust(
-  paths: Paths,
+  paths: ServerPaths,
   cluster: string,
   members: readonly Member[],
-): Promise<Trusted> {
+): Promise<PreparedTrust> {
   mkdirSync(paths.directory, { recursive: true, mode: 0o700 });
-  const seeds = keptSeeds(paths);
-  const texts = await trustTexts(seeds, cluster, await revocationsAt([paths], seeds, cluster));
+  const seeds = loadOrCreateSeeds(paths);
+  const texts = await buildTrustConfig(seeds, cluster, await storedRevocations([paths], seeds, cluster));
   moveStore(paths, texts.account);
   const admin = paths.creds('admin');
   await writeCreds(admin, (publicKey) =>
@@ -87,8 +87,8 @@ export async function prepareTrust(
 }
 
 /** Collects the revocations that the servers have stored. The newest account JWT wins, so it must include them. */
-async function revocationsAt(servers: readonly Paths[], seeds: Seeds, cluster: string): Promise<Revocations> {
-  const { account } = await trustTexts(seeds, cluster);
+async function storedRevocations(servers: readonly ServerPaths[], seeds: Seeds, cluster: string): Promise<Revocations> {
+  const { account } = await buildTrustConfig(seeds, cluster);
   const files = servers
     .map(({ accounts }) => join(accounts, `${account}.jwt`))
     .filter((file) => existsSync(file));
@@ -96,23 +96,23 @@ async function revocationsAt(servers: readonly Paths[], seeds: Seeds, cluster: s
 }
 
 /** Makes a host a signer: saves the keys, and the system credentials with which it publishes revocations. */
-export async function keepKeys(directory: string, text: string): Promise<void> {
-  const paths = pathsOf(directory);
+export async function saveSigningKeys(directory: string, text: string): Promise<void> {
+  const paths = serverPaths(directory);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   writePrivate(paths.seeds, `${text}\n`);
-  await systemCredsIn(directory);
+  await ensureSystemCreds(directory);
 }
 
 /** Returns the path of the system account credentials, and issues them from the directory's keys if missing. */
-export async function systemCredsIn(directory: string): Promise<string> {
+export async function ensureSystemCreds(directory: string): Promise<string> {
   const seeds = readSeeds(directory);
   if (!seeds) throw new TroupeError('SETUP', `the keys of the cluster are not in ${directory}`);
-  const path = pathsOf(directory).creds('system');
-  if (!existsSync(path)) await writeSystemCreds(pathsOf(directory), seeds);
+  const path = serverPaths(directory).creds('system');
+  if (!existsSync(path)) await writeSystemCreds(serverPaths(directory), seeds);
   return path;
 }
 
-function writeSystemCreds(paths: Paths, seeds: Seeds): Promise<void> {
+function writeSystemCreds(paths: ServerPaths, seeds: Seeds): Promise<void> {
   const claims = { name: 'system', permissions: SYSTEM_PERMISSIONS };
   return writeCreds(paths.creds('system'), (publicKey) => systemJwt(seeds, { ...claims, publicKey }));
 }
@@ -125,9 +125,9 @@ async function writeCreds(path: string, jwtFor: (publicKey: string) => Promise<s
 
 // COMPAT(0.1.0): moves the store of builds before this release.
 /** Moves JetStream data from the global account to the cluster's account. */
-function moveStore({ store }: Paths, account: string): void {
+function moveStore({ store }: ServerPaths, account: string): void {
   const at = (name: string) => join(store, 'jetstream', name);
-  if (existsSync(at(FORMER_ACCOUNT)) && !existsSync(at(account))) renameSync(at(FORMER_ACCOUNT), at(account));
+  if (existsSync(at(GLOBAL_ACCOUNT)) && !existsSync(at(account))) renameSync(at(GLOBAL_ACCOUNT), at(account));
 }
 
 export interface TlsFiles {
@@ -143,16 +143,16 @@ export interface TlsFiles {
 
 /** Ensures a certificate for these names that does not expire soon, signed by the authority in `keys`. */
 export async function prepareTls(
-  paths: Paths,
+  paths: ServerPaths,
   cluster: string,
   names: readonly string[],
   now: number,
   keys = paths,
 ): Promise<TlsFiles> {
-  const authority = readCertified(keys.authority, keys.authorityKey) ?? (await made(keys, cluster, now));
+  const authority = readCertified(keys.authority, keys.authorityKey) ?? (await createAuthority(keys, cluster, now));
   const { certificate, key } = paths;
   const before = readCertified(certificate, key);
-  const isNew = !before || !isGood(before.certificate, authority, names, now, SPARE_MS);
+  const isNew = !before || !isCertificateUsable(before.certificate, authority, names, now, RENEW_BEFORE_MS);
   if (isNew) {
     // A server without the CA key cannot renew its certificate, so it gets a long-lived one.
     const lifeMs = keys === paths ? CERTIFICATE_MS : AUTHORITY_MS;
@@ -167,10 +167,10 @@ export async function prepareTls(
  * in `keys`, because clients would not trust a new authority.
  */
 export async function renewTls(
-  paths: Paths,
+  paths: ServerPaths,
   names: readonly string[],
   now: number,
-  keys: Paths,
+  keys: ServerPaths,
 ): Promise<void> {
   const authority = readCertified(keys.authority, keys.authorityKey);
   if (!authority)
@@ -195,12 +195,12 @@ export async function issueTrust(
   cluster: string,
   now: number,
 ): Promise<void> {
-  const signer = pathsOf(keys);
-  const seeds = keptSeeds(signer);
-  const places = servers.map(({ directory }) => pathsOf(directory));
-  const texts = await trustTexts(seeds, cluster, await revocationsAt(places, seeds, cluster));
+  const signer = serverPaths(keys);
+  const seeds = loadOrCreateSeeds(signer);
+  const serverDirectories = servers.map(({ directory }) => serverPaths(directory));
+  const texts = await buildTrustConfig(seeds, cluster, await storedRevocations(serverDirectories, seeds, cluster));
   for (const { directory, host } of servers) {
-    const paths = pathsOf(directory);
+    const paths = serverPaths(directory);
     prepareDirectory(paths);
     writePrivate(paths.issued, `${JSON.stringify(texts, null, 2)}\n`);
     if (!isLoopback(host)) await prepareTls(paths, cluster, [host], now, signer);
@@ -208,10 +208,10 @@ export async function issueTrust(
 }
 
 /** Reads the trust files that were issued to this server. Errors: `SETUP` if there are none. */
-export function readIssued(paths: Paths, host: string): { texts: TrustTexts; tls: TlsFiles | undefined } {
+export function readIssued(paths: ServerPaths, host: string): { texts: TrustConfig; tls: TlsFiles | undefined } {
   const { issued, certificate, key, authority } = paths;
   try {
-    const texts = JSON.parse(readFileSync(issued, 'utf8')) as TrustTexts;
+    const texts = JSON.parse(readFileSync(issued, 'utf8')) as TrustConfig;
     if (isLoopback(host)) return { texts, tls: undefined };
     const ca = readFileSync(authority, 'utf8');
     return { texts, tls: { certificate, key, authority, ca, isNew: false } };
@@ -220,19 +220,19 @@ export function readIssued(paths: Paths, host: string): { texts: TrustTexts; tls
   }
 }
 
-async function made(paths: Paths, cluster: string, now: number): Promise<Certified> {
+async function createAuthority(paths: ServerPaths, cluster: string, now: number): Promise<CertificateWithKey> {
   const authority = await newAuthority(`troupe ${cluster}`, now, AUTHORITY_MS);
   writePrivate(paths.authorityKey, authority.key);
   writePrivate(paths.authority, authority.certificate);
   return authority;
 }
 
-function writeCertified(paths: Paths, { certificate, key }: Certified): void {
+function writeCertified(paths: ServerPaths, { certificate, key }: CertificateWithKey): void {
   writePrivate(paths.key, key);
   writePrivate(paths.certificate, certificate);
 }
 
-function readCertified(certificate: string, key: string): Certified | undefined {
+function readCertified(certificate: string, key: string): CertificateWithKey | undefined {
   if (!existsSync(certificate) || !existsSync(key)) return undefined;
   return { certificate: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') };
 }

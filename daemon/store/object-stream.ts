@@ -1,7 +1,7 @@
 // The JetStream stream behind a cluster's objects bucket: the administrative requests that the Store port lacks.
 import { decode, encode } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
-import { type ApiError, REFUSAL, Refused, refusalToError } from '../../messaging/nats/refusals.ts';
+import { type ApiError, JS_ERROR, JetStreamError, fromJetStreamError } from '../../messaging/nats/refusals.ts';
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 
@@ -48,6 +48,6 @@ async function request<T>({ bus, cluster }: StoreAccess, verb: string, body: obj
   const response = decode(reply.data) as T & { error?: ApiError };
   if (!response.error) return response;
   const code = response.error.err_code;
-  if (code === REFUSAL.streamNotFound || code === REFUSAL.messageNotFound) return undefined;
-  throw refusalToError(new Refused(response.error), `stream ${stream}`);
+  if (code === JS_ERROR.streamNotFound || code === JS_ERROR.messageNotFound) return undefined;
+  throw fromJetStreamError(new JetStreamError(response.error), `stream ${stream}`);
 }

@@ -108,14 +108,14 @@ async function verify(store: PrivateStore, acceptDataLoss: boolean): Promise<str
     );
   }
   // Nodes and clients have seen the lost revisions, so they must not be issued again.
-  await restoreStore(store, remainsOf(expected, found));
+  await restoreStore(store, survivingRecords(expected, found));
   if (!loss.isUnsyncedTail) return [`data loss in the store was accepted: ${loss.description}`];
   return [
     `the store lost unsynced writes, as in a power cut: ${loss.description}. --sync-always prevents this`,
   ];
 }
 
-function remainsOf({ cluster, revision, clusterRecord }: Checkpoint, found: Snapshot | undefined): Snapshot {
+function survivingRecords({ cluster, revision, clusterRecord }: Checkpoint, found: Snapshot | undefined): Snapshot {
   const key = clusterKey(cluster);
   const records = [...(found?.records ?? [])];
   if (!records.some((record) => record.key === key))

@@ -10,7 +10,7 @@ export interface Live extends Omit<Update, 'changed' | 'removed'> {
 }
 
 const MAX_DEPARTED = 2_000;
-const MAX_REST_MS = 250;
+const MAX_PAUSE_MS = 250;
 const RECONNECT_MS = 1_000;
 /** Browsers allow six connections per server, so a hidden page closes its connection after this time. */
 const HIDDEN_MS = 10_000;
@@ -27,7 +27,7 @@ export function useLive(namespace: string): Live {
       namespace,
       known,
       stop.signal,
-      paced((live) => stop.signal.aborted || setState({ namespace, live })),
+      throttled((live) => stop.signal.aborted || setState({ namespace, live })),
     );
     return () => stop.abort();
   }, [namespace, isShown]);
@@ -35,7 +35,7 @@ export function useLive(namespace: string): Live {
 }
 
 /** Throttles rendering: after each render it waits as long as the render took, then renders only the latest value. */
-function paced(render: (live: Live) => void): (live: Live) => Promise<void> {
+function throttled(render: (live: Live) => void): (live: Live) => Promise<void> {
   let latest: Live | undefined;
   let isBusy = false;
   return async (live) => {
@@ -47,7 +47,7 @@ function paced(render: (live: Live) => void): (live: Live) => Promise<void> {
       render(latest);
       latest = undefined;
       await pause(0);
-      await pause(Math.min(performance.now() - startedMs, MAX_REST_MS));
+      await pause(Math.min(performance.now() - startedMs, MAX_PAUSE_MS));
     }
     isBusy = false;
   };
@@ -80,7 +80,7 @@ async function follow(
     let problem = DISCONNECTED;
     try {
       for await (const updates of updatesIn(await request(urlOf('watch', { namespace }), signal))) {
-        live = applied(live, updates);
+        live = applyUpdates(live, updates);
         // After a reconnection, the old objects stay until the new ones are complete.
         shown = live.isLoaded || !shown.isLoaded ? live : { ...shown, problem: live.problem };
         show(shown);
@@ -105,7 +105,7 @@ async function* updatesIn({ body }: Response): AsyncGenerator<Update[]> {
   }
 }
 
-function applied(live: Live, updates: readonly Update[]): Live {
+function applyUpdates(live: Live, updates: readonly Update[]): Live {
   const { nowMs, isLoaded, unreadable, problem } = updates.at(-1)!;
   const next = { ...live, nowMs, isLoaded, unreadable, problem };
   if (updates.every(({ changed, removed }) => changed.length + removed.length === 0)) return next;

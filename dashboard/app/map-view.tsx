@@ -1,7 +1,7 @@
 // The Map view: problems, nodes, and one row for each workload. It draws a bounded part of a large cluster.
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { type ClusterMap, groupBy, mapOf } from '../model/map.ts';
+import { type ClusterMap, groupBy, buildClusterMap } from '../model/map.ts';
 import type { Item } from '../model/protocol.ts';
 import { MapRow, ObjectCard } from './map-row.tsx';
 import { Empty, Notice, ProblemNotice } from './notices.tsx';
@@ -19,7 +19,7 @@ const count = (number: number, noun: string): string =>
 
 export function MapView(): VNode {
   const { items, filter, route, isLoaded } = usePage();
-  const map = useMemo(() => mapOf(items.values(), filter), [items, filter]);
+  const map = useMemo(() => buildClusterMap(items.values(), filter), [items, filter]);
   return (
     <div class="split">
       <div class="map" data-loaded={isLoaded}>

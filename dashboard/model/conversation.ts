@@ -1,10 +1,10 @@
 // Merges the recorded messages of some actors into one sequence. For the time before the recording, it derives messages
 // from the causes of their commits.
-import type { ActorMessage } from '../../messaging/inspection.ts';
+import type { LoggedMessage } from '../../messaging/inspection.ts';
 import type { ActorHistory, ActorLog, Commit } from './protocol.ts';
 import { stateLabel, timerLabel } from './states.ts';
 
-export interface Line extends ActorMessage {
+export interface Line extends LoggedMessage {
   /** The state that the receiver entered. */
   readonly entered?: string;
   /** When the commit was stored. */

@@ -75,10 +75,10 @@ export function familyOf(key: string, items: Iterable<Item>): string[] {
   return [...family];
 }
 
-export function mapOf(given: Iterable<Item>, filter: Filter = {}): ClusterMap {
+export function buildClusterMap(given: Iterable<Item>, filter: Filter = {}): ClusterMap {
   const { items, servicesOf } = withServices([...given].filter((item) => !isNamespace(item)));
   const byKey = new Map(items.map((item) => [item.key, item]));
-  const kept = keptBy(filter, items, byKey, servicesOf).sort(problemsFirst);
+  const kept = applyFilter(filter, items, byKey, servicesOf).sort(problemsFirst);
   const owning = kept.filter((item) => !isNode(item) && !isAttachment(item));
   const children = groupBy(owning, (item) => [ownerOf(item, byKey)?.key ?? '']);
   const ingressesOf = groupBy(items.filter(is('ingresses.')), ({ uses = [] }) => uses);
@@ -178,7 +178,7 @@ function withServices(all: readonly Item[]): { items: Item[]; servicesOf: Map<st
 }
 
 /** The objects that match the filter, the objects that belong to a match, and the owners of both. */
-function keptBy(
+function applyFilter(
   { selector, search = '' }: Filter,
   items: Item[],
   byKey: ReadonlyMap<string, Item>,
@@ -186,12 +186,12 @@ function keptBy(
 ): Item[] {
   const words = search.toLowerCase().split(/\s+/).filter(Boolean);
   if (!selector && words.length === 0) return [...items];
-  const lineOf = (item: Item | undefined): Item[] => (item ? [item, ...lineOf(ownerOf(item, byKey))] : []);
+  const ownerChain = (item: Item | undefined): Item[] => (item ? [item, ...ownerChain(ownerOf(item, byKey))] : []);
   const hasWords = (item: Item): boolean => {
-    const related = [...lineOf(item), ...(servicesOf.get(item.key) ?? [])].map(({ name }) => name);
+    const related = [...ownerChain(item), ...(servicesOf.get(item.key) ?? [])].map(({ name }) => name);
     const text = [item.kind, item.status, item.node, ...related].join(' ').toLowerCase();
     return words.every((word) => text.includes(word));
   };
   const found = items.filter((item) => (!selector || matches(selector, item.labels)) && hasWords(item));
-  return [...new Set(found.flatMap(lineOf))];
+  return [...new Set(found.flatMap(ownerChain))];
 }

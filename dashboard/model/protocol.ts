@@ -2,7 +2,7 @@
 // `pods.default.web`. Times are epoch milliseconds in a cluster, and milliseconds since the start of the faults in a
 // replay.
 import type { ChangeCause } from '../../messaging/history.ts';
-import type { ActorMessage } from '../../messaging/inspection.ts';
+import type { LoggedMessage } from '../../messaging/inspection.ts';
 import type { LaneGroup } from './lanes.ts';
 
 /** The maximum number of actors in one request for messages or history. */
@@ -77,7 +77,7 @@ export interface ObjectDetails {
 
 export interface ActorLog {
   readonly key: string;
-  readonly messages: readonly ActorMessage[];
+  readonly messages: readonly LoggedMessage[];
   /** Absent if nothing was recorded. */
   readonly recordedSinceMs?: number;
 }

@@ -2,7 +2,7 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import type { Untyped, UntypedObject } from '../../schemas/any.ts';
-import { summarise } from '../../schemas/columns/pod-status.ts';
+import { summarisePod } from '../../schemas/columns/pod-status.ts';
 import { groupOf, type Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import type { Item } from './protocol.ts';
@@ -110,7 +110,7 @@ function verdictOf(object: UntypedObject, { plural }: Kind): Verdict {
 }
 
 function pod(object: UntypedObject): Verdict {
-  const { status } = summarise(object, 0);
+  const { status } = summarisePod(object, 0);
   const { phase, message, containerStatuses = [], initContainerStatuses = [] } = object.status ?? {};
   const unscheduled = conditionOf(object, 'PodScheduled', 'False');
   if (unscheduled?.reason === 'Unschedulable') return { health: 'bad', status, reason: unscheduled.message };

@@ -1,6 +1,6 @@
 // Reads a running cluster through the NATS API, with the credentials of the given client. Hosts authorize each request.
 import type { Client } from '../../messaging/client/index.ts';
-import { DEFAULT_NAMESPACE, wordOf } from '../../messaging/client/target.ts';
+import { DEFAULT_NAMESPACE, qualifiedKindName } from '../../messaging/client/target.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
 import { byLastSeen, lastSeen } from '../../schemas/columns/events.ts';
@@ -25,7 +25,7 @@ import type {
 import { itemOf, mappedKinds, storedPlural } from '../model/summary.ts';
 import { Feed, problemOf } from './feed.ts';
 import { type Dashboard, serveDashboard } from './server.ts';
-import type { Found, Source } from './source.ts';
+import type { FoundObject, Source } from './source.ts';
 
 export interface DashboardOptions {
   /** A port of 127.0.0.1. Default: a free one. */
@@ -96,12 +96,12 @@ class ClusterSource implements Source {
   }
 
   snapshot(namespace: string, atMs: number): Promise<Snapshot> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       const kinds = await this.#client.kinds.refresh();
       const items: Item[][] = [];
       const unreadable: Record<string, Problem> = {};
       for (const kind of mappedKinds(kinds)) {
-        const list = this.#client.list(wordOf(kind), { namespace, asOf: new Date(atMs) });
+        const list = this.#client.list(qualifiedKindName(kind), { namespace, asOf: new Date(atMs) });
         const objects = await list.then(
           (found) => found.items,
           (error: unknown) => {
@@ -118,10 +118,10 @@ class ClusterSource implements Source {
   }
 
   async #readByName(kind: Kind, namespace: string, atMs: number): Promise<KubeObject[]> {
-    const { items } = await this.#client.list(wordOf(kind), { namespace, limit: MAX_SINGLE_READS });
+    const { items } = await this.#client.list(qualifiedKindName(kind), { namespace, limit: MAX_SINGLE_READS });
     const read = ({ metadata }: KubeObject): Promise<KubeObject[]> =>
       this.#client
-        .get(wordOf(kind), `${metadata.namespace ?? ''}/${metadata.name}`, { asOf: new Date(atMs) })
+        .get(qualifiedKindName(kind), `${metadata.namespace ?? ''}/${metadata.name}`, { asOf: new Date(atMs) })
         .then(
           (object) => [object],
           () => [],
@@ -129,7 +129,7 @@ class ClusterSource implements Source {
     return (await Promise.all(items.map(read))).flat();
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #serialize<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#scans.then(work);
     this.#scans = result.catch(() => {});
     return result;
@@ -155,9 +155,9 @@ class ClusterSource implements Source {
     return { kind, kinds, path: `${namespace}/${name}` };
   }
 
-  async object(key: string, atMs: number | undefined): Promise<Found> {
+  async object(key: string, atMs: number | undefined): Promise<FoundObject> {
     const { kind, path } = await this.#kindOf(key);
-    const object = await this.#client.get(wordOf(kind), path, { asOf: atMs && new Date(atMs) });
+    const object = await this.#client.get(qualifiedKindName(kind), path, { asOf: atMs && new Date(atMs) });
     const { ownerReferences = [] } = object.metadata;
     const kinds = await this.#client.kinds.tableWith((table) =>
       ownerReferences.every((one) => table.of(one)),
@@ -171,7 +171,7 @@ class ClusterSource implements Source {
 
   async history(key: string): Promise<ActorHistory> {
     const { kind, path } = await this.#kindOf(key);
-    const { changes } = await this.#client.history(wordOf(kind), path);
+    const { changes } = await this.#client.history(qualifiedKindName(kind), path);
     const commits = changes.map(({ time, revision, state, cause }) => ({
       atMs: Date.parse(time),
       revision: Number(revision),
@@ -187,7 +187,7 @@ class ClusterSource implements Source {
     if (!update || !/^(deployments|(replica|stateful|daemon)sets|jobs)\./.test(key)) return [];
     const { kind, kinds, path } = await this.#kindOf(key);
     const asOf = String(update.revision - 1);
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       const root = await this.#client.get(kind.plural, path, { asOf });
       const labelSelector = formatSelector(orThrow(selectorOf(labelSelectorIn(root))));
       const items: Item[][] = [];

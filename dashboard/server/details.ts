@@ -3,14 +3,14 @@ import { LAST_APPLIED } from '../../schemas/object.ts';
 import { toYaml } from '../../schemas/yaml/print.ts';
 import type { ObjectDetails } from '../model/protocol.ts';
 import { itemOf, referencesOf } from '../model/summary.ts';
-import type { Found } from './source.ts';
+import type { FoundObject } from './source.ts';
 
 const HIDDEN = '(hidden)';
 
 const hideValues = (values: unknown): unknown =>
   values ? Object.fromEntries(Object.keys(values).map((key) => [key, HIDDEN])) : undefined;
 
-export function detailsOf({ object, kind, kinds }: Found): ObjectDetails {
+export function detailsOf({ object, kind, kinds }: FoundObject): ObjectDetails {
   const { managedFields: _owners, annotations: all, ...metadata } = object.metadata;
   const { [LAST_APPLIED]: _manifest, ...others } = all ?? {};
   const annotations = Object.keys(others).length > 0 ? others : undefined;

@@ -3,7 +3,7 @@
 // watch passes only when it starts.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../messaging/client/index.ts';
-import { wordOf } from '../../messaging/client/target.ts';
+import { qualifiedKindName } from '../../messaging/client/target.ts';
 import { asTroupeError } from '../../messaging/envelope.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';
@@ -12,7 +12,7 @@ import type { Item, Problem, Update } from '../model/protocol.ts';
 import { itemOf, mappedKinds, storedPlural } from '../model/summary.ts';
 
 const PROBE_MS = 2_000;
-const SILENT_MS = 4_000;
+const UNRESPONSIVE_MS = 4_000;
 /** Authorization is repeated at every nth probe. */
 const PROBES_PER_CHECK = 5;
 /** The minimum time between updates. */
@@ -93,10 +93,10 @@ export class Feed {
 
   async #probeUntilAborted(): Promise<void> {
     for (let round = 0; !this.#signal.aborted; round += 1) {
-      const silence = setTimeout(() => {
-        this.#problem ??= { code: 'TIMEOUT', message: `no response for ${SILENT_MS / 1_000} s` };
+      const timeout = setTimeout(() => {
+        this.#problem ??= { code: 'TIMEOUT', message: `no response for ${UNRESPONSIVE_MS / 1_000} s` };
         this.#changed();
-      }, SILENT_MS).unref();
+      }, UNRESPONSIVE_MS).unref();
       try {
         this.#kinds = await this.#client.kinds.refresh();
         const isDue = this.#problem !== undefined || round % PROBES_PER_CHECK === 0;
@@ -107,7 +107,7 @@ export class Feed {
         if (hasCode(error, 'UNAUTHORIZED', 'FORBIDDEN'))
           for (const watch of this.#watches.values()) this.#fail(watch, error);
       }
-      clearTimeout(silence);
+      clearTimeout(timeout);
       this.#changed();
       await this.#sleep(PROBE_MS);
     }
@@ -118,7 +118,7 @@ export class Feed {
     const wanted = new Map(mappedKinds(this.#kinds).map((kind) => [storedPlural(kind), kind]));
     for (const [plural, watch] of this.#watches) {
       if (wanted.has(plural)) continue;
-      this.#end(watch);
+      this.#removeWatch(watch);
       this.#watches.delete(plural);
     }
     for (const [plural, kind] of wanted) {
@@ -142,7 +142,7 @@ export class Feed {
 
   async #checkAccess(watch: KindWatch): Promise<void> {
     await this.#client
-      .list(wordOf(watch.kind), { namespace: this.#namespace, limit: 1 })
+      .list(qualifiedKindName(watch.kind), { namespace: this.#namespace, limit: 1 })
       .catch((error: unknown) => {
         if (hasCode(error, 'FORBIDDEN')) this.#fail(watch, error);
       });
@@ -154,7 +154,7 @@ export class Feed {
     const stale = new Set(former);
     for (const key of stale) keys.add(key);
     const options = { namespace: this.#namespace, signal: stop.signal };
-    for await (const { type, object } of this.#client.watch(wordOf(kind), options)) {
+    for await (const { type, object } of this.#client.watch(qualifiedKindName(kind), options)) {
       if (stop.signal.aborted) return;
       if (type !== 'BOOKMARK') {
         const item = itemOf(object, kind, this.#kinds);
@@ -180,11 +180,11 @@ export class Feed {
   #fail(watch: KindWatch, error: unknown): void {
     watch.problem = problemOf(error);
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) watch.stop.abort();
-    else this.#end(watch);
+    else this.#removeWatch(watch);
     this.#changed();
   }
 
-  #end(watch: KindWatch): void {
+  #removeWatch(watch: KindWatch): void {
     watch.stop.abort();
     for (const key of watch.keys) this.#set(watch, key, undefined);
   }

@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { asTroupeError } from '../../messaging/envelope.ts';
-import { ownFile } from '../../messaging/system/own-files.ts';
+import { packageFile } from '../../messaging/system/own-files.ts';
 import { ERRORS, TroupeError } from '../../schemas/errors.ts';
 import type { Route } from '../model/route.ts';
 import { checkRequest, checkToken, SECURITY_HEADERS } from './guards.ts';
@@ -80,7 +80,7 @@ class Site {
     checkRequest(request);
     const [, path = '', query] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '')!;
     const file = FILES.get(path);
-    if (file) return send(response, 200, file[1]!, await readFile(ownFile(`dist/web/${file[0]}`)));
+    if (file) return send(response, 200, file[1]!, await readFile(packageFile(`dist/web/${file[0]}`)));
     checkToken(request, this.token);
     const params = new URLSearchParams(query);
     if (path === '/api/watch') return this.#stream(namespaceIn(params), response);

@@ -6,7 +6,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { ActorHistory, EventRow, SessionInfo, Snapshot, Update } from '../model/protocol.ts';
 
-export interface Found {
+export interface FoundObject {
   readonly object: KubeObject;
   readonly kind: Kind;
   readonly kinds: KindTable;
@@ -22,7 +22,7 @@ export interface Source {
   snapshot(namespace: string, atMs: number): Promise<Snapshot>;
   /** The start of the retained history. */
   oldestMs(namespace: string): Promise<number>;
-  object(key: string, atMs: number | undefined): Promise<Found>;
+  object(key: string, atMs: number | undefined): Promise<FoundObject>;
   inspect(key: string): Promise<ActorInspection>;
   history(key: string): Promise<ActorHistory>;
   /** The keys of an object's descendants before its last update. They may have been deleted since. */

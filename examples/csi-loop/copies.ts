@@ -18,18 +18,18 @@ export async function copyImage(from: string, to: string, sizeBytes = 0): Promis
   if (sizeBytes > 0 && sizeBytes < source.size) {
     throw new VolumeProblem(`${source.size} bytes are to be copied, ${sizeBytes} are asked for`);
   }
-  const made = `${to}.new`;
-  await rm(made, { force: true });
+  const temporary = `${to}.new`;
+  await rm(temporary, { force: true });
   const thaw = await freeze(from);
   try {
-    await succeed('cp', ['--reflink=auto', '--sparse=always', from, made]);
+    await runOrThrow('cp', ['--reflink=auto', '--sparse=always', from, temporary]);
   } finally {
     await thaw();
   }
   // A volume may need its full size, so it is enlarged. A snapshot is read-only and stays sparse.
-  await chmod(made, sizeBytes > 0 ? 0o600 : 0o400);
-  if (sizeBytes > 0) await enlargeImage(made, sizeBytes);
-  await rename(made, to);
+  await chmod(temporary, sizeBytes > 0 ? 0o600 : 0o400);
+  if (sizeBytes > 0) await enlargeImage(temporary, sizeBytes);
+  await rename(temporary, to);
 }
 
 /** Unfreezes the filesystems that an interrupted copy left frozen. */
@@ -46,11 +46,11 @@ async function freeze(image: string): Promise<() => Promise<void>> {
   const [point] = await mountPoints(image);
   if (point === undefined) {
     // Pods may use the image as a raw block device.
-    for (const device of await loopDevices(image)) await succeed('blockdev', ['--flushbufs', device]);
+    for (const device of await loopDevices(image)) await runOrThrow('blockdev', ['--flushbufs', device]);
     return async () => {};
   }
-  await succeed('fsfreeze', ['--freeze', point]);
-  return async () => void (await succeed('fsfreeze', ['--unfreeze', point]));
+  await runOrThrow('fsfreeze', ['--freeze', point]);
+  return async () => void (await runOrThrow('fsfreeze', ['--unfreeze', point]));
 }
 
 async function mountPoints(image: string): Promise<string[]> {
@@ -62,7 +62,7 @@ async function mountPoints(image: string): Promise<string[]> {
   return found;
 }
 
-async function succeed(program: string, args: readonly string[]): Promise<void> {
+async function runOrThrow(program: string, args: readonly string[]): Promise<void> {
   const { exitCode, stderr } = await runProgram(program, args, undefined, COPY_MS);
   if (exitCode !== 0) throw new Error(`${program} failed: ${stderr.trim() || `exit code ${exitCode}`}`);
 }

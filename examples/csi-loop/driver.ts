@@ -10,17 +10,17 @@ import { parseArgs } from 'node:util';
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
 import {
   enlargeImage,
-  forgetImage,
+  releaseImage,
   growImage,
-  makeImage,
+  createDiskImage,
 } from '../../actors/node/drivers/storage/real-images.ts';
 import { pathKind } from '../../actors/node/drivers/storage/real-kinds.ts';
 import type { MachineVolume } from '../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 import { bytesOf } from '../../schemas/quantity.ts';
-import { attach, detach, mustBeFree } from './attached.ts';
+import { attach, detach, assertDetached } from './attached.ts';
 import { copyImage, thawAll } from './copies.ts';
-import { type Calls, type Message, serve } from './server.ts';
+import { type RpcHandlers, type Message, serve } from './server.ts';
 
 const NAME = 'csi-loop.troupe.dev';
 const DEFAULT_BYTES = 2 ** 30;
@@ -28,14 +28,14 @@ const DEFAULT_BYTES = 2 ** 30;
 const SNAPSHOT = '.snapshot';
 /** An ephemeral inline volume is created at publish time, with the `size` attribute, and deleted with its pod. */
 const EPHEMERAL = 'csi.storage.k8s.io/ephemeral';
-const ownOf = ({ volumeId }: Message) => `${volumeId}.own`;
+const ephemeralNameOf = ({ volumeId }: Message) => `${volumeId}.own`;
 
 interface Settings {
   readonly data: string;
   readonly node: string;
 }
 
-const identity: Calls = {
+const identity: RpcHandlers = {
   getPluginInfo: () => ({ name: NAME, vendorVersion: '1' }),
   getPluginCapabilities: () => ({
     capabilities: [
@@ -53,7 +53,7 @@ function imageOf({ data }: Settings, id: string): string {
   return join(data, id);
 }
 
-function controller(settings: Settings): Calls {
+function controller(settings: Settings): RpcHandlers {
   const topology = topologyOf(settings);
   return {
     controllerGetCapabilities: () =>
@@ -73,19 +73,19 @@ function controller(settings: Settings): Calls {
         await copyImage(imageOf(settings, snapshot?.snapshotId ?? volume.volumeId), path, wantedBytes);
       } else {
         const [capability = {}] = volumeCapabilities as Message[];
-        await makeImage(path, wantedBytes, capability.block ? undefined : fsTypeOf(capability));
+        await createDiskImage(path, wantedBytes, capability.block ? undefined : fsTypeOf(capability));
       }
       const { size: capacityBytes } = await stat(path);
       return { volume: { volumeId: name, capacityBytes, contentSource, accessibleTopology: [topology] } };
     },
     async deleteVolume({ volumeId }) {
       const path = imageOf(settings, volumeId);
-      await mustBeFree(path);
-      await forgetImage(path);
-      return done(rm(path, { force: true }));
+      await assertDetached(path);
+      await releaseImage(path);
+      return emptyResponse(rm(path, { force: true }));
     },
-    controllerPublishVolume: ({ volumeId, nodeId }) => done(attach(imageOf(settings, volumeId), nodeId)),
-    controllerUnpublishVolume: ({ volumeId, nodeId }) => done(detach(imageOf(settings, volumeId), nodeId)),
+    controllerPublishVolume: ({ volumeId, nodeId }) => emptyResponse(attach(imageOf(settings, volumeId), nodeId)),
+    controllerUnpublishVolume: ({ volumeId, nodeId }) => emptyResponse(detach(imageOf(settings, volumeId), nodeId)),
     async controllerExpandVolume({ volumeId, capacityRange }) {
       const path = imageOf(settings, volumeId);
       const capacityBytes = Math.max((await stat(path)).size, capacityRange.requiredBytes);
@@ -117,7 +117,7 @@ async function snapshotOf(settings: Settings, snapshotId: string): Promise<Messa
   return { snapshotId, sizeBytes, creationTime, readyToUse: true };
 }
 
-function node(settings: Settings): Calls {
+function node(settings: Settings): RpcHandlers {
   const volumeOf = ({ volumeId, volumeCapability }: Message): MachineVolume => ({
     name: volumeId,
     source: {
@@ -131,32 +131,32 @@ function node(settings: Settings): Calls {
     nodeGetInfo: () => ({ nodeId: settings.node, accessibleTopology: topologyOf(settings) }),
     nodeGetCapabilities: () => capabilities('STAGE_UNSTAGE_VOLUME', 'EXPAND_VOLUME', 'GET_VOLUME_STATS'),
     nodeStageVolume: (request) =>
-      done(pathKind.stage(volumeOf(request), { staged: request.stagingTargetPath })),
+      emptyResponse(pathKind.stage(volumeOf(request), { staged: request.stagingTargetPath })),
     async nodePublishVolume(request) {
       const { stagingTargetPath: staged, targetPath: target, readonly: isReadOnly, volumeContext } = request;
       if (volumeContext[EPHEMERAL] !== 'true') {
-        return done(pathKind.publish(volumeOf(request), { staged, target }, { isReadOnly }));
+        return emptyResponse(pathKind.publish(volumeOf(request), { staged, target }, { isReadOnly }));
       }
-      const own = volumeOf({ ...request, volumeId: ownOf(request) });
+      const ephemeral = volumeOf({ ...request, volumeId: ephemeralNameOf(request) });
       const { size } = volumeContext;
-      await makeImage(
-        imageOf(settings, own.name),
+      await createDiskImage(
+        imageOf(settings, ephemeral.name),
         size ? bytesOf(size) : DEFAULT_BYTES,
         fsTypeOf(request.volumeCapability),
       );
-      return done(pathKind.stage(own, { staged: target }));
+      return emptyResponse(pathKind.stage(ephemeral, { staged: target }));
     },
     async nodeUnpublishVolume(request) {
       await pathKind.unpublish(volumeOf(request), { staged: '', target: request.targetPath });
-      const own = imageOf(settings, ownOf(request));
-      await forgetImage(own);
-      await rm(own, { force: true });
+      const ephemeral = imageOf(settings, ephemeralNameOf(request));
+      await releaseImage(ephemeral);
+      await rm(ephemeral, { force: true });
       return {};
     },
     async nodeUnstageVolume(request) {
       await pathKind.unstage(volumeOf(request), { staged: request.stagingTargetPath });
       // The unstage request does not indicate whether this was a block volume, so always detach the loop device.
-      await forgetImage(imageOf(settings, request.volumeId));
+      await releaseImage(imageOf(settings, request.volumeId));
       return {};
     },
     async nodeGetVolumeStats({ volumePath }) {
@@ -175,7 +175,7 @@ function node(settings: Settings): Calls {
 
 const fsTypeOf = (capability: Message | null) => capability?.mount?.fsType || 'ext4';
 
-async function done(work: Promise<void>): Promise<Message> {
+async function emptyResponse(work: Promise<void>): Promise<Message> {
   await work;
   return {};
 }
@@ -201,14 +201,14 @@ async function main(): Promise<void> {
     [csi.v1.Controller, controller(settings)],
     [csi.v1.Node, node(settings)],
   ]);
-  const registration: Calls = {
+  const registration: RpcHandlers = {
     getInfo: () => ({ type: 'CSIPlugin', name: NAME, endpoint, supportedVersions: ['1.0.0'] }),
     notifyRegistrationStatus: () => ({}),
   };
   const socket = join(resolve(values.registry), `${NAME}-reg.sock`);
   await serve(socket, [[pluginregistration.Registration, registration]]);
-  const end = () => rm(socket, { force: true }).then(() => process.exit(0));
-  process.once('SIGTERM', end).once('SIGINT', end);
+  const shutDown = () => rm(socket, { force: true }).then(() => process.exit(0));
+  process.once('SIGTERM', shutDown).once('SIGINT', shutDown);
 }
 
 void main();

@@ -5,19 +5,19 @@ import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: gRPC messages take their shape from the .proto file at run time.
 export type Message = Record<string, any>;
-export type Calls = Readonly<Record<string, (request: Message) => Promise<Message> | Message>>;
+export type RpcHandlers = Readonly<Record<string, (request: Message) => Promise<Message> | Message>>;
 
 /** `services`: pairs of a gRPC service definition and its handlers. */
 export async function serve(
   socket: string,
-  services: readonly (readonly [{ service: ServiceDefinition }, Calls])[],
+  services: readonly (readonly [{ service: ServiceDefinition }, RpcHandlers])[],
 ): Promise<Server> {
   const server = new Server();
   for (const [{ service }, calls] of services) {
-    const answering = Object.entries(calls).map(([name, call]) => {
-      const answer = async (
+    const handlers = Object.entries(calls).map(([name, call]) => {
+      const handle = async (
         { request }: Message,
-        respond: (error: object | null, answer?: Message) => void,
+        respond: (error: object | null, handle?: Message) => void,
       ) => {
         try {
           respond(null, await call(request));
@@ -26,9 +26,9 @@ export async function serve(
           respond({ code, details: (error as Error).message });
         }
       };
-      return [name, answer];
+      return [name, handle];
     });
-    server.addService(service, Object.fromEntries(answering));
+    server.addService(service, Object.fromEntries(handlers));
   }
   rmSync(socket, { force: true });
   await new Promise<void>((resolve, reject) => {

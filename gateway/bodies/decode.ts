@@ -25,12 +25,12 @@ export function decodeBody(bytes: Uint8Array, contentType = 'application/json'):
   if (bytes.length > MAX_BODY_BYTES) {
     throw new TroupeError('TOO_LARGE', `the body has ${bytes.length} bytes; the limit is ${MAX_BODY_BYTES}`);
   }
-  const value = reader(contentType)(bytes);
-  if (isTooDeep(value)) throw refusal(`it is nested more than ${MAX_DEPTH} levels deep`);
+  const value = decoderFor(contentType)(bytes);
+  if (isTooDeep(value)) throw unreadableBody(`it is nested more than ${MAX_DEPTH} levels deep`);
   return value;
 }
 
-function reader(contentType: string): (bytes: Uint8Array) => unknown {
+function decoderFor(contentType: string): (bytes: Uint8Array) => unknown {
   const type = contentType.split(';')[0]!.trim().toLowerCase();
   if (/^application\/([\w-]+\+)?json$/.test(type)) return fromJson;
   if (/^application\/([\w-]+\+)?yaml$/.test(type)) return fromYaml;
@@ -48,7 +48,7 @@ function fromJson(bytes: Uint8Array): unknown {
     return JSON.parse(text);
   } catch {
     // The parser's error quotes the text, which may contain a Secret.
-    throw refusal('it is not JSON');
+    throw unreadableBody('it is not JSON');
   }
 }
 
@@ -67,7 +67,7 @@ function fromYaml(bytes: Uint8Array): unknown {
     throw new TroupeError('TOO_LARGE', message);
   }
   const manifests = orThrow(parseManifests(text, 'the body'));
-  if (manifests.length !== 1) throw refusal(`expected one object, found ${manifests.length}`);
+  if (manifests.length !== 1) throw unreadableBody(`expected one object, found ${manifests.length}`);
   return manifests[0]!.value;
 }
 
@@ -75,10 +75,10 @@ function textOf(bytes: Uint8Array): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch (cause) {
-    throw refusal('it is not UTF-8', cause);
+    throw unreadableBody('it is not UTF-8', cause);
   }
 }
 
-function refusal(why: string, cause?: unknown): TroupeError {
+function unreadableBody(why: string, cause?: unknown): TroupeError {
   return new TroupeError('BAD_REQUEST', `the body of the request cannot be read: ${why}`, { cause });
 }

@@ -4,7 +4,7 @@
 import protobuf from 'protobufjs/minimal.js';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Field, type Messages, messagesOf, SHARED } from '../../schemas/protobuf/messages.ts';
-import { WORDS } from './words.ts';
+import { JSON_FORMS } from './words.ts';
 
 type Values = Record<string, unknown>;
 
@@ -25,20 +25,20 @@ const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 export function decodeProtobuf(bytes: Uint8Array): Values {
   const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (!body.subarray(0, MAGIC.length).equals(MAGIC))
-    throw refusal('it does not begin with "k8s" and a zero byte');
+    throw malformedProtobuf('it does not begin with "k8s" and a zero byte');
   try {
-    return objectOf(body.subarray(MAGIC.length));
+    return decodeEnvelope(body.subarray(MAGIC.length));
   } catch (cause) {
     // A SyntaxError quotes the text, which may be a Secret.
-    if ((cause as Error).name === 'SyntaxError') throw refusal('an embedded object is not JSON');
+    if ((cause as Error).name === 'SyntaxError') throw malformedProtobuf('an embedded object is not JSON');
     // The reader throws a RangeError for a truncated value, and the text decoder throws a TypeError.
-    throw cause instanceof TroupeError ? cause : refusal((cause as Error).message, cause);
+    throw cause instanceof TroupeError ? cause : malformedProtobuf((cause as Error).message, cause);
   }
 }
 
-function objectOf(body: Buffer): Values {
+function decodeEnvelope(body: Buffer): Values {
   const { typeMeta = {}, raw, contentEncoding } = read(body, 'Unknown', SHARED);
-  if (contentEncoding) throw refusal(`its encoding is not known: ${JSON.stringify(contentEncoding)}`);
+  if (contentEncoding) throw malformedProtobuf(`its encoding is not known: ${JSON.stringify(contentEncoding)}`);
   const { apiVersion = '', kind = '' } = typeMeta as { apiVersion?: string; kind?: string };
   const messages = messagesOf(apiVersion);
   if (!messages?.has(kind)) {
@@ -56,10 +56,10 @@ function read(bytes: Buffer, name: string, messages: Messages): Values {
     const tag = reader.uint32();
     const number = tag >>> 3;
     const field = messages.get(name)!.get(number);
-    if (field === undefined) throw refusal(`${name} has an unknown field ${number}; send JSON instead`);
-    if (!field.many && seen.has(number)) throw refusal(`${name}.${field.name} is given twice`);
+    if (field === undefined) throw malformedProtobuf(`${name} has an unknown field ${number}; send JSON instead`);
+    if (!field.many && seen.has(number)) throw malformedProtobuf(`${name}.${field.name} is given twice`);
     seen.add(number);
-    put(values, field, contentAt(reader, tag & 7, field, messages, name));
+    put(values, field, readField(reader, tag & 7, field, messages, name));
   }
   return values;
 }
@@ -87,54 +87,54 @@ function isEmpty(value: unknown): boolean {
   return value === '' || value === 0 || value === false;
 }
 
-function contentAt(
+function readField(
   reader: protobuf.Reader,
   wire: number,
   { name, type, many }: Field,
   messages: Messages,
-  of: string,
+  messageName: string,
 ): unknown {
   const isNumber = ['int32', 'int64', 'bool'].includes(type) && many !== 'map';
-  if (wire !== (isNumber ? VARINT : LENGTH_DELIMITED)) throw refusal(`${of}.${name} is not of type ${type}`);
-  if (isNumber) return numberOf(reader, type, `${of}.${name}`);
+  if (wire !== (isNumber ? VARINT : LENGTH_DELIMITED)) throw malformedProtobuf(`${messageName}.${name} is not of type ${type}`);
+  if (isNumber) return readVarint(reader, type, `${messageName}.${name}`);
   const bytes = reader.bytes() as Buffer;
-  if (many === 'map') return entryOf(bytes, type, messages, `${of}.${name}`);
-  return contentOf(bytes, type, messages);
+  if (many === 'map') return decodeMapEntry(bytes, type, messages, `${messageName}.${name}`);
+  return decodeDelimited(bytes, type, messages);
 }
 
 /** Decodes a length-delimited value: a string, bytes or a message. */
-function contentOf(bytes: Buffer, type: string, messages: Messages): unknown {
+function decodeDelimited(bytes: Buffer, type: string, messages: Messages): unknown {
   if (type === 'string') return text.decode(bytes);
   if (type === 'bytes') return bytes.toString('base64');
   if (type === 'body') return bytes;
   const values = read(bytes, type, messages);
-  const word = WORDS[type];
-  return word ? word(values) : values;
+  const toJson = JSON_FORMS[type];
+  return toJson ? toJson(values) : values;
 }
 
-function numberOf(reader: protobuf.Reader, type: string, path: string): number | boolean {
+function readVarint(reader: protobuf.Reader, type: string, path: string): number | boolean {
   const value = Number(String(reader.int64()));
   if (type === 'bool') return value !== 0;
   const fits = type === 'int32' ? value >= -INT32 && value < INT32 : Number.isSafeInteger(value);
-  if (!fits) throw refusal(`${path} is too large a number`);
+  if (!fits) throw malformedProtobuf(`${path} is too large a number`);
   return value;
 }
 
 /** A map entry is a message: field 1 is the key and field 2 the value. Either may be omitted when empty. */
-function entryOf(bytes: Buffer, type: string, messages: Messages, path: string): [string, unknown] {
+function decodeMapEntry(bytes: Buffer, type: string, messages: Messages, path: string): [string, unknown] {
   const reader = protobuf.Reader.create(bytes);
   let key: Uint8Array = EMPTY;
   let value: Uint8Array = EMPTY;
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
     const part = (tag & 7) === LENGTH_DELIMITED ? (reader.bytes() as Buffer) : undefined;
-    if (part === undefined || tag >>> 3 > 2) throw refusal(`${path} is not a map`);
+    if (part === undefined || tag >>> 3 > 2) throw malformedProtobuf(`${path} is not a map`);
     if (tag >>> 3 === 1) key = part;
     else value = part;
   }
-  return [text.decode(key), contentOf(value as Buffer, type, messages)];
+  return [text.decode(key), decodeDelimited(value as Buffer, type, messages)];
 }
 
-function refusal(why: string, cause?: unknown): TroupeError {
+function malformedProtobuf(why: string, cause?: unknown): TroupeError {
   return new TroupeError('BAD_REQUEST', `the body cannot be read as Protocol Buffers: ${why}`, { cause });
 }

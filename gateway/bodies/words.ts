@@ -8,7 +8,7 @@ type Values = Readonly<Record<string, Untyped>>;
 const YEARS = { from: -62_135_596_800, to: 253_402_300_800 };
 
 /** Converters by message name. A converter returns undefined if there is no value, as for an unset time. */
-export const WORDS: Readonly<Record<string, (values: Values) => unknown>> = {
+export const JSON_FORMS: Readonly<Record<string, (values: Values) => unknown>> = {
   Time: ({ seconds }) => (seconds === undefined ? undefined : timestamp(millisecondsOf(seconds))),
   MicroTime: ({ seconds, nanos = 0 }) => {
     if (seconds === undefined) return undefined;

@@ -1,7 +1,7 @@
 // Pure functions that build the discovery documents of groups, versions and resources, in the format that the client
 // requests. Newer clients read two aggregated documents and cache them for hours. Older clients request each version.
 import { VERSION } from '../../schemas/version.ts';
-import type { ValueAnswer } from '../answers.ts';
+import type { JsonResponse } from '../answers.ts';
 import type { Resource, Resources } from './resources.ts';
 
 /** The Kubernetes version that this API follows. Clients compare it with their own. */
@@ -21,11 +21,11 @@ export function versionDocument(): object {
 }
 
 /** The response for `/api` or `/apis`. */
-export function groupsAnswer(served: Resources, isCore: boolean, accept: string | undefined): ValueAnswer {
-  const form = aggregatedForm(accept);
-  const shown = [...served.keys()].filter((groupVersion) => isCore === !groupVersion.includes('/'));
+export function groupsResponse(served: Resources, isCore: boolean, accept: string | undefined): JsonResponse {
+  const form = aggregatedVersion(accept);
+  const listed = [...served.keys()].filter((groupVersion) => isCore === !groupVersion.includes('/'));
   if (form) {
-    const items = groupsOf(shown).map(([name, versions]) => ({
+    const items = groupsOf(listed).map(([name, versions]) => ({
       metadata: { name, creationTimestamp: null },
       versions: versions.map((groupVersion) => aggregated(served, groupVersion)),
     }));
@@ -37,8 +37,8 @@ export function groupsAnswer(served: Resources, isCore: boolean, accept: string 
     };
     return { value, type: `application/json;g=apidiscovery.k8s.io;v=${form};as=APIGroupDiscoveryList` };
   }
-  if (isCore) return { value: { kind: 'APIVersions', versions: shown, serverAddressByClientCIDRs: [] } };
-  const groups = groupsOf(shown).map(([name]) => groupDocument(served, name));
+  if (isCore) return { value: { kind: 'APIVersions', versions: listed, serverAddressByClientCIDRs: [] } };
+  const groups = groupsOf(listed).map(([name]) => groupDocument(served, name));
   return { value: { kind: 'APIGroupList', apiVersion: 'v1', groups } };
 }
 
@@ -59,9 +59,9 @@ export function resourcesDocument(served: Resources, groupVersion: string): obje
 }
 
 /** The client's preferred version of aggregated discovery, if it accepts one. */
-function aggregatedForm(accept = ''): string | undefined {
-  const asked = accept.split(',').find((type) => type.includes('as=APIGroupDiscoveryList'));
-  return asked && /;\s*v=(v2|v2beta1)\b/.exec(asked)?.[1];
+function aggregatedVersion(accept = ''): string | undefined {
+  const mediaType = accept.split(',').find((type) => type.includes('as=APIGroupDiscoveryList'));
+  return mediaType && /;\s*v=(v2|v2beta1)\b/.exec(mediaType)?.[1];
 }
 
 function groupsOf(groupVersions: readonly string[]): [string, string[]][] {

@@ -25,16 +25,16 @@ export interface Resource {
   readonly storageVersionHash?: string;
 }
 
-const ALL = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
+const ALL_VERBS = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
 
-type Part = Pick<Resource, 'kind' | 'group' | 'version' | 'verbs'>;
+type Subresource = Pick<Resource, 'kind' | 'group' | 'version' | 'verbs'>;
 
-const SCALE: Part = { kind: 'Scale', group: 'autoscaling', version: 'v1', verbs: ['get', 'patch', 'update'] };
+const SCALE: Subresource = { kind: 'Scale', group: 'autoscaling', version: 'v1', verbs: ['get', 'patch', 'update'] };
 const PROXY = ['create', 'delete', 'get', 'patch', 'update'];
 const STREAM = ['create', 'get'];
 
 /** The subresources other than `status` and `scale`, by resource. */
-const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
+const SUBRESOURCES: Readonly<Record<string, Readonly<Record<string, Subresource>>>> = {
   serviceaccounts: {
     token: { kind: 'TokenRequest', group: 'authentication.k8s.io', version: 'v1', verbs: ['create'] },
   },
@@ -67,7 +67,7 @@ const reviews = (groupVersion: string): [string, Resource[]] => [
   }),
 ];
 
-const OTHERS: readonly (readonly [string, readonly Resource[]])[] = [
+const VIRTUAL_RESOURCES: readonly (readonly [string, readonly Resource[]])[] = [
   reviews('authentication.k8s.io/v1'),
   reviews('authorization.k8s.io/v1'),
   [
@@ -86,7 +86,7 @@ export function resourcesFor(kinds: readonly Kind[]): Resources {
   const found = new Map<string, readonly Resource[]>();
   for (const kind of kinds)
     found.set(kind.apiVersion, [...(found.get(kind.apiVersion) ?? []), ...resourcesOf(kind)]);
-  const all = [...new Map([...found, ...OTHERS])].map(([apiVersion, resources]) => ({
+  const all = [...new Map([...found, ...VIRTUAL_RESOURCES])].map(([apiVersion, resources]) => ({
     apiVersion,
     resources,
   }));
@@ -105,18 +105,18 @@ function resourcesOf(served: Kind): Resource[] {
     singularName: singular,
     namespaced,
     kind,
-    verbs: ALL.filter((verb) => verb !== 'deletecollection' || hasDeleteCollection(served)),
+    verbs: ALL_VERBS.filter((verb) => verb !== 'deletecollection' || hasDeleteCollection(served)),
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
     ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),
   };
-  const status: Part = { kind, verbs: served.status === 'writable' ? ['get', 'patch', 'update'] : ['get'] };
+  const status: Subresource = { kind, verbs: served.status === 'writable' ? ['get', 'patch', 'update'] : ['get'] };
   const hasStatus = hasStatusSubresource(served);
-  const parts = { ...PARTS[plural], ...(scale && { scale: SCALE }), ...(hasStatus && { status }) };
-  const beside = Object.entries(parts).map(([name, part]) => {
+  const parts = { ...SUBRESOURCES[plural], ...(scale && { scale: SCALE }), ...(hasStatus && { status }) };
+  const subresources = Object.entries(parts).map(([name, part]) => {
     return { name: `${own.name}/${name}`, singularName: '', namespaced, ...part };
   });
-  return [own, ...beside, ...(plural === 'pods' ? [BINDINGS] : [])];
+  return [own, ...subresources, ...(plural === 'pods' ? [BINDINGS] : [])];
 }
 
 /** The same value as in Kubernetes: a digest of the group, version and kind in which objects are stored. */

@@ -3,26 +3,26 @@ import type { Client } from '../../messaging/client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { ValueAnswer } from '../answers.ts';
+import type { JsonResponse } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
-import type { Asked } from '../request.ts';
-import { formOf } from './form.ts';
-import { booleanOf, listOptionsOf, wholeOf } from './read.ts';
+import type { GatewayRequest } from '../request.ts';
+import { representationFor } from './form.ts';
+import { booleanParam, listOptionsOf, wholeNumberParam } from './read.ts';
 import type { Target } from './target.ts';
-import { isTrial } from './write.ts';
+import { parseDryRunValues } from './write.ts';
 
-interface Order {
+interface DeleteRequest {
   readonly body: object & { readonly preconditions?: object };
   readonly options: { readonly dryRun?: true };
 }
 
-export async function deleteObject(client: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
+export async function deleteObject(client: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
   const { kind, id } = target;
-  const order = await orderOf(asked);
-  const object = await deleted(client, id, order);
+  const deletion = await parseDeleteRequest(request);
+  const object = await sendDelete(client, id, deletion);
   // A client that receives an object instead of a Status waits until that object is removed.
-  if (object.metadata.deletionTimestamp && order.options.dryRun === undefined && isStaying(object)) {
-    return { value: formOf(asked, kind).one(object) };
+  if (object.metadata.deletionTimestamp && deletion.options.dryRun === undefined && isTerminating(object)) {
+    return { value: representationFor(request, kind).one(object) };
   }
   const [group = ''] = kind.apiVersion.includes('/') ? kind.apiVersion.split('/') : [];
   const details = { name: id.name, group, kind: id.plural, uid: object.metadata.uid };
@@ -32,51 +32,51 @@ export async function deleteObject(client: Client, asked: Asked, target: Target)
 /** Deletes the objects that match the selectors, and responds with their list. */
 export async function deleteCollection(
   client: Client,
-  asked: Asked,
+  request: GatewayRequest,
   { kind, id }: Target,
   { deletionsAtOnce }: GatewayLimits,
-): Promise<ValueAnswer> {
-  const order = await orderOf(asked);
-  const { metadata, items } = (await client.door.list(id, listOptionsOf(asked.query), asked.signal)).list;
-  const left = [...items];
+): Promise<JsonResponse> {
+  const deletion = await parseDeleteRequest(request);
+  const { metadata, items } = (await client.door.list(id, listOptionsOf(request.query), request.signal)).list;
+  const remaining = [...items];
   const worker = async () => {
-    for (let object = left.shift(); object && !asked.signal.aborted; object = left.shift()) {
+    for (let object = remaining.shift(); object && !request.signal.aborted; object = remaining.shift()) {
       const { name, namespace = '', uid } = object.metadata;
-      const one = { ...order, body: { ...order.body, preconditions: { uid, ...order.body.preconditions } } };
-      await deleted(client, { ...id, name, namespace }, one).catch((error: unknown) => {
+      const one = { ...deletion, body: { ...deletion.body, preconditions: { uid, ...deletion.body.preconditions } } };
+      await sendDelete(client, { ...id, name, namespace }, one).catch((error: unknown) => {
         // The object was already deleted, or replaced by another with the same name.
         if (!hasCode(error, 'NOT_FOUND', 'CONFLICT')) throw error;
       });
     }
   };
   await Promise.all(Array.from({ length: deletionsAtOnce }, worker));
-  return { value: formOf(asked, kind).list({ metadata, items }) };
+  return { value: representationFor(request, kind).list({ metadata, items }) };
 }
 
 /** Returns the deleted object, or a Status if the reply that contained the object was lost. */
-async function deleted({ door }: Client, id: ActorId, { body, options }: Order): Promise<KubeObject> {
+async function sendDelete({ door }: Client, id: ActorId, { body, options }: DeleteRequest): Promise<KubeObject> {
   return (await door.ask('delete', id, { body, options })).value as KubeObject;
 }
 
 /** An object with no grace period and no finalizers is removed immediately. */
-function isStaying({ metadata }: KubeObject): boolean {
+function isTerminating({ metadata }: KubeObject): boolean {
   return (metadata.deletionGracePeriodSeconds ?? 0) > 0 || (metadata.finalizers ?? []).length > 0;
 }
 
-async function orderOf(asked: Asked): Promise<Order> {
-  const { query } = asked;
-  const given = ((await asked.body()) ?? {}) as { dryRun?: unknown };
+async function parseDeleteRequest(request: GatewayRequest): Promise<DeleteRequest> {
+  const { query } = request;
+  const given = ((await request.body()) ?? {}) as { dryRun?: unknown };
   if (typeof given !== 'object' || Array.isArray(given)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be DeleteOptions');
   }
   const { dryRun, ...rest } = given;
   const propagation = query.get('propagationPolicy');
   const body = {
-    gracePeriodSeconds: wholeOf(query, 'gracePeriodSeconds'),
+    gracePeriodSeconds: wholeNumberParam(query, 'gracePeriodSeconds'),
     ...(propagation && { propagationPolicy: propagation }),
-    orphanDependents: booleanOf(query, 'orphanDependents'),
+    orphanDependents: booleanParam(query, 'orphanDependents'),
     ...rest,
   };
-  const isDry = isTrial([...query.getAll('dryRun'), dryRun ?? []].flat());
+  const isDry = parseDryRunValues([...query.getAll('dryRun'), dryRun ?? []].flat());
   return { body, options: isDry ? { dryRun: true } : {} };
 }

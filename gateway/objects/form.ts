@@ -5,44 +5,44 @@ import { withImpliedManager } from '../../actors/kernel/api/ownership/update.ts'
 import type { WatchEvent } from '../../messaging/client/index.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Asked } from '../request.ts';
+import type { GatewayRequest } from '../request.ts';
 import { type TableOptions, tableOf } from './table.ts';
 
-export interface ListOf {
+export interface ListContent {
   readonly metadata: object;
   readonly items: readonly KubeObject[];
 }
 
-export interface Form {
+export interface Representation {
   /** Objects are returned unchanged, so a host's bytes can be forwarded. */
   readonly isPlain?: boolean;
   one(object: KubeObject): unknown;
-  list(list: ListOf): unknown;
+  list(list: ListContent): unknown;
   /** Formats a watch event. Must be called in event order. */
   event(event: WatchEvent): unknown;
 }
 
 const META = { apiVersion: 'meta.k8s.io/v1' };
 
-export function formOf(asked: Asked, kind: Kind): Form {
-  const as = /;\s*as=(\w+)/.exec((asked.headers.accept ?? '').split(',')[0]!)?.[1];
-  if (as === 'Table') return tableForm(asked, kind);
+export function representationFor(request: GatewayRequest, kind: Kind): Representation {
+  const as = /;\s*as=(\w+)/.exec((request.headers.accept ?? '').split(',')[0]!)?.[1];
+  if (as === 'Table') return tableRepresentation(request, kind);
   if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList')
-    return managedForm(METADATA, kind);
-  return Object.assign(managedForm(plainForm(kind), kind), { isPlain: true });
+    return withManagedFields(METADATA, kind);
+  return Object.assign(withManagedFields(plainRepresentation(kind), kind), { isPlain: true });
 }
 
 /** Adds the managedFields that are implied and not stored. */
-function managedForm(form: Form, kind: Kind): Form {
+function withManagedFields(representation: Representation, kind: Kind): Representation {
   const managed = (object: KubeObject) => withImpliedManager(object, kind);
   return {
-    one: (object) => form.one(managed(object)),
-    list: ({ metadata, items }) => form.list({ metadata, items: items.map(managed) }),
-    event: (event) => form.event({ ...event, object: managed(event.object) }),
+    one: (object) => representation.one(managed(object)),
+    list: ({ metadata, items }) => representation.list({ metadata, items: items.map(managed) }),
+    event: (event) => representation.event({ ...event, object: managed(event.object) }),
   };
 }
 
-const METADATA: Form = {
+const METADATA: Representation = {
   one: ({ metadata }) => ({ ...META, kind: 'PartialObjectMetadata', metadata }),
   list: ({ metadata, items }) => {
     return { ...META, kind: 'PartialObjectMetadataList', metadata, items: items.map(METADATA.one) };
@@ -50,16 +50,16 @@ const METADATA: Form = {
   event: ({ type, object }) => ({ type, object: METADATA.one(object) }),
 };
 
-function tableForm({ query, clock }: Asked, kind: Kind): Form {
+function tableRepresentation({ query, clock }: GatewayRequest, kind: Kind): Representation {
   const includeObject = (query.get('includeObject') ?? undefined) as TableOptions['includeObject'];
-  const shown = (objects: readonly KubeObject[]) =>
+  const toTable = (objects: readonly KubeObject[]) =>
     tableOf(kind, objects, { nowMs: clock.now(), includeObject });
   let isFirst = true;
   return {
-    one: (object) => shown([object]),
-    list: ({ metadata, items }) => ({ ...shown(items), metadata }),
+    one: (object) => toTable([object]),
+    list: ({ metadata, items }) => ({ ...toTable(items), metadata }),
     event({ type, object }) {
-      const { columnDefinitions, ...table } = shown([object]);
+      const { columnDefinitions, ...table } = toTable([object]);
       // Clients keep the columns of the first event.
       const columns = isFirst && { columnDefinitions };
       isFirst = false;
@@ -69,7 +69,7 @@ function tableForm({ query, clock }: Asked, kind: Kind): Form {
   };
 }
 
-function plainForm({ kind, apiVersion }: Kind): Form {
+function plainRepresentation({ kind, apiVersion }: Kind): Representation {
   return {
     one: (object) => object,
     list: ({ metadata, items }) => ({ kind: `${kind}List`, apiVersion, metadata, items }),

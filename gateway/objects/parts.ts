@@ -1,86 +1,86 @@
 // Handles requests for subresources, such as an object's status and scale and a pod's eviction.
 
-import { again } from '../../messaging/client/again.ts';
+import { retryOnConflict } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { hasStatusSubresource } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { PATCH_MEDIA_TYPES, patched } from '../../schemas/patch/patched.ts';
-import type { ValueAnswer } from '../answers.ts';
-import { type Asked, mediaTypeOf } from '../request.ts';
+import { PATCH_MEDIA_TYPES, applyPatch } from '../../schemas/patch/patched.ts';
+import type { JsonResponse } from '../answers.ts';
+import { type GatewayRequest, mediaTypeOf } from '../request.ts';
 import { patchObject } from './patch.ts';
-import { answerPodPart, POD_PARTS } from './pod-parts.ts';
+import { handlePodSubresource, POD_SPEC_SUBRESOURCES } from './pod-parts.ts';
 import { getObject } from './read.ts';
-import { type Target, unserved } from './target.ts';
-import { isTrial, writeOptions, written } from './write.ts';
+import { type Target, resourceNotFound } from './target.ts';
+import { parseDryRunValues, writeOptions, writeResultResponse } from './write.ts';
 
-export function answerPart(client: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
-  const { method } = asked;
+export function handleSubresource(client: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+  const { method } = request;
   const { part, id } = target;
-  if (id.plural === 'pods' && POD_PARTS.includes(part)) return answerPodPart(client, asked, target);
+  if (id.plural === 'pods' && POD_SPEC_SUBRESOURCES.includes(part)) return handlePodSubresource(client, request, target);
   // A status request returns the whole object, so without this check a rule for `*/status` would expose Secrets.
-  if (part === 'status' && !hasStatusSubresource(target.kind)) throw unserved();
-  if (part === 'status' && method === 'GET') return getObject(client, asked, target);
-  if (part === 'status' && method === 'PATCH') return patchObject(client, asked, target);
-  if (part === 'status' && method === 'PUT') return replaceStatus(client, asked, target);
-  if (part === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method)) return scale(client, asked, target);
+  if (part === 'status' && !hasStatusSubresource(target.kind)) throw resourceNotFound();
+  if (part === 'status' && method === 'GET') return getObject(client, request, target);
+  if (part === 'status' && method === 'PATCH') return patchObject(client, request, target);
+  if (part === 'status' && method === 'PUT') return replaceStatus(client, request, target);
+  if (part === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method)) return scale(client, request, target);
   const resource = `${id.plural}/${part}`;
-  if (resource === 'pods/eviction' && method === 'POST') return evict(client, asked, target);
-  if (resource === 'serviceaccounts/token' && method === 'POST') return token(client, asked, target);
+  if (resource === 'pods/eviction' && method === 'POST') return evict(client, request, target);
+  if (resource === 'serviceaccounts/token' && method === 'POST') return token(client, request, target);
   if (['status', 'scale'].includes(part) || ['pods/eviction', 'serviceaccounts/token'].includes(resource)) {
     throw new TroupeError('UNSUPPORTED', `${method} is not supported on ${resource}`);
   }
-  throw unserved();
+  throw resourceNotFound();
 }
 
-async function replaceStatus({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
-  const { status = {}, metadata } = ((await asked.body()) ?? {}) as Partial<KubeObject>;
+async function replaceStatus({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+  const { status = {}, metadata } = ((await request.body()) ?? {}) as Partial<KubeObject>;
   const options = {
-    ...writeOptions(asked),
+    ...writeOptions(request),
     subresource: 'status',
     resourceVersion: metadata?.resourceVersion,
   };
   const patch = [{ op: 'add', path: '/status', value: status }];
-  return written(
-    asked,
+  return writeResultResponse(
+    request,
     target,
     await door.patch(target.id, { patch, type: PATCH_MEDIA_TYPES.json, options }),
   );
 }
 
 /** The scale subresource. kubectl patches it, and controllers replace it. */
-async function scale({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {
+async function scale({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
   const read = async () => (await door.ask('scale', id, { body: {} })).value as KubeObject;
-  if (asked.method === 'GET') return { value: await read() };
-  const given = await asked.body();
+  if (request.method === 'GET') return { value: await read() };
+  const given = await request.body();
   const write = async (body: unknown) => {
-    return { value: (await door.ask('scale', id, { body, options: writeOptions(asked) })).value };
+    return { value: (await door.ask('scale', id, { body, options: writeOptions(request) })).value };
   };
-  if (asked.method === 'PUT') return write(given);
-  const type = mediaTypeOf(asked);
+  if (request.method === 'PUT') return write(given);
+  const type = mediaTypeOf(request);
   const patch = async () => {
     const current = await read();
-    const { metadata, ...rest } = patched(current, given, type);
+    const { metadata, ...rest } = applyPatch(current, given, type);
     // The result of a JSON patch can depend on the Scale that was read. Other patches only set the replicas.
     const isPinned =
       type === PATCH_MEDIA_TYPES.json || metadata.resourceVersion !== current.metadata.resourceVersion;
     return write({ ...rest, metadata: { ...metadata, ...(!isPinned && { resourceVersion: undefined }) } });
   };
-  return type === PATCH_MEDIA_TYPES.json ? again(patch) : patch();
+  return type === PATCH_MEDIA_TYPES.json ? retryOnConflict(patch) : patch();
 }
 
-async function token({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {
+async function token({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
   const { value } = await door.ask('token', id, {
-    body: await asked.body(),
-    options: writeOptions(asked),
+    body: await request.body(),
+    options: writeOptions(request),
   });
   return { status: 201, value };
 }
 
-async function evict({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {
-  const given = ((await asked.body()) ?? {}) as { deleteOptions?: { dryRun?: string[] } };
-  const words = [...asked.query.getAll('dryRun'), given.deleteOptions?.dryRun ?? []].flat();
-  const deleteOptions = { ...given.deleteOptions, ...(isTrial(words) && { dryRun: ['All'] }) };
+async function evict({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
+  const given = ((await request.body()) ?? {}) as { deleteOptions?: { dryRun?: string[] } };
+  const dryRunValues = [...request.query.getAll('dryRun'), given.deleteOptions?.dryRun ?? []].flat();
+  const deleteOptions = { ...given.deleteOptions, ...(parseDryRunValues(dryRunValues) && { dryRun: ['All'] }) };
   const { value, warnings } = await door.ask('evict', id, { body: { ...given, deleteOptions } });
   return { status: 201, value, warnings };
 }

@@ -2,26 +2,26 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { ValueAnswer } from '../answers.ts';
-import { type Asked, mediaTypeOf } from '../request.ts';
-import { booleanOf } from './read.ts';
+import type { JsonResponse } from '../answers.ts';
+import { type GatewayRequest, mediaTypeOf } from '../request.ts';
+import { booleanParam } from './read.ts';
 import type { Target } from './target.ts';
-import { writeOptions, written } from './write.ts';
+import { writeOptions, writeResultResponse } from './write.ts';
 
 const APPLY = 'application/apply-patch+yaml';
 
 /** Errors: `CONFLICT` if the patch specifies another revision or UID; `UNSUPPORTED_MEDIA`. */
-export async function patchObject({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
-  const type = mediaTypeOf(asked);
-  const patch = await asked.body();
-  const options = { ...writeOptions(asked), subresource: target.part || undefined };
+export async function patchObject({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+  const type = mediaTypeOf(request);
+  const patch = await request.body();
+  const options = { ...writeOptions(request), subresource: target.part || undefined };
   if (type === APPLY) {
-    const fieldManager = asked.query.get('fieldManager') ?? '';
-    const owned = { ...options, fieldManager, serverSide: true, force: booleanOf(asked.query, 'force') };
-    return written(asked, target, await door.ask('apply', target.id, { body: patch, options: owned }));
+    const fieldManager = request.query.get('fieldManager') ?? '';
+    const owned = { ...options, fieldManager, serverSide: true, force: booleanParam(request.query, 'force') };
+    return writeResultResponse(request, target, await door.ask('apply', target.id, { body: patch, options: owned }));
   }
   const pinned = { ...options, resourceVersion: versionIn(patch) };
-  return written(asked, target, await door.patch(target.id, { patch, type, options: pinned }));
+  return writeResultResponse(request, target, await door.patch(target.id, { patch, type, options: pinned }));
 }
 
 /** Returns the patch's `resourceVersion`, which acts as a precondition. */

@@ -3,53 +3,53 @@ import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { ValueAnswer } from '../answers.ts';
-import type { Asked } from '../request.ts';
+import type { JsonResponse } from '../answers.ts';
+import type { GatewayRequest } from '../request.ts';
 import { patchObject } from './patch.ts';
 import { getObject } from './read.ts';
 import type { Target } from './target.ts';
-import { writeOptions, written } from './write.ts';
+import { writeOptions, writeResultResponse } from './write.ts';
 
-export const POD_PARTS: readonly string[] = ['binding', 'ephemeralcontainers', 'resize'];
+export const POD_SPEC_SUBRESOURCES: readonly string[] = ['binding', 'ephemeralcontainers', 'resize'];
 
-const BOUND: ValueAnswer = {
+const BOUND: JsonResponse = {
   status: 201,
   value: { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', code: 201 },
 };
 
 /** `POST …/bindings`, the form of `pods/NAME/binding` that names the pod in the body. */
-export async function answerBinding(asked: Asked, namespace: string): Promise<ValueAnswer> {
-  const body = (await asked.body()) as Partial<KubeObject> | undefined;
+export async function handleBinding(request: GatewayRequest, namespace: string): Promise<JsonResponse> {
+  const body = (await request.body()) as Partial<KubeObject> | undefined;
   const name = body?.metadata?.name;
   if (typeof name !== 'string' || name === '')
     throw new TroupeError('BAD_REQUEST', 'metadata.name: Required value: the name of the pod to bind');
-  const options = { ...writeOptions(asked), subresource: 'binding' };
-  await asked.client.door.ask('patch', { plural: 'pods', namespace, name }, { body, options });
+  const options = { ...writeOptions(request), subresource: 'binding' };
+  await request.client.door.ask('patch', { plural: 'pods', namespace, name }, { body, options });
   return BOUND;
 }
 
-export async function answerPodPart(client: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
+export async function handlePodSubresource(client: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
   const { id, part } = target;
   const write = (body: unknown) =>
-    client.door.ask('patch', id, { body, options: { ...writeOptions(asked), subresource: part } });
-  switch (`${asked.method} ${part}`) {
+    client.door.ask('patch', id, { body, options: { ...writeOptions(request), subresource: part } });
+  switch (`${request.method} ${part}`) {
     case 'POST binding':
-      await write(await asked.body());
+      await write(await request.body());
       return BOUND;
     case 'GET resize':
     case 'GET ephemeralcontainers':
-      return getObject(client, asked, target);
+      return getObject(client, request, target);
     case 'PATCH resize':
     case 'PATCH ephemeralcontainers':
-      return patchObject(client, asked, target);
+      return patchObject(client, request, target);
     case 'PUT resize':
-      return written(asked, target, await write(await asked.body()));
+      return writeResultResponse(request, target, await write(await request.body()));
     case 'PUT ephemeralcontainers': {
-      const { metadata, spec } = ((await asked.body()) ?? {}) as Partial<Pod>;
+      const { metadata, spec } = ((await request.body()) ?? {}) as Partial<Pod>;
       const ephemeralContainers = spec?.ephemeralContainers ?? null;
-      return written(asked, target, await write({ metadata, spec: { ephemeralContainers } }));
+      return writeResultResponse(request, target, await write({ metadata, spec: { ephemeralContainers } }));
     }
     default:
-      throw new TroupeError('UNSUPPORTED', `${asked.method} is not supported on pods/${part}`);
+      throw new TroupeError('UNSUPPORTED', `${request.method} is not supported on pods/${part}`);
   }
 }

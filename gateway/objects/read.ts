@@ -6,34 +6,34 @@ import { encode } from '../../messaging/envelope.ts';
 import type { Options } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { ValueAnswer } from '../answers.ts';
-import type { Asked } from '../request.ts';
-import { formOf } from './form.ts';
+import type { JsonResponse } from '../answers.ts';
+import type { GatewayRequest } from '../request.ts';
+import { representationFor } from './form.ts';
 import type { Target } from './target.ts';
 
 const COMMA = Buffer.from(',');
 
-export async function getObject({ door }: Client, asked: Asked, { kind, id }: Target): Promise<ValueAnswer> {
-  const resourceVersion = wholeOf(asked.query, 'resourceVersion');
+export async function getObject({ door }: Client, request: GatewayRequest, { kind, id }: Target): Promise<JsonResponse> {
+  const resourceVersion = wholeNumberParam(request.query, 'resourceVersion');
   // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list waits for
   // it.
   if (resourceVersion) await door.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
   const { value, warnings } = await door.ask('get', id, {
     options: resourceVersion === 0 ? { resourceVersion } : undefined,
   });
-  return { value: formOf(asked, kind).one(value as KubeObject), warnings };
+  return { value: representationFor(request, kind).one(value as KubeObject), warnings };
 }
 
-export async function listObjects(client: Client, asked: Asked, { kind, id }: Target): Promise<ValueAnswer> {
-  const form = formOf(asked, kind);
-  const options = listOptionsOf(asked.query);
-  if (!form.isPlain) {
-    const { list, warnings } = await client.door.list(id, options, asked.signal);
-    return { value: form.list(list), warnings };
+export async function listObjects(client: Client, request: GatewayRequest, { kind, id }: Target): Promise<JsonResponse> {
+  const representation = representationFor(request, kind);
+  const options = listOptionsOf(request.query);
+  if (!representation.isPlain) {
+    const { list, warnings } = await client.door.list(id, options, request.signal);
+    return { value: representation.list(list), warnings };
   }
-  const { metadata, pages, warnings } = await client.door.listBatches(id, options, asked.signal);
-  const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(form.one)) : page));
-  return { value: undefined, json: withItems(encode(form.list({ metadata, items: [] })), arrays), warnings };
+  const { metadata, pages, warnings } = await client.door.listBatches(id, options, request.signal);
+  const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(representation.one)) : page));
+  return { value: undefined, json: withItems(encode(representation.list({ metadata, items: [] })), arrays), warnings };
 }
 
 /** Inserts the elements of JSON arrays into a list that ends with `"items":[]}`. */
@@ -47,15 +47,15 @@ function withItems(empty: Uint8Array, arrays: readonly Uint8Array[]): Buffer {
 export function listOptionsOf(query: URLSearchParams): Options {
   return {
     ...selectorsOf(query),
-    limit: wholeOf(query, 'limit'),
+    limit: wholeNumberParam(query, 'limit'),
     continue: query.get('continue') || undefined,
-    resourceVersion: wholeOf(query, 'resourceVersion'),
+    resourceVersion: wholeNumberParam(query, 'resourceVersion'),
     resourceVersionMatch: query.get('resourceVersionMatch') || undefined,
   };
 }
 
 /** Parses a boolean query parameter in any case: the Python client sends `True`. Errors: `BAD_REQUEST`. */
-export function booleanOf(query: URLSearchParams, name: string): boolean | undefined {
+export function booleanParam(query: URLSearchParams, name: string): boolean | undefined {
   const text = query.get(name);
   if (!text) return undefined;
   if (/^(true|false|1|0)$/i.test(text)) return /^(true|1)$/i.test(text);
@@ -72,7 +72,7 @@ export function selectorsOf(query: URLSearchParams): { labelSelector?: string; f
 }
 
 /** Parses a query parameter that is a non-negative integer. Errors: `BAD_REQUEST`. */
-export function wholeOf(query: URLSearchParams, name: string): number | undefined {
+export function wholeNumberParam(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null || text === '') return undefined;
   if (/^\d{1,16}$/.test(text)) return Number(text);

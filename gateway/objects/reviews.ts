@@ -2,17 +2,17 @@
 import { REVIEW_GROUPS, type ReviewKind } from '../../schemas/access/reviews.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isPlainObject } from '../../schemas/shape.ts';
-import type { ValueAnswer } from '../answers.ts';
-import { askAccess } from '../permission.ts';
-import type { Asked } from '../request.ts';
+import type { JsonResponse } from '../answers.ts';
+import { sendAccessRequest } from '../permission.ts';
+import type { GatewayRequest } from '../request.ts';
 
-export async function answerReview(asked: Asked, kind: ReviewKind, namespace?: string): Promise<ValueAnswer> {
-  const given = await asked.body();
+export async function handleReview(request: GatewayRequest, kind: ReviewKind, namespace?: string): Promise<JsonResponse> {
+  const given = await request.body();
   if (!isPlainObject(given) || (given.kind ?? kind) !== kind)
     throw new TroupeError('BAD_REQUEST', `the body of the request must be a ${kind}`);
-  const status = await askAccess(asked.client, 'review', {
+  const status = await sendAccessRequest(request.client, 'review', {
     kind,
-    user: asked.who!,
+    user: request.user!,
     namespace,
     spec: given.spec,
   });

@@ -15,26 +15,26 @@ export interface Target {
 }
 
 /** The path parameters that the router extracted. */
-export type Words = Readonly<Record<string, string | undefined>>;
+export type PathParams = Readonly<Record<string, string | undefined>>;
 
 /** The router parses `/namespaces/x/status` as a collection in the namespace, so these names need a special case. */
-const PARTS_OF_NAMESPACES = ['status', 'finalize'];
+const NAMESPACE_SUBRESOURCES = ['status', 'finalize'];
 
 /** Errors: `NOT_FOUND` for a resource that is not served. */
-export async function targetOf(words: Words, kinds: Discovery): Promise<Target> {
-  const { group, version, namespace = '', plural = '', name = '', part = '' } = words;
-  if (PARTS_OF_NAMESPACES.includes(plural) && namespace !== '' && name === '') {
-    return targetOf({ version, group, plural: 'namespaces', name: namespace, part: plural }, kinds);
+export async function resolveApiPath(params: PathParams, kinds: Discovery): Promise<Target> {
+  const { group, version, namespace = '', plural = '', name = '', part = '' } = params;
+  if (NAMESPACE_SUBRESOURCES.includes(plural) && namespace !== '' && name === '') {
+    return resolveApiPath({ version, group, plural: 'namespaces', name: namespace, part: plural }, kinds);
   }
   const groupVersion = group === undefined ? version! : `${group}/${version}`;
   const kind = BUILT_IN.at(groupVersion, plural) ?? (await kinds.refresh()).at(groupVersion, plural);
-  if (!kind || (namespace !== '' && !kind.namespaced)) throw unserved();
-  if (kind.namespaced && namespace === '' && name !== '') throw unserved();
+  if (!kind || (namespace !== '' && !kind.namespaced)) throw resourceNotFound();
+  if (kind.namespaced && namespace === '' && name !== '') throw resourceNotFound();
   return { kind, id: { plural: kind.plural, namespace, name }, part };
 }
 
 /** Uses kube-apiserver's wording, because kubectl prints the server's message. */
-export function unserved(): TroupeError {
+export function resourceNotFound(): TroupeError {
   return new TroupeError('NOT_FOUND', 'the server could not find the requested resource');
 }
 

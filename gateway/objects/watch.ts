@@ -6,11 +6,11 @@ import type { Clock, Random } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { type LiveAnswer, refusalOf } from '../answers.ts';
+import { type StreamingResponse, statusResponse } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
-import type { Asked } from '../request.ts';
-import { formOf } from './form.ts';
-import { booleanOf, selectorsOf, wholeOf } from './read.ts';
+import type { GatewayRequest } from '../request.ts';
+import { representationFor } from './form.ts';
+import { booleanParam, selectorsOf, wholeNumberParam } from './read.ts';
 import type { Target } from './target.ts';
 
 /** Marks the BOOKMARK that follows the initial events. */
@@ -26,54 +26,54 @@ export interface WatchWorld {
 /** Errors: `BAD_REQUEST`, `INVALID`; `TIMEOUT` for initial events at a resource version in the future. */
 export async function watchObjects(
   world: WatchWorld,
-  asked: Asked,
+  request: GatewayRequest,
   { kind, id }: Target,
-): Promise<LiveAnswer> {
+): Promise<StreamingResponse> {
   const { client, clock, random, limits } = world;
-  const { query } = asked;
-  const seconds = wholeOf(query, 'timeoutSeconds') ?? 0;
-  const lastsMs = seconds > 0 ? seconds * 1_000 : limits.watchMs * (1 + random.next());
-  const isMarked = booleanOf(query, 'allowWatchBookmarks');
-  const form = formOf(asked, kind);
+  const { query } = request;
+  const seconds = wholeNumberParam(query, 'timeoutSeconds') ?? 0;
+  const durationMs = seconds > 0 ? seconds * 1_000 : limits.watchMs * (1 + random.next());
+  const allowsBookmarks = booleanParam(query, 'allowWatchBookmarks');
+  const representation = representationFor(request, kind);
   // The start revision is fixed before the response starts, so a write that follows the response headers is never
   // missed.
-  const start = await startOf(client, id, query);
+  const start = await resolveWatchStart(client, id, query);
   const { resourceVersion } = start;
   return {
     type: 'application/json;stream=watch',
-    async live(outlet) {
-      const over = new AbortController();
-      const stop = () => over.abort();
-      const timer = clock.after(lastsMs, stop);
-      asked.signal.addEventListener('abort', stop);
-      if (asked.signal.aborted) stop();
+    async live(stream) {
+      const stopped = new AbortController();
+      const stop = () => stopped.abort();
+      const timer = clock.after(durationMs, stop);
+      request.signal.addEventListener('abort', stop);
+      if (request.signal.aborted) stop();
       try {
-        for await (const object of existing(client, id, query, start)) {
-          if (over.signal.aborted) return;
-          await outlet.send(lineOf(form.event({ type: 'ADDED', object })));
+        for await (const object of existingObjects(client, id, query, start)) {
+          if (stopped.signal.aborted) return;
+          await stream.send(lineOf(representation.event({ type: 'ADDED', object })));
         }
-        if (start.isMarked) outlet.push(lineOf(form.event(bookmark(kind, resourceVersion, INITIAL_END))));
-        const criteria = { ...selectorsOf(query), resourceVersion, signal: over.signal };
-        const events = form.isPlain
+        if (start.isMarked) stream.push(lineOf(representation.event(bookmark(kind, resourceVersion, INITIAL_END))));
+        const criteria = { ...selectorsOf(query), resourceVersion, signal: stopped.signal };
+        const events = representation.isPlain
           ? client.door.changeBatches(id, criteria)
           : client.door.changes(id, criteria);
         for await (const event of events) {
-          if (event.type === 'BATCH') outlet.push(event.lines);
-          else if (event.type !== 'BOOKMARK' || isMarked) outlet.push(lineOf(form.event(event)));
+          if (event.type === 'BATCH') stream.push(event.lines);
+          else if (event.type !== 'BOOKMARK' || allowsBookmarks) stream.push(lineOf(representation.event(event)));
         }
       } catch (error) {
         // The headers are already sent, so an error can be reported only as an event.
         if (hasCode(error, 'STREAM_BROKEN')) throw error;
-        outlet.push(lineOf({ type: 'ERROR', object: refusalOf(error).value }));
+        stream.push(lineOf({ type: 'ERROR', object: statusResponse(error).value }));
       } finally {
         timer.cancel();
-        asked.signal.removeEventListener('abort', stop);
+        request.signal.removeEventListener('abort', stop);
       }
     },
   };
 }
 
-interface Start {
+interface WatchStart {
   /** Changes after this revision follow. */
   readonly resourceVersion: string;
   /** The next page of existing objects to send. */
@@ -82,9 +82,9 @@ interface Start {
   readonly isMarked?: boolean;
 }
 
-async function startOf({ door }: Client, id: ActorId, query: URLSearchParams): Promise<Start> {
-  const revision = wholeOf(query, 'resourceVersion');
-  const sendInitialEvents = booleanOf(query, 'sendInitialEvents');
+async function resolveWatchStart({ door }: Client, id: ActorId, query: URLSearchParams): Promise<WatchStart> {
+  const revision = wholeNumberParam(query, 'resourceVersion');
+  const sendInitialEvents = booleanParam(query, 'sendInitialEvents');
   const match = query.get('resourceVersionMatch');
   if (sendInitialEvents && match !== 'NotOlderThan') {
     throw invalidMatch('sendInitialEvents requires setting resourceVersionMatch to NotOlderThan');
@@ -107,11 +107,11 @@ function invalidMatch(why: string): TroupeError {
 }
 
 /** Holds one page at a time, and fetches the next when the client has read it. */
-async function* existing(
+async function* existingObjects(
   { door }: Client,
   id: ActorId,
   query: URLSearchParams,
-  start: Start,
+  start: WatchStart,
 ): AsyncGenerator<KubeObject> {
   while (start.page) {
     yield* start.page.items;

@@ -1,12 +1,12 @@
 // The create and replace verbs, and the options of all writes: field validation, field manager and dry run.
 import type { Client } from '../../messaging/client/index.ts';
-import type { ApiAnswer } from '../../messaging/client/request.ts';
+import type { ApiResponse } from '../../messaging/client/request.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { ValueAnswer } from '../answers.ts';
-import type { Asked } from '../request.ts';
-import { formOf } from './form.ts';
+import type { JsonResponse } from '../answers.ts';
+import type { GatewayRequest } from '../request.ts';
+import { representationFor } from './form.ts';
 import type { Target } from './target.ts';
 
 interface WriteOptions {
@@ -29,7 +29,7 @@ const CREATED_BY_UPDATE = [
 ];
 
 /** Converts the query of a write to options for the NATS API. Errors: `INVALID`. */
-export function writeOptions({ query, headers }: Asked): WriteOptions {
+export function writeOptions({ query, headers }: GatewayRequest): WriteOptions {
   const fieldValidation = query.get('fieldValidation') || 'Warn';
   if (!['Strict', 'Warn', 'Ignore'].includes(fieldValidation)) {
     throw unsupported('fieldValidation', fieldValidation, ['Ignore', 'Strict', 'Warn']);
@@ -38,7 +38,7 @@ export function writeOptions({ query, headers }: Asked): WriteOptions {
   return {
     fieldValidation,
     fieldManager,
-    ...(isTrial(query.getAll('dryRun')) && { dryRun: true }),
+    ...(parseDryRunValues(query.getAll('dryRun')) && { dryRun: true }),
   };
 }
 
@@ -48,50 +48,50 @@ function managerOf(userAgent = ''): string {
 }
 
 /** Errors: `INVALID` for an unknown value, because the client may have intended a dry run. */
-export function isTrial(words: readonly unknown[]): boolean {
-  const other = words.find((word) => word !== 'All');
+export function parseDryRunValues(values: readonly unknown[]): boolean {
+  const other = values.find((item) => item !== 'All');
   if (other !== undefined) throw unsupported('dryRun', other, ['All']);
-  return words.length > 0;
+  return values.length > 0;
 }
 
 function unsupported(field: string, value: unknown, supported: readonly string[]): TroupeError {
-  const words = supported.map((word) => `"${word}"`).join(', ');
-  const text = `Unsupported value: ${JSON.stringify(value)}: supported values: ${words}`;
+  const values = supported.map((item) => `"${item}"`).join(', ');
+  const text = `Unsupported value: ${JSON.stringify(value)}: supported values: ${values}`;
   return new TroupeError('INVALID', `${field}: ${text}`, {
     details: { causes: [{ reason: 'FieldValueNotSupported', message: text, field }] },
   });
 }
 
-export async function createObject({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
-  const body = await objectIn(asked, target);
+export async function createObject({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+  const body = await objectIn(request, target);
   // The host takes the name from the object, or generates one.
   const id = { ...target.id, name: '' };
-  return written(asked, target, await door.ask('create', id, { body, options: writeOptions(asked) }), 201);
+  return writeResultResponse(request, target, await door.ask('create', id, { body, options: writeOptions(request) }), 201);
 }
 
-export async function replaceObject({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
-  const body = await objectIn(asked, target);
-  const request = { body, options: writeOptions(asked) };
+export async function replaceObject({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+  const body = await objectIn(request, target);
+  const args = { body, options: writeOptions(request) };
   try {
-    return written(asked, target, await door.ask('replace', target.id, request));
+    return writeResultResponse(request, target, await door.ask('replace', target.id, args));
   } catch (error) {
     // A body with a UID refers to an object that no longer exists, so the client does not intend to create one.
     const mayCreate = CREATED_BY_UPDATE.includes(target.kind.plural) && !body.metadata?.uid;
     if (!mayCreate || !hasCode(error, 'NOT_FOUND')) throw error;
     const fresh = { ...body, metadata: { ...body.metadata, resourceVersion: undefined } };
-    return written(asked, target, await door.ask('create', target.id, { ...request, body: fresh }), 201);
+    return writeResultResponse(request, target, await door.ask('create', target.id, { ...args, body: fresh }), 201);
   }
 }
 
-export function written(asked: Asked, { kind }: Target, answer: ApiAnswer, status?: number): ValueAnswer {
-  const { value, warnings, headers } = answer;
-  const made = headers[HEADER.result] === 'created' ? 201 : 200;
-  return { status: status ?? made, value: formOf(asked, kind).one(value as KubeObject), warnings };
+export function writeResultResponse(request: GatewayRequest, { kind }: Target, reply: ApiResponse, status?: number): JsonResponse {
+  const { value, warnings, headers } = reply;
+  const defaultStatus = headers[HEADER.result] === 'created' ? 201 : 200;
+  return { status: status ?? defaultStatus, value: representationFor(request, kind).one(value as KubeObject), warnings };
 }
 
 /** Errors: `BAD_REQUEST`, with kube-apiserver's wording, if the body has another kind than the path. */
-async function objectIn(asked: Asked, { kind, id }: Target): Promise<Partial<KubeObject>> {
-  const body = (await asked.body()) as Partial<KubeObject> | undefined;
+async function objectIn(request: GatewayRequest, { kind, id }: Target): Promise<Partial<KubeObject>> {
+  const body = (await request.body()) as Partial<KubeObject> | undefined;
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be an object');
   }

@@ -7,15 +7,15 @@ import { pathsOf } from './paths.ts';
 import { Schemas } from './schemas.ts';
 
 /** Built on first use and cached, because codecs never change and walking them all is slow. */
-const made = new WeakMap<readonly Kind[], Map<string, object>>();
-const hashed = new WeakMap<readonly Kind[], Map<string, number>>();
+const documentCache = new WeakMap<readonly Kind[], Map<string, object>>();
+const hashCache = new WeakMap<readonly Kind[], Map<string, number>>();
 
 /** The response for `/openapi/v3`. A document's URL changes with its content, so clients can cache it. */
 export function openapiIndex(kinds: readonly Kind[], custom: readonly Kind[] = []): object {
   const hashes =
-    hashed.get(kinds) ??
+    hashCache.get(kinds) ??
     new Map([...documentsOf(kinds)].map(([name, document]) => [name, hashOf(JSON.stringify(document))]));
-  hashed.set(kinds, hashes);
+  hashCache.set(kinds, hashes);
   const paths = [...new Set([...kinds, ...custom].map(({ apiVersion }) => apiVersion))].map(
     (groupVersion) => {
       const path = `${groupVersion.includes('/') ? 'apis' : 'api'}/${groupVersion}`;
@@ -43,11 +43,11 @@ export function openapiOf(
 }
 
 function documentsOf(kinds: readonly Kind[]): ReadonlyMap<string, object> {
-  const known = made.get(kinds);
+  const known = documentCache.get(kinds);
   if (known) return known;
   const versions = [...new Set(kinds.map(({ apiVersion }) => apiVersion))];
   const documents = new Map(versions.map((version) => [version, documentOf(version, kinds)]));
-  made.set(kinds, documents);
+  documentCache.set(kinds, documents);
   return documents;
 }
 

@@ -14,7 +14,7 @@ const query = (name: string, description: string) => ({
 });
 const path = (name: string) => ({ name, in: 'path', required: true, schema: { type: 'string' } });
 
-const WRITING = [
+const WRITE_PARAMETERS = [
   query('dryRun', 'All: validate the change without persisting it.'),
   query('fieldManager', 'Name of the field manager making the change.'),
   query('fieldValidation', 'How to handle unknown fields: Ignore, Warn or Strict.'),
@@ -56,7 +56,7 @@ function operation(method: string, action: string, type: object, schema: Schema)
   return {
     'x-kubernetes-action': action,
     'x-kubernetes-group-version-kind': type,
-    ...(['post', 'put', 'patch'].includes(method) && { parameters: WRITING }),
+    ...(['post', 'put', 'patch'].includes(method) && { parameters: WRITE_PARAMETERS }),
     ...(['post', 'put'].includes(method) && { requestBody: { content } }),
     responses: { 200: { description: 'OK', ...(action !== 'list' && { content }) } },
   };

@@ -47,9 +47,9 @@ export class Schemas {
         'x-kubernetes-group-version-kind': [{ group, version, kind }],
       });
     }
-    const of = describe(codec);
-    return this.#struct(of, {
-      ...(of.description !== undefined && { description: of.description }),
+    const described = describe(codec);
+    return this.#struct(described, {
+      ...(described.description !== undefined && { description: described.description }),
       'x-kubernetes-group-version-kind': [{ group, version, kind }],
     });
   }
@@ -82,32 +82,32 @@ export class Schemas {
     return { $ref: `#/components/schemas/${full}` };
   }
 
-  #field(of: Description): Schema {
-    const { description, default: preset, listType, mergeKey, listMapKeys } = of;
-    const { word, mergeKey: patchKey } = strategyOf(of);
+  #field(described: Description): Schema {
+    const { description, default: preset, listType, mergeKey, listMapKeys } = described;
+    const { word: strategy, mergeKey: patchKey } = strategyOf(described);
     const keys = listMapKeys ?? (mergeKey === undefined ? undefined : [mergeKey]);
-    const about = {
+    const keywords = {
       ...(description !== undefined && { description }),
       ...(preset !== undefined && { default: preset }),
       ...(listType && { 'x-kubernetes-list-type': listType }),
       ...(listType === 'map' && keys !== undefined && { 'x-kubernetes-list-map-keys': keys }),
-      ...(word && { 'x-kubernetes-patch-strategy': word }),
+      ...(strategy && { 'x-kubernetes-patch-strategy': strategy }),
       ...(patchKey && { 'x-kubernetes-patch-merge-key': patchKey }),
     };
-    const value = this.#value(of);
-    if (!('$ref' in value)) return { ...value, ...about };
+    const value = this.#value(described);
+    if (!('$ref' in value)) return { ...value, ...keywords };
     // OpenAPI ignores the siblings of `$ref`.
-    return Object.keys(about).length > 0 ? { allOf: [value], ...about } : value;
+    return Object.keys(keywords).length > 0 ? { allOf: [value], ...keywords } : value;
   }
 
-  #value(of: Description): Schema {
-    const { type, format, items, fields, enum: words } = of;
+  #value(described: Description): Schema {
+    const { type, format, items, fields, enum: enumValues } = described;
     const own = VALUES[format ?? ''];
     if (own) return this.#put(...own);
-    if (type === 'object') return fields ? this.#struct(of) : { type: 'object' };
+    if (type === 'object') return fields ? this.#struct(described) : { type: 'object' };
     if (type === 'array') return { type: 'array', items: this.#field(items!) };
     if (type === 'map') return { type: 'object', additionalProperties: items ? this.#field(items) : {} };
     if (type === 'any' || type === 'union') return { 'x-kubernetes-preserve-unknown-fields': true };
-    return { type, ...(format && { format }), ...(words && { enum: words }) };
+    return { type, ...(format && { format }), ...(enumValues && { enum: enumValues }) };
   }
 }

@@ -3,7 +3,7 @@
 import type { Untyped } from '../../schemas/any.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
-import type { Answer } from '../answers.ts';
+import type { GatewayResponse } from '../answers.ts';
 import { openapiOf } from './documents.ts';
 
 const REQUESTED_TYPE = 'application/com.github.proto-openapi.spec.v2@v1.0+protobuf';
@@ -15,7 +15,7 @@ const JSON_TYPE = 'application/json';
 
 const texts = new WeakMap<readonly Kind[], string>();
 
-export function openapiV2(kinds: readonly Kind[], accept = ''): Answer {
+export function openapiV2(kinds: readonly Kind[], accept = ''): GatewayResponse {
   if (accept.includes(REQUESTED_TYPE)) return { text: EMPTY_DOCUMENT, type: RETURNED_TYPE };
   if (!texts.has(kinds)) texts.set(kinds, swaggerOf(kinds));
   return { text: texts.get(kinds)!, type: JSON_TYPE };

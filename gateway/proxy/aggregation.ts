@@ -11,17 +11,17 @@ import type { Resource, Resources } from '../discovery/resources.ts';
 import type { Upstream } from './forward.ts';
 import { connectToPod, type ProxyWorld, serviceBackend } from './subresource.ts';
 
-type Certified = NonNullable<HttpTarget['tls']>['client'];
+type ClientCertificate = NonNullable<HttpTarget['tls']>['client'];
 
 const DISCOVERY_MS = 3_000;
 const AGGREGATOR: UserInfo = { username: 'system:kube-aggregator', groups: [ADMINISTRATORS] };
 
 export class Aggregation {
   /** Proves to extension API servers that the X-Remote headers come from a gateway. */
-  certificate: Certified;
+  certificate: ClientCertificate;
   private readonly world: ProxyWorld;
 
-  constructor(world: ProxyWorld, certificate: Certified) {
+  constructor(world: ProxyWorld, certificate: ClientCertificate) {
     this.world = world;
     this.certificate = certificate;
   }

@@ -16,12 +16,12 @@ const TARGET = /^(?:(https?):(?=.*:))?([a-z0-9.-]+)(?::([a-z0-9-]*))?$/;
 
 /** `path` matches {@link PROXY_PATH}. */
 export async function proxyUpstream(world: ProxyWorld, path: string, signal: AbortSignal): Promise<Upstream> {
-  const [, prefix, namespace, plural, word, rest = '/'] = PROXY_PATH.exec(path)!;
-  const [, scheme, name, port = ''] = TARGET.exec(word!.replace(/%3a/gi, ':')) ?? [];
+  const [, prefix, namespace, plural, targetText, rest = '/'] = PROXY_PATH.exec(path)!;
+  const [, scheme, name, port = ''] = TARGET.exec(targetText!.replace(/%3a/gi, ':')) ?? [];
   if (!name)
     throw new TroupeError(
       'BAD_REQUEST',
-      `invalid proxy target "${word}": use name, name:port or https:name:port`,
+      `invalid proxy target "${targetText}": use name, name:port or https:name:port`,
     );
   const wanted = /^\d+$/.test(port) ? Number(port) : port;
   const key = `${namespace}/${name}`;

@@ -8,22 +8,22 @@ import { STREAM_LIMITS } from './limits.ts';
  * nothing, so in that case a dead client is detected when writing the ping fails.
  */
 export function keepAlive(clock: Clock, socket: TLSSocket, ping: () => void): void {
-  let heardBytes = socket.bytesRead;
-  let heardAt = clock.monotonic();
-  const beat = () => {
+  let lastBytesRead = socket.bytesRead;
+  let lastReadAt = clock.monotonic();
+  const tick = () => {
     if (socket.destroyed) return;
     const now = clock.monotonic();
-    if (socket.bytesRead !== heardBytes || socket.isPaused()) {
-      heardBytes = socket.bytesRead;
-      heardAt = now;
+    if (socket.bytesRead !== lastBytesRead || socket.isPaused()) {
+      lastBytesRead = socket.bytesRead;
+      lastReadAt = now;
     }
-    if (now - heardAt >= STREAM_LIMITS.silenceMs) {
+    if (now - lastReadAt >= STREAM_LIMITS.silenceMs) {
       socket.destroy();
       return;
     }
     ping();
-    timer = clock.after(STREAM_LIMITS.pingMs, beat);
+    timer = clock.after(STREAM_LIMITS.pingMs, tick);
   };
-  let timer = clock.after(STREAM_LIMITS.pingMs, beat);
+  let timer = clock.after(STREAM_LIMITS.pingMs, tick);
   socket.once('close', () => timer.cancel());
 }

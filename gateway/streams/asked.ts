@@ -2,7 +2,7 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
-export interface StreamAsked {
+export interface PodStreamRequest {
   readonly client: Client;
   readonly namespace: string;
   /** The name of the pod. */
@@ -15,18 +15,18 @@ export interface StreamAsked {
 }
 
 /** Returns `namespace/name`, the form that the client's methods take. */
-export function podOf({ namespace, name }: StreamAsked): string {
+export function podKeyOf({ namespace, name }: PodStreamRequest): string {
   return `${namespace}/${name}`;
 }
 
 /** Parses a flag as Kubernetes does: it is false only if it is absent, `false` or `0`. */
-export function flagOf(query: URLSearchParams, name: string): boolean {
+export function flagParam(query: URLSearchParams, name: string): boolean {
   const text = query.get(name);
   return text !== null && text !== 'false' && text !== '0';
 }
 
 /** Errors: `BAD_REQUEST` if the value is not an integer. */
-export function numberOf(query: URLSearchParams, name: string): number | undefined {
+export function integerParam(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;
   const value = Number(text);

@@ -3,13 +3,13 @@
 import type { ExecOptions, RemoteProcess } from '../../messaging/client/index.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { flagOf, podOf, type StreamAsked } from './asked.ts';
-import { sizesIn } from './sizes.ts';
+import { flagParam, podKeyOf, type PodStreamRequest } from './asked.ts';
+import { parseTerminalSizes } from './sizes.ts';
 
 export type Output = 'stdout' | 'stderr';
 
 /** The client of a command. */
-export interface Caller {
+export interface CommandClient {
   readonly stdin: AsyncIterable<Uint8Array>;
   /** The client's terminal sizes, as JSON. */
   readonly sizes: AsyncIterable<Uint8Array>;
@@ -20,7 +20,7 @@ export interface Caller {
 }
 
 /** The streams that the client requested, in addition to the status stream. */
-export interface Wanted {
+export interface CommandStreams {
   readonly stdin: boolean;
   readonly stdout: boolean;
   readonly stderr: boolean;
@@ -28,9 +28,9 @@ export interface Wanted {
 }
 
 /** Errors: `BAD_REQUEST`. */
-export function wantedOf(query: URLSearchParams): Wanted {
+export function requestedStreams(query: URLSearchParams): CommandStreams {
   const [stdin, stdout, stderr, tty] = ['stdin', 'stdout', 'stderr', 'tty'].map((name) =>
-    flagOf(query, name),
+    flagParam(query, name),
   );
   if (!stdin && !stdout && !stderr) {
     throw new TroupeError('BAD_REQUEST', 'you must specify at least 1 of stdin, stdout, stderr');
@@ -40,36 +40,36 @@ export function wantedOf(query: URLSearchParams): Wanted {
 
 /** Starts the command, or attaches to the container. Aborting `signal` ends the session. */
 export function startCommand(
-  asked: StreamAsked,
-  wanted: Wanted,
+  request: PodStreamRequest,
+  requested: CommandStreams,
   signal: AbortSignal,
 ): Promise<RemoteProcess> {
-  const { client, query, verb } = asked;
-  const { stdin, tty } = wanted;
+  const { client, query, verb } = request;
+  const { stdin, tty } = requested;
   // Without a container name, the cluster picks the default or returns an error that lists the choices.
   const options: ExecOptions = { container: query.get('container') ?? '', stdin, tty, signal };
   return verb === 'exec'
-    ? client.exec(podOf(asked), query.getAll('command'), options)
-    : client.attach(podOf(asked), options);
+    ? client.exec(podKeyOf(request), query.getAll('command'), options)
+    : client.attach(podKeyOf(request), options);
 }
 
 /**
  * Resolves when the command has exited and the client has received the status or disconnected. `signal` is the one
  * passed to {@link startCommand}.
  */
-export async function joinCommand(
+export async function relayCommand(
   remote: RemoteProcess,
-  caller: Caller,
-  wanted: Wanted,
+  caller: CommandClient,
+  requested: CommandStreams,
   signal: AbortSignal,
 ): Promise<void> {
   // If a client is still connected after the abort, the cause was a gateway shutdown.
   const stopped = new TroupeError('UNAVAILABLE', 'the stream was closed because the server is shutting down');
   // A failure in these ends the command's stream, and is reported below.
-  pumpInput(remote, caller, wanted).catch(() => {});
+  pumpInput(remote, caller, requested).catch(() => {});
   pumpSizes(remote, caller).catch(() => {});
   const pumpOutput = async (output: Output) => {
-    for await (const bytes of remote[output]) if (wanted[output]) await caller.write(output, bytes);
+    for await (const bytes of remote[output]) if (requested[output]) await caller.write(output, bytes);
   };
   const status = await Promise.all([pumpOutput('stdout'), pumpOutput('stderr')])
     .then(() => remote.exit)
@@ -77,13 +77,13 @@ export async function joinCommand(
   await caller.end(status);
 }
 
-async function pumpInput(remote: RemoteProcess, caller: Caller, wanted: Wanted): Promise<void> {
-  for await (const bytes of caller.stdin) if (wanted.stdin) await remote.stdin.write(bytes);
+async function pumpInput(remote: RemoteProcess, caller: CommandClient, requested: CommandStreams): Promise<void> {
+  for await (const bytes of caller.stdin) if (requested.stdin) await remote.stdin.write(bytes);
   await remote.stdin.end();
 }
 
-async function pumpSizes(remote: RemoteProcess, caller: Caller): Promise<void> {
-  for await (const size of sizesIn(caller.sizes)) await remote.resize(size);
+async function pumpSizes(remote: RemoteProcess, caller: CommandClient): Promise<void> {
+  for await (const size of parseTerminalSizes(caller.sizes)) await remote.resize(size);
 }
 
 function statusOfExit(code: number): object {

@@ -2,21 +2,21 @@
 import { once } from 'node:events';
 import type { LogOptions } from '../../messaging/client/index.ts';
 import type { ServerResponse } from '../server.ts';
-import { flagOf, numberOf, podOf, type StreamAsked } from './asked.ts';
+import { flagParam, integerParam, podKeyOf, type PodStreamRequest } from './asked.ts';
 
 /**
  * Resolves when the log ends or the client disconnects. Throws only before the response has started. A later error
  * aborts the response.
  */
-export async function serveLogs(asked: StreamAsked, response: ServerResponse): Promise<void> {
-  const options = optionsOf(asked.query);
-  const { client, signal } = asked;
+export async function serveLogs(request: PodStreamRequest, response: ServerResponse): Promise<void> {
+  const options = optionsOf(request.query);
+  const { client, signal } = request;
   const onOpen = () => {
     response.writeHead(200, { 'Content-Type': 'text/plain', 'Cache-Control': 'no-store' });
     response.flushHeaders();
   };
   try {
-    for await (const bytes of client.logs(podOf(asked), { ...options, signal, onOpen })) {
+    for await (const bytes of client.logs(podKeyOf(request), { ...options, signal, onOpen })) {
       if (!response.write(bytes)) await once(response, 'drain', { signal }).catch(() => {});
     }
     // A truncated log must not look complete.
@@ -32,12 +32,12 @@ function optionsOf(query: URLSearchParams): LogOptions {
   return {
     // Without a container name, the cluster picks the default or returns an error that lists the choices.
     container: query.get('container') ?? '',
-    follow: flagOf(query, 'follow'),
-    previous: flagOf(query, 'previous'),
-    timestamps: flagOf(query, 'timestamps'),
-    tailLines: numberOf(query, 'tailLines'),
-    sinceSeconds: numberOf(query, 'sinceSeconds'),
+    follow: flagParam(query, 'follow'),
+    previous: flagParam(query, 'previous'),
+    timestamps: flagParam(query, 'timestamps'),
+    tailLines: integerParam(query, 'tailLines'),
+    sinceSeconds: integerParam(query, 'sinceSeconds'),
     sinceTime: query.get('sinceTime') ?? undefined,
-    limitBytes: numberOf(query, 'limitBytes'),
+    limitBytes: integerParam(query, 'limitBytes'),
   };
 }

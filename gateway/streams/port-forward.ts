@@ -3,67 +3,67 @@
 import { asTroupeError } from '../../messaging/envelope.ts';
 import type { SpdyHeaders } from '../../messaging/spdy/headers.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';
-import { podOf, type StreamAsked } from './asked.ts';
+import { podKeyOf, type PodStreamRequest } from './asked.ts';
 
-interface Pair {
+interface StreamPair {
   readonly data?: SpdyStream;
   readonly error?: SpdyStream;
 }
 
 export class PortForwards {
-  private readonly asked: StreamAsked;
+  private readonly request: PodStreamRequest;
   /** The pairs that are still waiting for their second stream, by request ID. */
-  private readonly halves = new Map<string, Pair>();
+  private readonly incomplete = new Map<string, StreamPair>();
 
   /** Aborting the request's signal closes all connections. */
-  constructor(asked: StreamAsked) {
-    this.asked = asked;
+  constructor(request: PodStreamRequest) {
+    this.request = request;
   }
 
-  take(stream: SpdyStream, headers: SpdyHeaders): void {
+  accept(stream: SpdyStream, headers: SpdyHeaders): void {
     const { streamtype: type, port: text = '', requestid: id = '' } = headers;
     const port = /^\d{1,5}$/.test(text) ? Number(text) : 0;
-    const half = this.halves.get(id) ?? {};
-    const isWanted = (type === 'data' || type === 'error') && half[type] === undefined;
+    const partial = this.incomplete.get(id) ?? {};
+    const isWanted = (type === 'data' || type === 'error') && partial[type] === undefined;
     if (!isWanted || port < 1 || port > 65_535) {
       stream.reset();
       return;
     }
-    const pair: Pair = { ...half, [type]: stream };
+    const pair: StreamPair = { ...partial, [type]: stream };
     if (pair.data && pair.error) {
-      this.halves.delete(id);
+      this.incomplete.delete(id);
       void this.forward(port, pair.data, pair.error);
     } else {
-      this.halves.set(id, pair);
-      stream.cut.addEventListener('abort', () => {
-        if (this.halves.get(id) !== pair) return;
-        this.halves.delete(id);
-        stream.ignore();
+      this.incomplete.set(id, pair);
+      stream.signal.addEventListener('abort', () => {
+        if (this.incomplete.get(id) !== pair) return;
+        this.incomplete.delete(id);
+        stream.discardInput();
       });
     }
   }
 
   /** Never throws. */
   private async forward(port: number, data: SpdyStream, error: SpdyStream): Promise<void> {
-    error.ignore();
+    error.discardInput();
     try {
-      await this.join(port, data);
+      await this.relay(port, data);
     } catch (cause) {
       const { message } = asTroupeError(cause);
       void error.write(Buffer.from(message));
     }
     void error.end();
-    data.ignore();
+    data.discardInput();
     void data.end();
   }
 
   /** Resolves when the pod closes its side, or the client resets the stream. */
-  private async join(port: number, data: SpdyStream): Promise<void> {
-    const { client, signal } = this.asked;
-    await using connection = await client.portForward(podOf(this.asked), port, { signal });
-    const leave = () => void connection.close();
-    data.cut.addEventListener('abort', leave);
-    if (data.cut.aborted) return;
+  private async relay(port: number, data: SpdyStream): Promise<void> {
+    const { client, signal } = this.request;
+    await using connection = await client.portForward(podKeyOf(this.request), port, { signal });
+    const close = () => void connection.close();
+    data.signal.addEventListener('abort', close);
+    if (data.signal.aborted) return;
     const pumpInput = async () => {
       for await (const bytes of data) await connection.write(bytes);
       await connection.end();

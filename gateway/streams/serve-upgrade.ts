@@ -1,85 +1,85 @@
 // Serves the upgrade requests: exec, attach and port-forward. The operation starts before the protocol switch, so that
 // an error can still be an ordinary HTTP response. Closing the connection ends everything that was started for it.
 import { createWebSocketStream } from 'ws';
-import { anyOf } from '../../messaging/client/signals.ts';
-import { SpdyConnection, type TakeStream } from '../../messaging/spdy/connection.ts';
+import { combineSignals } from '../../messaging/client/signals.ts';
+import { SpdyConnection, type StreamHandler } from '../../messaging/spdy/connection.ts';
 import type { IncomingMessage, TLSSocket } from '../server.ts';
 import { keepAlive } from './alive.ts';
-import { podOf, type StreamAsked } from './asked.ts';
-import { joinCommand, startCommand, wantedOf } from './command.ts';
+import { podKeyOf, type PodStreamRequest } from './asked.ts';
+import { relayCommand, startCommand, requestedStreams } from './command.ts';
 import { PortForwards } from './port-forward.ts';
-import { SpdyCaller } from './spdy-caller.ts';
+import { SpdyCommandClient } from './spdy-caller.ts';
 import { Upgrade } from './upgrade.ts';
-import { type Way, wayOf } from './ways.ts';
-import { WebSocketCaller } from './websocket-caller.ts';
+import { type StreamTransport, negotiateTransport } from './ways.ts';
+import { WebSocketCommandClient } from './websocket-caller.ts';
 
 /** Resolves when the connection has closed. Never throws. */
 export async function serveUpgrade(
-  asked: StreamAsked,
+  streamRequest: PodStreamRequest,
   request: IncomingMessage,
   socket: TLSSocket,
   head: Buffer,
 ): Promise<void> {
-  const left = new AbortController();
-  socket.once('close', () => left.abort());
-  if (socket.destroyed) left.abort();
-  const either = anyOf(left.signal, asked.signal);
+  const disconnected = new AbortController();
+  socket.once('close', () => disconnected.abort());
+  if (socket.destroyed) disconnected.abort();
+  const combined = combineSignals(disconnected.signal, streamRequest.signal);
   const upgrade = new Upgrade(request, socket, head);
   try {
-    const way = wayOf(request, asked.verb);
-    const serve = asked.verb === 'portforward' ? servePorts : serveCommand;
-    await serve({ ...asked, signal: either.signal }, upgrade, way);
+    const transport = negotiateTransport(request, streamRequest.verb);
+    const serve = streamRequest.verb === 'portforward' ? servePorts : serveCommand;
+    await serve({ ...streamRequest, signal: combined.signal }, upgrade, transport);
   } catch (error) {
     upgrade.fail(error);
   } finally {
-    either.release();
+    combined.release();
   }
 }
 
-async function serveCommand(asked: StreamAsked, upgrade: Upgrade, way: Way): Promise<void> {
-  const wanted = wantedOf(asked.query);
-  const { clock } = asked.client;
-  await using remote = await startCommand(asked, wanted, asked.signal);
-  if (way.carrier === 'websocket') {
-    const webSocket = await upgrade.toWebSocket(way.protocol);
+async function serveCommand(streamRequest: PodStreamRequest, upgrade: Upgrade, transport: StreamTransport): Promise<void> {
+  const requested = requestedStreams(streamRequest.query);
+  const { clock } = streamRequest.client;
+  await using remote = await startCommand(streamRequest, requested, streamRequest.signal);
+  if (transport.carrier === 'websocket') {
+    const webSocket = await upgrade.toWebSocket(transport.protocol);
     keepAlive(clock, upgrade.socket, () => webSocket.ping());
-    await joinCommand(remote, new WebSocketCaller(webSocket), wanted, asked.signal);
+    await relayCommand(remote, new WebSocketCommandClient(webSocket), requested, streamRequest.signal);
   } else {
-    upgrade.toSpdy(way.protocol);
-    const caller = new SpdyCaller(upgrade, wanted, clock);
+    upgrade.toSpdy(transport.protocol);
+    const caller = new SpdyCommandClient(upgrade, requested, clock);
     keepAlive(clock, upgrade.socket, () => caller.connection.ping());
-    if (await caller.opened()) await joinCommand(remote, caller, wanted, asked.signal);
+    if (await caller.opened()) await relayCommand(remote, caller, requested, streamRequest.signal);
   }
 }
 
-async function servePorts(asked: StreamAsked, upgrade: Upgrade, way: Way): Promise<void> {
-  await asked.client.get('pods', podOf(asked));
-  const ports = new PortForwards(asked);
-  const connection = await spdyOf(asked, upgrade, way, (stream, headers) => ports.take(stream, headers));
+async function servePorts(streamRequest: PodStreamRequest, upgrade: Upgrade, transport: StreamTransport): Promise<void> {
+  await streamRequest.client.get('pods', podKeyOf(streamRequest));
+  const ports = new PortForwards(streamRequest);
+  const connection = await openSpdy(streamRequest, upgrade, transport, (stream, headers) => ports.accept(stream, headers));
   const close = () => connection.close();
-  asked.signal.addEventListener('abort', close);
-  if (asked.signal.aborted) close();
+  streamRequest.signal.addEventListener('abort', close);
+  if (streamRequest.signal.aborted) close();
   await connection.closed;
 }
 
 /** Opens a SPDY connection, either directly or tunneled through a WebSocket as a byte stream. */
-async function spdyOf(
-  { client: { clock } }: StreamAsked,
+async function openSpdy(
+  { client: { clock } }: PodStreamRequest,
   upgrade: Upgrade,
-  way: Way,
-  take: TakeStream,
+  transport: StreamTransport,
+  onStream: StreamHandler,
 ): Promise<SpdyConnection> {
   const { socket, head } = upgrade;
-  if (way.carrier === 'spdy') {
-    upgrade.toSpdy(way.protocol);
-    const connection = new SpdyConnection(socket, head, take);
+  if (transport.carrier === 'spdy') {
+    upgrade.toSpdy(transport.protocol);
+    const connection = new SpdyConnection(socket, head, onStream);
     keepAlive(clock, socket, () => connection.ping());
     return connection;
   }
-  const webSocket = await upgrade.toWebSocket(way.protocol);
+  const webSocket = await upgrade.toWebSocket(transport.protocol);
   keepAlive(clock, socket, () => webSocket.ping());
   const tunnel = createWebSocketStream(webSocket);
   // The tunnel does not notice a closed socket while it is not being read.
   socket.once('close', () => tunnel.destroy());
-  return new SpdyConnection(tunnel, Buffer.alloc(0), take);
+  return new SpdyConnection(tunnel, Buffer.alloc(0), onStream);
 }

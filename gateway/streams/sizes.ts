@@ -5,15 +5,15 @@ export interface TerminalSize {
   readonly rows: number;
 }
 
-const LONGEST_TEXT = 1_024;
-const LARGEST_SIZE = 65_535;
+const MAX_TEXT_LENGTH = 1_024;
+const MAX_SIZE = 65_535;
 
 /** Skips invalid sizes. A client without a terminal may send 0 by 0. */
-export async function* sizesIn(source: AsyncIterable<Uint8Array>): AsyncGenerator<TerminalSize> {
+export async function* parseTerminalSizes(source: AsyncIterable<Uint8Array>): AsyncGenerator<TerminalSize> {
   let text = '';
   for await (const piece of source) {
     const parts = (text + Buffer.from(piece).toString('latin1')).split('}');
-    text = parts.pop()!.slice(-LONGEST_TEXT);
+    text = parts.pop()!.slice(-MAX_TEXT_LENGTH);
     for (const part of parts) {
       const size = sizeOf(`${part}}`);
       if (size) yield size;
@@ -24,6 +24,6 @@ export async function* sizesIn(source: AsyncIterable<Uint8Array>): AsyncGenerato
 function sizeOf(text: string): TerminalSize | undefined {
   const numberOf = (name: string) => Number(new RegExp(`"${name}"\\s*:\\s*(\\d{1,5})\\b`).exec(text)?.[1]);
   const [columns, rows] = [numberOf('Width'), numberOf('Height')];
-  const isSize = (value: number) => value >= 1 && value <= LARGEST_SIZE;
+  const isSize = (value: number) => value >= 1 && value <= MAX_SIZE;
   return isSize(columns) && isSize(rows) ? { columns, rows } : undefined;
 }

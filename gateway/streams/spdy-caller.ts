@@ -2,11 +2,11 @@
 import type { Clock } from '../../messaging/ports.ts';
 import { SpdyConnection } from '../../messaging/spdy/connection.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';
-import type { Caller, Output, Wanted } from './command.ts';
+import type { CommandClient, Output, CommandStreams } from './command.ts';
 import { STREAM_LIMITS } from './limits.ts';
 import type { Upgrade } from './upgrade.ts';
 
-export class SpdyCaller implements Caller {
+export class SpdyCommandClient implements CommandClient {
   readonly connection: SpdyConnection;
   private readonly clock: Clock;
   private readonly streams = new Map<string, SpdyStream>();
@@ -16,21 +16,21 @@ export class SpdyCaller implements Caller {
     this.onComplete = resolve;
   });
 
-  constructor({ socket, head }: Upgrade, wanted: Wanted, clock: Clock) {
+  constructor({ socket, head }: Upgrade, requested: CommandStreams, clock: Clock) {
     this.clock = clock;
-    const { stdin, stdout, stderr, tty } = wanted;
+    const { stdin, stdout, stderr, tty } = requested;
     const types = { error: true, stdin, stdout, stderr, resize: tty };
     this.types = Object.entries(types).flatMap(([type, isWanted]) => (isWanted ? [type] : []));
     this.connection = new SpdyConnection(socket, head, (stream, headers) =>
-      this.take(stream, headers.streamtype ?? ''),
+      this.accept(stream, headers.streamtype ?? ''),
     );
   }
 
   /** Resolves to false, and closes the connection, if the client does not open the requested streams in time. */
   async opened(): Promise<boolean> {
     const waiting = new AbortController();
-    const late = this.clock.sleep(STREAM_LIMITS.streamsMs, waiting.signal);
-    await Promise.race([this.complete, this.connection.closed, late]);
+    const timeout = this.clock.sleep(STREAM_LIMITS.streamsMs, waiting.signal);
+    await Promise.race([this.complete, this.connection.closed, timeout]);
     waiting.abort();
     const isComplete = this.streams.size === this.types.length;
     if (!isComplete) this.connection.close();
@@ -38,11 +38,11 @@ export class SpdyCaller implements Caller {
   }
 
   get stdin(): AsyncIterable<Uint8Array> {
-    return this.streams.get('stdin') ?? nothing();
+    return this.streams.get('stdin') ?? emptyStream();
   }
 
   get sizes(): AsyncIterable<Uint8Array> {
-    return this.streams.get('resize') ?? nothing();
+    return this.streams.get('resize') ?? emptyStream();
   }
 
   async write(output: Output, bytes: Uint8Array): Promise<void> {
@@ -52,7 +52,7 @@ export class SpdyCaller implements Caller {
   async end(status: object): Promise<void> {
     void this.streams.get('error')?.write(Buffer.from(JSON.stringify(status)));
     for (const stream of this.streams.values()) {
-      stream.ignore();
+      stream.discardInput();
       void stream.end();
     }
     const waiting = new AbortController();
@@ -61,16 +61,16 @@ export class SpdyCaller implements Caller {
     this.connection.close();
   }
 
-  private take(stream: SpdyStream, type: string): void {
+  private accept(stream: SpdyStream, type: string): void {
     if (!this.types.includes(type) || this.streams.has(type)) {
       stream.reset();
       return;
     }
     this.streams.set(type, stream);
     // A reset of any stream means that the client is disconnecting. It must not be forwarded as the end of stdin.
-    stream.cut.addEventListener('abort', () => this.connection.close());
+    stream.signal.addEventListener('abort', () => this.connection.close());
     if (this.streams.size === this.types.length) this.onComplete();
   }
 }
 
-async function* nothing(): AsyncGenerator<Uint8Array> {}
+async function* emptyStream(): AsyncGenerator<Uint8Array> {}

@@ -1,7 +1,7 @@
 // An HTTP upgrade request. Its response is a 101 with the negotiated protocol, or an ordinary error response.
 import { type WebSocket, WebSocketServer } from 'ws';
 import { TroupeError } from '../../schemas/errors.ts';
-import { refusalOf } from '../answers.ts';
+import { statusResponse } from '../answers.ts';
 import type { IncomingMessage, TLSSocket } from '../server.ts';
 import { STREAM_LIMITS } from './limits.ts';
 
@@ -17,7 +17,7 @@ export class Upgrade {
   /** The bytes that followed the request's headers. */
   readonly head: Buffer;
   private readonly request: IncomingMessage;
-  private isAnswered = false;
+  private isUpgraded = false;
 
   constructor(request: IncomingMessage, socket: TLSSocket, head: Buffer) {
     this.request = request;
@@ -29,16 +29,16 @@ export class Upgrade {
   toWebSocket(protocol: string): Promise<WebSocket> {
     const { request, socket, head } = this;
     return new Promise((resolve, reject) => {
-      const leave = () => reject(new TroupeError('UNAVAILABLE', 'the client disconnected'));
-      if (socket.destroyed) leave();
-      socket.once('close', leave);
+      const onClose = () => reject(new TroupeError('UNAVAILABLE', 'the client disconnected'));
+      if (socket.destroyed) onClose();
+      socket.once('close', onClose);
       const server = new WebSocketServer(WEB_SOCKETS);
       server.on('wsClientError', (error) => reject(new TroupeError('BAD_REQUEST', error.message)));
       // `ws` accepts only tokens as protocol names, and the port-forward protocol contains a slash.
       delete request.headers['sec-websocket-protocol'];
       server.on('headers', (lines) => lines.push(`Sec-WebSocket-Protocol: ${protocol}`));
       server.handleUpgrade(request, socket, head, (accepted) => {
-        this.isAnswered = true;
+        this.isUpgraded = true;
         // A protocol error closes the connection, and 'close' follows.
         accepted.on('error', () => {});
         resolve(accepted);
@@ -53,20 +53,20 @@ export class Upgrade {
       'Upgrade: SPDY/3.1',
       `X-Stream-Protocol-Version: ${protocol}`,
     ];
-    this.isAnswered = true;
+    this.isUpgraded = true;
     this.socket.write(`${lines.join('\r\n')}\r\n\r\n`);
   }
 
   /** Closes the connection. Before the protocol switch, the client receives the error as an HTTP response. */
   fail(error: unknown): void {
-    if (this.isAnswered) this.socket.destroy();
+    if (this.isUpgraded) this.socket.destroy();
     else refuseUpgrade(this.socket, error);
   }
 }
 
 /** Rejects an upgrade request with an error response, and closes its connection. */
 export function refuseUpgrade(socket: TLSSocket, error: unknown): void {
-  const { status, value } = refusalOf(error);
+  const { status, value } = statusResponse(error);
   const body = JSON.stringify(value);
   const lines = [
     `HTTP/1.1 ${status} Refused`,

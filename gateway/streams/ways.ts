@@ -3,35 +3,35 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import type { IncomingMessage } from '../server.ts';
 
-export interface Way {
+export interface StreamTransport {
   readonly carrier: 'websocket' | 'spdy';
   /** The subprotocol name, as the client offered it and as the response repeats it. */
   readonly protocol: string;
 }
 
-interface Ways {
+interface Subprotocols {
   /** Each list is in order of preference. */
   readonly websocket: readonly string[];
   readonly spdy: readonly string[];
 }
 
-const COMMAND: Ways = {
+const COMMAND: Subprotocols = {
   websocket: ['v5.channel.k8s.io', 'v4.channel.k8s.io'],
   spdy: ['v4.channel.k8s.io'],
 };
 
-const WAYS: Readonly<Record<string, Ways>> = {
+const SUBPROTOCOLS: Readonly<Record<string, Subprotocols>> = {
   exec: COMMAND,
   attach: COMMAND,
   portforward: { websocket: ['SPDY/3.1+portforward.k8s.io'], spdy: ['portforward.k8s.io'] },
 };
 
 /** Errors: `BAD_REQUEST` if no offered protocol is supported, `FORBIDDEN` for a cross-origin request. */
-export function wayOf(request: IncomingMessage, verb: string): Way {
+export function negotiateTransport(request: IncomingMessage, verb: string): StreamTransport {
   const { headers } = request;
   const upgrade = (headers.upgrade ?? '').toLowerCase();
   const carrier = upgrade === 'websocket' ? 'websocket' : upgrade === 'spdy/3.1' ? 'spdy' : undefined;
-  const known = WAYS[verb];
+  const known = SUBPROTOCOLS[verb];
   if (!carrier || !known) throw new TroupeError('BAD_REQUEST', 'Upgrade request required');
   checkOrigin(request);
   const names = headers[carrier === 'spdy' ? 'x-stream-protocol-version' : 'sec-websocket-protocol'];

@@ -1,22 +1,22 @@
 // An exec or attach client over a WebSocket. The first byte of each message is its channel.
 import type { RawData, WebSocket } from 'ws';
-import { Backlog, Unread } from '../../messaging/spdy/unread.ts';
-import type { Caller, Output } from './command.ts';
+import { Backlog, ChunkQueue } from '../../messaging/spdy/unread.ts';
+import type { CommandClient, Output } from './command.ts';
 
 const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, status: 3, size: 4, close: 255 } as const;
-const DONE = 1_000;
+const NORMAL_CLOSURE = 1_000;
 
-export class WebSocketCaller implements Caller {
-  readonly stdin: Unread;
-  readonly sizes: Unread;
+export class WebSocketCommandClient implements CommandClient {
+  readonly stdin: ChunkQueue;
+  readonly sizes: ChunkQueue;
   private readonly socket: WebSocket;
   private readonly closed: Promise<void>;
 
   constructor(socket: WebSocket) {
     this.socket = socket;
     const backlog = new Backlog(socket);
-    this.stdin = new Unread(backlog);
-    this.sizes = new Unread(backlog);
+    this.stdin = new ChunkQueue(backlog);
+    this.sizes = new ChunkQueue(backlog);
     this.closed = new Promise((resolve) => {
       socket.once('close', () => {
         this.stdin.end();
@@ -24,7 +24,7 @@ export class WebSocketCaller implements Caller {
         resolve();
       });
     });
-    socket.on('message', (data) => this.take(data));
+    socket.on('message', (data) => this.onMessage(data));
     // As in Kubernetes: a client may wait for the first message before it considers the connection open.
     void this.send(CHANNEL.stdout, new Uint8Array(0));
   }
@@ -35,15 +35,15 @@ export class WebSocketCaller implements Caller {
 
   async end(status: object): Promise<void> {
     // Unread input must not block the client's close frame.
-    this.stdin.ignore();
-    this.sizes.ignore();
+    this.stdin.discard();
+    this.sizes.discard();
     await this.send(CHANNEL.status, Buffer.from(JSON.stringify(status)));
-    this.socket.close(DONE);
+    this.socket.close(NORMAL_CLOSURE);
     await this.closed;
   }
 
   /** Ignores messages on other channels, as Kubernetes does. */
-  private take(data: RawData): void {
+  private onMessage(data: RawData): void {
     const message = data as Buffer;
     const bytes = message.subarray(1);
     if (message[0] === CHANNEL.stdin) this.stdin.add(bytes);

@@ -3,8 +3,8 @@
 import { groupBy } from '../../dashboard/model/map.ts';
 import { storedPlural } from '../../dashboard/model/summary.ts';
 import { keyOf } from '../../messaging/identity.ts';
-import type { ActorMessage } from '../../messaging/inspection.ts';
-import { parseApi, parseFact, parseMail, parseNodeVerb } from '../../messaging/subjects.ts';
+import type { LoggedMessage } from '../../messaging/inspection.ts';
+import { parseApi, parseFact, parseMailboxSubject, parseNodeVerb } from '../../messaging/subjects.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import type { TraceEvent } from '../engine/result.ts';
 
@@ -13,8 +13,8 @@ type Sent = Extract<TraceEvent, { type: 'message' }>;
 const WRITES = new Set(['create', 'apply', 'replace', 'patch', 'delete', 'scale', 'evict', 'send', 'ask']);
 
 /** By actor: the messages that it received, and those that it sent to nodes and subscribers. */
-export function messagesIn(events: readonly TraceEvent[], kinds: KindTable): Map<string, ActorMessage[]> {
-  const byStep = new Map<number, ActorMessage>();
+export function messagesIn(events: readonly TraceEvent[], kinds: KindTable): Map<string, LoggedMessage[]> {
+  const byStep = new Map<number, LoggedMessage>();
   const facts = new Set<string>();
   /** By actor: the step of the last request to the API. */
   const requests = new Map<string, number>();
@@ -53,13 +53,13 @@ export function messagesIn(events: readonly TraceEvent[], kinds: KindTable): Map
 function messageOf(
   { subject, sender = 'host', event, fate, atMs, step }: Sent,
   kinds: KindTable,
-): ActorMessage | undefined {
+): LoggedMessage | undefined {
   const [, , first, node, afterNode] = subject.split('.');
   // The fraction orders messages that have the same timestamp.
   const shared = { atMs: atMs + step / 1e10, error: fate === 'delivered' ? undefined : fate };
   switch (first === 'from' && afterNode === 'mail' ? afterNode : first) {
     case 'mail': {
-      const address = parseMail(subject);
+      const address = parseMailboxSubject(subject);
       const from = address.node === undefined ? sender : `node/${address.node}`;
       return { ...shared, type: 'message', from, to: keyOf(address), name: event ?? '' };
     }

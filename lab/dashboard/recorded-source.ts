@@ -7,9 +7,9 @@ import { passiveMachine } from '../../actors/kernel/registry/passive.ts';
 import { familyOf, groupBy } from '../../dashboard/model/map.ts';
 import type { ActorHistory, Item, SessionInfo, Snapshot, Update } from '../../dashboard/model/protocol.ts';
 import { itemOf, mappedKinds, storedPlural } from '../../dashboard/model/summary.ts';
-import type { Found, Source } from '../../dashboard/server/source.ts';
+import type { FoundObject, Source } from '../../dashboard/server/source.ts';
 import { idOfKey } from '../../messaging/identity.ts';
-import type { ActorInspection, ActorMessage } from '../../messaging/inspection.ts';
+import type { ActorInspection, LoggedMessage } from '../../messaging/inspection.ts';
 import { customKind } from '../../schemas/custom/custom-kind.ts';
 import { definitionKind } from '../../schemas/custom/definition.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -26,7 +26,7 @@ export class RecordedSource implements Source {
   readonly #run: SimResult;
   readonly #definitions: readonly ActorDefinition[];
   readonly #changes: ReadonlyMap<string, readonly Change[]>;
-  readonly #messages: ReadonlyMap<string, readonly ActorMessage[]>;
+  readonly #messages: ReadonlyMap<string, readonly LoggedMessage[]>;
   readonly #kinds: KindTable;
   readonly #namespace: string;
 
@@ -86,7 +86,7 @@ export class RecordedSource implements Source {
     return 0;
   }
 
-  async object(key: string, atMs = this.#run.endMs): Promise<Found> {
+  async object(key: string, atMs = this.#run.endMs): Promise<FoundObject> {
     const object = this.#changes.get(key)?.findLast((change) => change.atMs <= atMs)?.object;
     const kind = object && this.#kinds.of(object);
     if (!kind) throw new TroupeError('NOT_FOUND', `${key} does not exist at this time`);

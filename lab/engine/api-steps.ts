@@ -1,7 +1,7 @@
 // The steps that need only the API, and are therefore the same in every world: user actions, pod kills and drains.
 
 import { Rollout } from '../../messaging/client/rollout/rollout.ts';
-import { targetOf } from '../../messaging/client/target.ts';
+import { parseObjectId } from '../../messaging/client/target.ts';
 import type { Untyped } from '../../schemas/any.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -44,7 +44,7 @@ export class ApiSteps {
     const path = `${namespace}/${name}`;
     await this.#retry(async () => {
       const schema = await client.kinds.named(kind);
-      const id = targetOf(schema, path);
+      const id = parseObjectId(schema, path);
       if (step.type === 'delete') await client.delete(kind, path);
       else if (step.type === 'scale') await client.scale(kind, path, step.replicas);
       else if (step.type === 'rollout') await this.#rollOut(step, path);
@@ -68,7 +68,7 @@ export class ApiSteps {
     const healed = new AbortController();
     const count = (change: number) =>
       this.#drains.set(node, (this.#drains.get(node) ?? 0) + change).get(node);
-    const mustLeave = (pod: Pod): boolean =>
+    const shouldEvict = (pod: Pod): boolean =>
       pod.spec?.nodeName === node &&
       !pod.metadata.deletionTimestamp &&
       controllerOf(pod)?.kind !== 'DaemonSet';
@@ -78,7 +78,7 @@ export class ApiSteps {
         await Promise.allSettled(
           objects
             .list<Pod>('Pod')
-            .filter(mustLeave)
+            .filter(shouldEvict)
             .map((pod) => client.evict(pathOf(pod))),
         );
         await clock.sleep(EVICTION_RETRY_MS, healed.signal);

@@ -1,6 +1,6 @@
 // The built-in invariants. They check the containers that actually run, not only the status of objects.
 
-import { desiredOf } from '../../actors/pod/disruption/budget.ts';
+import { desiredHealthyCount } from '../../actors/pod/disruption/budget.ts';
 import type { Untyped } from '../../schemas/any.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
@@ -29,7 +29,7 @@ export function builtInCheck(spec: InvariantSpec, objects: ObjectIndex): Check |
     case 'min-ready':
       return check(minReady(spec), spec.maxGapMs);
     case 'disruption-budgets':
-      return check(budgetsKept(objects));
+      return check(disruptionBudgets(objects));
     case 'single-writer':
       return check(singleWriter(objects));
     case 'request-outcomes':
@@ -69,7 +69,7 @@ function minReady({ namespace, selector, min }: InvariantSpec & { type: 'min-rea
 }
 
 /** Any loss of a pod counts, voluntary or not. Scaling up raises the requirement, but is not a disruption. */
-function budgetsKept(objects: ObjectIndex): Problems {
+function disruptionBudgets(objects: ObjectIndex): Problems {
   const healthyBefore = new Map<string, number>();
   return (state) =>
     objects.list<KubeObject<Untyped>>('PodDisruptionBudget').flatMap((budget) => {
@@ -81,7 +81,7 @@ function budgetsKept(objects: ObjectIndex): Problems {
       const hasDropped = healthy < (healthyBefore.get(subject) ?? 0);
       healthyBefore.set(subject, healthy);
       if (!hasDropped) return [];
-      const desired = desiredOf(budget.spec, expectedPods(state.list<Pod>('Pod', filter), objects));
+      const desired = desiredHealthyCount(budget.spec, expectedPods(state.list<Pod>('Pod', filter), objects));
       const message = `${subject} requires ${desired} healthy pods, but has ${healthy}`;
       return healthy < desired ? [{ subject, message, related: podLabels(state, filter) }] : [];
     });

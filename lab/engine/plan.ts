@@ -30,15 +30,15 @@ export function durationOf(step: FaultStep | ActionStep): number {
   return isFault(step) && 'durationMs' in FAULT_FIELDS[step.type] ? Number.POSITIVE_INFINITY : 0;
 }
 
-export function planOf({ steps, durationMs }: Scenario, random: Random): Plan {
-  const drawMoment = (step: Step, windowMs: number, suffix: string): number => {
+export function planSchedule({ steps, durationMs }: Scenario, random: Random): Plan {
+  const drawStartTime = (step: Step, windowMs: number, suffix: string): number => {
     // Random groups and steps that wait for a state choose their own start time.
     const [first] = flattenSteps([step]).filter((one) => !('steps' in one));
     if (hasRandom(step) || (first && 'target' in first && first.target.state)) return 0;
     return random.fork(`at ${step.id}${suffix}`).below(Math.max(0, windowMs - lengthOf(step)));
   };
   const plan = (step: Step, windowMs: number, suffix: string, isDrawn: boolean): Plan => {
-    const atMs = step.atMs ?? (isDrawn ? drawMoment(step, windowMs, suffix) : 0);
+    const atMs = step.atMs ?? (isDrawn ? drawStartTime(step, windowMs, suffix) : 0);
     if (!('steps' in step)) return { id: step.id + suffix, atMs, step };
     const leftMs = windowMs - atMs;
     if (step.type === 'random') {

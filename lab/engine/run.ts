@@ -1,6 +1,6 @@
 // Runs a scenario in the simulation or on lab machines: applies the manifests and lets them settle, injects the faults,
 // heals them and waits for the recovery. Invariants are checked from the start of the fault phase.
-import { sharedEnding } from '../../messaging/ending.ts';
+import { sharedAbortController } from '../../messaging/ending.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
@@ -12,7 +12,7 @@ import { explain, formatMs } from './explanation.ts';
 import { checkReferences } from './input-errors.ts';
 import { builtInCheck } from './invariants.ts';
 import { Monitor } from './monitor.ts';
-import { planOf } from './plan.ts';
+import { planSchedule } from './plan.ts';
 import { withRequestOutcomes } from './request-outcomes.ts';
 import type { RunResult, Seed, Violation } from './result.ts';
 import { Scheduler } from './scheduler.ts';
@@ -119,15 +119,15 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
   const { durationMs } = scenario;
   const startedAt = clock.monotonic();
   const elapsedMs = (): number => clock.monotonic() - startedAt;
-  const [phase, run] = [sharedEnding(), sharedEnding()];
+  const [phase, run] = [sharedAbortController(), sharedAbortController()];
   const errors: unknown[] = [];
   let violation: Violation | undefined;
-  const end = (): void => run.abort();
+  const abortRun = (): void => run.abort();
   const onError = (error: unknown): void => {
     errors.push(error);
-    end();
+    abortRun();
   };
-  signal?.addEventListener('abort', end);
+  signal?.addEventListener('abort', abortRun);
   onPhase?.('faults');
   const monitor = new Monitor({
     world,
@@ -135,12 +135,12 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
     state: () => new ClusterState(world, kinds, elapsedMs()),
     onViolation: (found) => {
       violation = found;
-      end();
+      abortRun();
     },
     onError,
   });
   const random = seededRandom(seed).fork('scenario');
-  const plan = planOf(scenario, random);
+  const plan = planSchedule(scenario, random);
   const scheduler = new Scheduler({
     world,
     plan,
@@ -162,7 +162,7 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
     while (!run.signal.aborted && !monitor.isSatisfied) await clock.sleep(POLL_MS, run.signal);
   }
   monitor.stop();
-  signal?.removeEventListener('abort', end);
+  signal?.removeEventListener('abort', abortRun);
   signal?.throwIfAborted();
   if (errors.length > 0) throw errors[0];
   const endMs = violation?.atMs ?? Math.round(elapsedMs());

@@ -89,7 +89,7 @@ export class Scheduler {
     // A skipped step still takes its time, so that later steps keep their start times.
     if (!progress || step.type === 'wait') return this.#driver.sleep(durationOf(step));
     if (isFault(step))
-      return 'target' in step ? this.#hitTargets(step, progress) : this.#hold(step, progress);
+      return 'target' in step ? this.#hitTargets(step, progress) : this.#runFault(step, progress);
     const endSpan = this.#startSpan(progress);
     try {
       await this.#api.act(step, progress.hit);
@@ -107,7 +107,7 @@ export class Scheduler {
     while (!signal.aborted) {
       for (const target of candidatesOf(fault, world, progress.random)) {
         if (held.size < count && !held.has(target.name))
-          held.set(target.name, this.#hold(fault, progress, target).catch(onError));
+          held.set(target.name, this.#runFault(fault, progress, target).catch(onError));
       }
       if (state === undefined || held.size >= count) break;
       await this.#nextMatch(fault);
@@ -131,7 +131,7 @@ export class Scheduler {
   }
 
   /** Injects the fault, waits for its duration and heals it. */
-  #hold(fault: FaultStep, progress: Progress, target?: FaultTarget): Promise<void> {
+  #runFault(fault: FaultStep, progress: Progress, target?: FaultTarget): Promise<void> {
     const { random, hit } = progress;
     const leftMs = Math.max(0, this.#options.durationMs - this.#options.elapsedMs());
     const injection = { target, durationMs: Math.min(durationOf(fault), leftMs), random, hit };

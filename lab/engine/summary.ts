@@ -23,7 +23,7 @@ export interface FaultTotal {
 
 const MAX_HIT_NAMES = 20;
 
-export function isAlike(left: Violation, right: Violation | undefined): boolean {
+export function isSameFailure(left: Violation, right: Violation | undefined): boolean {
   return left.id === right?.id && left.subject === right.subject;
 }
 
@@ -35,7 +35,7 @@ export function groupFailures<Result extends Pick<RunResult, 'seed' | 'violation
   for (const example of results) {
     const { violation, seed } = example;
     if (!violation) continue;
-    const group = groups.find((one) => isAlike(one.violation, violation));
+    const group = groups.find((one) => isSameFailure(one.violation, violation));
     if (group) group.seeds.push(seed);
     else groups.push({ violation, seeds: [seed], example });
   }

@@ -51,10 +51,10 @@ export function candidatesOf(fault: TargetedFault, world: LabWorld, random: Rand
           .all(target.kind)
           .filter(matcherOf(target))
           .flatMap((stored) => victimsOf(fault, stored, world));
-  const placeOf = (one: FaultTarget): string =>
+  const sortKeyOf = (one: FaultTarget): string =>
     one.kind === 'Pod' ? `${one.pod.spec?.nodeName} ${one.name}` : one.name;
   return [...new Map(found.map((one) => [one.name, one])).values()]
-    .sort((left, right) => (placeOf(left) < placeOf(right) ? -1 : 1))
+    .sort((left, right) => (sortKeyOf(left) < sortKeyOf(right) ? -1 : 1))
     .map((one) => ({ one, rank: random.next() + (world.prefersBusyNodes && isIdleNode(one, world) ? 1 : 0) }))
     .sort((left, right) => left.rank - right.rank)
     .map(({ one }) => one);

@@ -63,7 +63,7 @@ export function manifestsOf(
     (object.metadata.ownerReferences ?? []).some((owner) => owner.controller && hasController(owner));
   const rank = ({ kind }: Stored): number => (FIRST.includes(kind) ? FIRST.indexOf(kind) : FIRST.length);
   return stored
-    .filter((object) => !isRecreated(object) && !hasEnded(object))
+    .filter((object) => !isRecreated(object) && !isFinishedOrTerminating(object))
     .sort((left, right) => rank(left) - rank(right))
     .map((object) => manifestOf(object, provisioned));
 }
@@ -75,7 +75,7 @@ function isBuiltIn(object: Stored): boolean {
   return ['Service', 'Endpoints', 'EndpointSlice'].includes(kind) && pathOf(object) === 'default/kubernetes';
 }
 
-function hasEnded(object: Stored): boolean {
+function isFinishedOrTerminating(object: Stored): boolean {
   if (object.metadata.deletionTimestamp) return true;
   if (object.kind === 'Pod') return isTerminalPhase(object.status?.phase);
   return object.kind === 'Job' && (hasCondition(object, 'Complete') || hasCondition(object, 'Failed'));

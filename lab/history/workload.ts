@@ -1,5 +1,5 @@
 // Runs callers and watchers against a cluster during fault injection, and returns their history.
-import { sharedEnding } from '../../messaging/ending.ts';
+import { sharedAbortController } from '../../messaging/ending.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ApiClient } from './api-client.ts';
@@ -9,7 +9,7 @@ import { type History, hasSucceeded, keyOf, type Operation, type Watch } from '.
 import { positionOf, Recorder, type Target } from './recorder.ts';
 
 /** Timeout for each setup step before the faults, and each verification step after them. */
-const PATIENCE_MS = 120_000;
+const RETRY_TIMEOUT_MS = 120_000;
 const RETRY_MS = 500;
 /** A watch reconnects after at most this long, so that it also reaches hosts that have just recovered. */
 const WATCH_MS = 30_000;
@@ -33,8 +33,8 @@ export class Workload {
   readonly #options: WorkloadOptions;
   readonly #recorder: Recorder;
   readonly #callers: Callers;
-  readonly #calling = sharedEnding();
-  readonly #watching = sharedEnding();
+  readonly #calling = sharedAbortController();
+  readonly #watching = sharedAbortController();
   /** The operation in flight for each busy caller. A busy caller skips rounds. */
   readonly #busy = new Map<string, Promise<void>>();
   readonly #errors: unknown[] = [];
@@ -143,7 +143,7 @@ export class Workload {
   async #repeat<T>(attempt: () => Promise<T>, isGood: (result: T) => boolean): Promise<T> {
     const { clock } = this.#options;
     const { signal } = this.#watching;
-    for (const deadline = clock.monotonic() + PATIENCE_MS; ; await clock.sleep(RETRY_MS, signal)) {
+    for (const deadline = clock.monotonic() + RETRY_TIMEOUT_MS; ; await clock.sleep(RETRY_MS, signal)) {
       const result = await attempt();
       if (isGood(result) || signal.aborted || clock.monotonic() > deadline) return result;
     }

@@ -5,7 +5,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** How often programs reread the offset. */
-const SEEN_WITHIN_MS = 200;
+const OFFSET_POLL_MS = 200;
 
 const PRELOAD = `// Puts the offset in the file beside this one on the time of day. Written by troupe lab.
 'use strict';
@@ -21,7 +21,7 @@ function look() {
   }
 }
 look();
-setInterval(look, ${SEEN_WITHIN_MS}).unref();
+setInterval(look, ${OFFSET_POLL_MS}).unref();
 const now = () => real.now() + offsetMs;
 globalThis.Date = new Proxy(real, {
   apply: () => new real(now()).toString(),
@@ -36,7 +36,7 @@ const folderOf = (machineDirectory: string) => join(machineDirectory, 'clock');
 export function installClock(machineDirectory: string): string[] {
   const folder = folderOf(machineDirectory);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  put(folder, 'preload.cjs', PRELOAD);
+  writeAtomically(folder, 'preload.cjs', PRELOAD);
   return ['--require', join(folder, 'preload.cjs')];
 }
 
@@ -44,10 +44,10 @@ export function installClock(machineDirectory: string): string[] {
 export function setClock(machineDirectory: string, offsetMs: number): void {
   const folder = folderOf(machineDirectory);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  put(folder, 'offset-ms', `${offsetMs}\n`);
+  writeAtomically(folder, 'offset-ms', `${offsetMs}\n`);
 }
 
-function put(folder: string, name: string, text: string): void {
+function writeAtomically(folder: string, name: string, text: string): void {
   writeFileSync(join(folder, `.${name}`), text, { mode: 0o600 });
   renameSync(join(folder, `.${name}`), join(folder, name));
 }

@@ -12,7 +12,7 @@ export interface Cut {
   readonly to: string;
 }
 
-export interface CutWishes {
+export interface PartitionOptions {
   readonly machines: readonly string[];
   /** The machines on the other side of the partition. Empty means all. */
   readonly others: readonly string[];
@@ -20,11 +20,11 @@ export interface CutWishes {
   readonly oneWay?: 'in' | 'out';
 }
 
-export function cutsOf({ machines, others, oneWay }: CutWishes): Cut[] {
-  const ends = others.length === 0 ? [ALL] : others;
+export function partitionCuts({ machines, others, oneWay }: PartitionOptions): Cut[] {
+  const peers = others.length === 0 ? [ALL] : others;
   const cuts: Cut[] = [];
   for (const machine of machines) {
-    for (const other of ends) {
+    for (const other of peers) {
       if (other === machine) continue;
       if (oneWay !== 'in') cuts.push({ from: machine, to: other });
       if (oneWay !== 'out') cuts.push({ from: other, to: machine });
@@ -34,7 +34,7 @@ export function cutsOf({ machines, others, oneWay }: CutWishes): Cut[] {
 }
 
 /** Merges two lists of cuts without duplicates. */
-export function withCuts(before: readonly Cut[], more: readonly Cut[]): Cut[] {
+export function mergeCuts(before: readonly Cut[], more: readonly Cut[]): Cut[] {
   const isIn = (cut: Cut, list: readonly Cut[]) =>
     list.some(({ from, to }) => from === cut.from && to === cut.to);
   const all: Cut[] = [];
@@ -43,7 +43,7 @@ export function withCuts(before: readonly Cut[], more: readonly Cut[]): Cut[] {
 }
 
 /** The cuts that remain after healing these machines. An empty list heals all machines. */
-export function healed(cuts: readonly Cut[], machines: readonly string[]): Cut[] {
+export function cutsAfterHealing(cuts: readonly Cut[], machines: readonly string[]): Cut[] {
   if (machines.length === 0) return [];
   return cuts.filter(({ from, to }) => !machines.includes(from) && !machines.includes(to));
 }

@@ -2,9 +2,9 @@
 // The disk-full fault shrinks it to its used size, and healing restores its size.
 import { mkdirSync, statfsSync } from 'node:fs';
 import { isMounted, mount } from '../../actors/node/drivers/runtime/mounts.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { must } from './tools.ts';
+import { runChecked } from './tools.ts';
 
 /** The maximum size. A tmpfs takes memory only as it is used. */
 const DISK_BYTES = 1024 ** 3;
@@ -13,8 +13,8 @@ const ATTEMPTS = 20;
 const PAGE_BYTES = 4_096;
 
 /** Mounts the empty disk. Call it before anything is written to the directory. Errors: `SETUP`. */
-export async function makeDisk(machineDirectory: string): Promise<void> {
-  const { nats } = placeOf(machineDirectory);
+export async function createNatsDisk(machineDirectory: string): Promise<void> {
+  const { nats } = statePaths(machineDirectory);
   mkdirSync(nats, { recursive: true, mode: 0o700 });
   if (await isMounted(nats)) return;
   try {
@@ -28,7 +28,7 @@ export async function makeDisk(machineDirectory: string): Promise<void> {
 
 /** Shrinks the disk, so that writes fail until files are deleted. Errors: `SETUP`. */
 export async function fillDisk(machineDirectory: string): Promise<void> {
-  const { nats } = placeOf(machineDirectory);
+  const { nats } = statePaths(machineDirectory);
   for (let attempt = 1; ; attempt += 1) {
     const { blocks, bfree, bsize } = statfsSync(nats);
     try {
@@ -41,9 +41,9 @@ export async function fillDisk(machineDirectory: string): Promise<void> {
 }
 
 export async function freeDisk(machineDirectory: string): Promise<void> {
-  await resize(placeOf(machineDirectory).nats, DISK_BYTES);
+  await resize(statePaths(machineDirectory).nats, DISK_BYTES);
 }
 
 async function resize(path: string, sizeBytes: number): Promise<void> {
-  await must('mount', ['-o', `remount,size=${sizeBytes}`, path]);
+  await runChecked('mount', ['-o', `remount,size=${sizeBytes}`, path]);
 }

@@ -5,17 +5,17 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { setClock } from './clock.ts';
-import { type Cut, cutTable, healed } from './cuts.ts';
+import { type Cut, cutTable, cutsAfterHealing } from './cuts.ts';
 import { fillDisk, freeDisk } from './disk.ts';
-import { type LabPlan, type MachinePlan, namespaceOf, placesOf, SWITCH } from './plan.ts';
-import { type Slow, setSlowness } from './slow.ts';
-import { ports } from './switch.ts';
+import { type LabPlan, type MachinePlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
+import { type ImpairmentsByMachine, setLinkImpairment } from './slow.ts';
+import { connectedMachines } from './switch.ts';
 import { namespacePath } from './tools.ts';
 
 export interface Faults {
   readonly cuts: readonly Cut[];
   /** Network delay and loss, by machine name. */
-  readonly slow: Slow;
+  readonly slow: ImpairmentsByMachine;
   /** Clock offsets in milliseconds, by machine name. */
   readonly clocks: Readonly<Record<string, number>>;
   /** Machines whose nats-server has a full disk. */
@@ -24,10 +24,10 @@ export interface Faults {
 
 const NONE: Faults = { cuts: [], slow: {}, clocks: {}, full: [] };
 
-export function faultsOf(plan: LabPlan): Faults {
+export function readFaults(plan: LabPlan): Faults {
   let text: string;
   try {
-    text = readFileSync(placesOf(plan.directory).faults, 'utf8');
+    text = readFileSync(labPaths(plan.directory).faults, 'utf8');
   } catch {
     return NONE;
   }
@@ -35,12 +35,12 @@ export function faultsOf(plan: LabPlan): Faults {
 }
 
 /** The faults that remain after healing these machines. An empty list heals all machines. */
-export function healedFaults(faults: Faults, machines: readonly string[]): Faults {
+export function faultsAfterHealing(faults: Faults, machines: readonly string[]): Faults {
   if (machines.length === 0) return NONE;
   const kept = <T>(by: Readonly<Record<string, T>>) =>
     Object.fromEntries(Object.entries(by).filter(([name]) => !machines.includes(name)));
   return {
-    cuts: healed(faults.cuts, machines),
+    cuts: cutsAfterHealing(faults.cuts, machines),
     slow: kept(faults.slow),
     clocks: kept(faults.clocks),
     full: faults.full.filter((name) => !machines.includes(name)),
@@ -49,25 +49,25 @@ export function healedFaults(faults: Faults, machines: readonly string[]): Fault
 
 /** Stores and applies the faults. Errors: `SETUP` if the kernel lacks support. */
 export async function setFaults(plan: LabPlan, faults: Faults, clock: Clock): Promise<void> {
-  const before = faultsOf(plan);
-  const { faults: path } = placesOf(plan.directory);
+  const before = readFaults(plan);
+  const { faults: path } = labPaths(plan.directory);
   const draft = `${path}.new`;
   writeFileSync(draft, `${JSON.stringify(faults)}\n`, { mode: 0o600 });
   renameSync(draft, path);
   await applyCuts(plan);
   await applyToMachines(plan, before, faults);
-  const plugged = await ports(plan);
+  const connected = await connectedMachines(plan);
   for (const machine of plan.machines) {
     const { name } = machine;
-    if (!plugged.includes(name) || !(name in before.slow || name in faults.slow)) continue;
-    await setSlowness(plan, machine, faults.slow[name], clock);
+    if (!connected.includes(name) || !(name in before.slow || name in faults.slow)) continue;
+    await setLinkImpairment(plan, machine, faults.slow[name], clock);
   }
 }
 
 /** Clock and disk faults apply whether or not the machine is connected. */
 async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): Promise<void> {
   for (const { name } of plan.machines) {
-    const directory = placesOf(plan.directory).machine(name);
+    const directory = labPaths(plan.directory).machine(name);
     if (before.clocks[name] !== faults.clocks[name]) setClock(directory, faults.clocks[name] ?? 0);
     const isFull = faults.full.includes(name);
     if (isFull === before.full.includes(name)) continue;
@@ -79,16 +79,16 @@ async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): P
 /** Applies the stored network faults to a machine that has just been connected. */
 export async function restoreFaults(plan: LabPlan, machine: MachinePlan, clock: Clock): Promise<void> {
   await applyCuts(plan);
-  const slow = faultsOf(plan).slow[machine.name];
-  if (slow) await setSlowness(plan, machine, slow, clock);
+  const slow = readFaults(plan).slow[machine.name];
+  if (slow) await setLinkImpairment(plan, machine, slow, clock);
 }
 
 async function applyCuts(plan: LabPlan): Promise<void> {
-  const { cuts } = faultsOf(plan);
-  const table = cutTable(plan, cuts, await ports(plan));
+  const { cuts } = readFaults(plan);
+  const table = cutTable(plan, cuts, await connectedMachines(plan));
   const where = `--net=${namespacePath(namespaceOf(plan.name, SWITCH))}`;
   const { exitCode, stderr } = await runProgram('nsenter', [where, '--', 'nft', '-f', '-'], table);
   if (exitCode === 0) return;
-  const cure = 'The kernel needs nftables with the netdev family and its egress hook (Linux 5.16).';
-  throw new TroupeError('SETUP', `cannot partition the network: ${stderr.trim()}. ${cure}`);
+  const hint = 'The kernel needs nftables with the netdev family and its egress hook (Linux 5.16).';
+  throw new TroupeError('SETUP', `cannot partition the network: ${stderr.trim()}. ${hint}`);
 }

@@ -1,28 +1,28 @@
 // Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which takes the
 // free address ranges.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
-import { ipv4Routes, machineFacts, routedCidrs } from '../../actors/node/agent/real/real-machine.ts';
-import { makePlace } from '../../daemon/place.ts';
+import { ipv4Routes, readMachineInfo, routedCidrs } from '../../actors/node/agent/real/real-machine.ts';
+import { createStateDirectory } from '../../daemon/place.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { overlaps } from '../../schemas/ipv4-range.ts';
-import { needsRoot } from './lab.ts';
+import { requireRoot } from './lab.ts';
 import { labFiles } from './lab-files.ts';
-import { type LabPlan, type LabWishes, labPlan, namespaceOf, placesOf, SWITCH } from './plan.ts';
+import { type LabPlan, type LabPlanOptions, labPlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
 import { removeLab } from './removal.ts';
-import { makeSwitch } from './switch.ts';
-import { namespaces } from './tools.ts';
-import { inTurn } from './turn.ts';
+import { createSwitch } from './switch.ts';
+import { listNetworkNamespaces } from './tools.ts';
+import { withAllocationLock } from './turn.ts';
 
 /** Errors: `SETUP`, after removing everything that was created. */
-export async function foundLab(wishes: Omit<LabWishes, 'taken' | 'box'>, clock: Clock): Promise<LabPlan> {
-  needsRoot();
-  return inTurn(async () => {
-    const plan = await decide(wishes);
+export async function createLab(options: Omit<LabPlanOptions, 'taken' | 'box'>, clock: Clock): Promise<LabPlan> {
+  requireRoot();
+  return withAllocationLock(async () => {
+    const plan = await writeLabPlan(options);
     try {
-      for (const { name } of plan.machines) makePlace(placesOf(plan.directory).machine(name));
-      await makeSwitch(plan);
+      for (const { name } of plan.machines) createStateDirectory(labPaths(plan.directory).machine(name));
+      await createSwitch(plan);
       return plan;
     } catch (error) {
       await removeLab({ ...plan, clock });
@@ -31,18 +31,18 @@ export async function foundLab(wishes: Omit<LabWishes, 'taken' | 'box'>, clock: 
   });
 }
 
-async function decide(wishes: Omit<LabWishes, 'taken' | 'box'>): Promise<LabPlan> {
-  const { capacity: box } = await machineFacts();
+async function writeLabPlan(options: Omit<LabPlanOptions, 'taken' | 'box'>): Promise<LabPlan> {
+  const { capacity: box } = await readMachineInfo();
   const routes = routedCidrs(await ipv4Routes());
   const taken = (cidr: string) => routes.some((other) => overlaps(other, cidr));
-  const plan = labPlan({ ...wishes, box, taken });
-  if ((await namespaces()).includes(namespaceOf(plan.name, SWITCH))) {
-    const how = `remove it with troupe lab down --name ${plan.name}, or choose another --name`;
-    throw new TroupeError('SETUP', `lab "${plan.name}" already exists on this machine: ${how}`);
+  const plan = labPlan({ ...options, box, taken });
+  if ((await listNetworkNamespaces()).includes(namespaceOf(plan.name, SWITCH))) {
+    const hint = `remove it with troupe lab down --name ${plan.name}, or choose another --name`;
+    throw new TroupeError('SETUP', `lab "${plan.name}" already exists on this machine: ${hint}`);
   }
   refuseTakenNames(plan.directory, labFiles(plan));
   mkdirSync(plan.directory, { recursive: true, mode: 0o700 });
-  const { plan: path } = placesOf(plan.directory);
+  const { plan: path } = labPaths(plan.directory);
   writeFileSync(`${path}.new`, `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600 });
   renameSync(`${path}.new`, path);
   return plan;

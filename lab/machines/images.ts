@@ -6,7 +6,7 @@ import { pushImage } from '../registry/image.ts';
 import { buildBusybox, buildNginx, buildPause } from '../registry/images.ts';
 import { packageCache } from '../registry/mirror.ts';
 import { registryConfiguration, registryProgram } from '../registry/registry.ts';
-import { gatewayOf, type LabPlan, placesOf, REGISTRY_PORT, registryUrl, SWITCH } from './plan.ts';
+import { gatewayOf, type LabPlan, labPaths, REGISTRY_PORT, registryUrl, SWITCH } from './plan.ts';
 
 /** The images that the registry can serve in addition to the pause image. */
 export const LAB_IMAGES = ['busybox', 'nginx'] as const;
@@ -14,7 +14,7 @@ export type LabImage = (typeof LAB_IMAGES)[number];
 
 /** The command line of the switch's unit. */
 export function registryUnit(plan: LabPlan): string[] {
-  const directory = join(placesOf(plan.directory).machine(SWITCH), 'registry');
+  const directory = join(labPaths(plan.directory).machine(SWITCH), 'registry');
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const host = gatewayOf(plan.segments[0]!);
   const configuration = join(directory, 'registry.yml');
@@ -31,7 +31,7 @@ export async function serveImages(
   progress: (line: string) => void,
 ): Promise<void> {
   const url = registryUrl(plan);
-  const work = join(placesOf(plan.directory).machine(SWITCH), 'work');
+  const work = join(labPaths(plan.directory).machine(SWITCH), 'work');
   await pushImage(url, 'pause', '3.6', await buildPause(work));
   if (images.includes('busybox')) await pushImage(url, 'library/busybox', 'latest', await buildBusybox(work));
   if (!images.includes('nginx')) return;

@@ -4,21 +4,21 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type Cut, withCuts } from './cuts.ts';
-import { makeDisk } from './disk.ts';
-import { faultsOf, healedFaults, restoreFaults, setFaults } from './faults.ts';
+import { type Cut, mergeCuts } from './cuts.ts';
+import { createNatsDisk } from './disk.ts';
+import { readFaults, faultsAfterHealing, restoreFaults, setFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
-import { writeNatsParts } from './nats-part.ts';
-import { firstHost, type LabPlan, type MachinePlan, namespaceOf, placesOf, SWITCH } from './plan.ts';
+import { writeNatsSettings } from './nats-part.ts';
+import { firstHost, type LabPlan, type MachinePlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
 import { type Power, pause, powerOf, powerOff, powerOn, resume } from './power.ts';
 import { type ProcessName, pausedProcesses } from './processes.ts';
-import { untilHosted, untilReached, untilReady, untilServed } from './ready.ts';
-import type { Slowness } from './relay.ts';
-import { unwire } from './slow.ts';
-import { plug, unplug } from './switch.ts';
-import { foundTrust, handOutTokens } from './trust.ts';
-import { markWhole } from './whole.ts';
+import { waitForFirstHost, waitForNatsServers, waitForLabNodes, waitForRegistry } from './ready.ts';
+import type { LinkImpairment } from './relay.ts';
+import { removeRelay } from './slow.ts';
+import { connectMachine, disconnectMachine } from './switch.ts';
+import { createLabCredentials, writeJoinTokens } from './trust.ts';
+import { markLabComplete } from './whole.ts';
 
 export interface LabTools {
   readonly clock: Clock;
@@ -27,13 +27,13 @@ export interface LabTools {
 }
 
 /** Operations on existing machines need only a clock. */
-type Timed = Pick<LabTools, 'clock'>;
+type ClockTools = Pick<LabTools, 'clock'>;
 
 export interface MachineState extends MachinePlan {
   readonly power: Power;
   /** The cuts from or to this machine. */
   readonly cuts: readonly Cut[];
-  readonly slow?: Slowness;
+  readonly slow?: LinkImpairment;
   /** The processes that are paused while the machine itself is running. */
   readonly paused?: readonly ProcessName[];
   /** How far its clock is ahead. */
@@ -47,7 +47,7 @@ export interface MachineState extends MachinePlan {
  * invalid.
  */
 export function readLab(directory: string): LabPlan | undefined {
-  const { plan: path } = placesOf(directory);
+  const { plan: path } = labPaths(directory);
   if (!existsSync(path)) return undefined;
   try {
     const plan = JSON.parse(readFileSync(path, 'utf8')) as LabPlan;
@@ -59,72 +59,72 @@ export function readLab(directory: string): LabPlan | undefined {
 }
 
 /** Starts the switch and all machines, and resolves when all nodes are Ready. Errors: `SETUP`, `TIMEOUT`. */
-export async function raiseLab(plan: LabPlan, images: readonly LabImage[], tools: LabTools): Promise<void> {
+export async function startLab(plan: LabPlan, images: readonly LabImage[], tools: LabTools): Promise<void> {
   const { clock, progress } = tools;
   const step = progress.step('starting the switch');
-  const places = placesOf(plan.directory);
+  const paths = labPaths(plan.directory);
   try {
     for (const { name, parts } of plan.machines) {
-      if (parts.includes('nats')) await makeDisk(places.machine(name));
+      if (parts.includes('nats')) await createNatsDisk(paths.machine(name));
     }
     writeSwitchFiles(plan);
-    await powerOn(places.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock);
-    step.note('starting nats-server');
+    await powerOn(paths.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock);
+    step.update('starting nats-server');
     const servers = plan.machines.filter(({ parts }) => parts.includes('nats'));
-    await foundTrust(plan, servers, clock);
-    writeNatsParts(plan, servers);
-    for (const machine of servers) await begin(plan, { ...machine, parts: ['nats'] }, tools);
-    await untilReached(plan, servers, tools);
+    await createLabCredentials(plan, servers, clock);
+    writeNatsSettings(plan, servers);
+    for (const machine of servers) await configureAndStart(plan, { ...machine, parts: ['nats'] }, tools);
+    await waitForNatsServers(plan, servers, tools);
     const first = firstHost(plan);
-    await begin(plan, { ...first, parts: first.parts.filter((part) => part !== 'node') }, tools);
-    step.note('serving images');
-    await untilServed(plan, tools);
-    await serveImages(plan, images, (line) => step.note(line));
-    step.note('waiting for the first host');
-    await untilHosted(plan, tools);
-    await handOutTokens(plan, tools);
-    step.note('starting machines');
-    for (const machine of plan.machines) await begin(plan, machine, tools);
-    await untilReady(plan, tools, step);
-    markWhole(plan);
+    await configureAndStart(plan, { ...first, parts: first.parts.filter((part) => part !== 'node') }, tools);
+    step.update('serving images');
+    await waitForRegistry(plan, tools);
+    await serveImages(plan, images, (line) => step.update(line));
+    step.update('waiting for the first host');
+    await waitForFirstHost(plan, tools);
+    await writeJoinTokens(plan, tools);
+    step.update('starting machines');
+    for (const machine of plan.machines) await configureAndStart(plan, machine, tools);
+    await waitForLabNodes(plan, tools, step);
+    markLabComplete(plan);
   } finally {
     step.done();
   }
 }
 
 /** Powers the machine on, unless it is already on or paused. Errors: `SETUP`. */
-export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: Timed): Promise<void> {
-  if (powerOf(placesOf(plan.directory).machine(machine.name)) !== 'off') return;
+export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: ClockTools): Promise<void> {
+  if (powerOf(labPaths(plan.directory).machine(machine.name)) !== 'off') return;
   await boot(plan, machine, tools);
 }
 
 /** Simulates a power failure: kills all processes and removes the machine's network at once. The disk is kept. */
-export async function killMachine(plan: LabPlan, { name }: MachinePlan, { clock }: Timed): Promise<void> {
-  await powerOff(placesOf(plan.directory).machine(name), clock);
-  await unplug(plan, name);
+export async function killMachine(plan: LabPlan, { name }: MachinePlan, { clock }: ClockTools): Promise<void> {
+  await powerOff(labPaths(plan.directory).machine(name), clock);
+  await disconnectMachine(plan, name);
 }
 
-export async function pauseMachine(plan: LabPlan, { name }: MachinePlan, { clock }: Timed): Promise<void> {
-  await pause(placesOf(plan.directory).machine(name), clock);
+export async function pauseMachine(plan: LabPlan, { name }: MachinePlan, { clock }: ClockTools): Promise<void> {
+  await pause(labPaths(plan.directory).machine(name), clock);
 }
 
 export function resumeMachine(plan: LabPlan, { name }: MachinePlan): void {
-  resume(placesOf(plan.directory).machine(name));
+  resume(labPaths(plan.directory).machine(name));
 }
 
-export async function cut(plan: LabPlan, cuts: readonly Cut[], { clock }: Timed): Promise<void> {
-  const faults = faultsOf(plan);
-  await setFaults(plan, { ...faults, cuts: withCuts(faults.cuts, cuts) }, clock);
+export async function partitionMachines(plan: LabPlan, cuts: readonly Cut[], { clock }: ClockTools): Promise<void> {
+  const faults = readFaults(plan);
+  await setFaults(plan, { ...faults, cuts: mergeCuts(faults.cuts, cuts) }, clock);
 }
 
 /** Adds delay and packet loss to the traffic that these machines send and receive. */
 export async function slow(
   plan: LabPlan,
   machines: readonly string[],
-  slowness: Slowness,
-  { clock }: Timed,
+  slowness: LinkImpairment,
+  { clock }: ClockTools,
 ): Promise<void> {
-  const faults = faultsOf(plan);
+  const faults = readFaults(plan);
   const more = Object.fromEntries(machines.map((name) => [name, slowness]));
   await setFaults(plan, { ...faults, slow: { ...faults.slow, ...more } }, clock);
 }
@@ -134,37 +134,37 @@ export async function shiftClocks(
   plan: LabPlan,
   machines: readonly string[],
   offsetMs: number,
-  { clock }: Timed,
+  { clock }: ClockTools,
 ): Promise<void> {
-  const faults = faultsOf(plan);
+  const faults = readFaults(plan);
   const more = Object.fromEntries(machines.map((name) => [name, offsetMs]));
   await setFaults(plan, { ...faults, clocks: { ...faults.clocks, ...more } }, clock);
 }
 
 /** Fills the disks of the nats-servers on these machines. */
-export async function fillDisks(plan: LabPlan, machines: readonly string[], { clock }: Timed): Promise<void> {
-  const faults = faultsOf(plan);
+export async function fillDisks(plan: LabPlan, machines: readonly string[], { clock }: ClockTools): Promise<void> {
+  const faults = readFaults(plan);
   const full = [...new Set([...faults.full, ...machines])];
   await setFaults(plan, { ...faults, full }, clock);
 }
 
 /** Removes all faults from these machines, and starts or resumes them. An empty list heals all machines. */
-export async function heal(plan: LabPlan, machines: readonly string[], tools: Timed): Promise<void> {
-  await setFaults(plan, healedFaults(faultsOf(plan), machines), tools.clock);
+export async function heal(plan: LabPlan, machines: readonly string[], tools: ClockTools): Promise<void> {
+  await setFaults(plan, faultsAfterHealing(readFaults(plan), machines), tools.clock);
   for (const machine of plan.machines) {
     if (machines.length > 0 && !machines.includes(machine.name)) continue;
-    const directory = placesOf(plan.directory).machine(machine.name);
+    const directory = labPaths(plan.directory).machine(machine.name);
     // This also resumes processes that were paused individually.
     resume(directory);
     await startMachine(plan, machine, tools);
   }
 }
 
-export function statesOf(plan: LabPlan): MachineState[] {
-  const { cuts, slow, clocks, full } = faultsOf(plan);
+export function machineStates(plan: LabPlan): MachineState[] {
+  const { cuts, slow, clocks, full } = readFaults(plan);
   return plan.machines.map((machine) => {
     const { name } = machine;
-    const directory = placesOf(plan.directory).machine(name);
+    const directory = labPaths(plan.directory).machine(name);
     const power = powerOf(directory);
     const paused = power === 'on' ? pausedProcesses(directory) : [];
     return {
@@ -179,22 +179,22 @@ export function statesOf(plan: LabPlan): MachineState[] {
   });
 }
 
-export function needsRoot(): void {
+export function requireRoot(): void {
   if (process.getuid?.() === 0) return;
   throw new TroupeError('SETUP', 'creating machines needs root. Run as root, or with sudo.');
 }
 
 /** Writes the machine's units, and starts it if it is off. A running machine picks up new units by itself. */
-async function begin(plan: LabPlan, machine: MachinePlan, tools: Timed): Promise<void> {
+async function configureAndStart(plan: LabPlan, machine: MachinePlan, tools: ClockTools): Promise<void> {
   writeMachineFiles(plan, machine);
   await startMachine(plan, machine, tools);
 }
 
-async function boot(plan: LabPlan, machine: MachinePlan, { clock }: Timed): Promise<void> {
+async function boot(plan: LabPlan, machine: MachinePlan, { clock }: ClockTools): Promise<void> {
   const { name } = machine;
   // A relay from before the power-off still uses a link that no longer exists.
-  await unwire(plan, machine, clock);
-  await plug(plan, machine);
+  await removeRelay(plan, machine, clock);
+  await connectMachine(plan, machine);
   await restoreFaults(plan, machine, clock);
-  await powerOn(placesOf(plan.directory).machine(name), name, namespaceOf(plan.name, name), clock);
+  await powerOn(labPaths(plan.directory).machine(name), name, namespaceOf(plan.name, name), clock);
 }

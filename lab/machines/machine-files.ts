@@ -2,7 +2,7 @@
 // runs. They are rewritten before each start. Files that the programs create are left unchanged.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makePlace, namesOf, writePlan } from '../../daemon/place.ts';
+import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/place.ts';
 import { programPath } from '../../daemon/roles.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';
@@ -11,7 +11,7 @@ import {
   hostNameOf,
   type LabPlan,
   type MachinePlan,
-  placesOf,
+  labPaths,
   registryUrl,
   SWITCH,
 } from './plan.ts';
@@ -23,9 +23,9 @@ export function writeSwitchFiles(plan: LabPlan): void {
 
 export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
   const { name, parts } = machine;
-  const place = makePlace(placesOf(plan.directory).machine(name));
+  const stateDirectory = createStateDirectory(labPaths(plan.directory).machine(name));
   if (parts.includes('node')) {
-    writePlan(place, {
+    writePlan(stateDirectory, {
       cluster: plan.cluster,
       node: name,
       privateServer: false,
@@ -33,7 +33,7 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
       runtime: 'containerd',
       capacity: plan.capacity,
       registryMirrors: { _default: registryUrl(plan) },
-      ...namesOf(place.directory),
+      ...nodeResourceNames(stateDirectory.directory),
     });
   }
   writeUnits(plan, name, unitsOf(plan, machine));
@@ -42,13 +42,13 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
 /** Hosts and nodes join on their first start, except for the first host, which initializes the cluster. */
 function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> {
   const { name, parts } = machine;
-  const place = makePlace(placesOf(plan.directory).machine(name));
-  const program = [process.execPath, ...installClock(place.directory), programPath()];
-  const directory = ['--directory', place.directory];
-  const tokenOf = (role: 'host' | 'node') => placesOf(plan.directory).token(name, role);
-  const member = (role: 'host' | 'node', called: string, joins: boolean) => {
-    const own = [...directory, '--context-file', place.contextOf(role), '--name', called];
-    return [...program, role, ...own, ...(joins ? ['--token-file', tokenOf(role)] : [])];
+  const stateDirectory = createStateDirectory(labPaths(plan.directory).machine(name));
+  const program = [process.execPath, ...installClock(stateDirectory.directory), programPath()];
+  const directory = ['--directory', stateDirectory.directory];
+  const tokenOf = (role: 'host' | 'node') => labPaths(plan.directory).token(name, role);
+  const member = (role: 'host' | 'node', memberName: string, joins: boolean) => {
+    const flags = [...directory, '--context-file', stateDirectory.contextOf(role), '--name', memberName];
+    return [...program, role, ...flags, ...(joins ? ['--token-file', tokenOf(role)] : [])];
   };
   const units: Record<string, string[]> = {};
   if (parts.includes('nats')) {
@@ -68,12 +68,12 @@ function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> 
 }
 
 function writeUnits(plan: LabPlan, name: string, units: Readonly<Record<string, readonly string[]>>): void {
-  const directory = placesOf(plan.directory).units(name);
+  const directory = labPaths(plan.directory).units(name);
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true, mode: 0o700 });
-  for (const [unit, words] of Object.entries(units)) {
+  for (const [unit, args] of Object.entries(units)) {
     const draft = join(directory, `.${unit}`);
-    writeFileSync(draft, words.map((word) => `${word}\0`).join(''), { mode: 0o600 });
+    writeFileSync(draft, args.map((arg) => `${arg}\0`).join(''), { mode: 0o600 });
     renameSync(draft, join(directory, unit));
   }
 }

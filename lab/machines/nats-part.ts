@@ -3,22 +3,22 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  hasRoom,
+  hasFreeDiskSpace,
   newCredentials,
   type Password,
   startNatsServer,
   writePrivate,
 } from '../../daemon/nats-server/index.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { isAlive } from '../../daemon/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type LabPlan, type MachinePlan, NATS_PORT, placesOf, ROUTE_PORT } from './plan.ts';
+import { type LabPlan, type MachinePlan, NATS_PORT, labPaths, ROUTE_PORT } from './plan.ts';
 
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 /** The settings that `lab up` writes. The file is private, because it contains a password. */
-interface NatsPart {
+interface NatsSettings {
   readonly name: string;
   readonly cluster: string;
   readonly address: string;
@@ -27,15 +27,15 @@ interface NatsPart {
   readonly routeCredentials: Password;
 }
 
-const partFile = (machineDirectory: string) => join(machineDirectory, 'nats.json');
+const settingsFile = (machineDirectory: string) => join(machineDirectory, 'nats.json');
 
 /** Writes the settings of all servers together, since they share the route password. */
-export function writeNatsParts(plan: LabPlan, servers: readonly MachinePlan[]): void {
+export function writeNatsSettings(plan: LabPlan, servers: readonly MachinePlan[]): void {
   const routeCredentials = newCredentials('route');
   const routes = servers.length > 1 ? servers.map(({ address }) => `${address}:${ROUTE_PORT}`) : undefined;
   for (const { name, address } of servers) {
-    const part: NatsPart = { name, cluster: plan.cluster, address, routes, routeCredentials };
-    writePrivate(partFile(placesOf(plan.directory).machine(name)), JSON.stringify(part));
+    const settings: NatsSettings = { name, cluster: plan.cluster, address, routes, routeCredentials };
+    writePrivate(settingsFile(labPaths(plan.directory).machine(name)), JSON.stringify(settings));
   }
 }
 
@@ -44,11 +44,11 @@ export function writeNatsParts(plan: LabPlan, servers: readonly MachinePlan[]): 
  * other servers continue without it, and restarts as soon as there is free space. Errors: `SETUP`.
  */
 export async function serveNats(directory: string, clock: Clock, signal: AbortSignal): Promise<void> {
-  if (!existsSync(partFile(directory))) throw new TroupeError('SETUP', `${directory} runs no nats-server`);
-  const part = JSON.parse(readFileSync(partFile(directory), 'utf8')) as NatsPart;
-  const { name, cluster, address, routes, routeCredentials } = part;
-  const store = placeOf(directory).nats;
-  while (!signal.aborted && !hasRoom(store)) await clock.sleep(LOOK_MS, signal);
+  if (!existsSync(settingsFile(directory))) throw new TroupeError('SETUP', `${directory} runs no nats-server`);
+  const settings = JSON.parse(readFileSync(settingsFile(directory), 'utf8')) as NatsSettings;
+  const { name, cluster, address, routes, routeCredentials } = settings;
+  const store = statePaths(directory).nats;
+  while (!signal.aborted && !hasFreeDiskSpace(store)) await clock.sleep(POLL_MS, signal);
   if (signal.aborted) return;
   const server = await startNatsServer({
     directory: store,
@@ -59,6 +59,6 @@ export async function serveNats(directory: string, clock: Clock, signal: AbortSi
     cluster: routes && { name: `troupe-${cluster}`, port: ROUTE_PORT, routes, credentials: routeCredentials },
     clock,
   });
-  while (!signal.aborted && isAlive(server.pid) && hasRoom(store)) await clock.sleep(LOOK_MS, signal);
+  while (!signal.aborted && isAlive(server.pid) && hasFreeDiskSpace(store)) await clock.sleep(POLL_MS, signal);
   if (isAlive(server.pid)) await server.stop();
 }

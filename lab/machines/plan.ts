@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 
 /** A role that a machine runs. */
-export type Part = 'nats' | 'host' | 'node';
+export type MachineRole = 'nats' | 'host' | 'node';
 
 export interface MachinePlan {
   /** Such as `n1`, `h1` or `s1`. It is also the name of the machine's port on the switch. */
   readonly name: string;
-  readonly parts: readonly Part[];
+  readonly parts: readonly MachineRole[];
   /** The index of the network segment that the machine is connected to. */
   readonly segment: number;
   readonly address: string;
@@ -25,19 +25,19 @@ export interface LabPlan {
   readonly segments: readonly string[];
   readonly machines: readonly MachinePlan[];
   /** The capacity that each node reports. Default: that of the whole system. */
-  readonly capacity?: Amounts;
+  readonly capacity?: LabCapacity;
   /** Extra flags for the hosts, which set the node liveness timeouts. */
   readonly hostWords?: readonly string[];
   /** The path of the nats-server binary. Default: the system's. */
   readonly natsServer?: string;
 }
 
-export interface Amounts {
+export interface LabCapacity {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
 }
 
-export interface LabWishes {
+export interface LabPlanOptions {
   readonly name: string;
   readonly cluster: string;
   readonly directory: string;
@@ -48,9 +48,9 @@ export interface LabWishes {
   /** Runs hosts and nats-servers on the nodes' machines instead of on separate machines. */
   readonly isShared: boolean;
   /** The system's capacity, which is divided among the nodes. */
-  readonly box: Amounts;
+  readonly box: LabCapacity;
   /** Overrides the capacity that each node reports. */
-  readonly claims?: Partial<Amounts>;
+  readonly claims?: Partial<LabCapacity>;
   readonly hostWords?: readonly string[];
   readonly natsServer?: string;
   /** Whether the system already has a route to a range. The lab avoids such ranges. */
@@ -58,8 +58,8 @@ export interface LabWishes {
 }
 
 /** Limited by the addresses that a segment reserves for each role. */
-export const MOST_NODES = 50;
-export const MOST_HOSTS = 20;
+export const MAX_LAB_NODES = 50;
+export const MAX_LAB_HOSTS = 20;
 /** Network namespace names contain the lab's name, and an interface name contains its hash. */
 export const LAB_NAME = /^[a-z][a-z0-9-]{0,19}$/;
 export const NATS_PORT = 4222;
@@ -69,42 +69,42 @@ export const REGISTRY_PORT = 5000;
 export const SWITCH = 'sw';
 const MEBIBYTE = 2 ** 20;
 const FIRST_SEGMENT = 77;
-const FIRST_OF = { node: 11, host: 61, nats: 81 } as const;
-const LETTER = { node: 'n', host: 'h', nats: 's' } as const;
+const FIRST_ADDRESS = { node: 11, host: 61, nats: 81 } as const;
+const NAME_PREFIX = { node: 'n', host: 'h', nats: 's' } as const;
 
 /** Errors: `SETUP` if the system has routes for every range that a lab could use. */
-export function labPlan(wishes: LabWishes): LabPlan {
-  const { name, cluster, directory } = wishes;
-  const segments = segmentsFor(wishes);
+export function labPlan(options: LabPlanOptions): LabPlan {
+  const { name, cluster, directory } = options;
+  const segments = segmentsFor(options);
   const machines: MachinePlan[] = [];
-  const add = (part: Part, count: number) => {
+  const add = (part: MachineRole, count: number) => {
     for (let index = 1; index <= count; index += 1) {
-      const home = wishes.isShared ? machines.find((one) => one.name === `n${index}`) : undefined;
-      if (home) machines[machines.indexOf(home)] = { ...home, parts: [part, ...home.parts] };
+      const sharedMachine = options.isShared ? machines.find((one) => one.name === `n${index}`) : undefined;
+      if (sharedMachine) machines[machines.indexOf(sharedMachine)] = { ...sharedMachine, parts: [part, ...sharedMachine.parts] };
       else machines.push(machineOf(part, index, part === 'node' ? segments : segments.slice(0, 1)));
     }
   };
-  add('node', wishes.nodes);
-  add('host', wishes.hosts);
-  add('nats', wishes.nats);
-  const { hostWords, natsServer } = wishes;
-  const capacity = capacityOf(wishes);
+  add('node', options.nodes);
+  add('host', options.hosts);
+  add('nats', options.nats);
+  const { hostWords, natsServer } = options;
+  const capacity = capacityOf(options);
   return { name, cluster, directory, segments, machines, capacity, hostWords, natsServer };
 }
 
 /** Divides the system's CPU and memory evenly among the nodes. */
-function capacityOf({ box, claims, nodes }: LabWishes): Amounts {
+function capacityOf({ box, claims, nodes }: LabPlanOptions): LabCapacity {
   const memoryBytes = Math.floor(box.memoryBytes / nodes / MEBIBYTE) * MEBIBYTE;
   return { cpuMillis: Math.floor(box.cpuMillis / nodes), memoryBytes, ...claims };
 }
 
-function machineOf(part: Part, index: number, segments: readonly string[]): MachinePlan {
+function machineOf(part: MachineRole, index: number, segments: readonly string[]): MachinePlan {
   const segment = (index - 1) % segments.length;
-  const address = addressIn(segments[segment]!, FIRST_OF[part] + index - 1);
-  return { name: `${LETTER[part]}${index}`, parts: [part], segment, address };
+  const address = addressIn(segments[segment]!, FIRST_ADDRESS[part] + index - 1);
+  return { name: `${NAME_PREFIX[part]}${index}`, parts: [part], segment, address };
 }
 
-function segmentsFor({ segments, taken }: LabWishes): string[] {
+function segmentsFor({ segments, taken }: LabPlanOptions): string[] {
   const found: string[] = [];
   for (let third = FIRST_SEGMENT; third < 256 && found.length < segments; third += 1) {
     const cidr = `192.168.${third}.0/24`;
@@ -125,7 +125,7 @@ export function gatewayOf(segment: string): string {
 }
 
 /** The address of the outer system in the lab's network, from which commands reach NATS. */
-export function boxAddress({ segments }: Pick<LabPlan, 'segments'>): string {
+export function uplinkAddress({ segments }: Pick<LabPlan, 'segments'>): string {
   return addressIn(segments[0]!, 2);
 }
 
@@ -160,7 +160,7 @@ export function labOfSwitch(namespace: string): string | undefined {
 }
 
 /** The name of the interface that connects the outer system to the lab. At most 15 bytes. */
-export function boxLink(lab: string): string {
+export function uplinkName(lab: string): string {
   return `tlab${createHash('sha256').update(lab).digest('hex').slice(0, 9)}`;
 }
 
@@ -170,7 +170,7 @@ export function macOf(address: string): string {
   return ['0a', '4c', ...bytes].join(':');
 }
 
-export function placesOf(directory: string) {
+export function labPaths(directory: string) {
   return {
     plan: join(directory, 'lab.json'),
     /** A marker that exists from the end of a successful start until the lab is removed. */

@@ -6,7 +6,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:
 import { basename, join } from 'node:path';
 import {
   commandLine,
-  holdsWithin,
+  pollUntilTrue,
   signalProcess,
   systemPath,
   withDescendants,
@@ -18,8 +18,8 @@ import { namespacePath } from './tools.ts';
 
 /** The argument that marks an init's command line. The machine's directory follows it. */
 const MARK = 'troupe-lab-machine';
-const BOOTED_WITHIN_MS = 30_000;
-const GONE_WITHIN_MS = 10_000;
+const BOOT_TIMEOUT_MS = 30_000;
+const EXIT_TIMEOUT_MS = 10_000;
 /** Processes that are forked while others are being stopped are caught in the next round. */
 const STOP_ROUNDS = 20;
 
@@ -76,8 +76,8 @@ export async function powerOn(
   mkdirSync(join(directory, 'logs'), { recursive: true, mode: 0o700 });
   const log = openSync(join(directory, 'logs', 'machine.log'), 'a', 0o600);
   const isolated = ['--mount', '--pid', '--uts', '--ipc', '--fork', '--kill-child', '--mount-proc'];
-  const words = [`--net=${namespacePath(namespace)}`, '--', 'unshare', ...isolated];
-  const child = spawn('nsenter', [...words, 'sh', '-c', INIT, MARK, directory, name], {
+  const args = [`--net=${namespacePath(namespace)}`, '--', 'unshare', ...isolated];
+  const child = spawn('nsenter', [...args, 'sh', '-c', INIT, MARK, directory, name], {
     detached: true,
     cwd: '/',
     stdio: ['ignore', log, log],
@@ -85,30 +85,30 @@ export async function powerOn(
     env: { PATH: systemPath(), HOME: '/root' },
   });
   closeSync(log);
-  let isOver = false;
-  for (const end of ['exit', 'error'] as const) child.once(end, () => (isOver = true));
+  let hasExited = false;
+  for (const event of ['exit', 'error'] as const) child.once(event, () => (hasExited = true));
   child.unref();
   let isUp = false;
   const isSettled = () => {
     // During exec, the init process briefly has no command line.
-    isUp = programOf(initOf(directory)) === 'sh';
-    return isUp || isOver;
+    isUp = programOf(initPidOf(directory)) === 'sh';
+    return isUp || hasExited;
   };
-  if ((await holdsWithin(clock, BOOTED_WITHIN_MS, isSettled)) && isUp) return;
-  const words3 = readFileSync(join(directory, 'logs', 'machine.log'), 'utf8')
+  if ((await pollUntilTrue(clock, BOOT_TIMEOUT_MS, isSettled)) && isUp) return;
+  const lastLines = readFileSync(join(directory, 'logs', 'machine.log'), 'utf8')
     .trimEnd()
     .split('\n')
     .slice(-3);
-  throw new TroupeError('SETUP', `machine ${name} failed to start: ${words3.join(' ')}`);
+  throw new TroupeError('SETUP', `machine ${name} failed to start: ${lastLines.join(' ')}`);
 }
 
 /** Kills all processes of the machine at once. Does nothing if it is off. */
 export async function powerOff(directory: string, clock: Clock): Promise<void> {
   // The kernel kills these when the init exits. The init itself can linger until a stopped nsenter reaps its child.
   const [, ...descendants] = processesOf(directory);
-  for (const pid of processesNaming(directory)) signalProcess(pid, 'SIGKILL');
-  const isOff = () => processesNaming(directory).length === 0 && !descendants.some(isRunning);
-  if (await holdsWithin(clock, GONE_WITHIN_MS, isOff)) return;
+  for (const pid of markedProcesses(directory)) signalProcess(pid, 'SIGKILL');
+  const isOff = () => markedProcesses(directory).length === 0 && !descendants.some(isRunning);
+  if (await pollUntilTrue(clock, EXIT_TIMEOUT_MS, isOff)) return;
   throw new TroupeError('SETUP', `the processes of ${directory} did not exit`);
 }
 
@@ -125,7 +125,7 @@ export async function pause(directory: string, clock: Clock): Promise<void> {
 
 /** Resolves when these processes are stopped. Errors: `SETUP`. */
 export async function untilStopped(pids: readonly number[], clock: Clock): Promise<void> {
-  if (await holdsWithin(clock, GONE_WITHIN_MS, () => pids.every(isStopped))) return;
+  if (await pollUntilTrue(clock, EXIT_TIMEOUT_MS, () => pids.every(isStopped))) return;
   throw new TroupeError('SETUP', `processes cannot be stopped: ${pids.join(' ')}`);
 }
 
@@ -140,21 +140,21 @@ export function resume(directory: string): void {
 }
 
 export function powerOf(directory: string): Power {
-  const init = initOf(directory);
+  const init = initPidOf(directory);
   if (init === undefined) return 'off';
   return stateOf(init) === 'T' ? 'paused' : 'on';
 }
 
 /** The command prefix that runs a command in the machine's namespaces. Undefined if the machine is off. */
-export function enter(directory: string): string[] | undefined {
-  const init = initOf(directory);
+export function enterMachineCommand(directory: string): string[] | undefined {
+  const init = initPidOf(directory);
   if (init === undefined) return undefined;
   return ['nsenter', '--target', String(init), '--mount', '--net', '--pid', '--uts', '--ipc', '--'];
 }
 
 /** The PID of the machine's init, as seen from outside the machine. */
-export function initOf(directory: string): number | undefined {
-  return processesNaming(directory).find((pid) => isFirst(pid));
+export function initPidOf(directory: string): number | undefined {
+  return markedProcesses(directory).find((pid) => isNamespaceInit(pid));
 }
 
 /** The directories of the machines that have an init among `pids`, even if their files were deleted. */
@@ -165,21 +165,21 @@ export function machineDirectories(pids: readonly number[] = allProcesses()): st
 
 /** All processes of a machine, its init first. */
 export function processesOf(directory: string): number[] {
-  const init = initOf(directory);
+  const init = initPidOf(directory);
   return init === undefined ? [] : withDescendants([init]);
 }
 
 /** The processes with the machine's marker: unshare outside, and the init and its restart loops inside. */
-function processesNaming(directory: string): number[] {
+function markedProcesses(directory: string): number[] {
   return allProcesses().filter((pid) => machineOf(commandLine(pid)) === directory);
 }
 
 /** Extracts the machine's directory from an init's command line. */
-function machineOf(words: readonly string[]): string | undefined {
-  const at = words.indexOf(MARK);
-  const program = basename(words[0] ?? '');
-  if (at < 1 || words[at - 1] !== INIT || !['sh', 'unshare', 'nsenter'].includes(program)) return undefined;
-  return words[at + 1];
+function machineOf(args: readonly string[]): string | undefined {
+  const at = args.indexOf(MARK);
+  const program = basename(args[0] ?? '');
+  if (at < 1 || args[at - 1] !== INIT || !['sh', 'unshare', 'nsenter'].includes(program)) return undefined;
+  return args[at + 1];
 }
 
 function programOf(pid: number | undefined): string | undefined {
@@ -187,7 +187,7 @@ function programOf(pid: number | undefined): string | undefined {
 }
 
 /** Whether the process is PID 1 of a nested PID namespace. */
-function isFirst(pid: number): boolean {
+function isNamespaceInit(pid: number): boolean {
   const numbers = /^NSpid:\s+(.*)$/m.exec(statusOf(pid))?.[1]?.split(/\s+/) ?? [];
   return numbers.length > 1 && numbers.at(-1) === '1';
 }

@@ -3,8 +3,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { connectFrom } from '../../daemon/connect.ts';
-import { greeting } from '../../daemon/nats-server/index.ts';
+import { connectWithContext } from '../../daemon/connect.ts';
+import { fetchServerInfo } from '../../daemon/nats-server/index.ts';
 import { isReady } from '../../daemon/ready.ts';
 import type { Step } from '../../daemon/reporting.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
@@ -12,76 +12,76 @@ import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
-import { firstHost, type LabPlan, type MachinePlan, NATS_PORT, placesOf, registryUrl } from './plan.ts';
+import { firstHost, type LabPlan, type MachinePlan, NATS_PORT, labPaths, registryUrl } from './plan.ts';
 
 const SERVER_WITHIN_MS = 30_000;
 const IMAGES_WITHIN_MS = 15_000;
 const READY_WITHIN_MS = 60_000;
 /** Added per machine, because the machines share the system's CPUs. */
 const READY_EACH_MS = 10_000;
-const LOOK_MS = 50;
-const TRY_MS = 2_000;
+const POLL_MS = 50;
+const ATTEMPT_TIMEOUT_MS = 2_000;
 const LAST_LINES = 4;
 
-interface Waiting {
+interface WaitOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
 /** Resolves when every nats-server listens. Errors: `TIMEOUT`. */
-export async function untilReached(
+export async function waitForNatsServers(
   plan: LabPlan,
   servers: readonly MachinePlan[],
-  waiting: Waiting,
+  waitOptions: WaitOptions,
 ): Promise<void> {
   for (const { name, address } of servers) {
-    const found = await until(waiting, SERVER_WITHIN_MS, async () => {
-      return (await greeting(address, NATS_PORT))?.jetstream || undefined;
+    const found = await until(waitOptions, SERVER_WITHIN_MS, async () => {
+      return (await fetchServerInfo(address, NATS_PORT))?.jetstream || undefined;
     });
     if (!found) throw timeout(`nats-server of ${name}`, SERVER_WITHIN_MS, plan, name);
   }
 }
 
 /** Resolves when the first host serves the API. Errors: `TIMEOUT`. */
-export async function untilHosted(plan: LabPlan, waiting: Waiting): Promise<void> {
+export async function waitForFirstHost(plan: LabPlan, waitOptions: WaitOptions): Promise<void> {
   const { name } = firstHost(plan);
   const serves = (client: Client) =>
-    until(waiting, SERVER_WITHIN_MS, async () => ((await nodesOf(client)) ? true : undefined));
-  if (await asClient(plan, waiting, serves)) return;
+    until(waitOptions, SERVER_WITHIN_MS, async () => ((await nodesOf(client)) ? true : undefined));
+  if (await asClient(plan, waitOptions, serves)) return;
   throw timeout(`host of ${name}`, SERVER_WITHIN_MS, plan, name);
 }
 
-export async function untilServed(plan: LabPlan, waiting: Waiting): Promise<void> {
+export async function waitForRegistry(plan: LabPlan, waitOptions: WaitOptions): Promise<void> {
   const url = `${registryUrl(plan)}/v2/`;
-  const answers = await until(waiting, IMAGES_WITHIN_MS, async () => (await answersAt(url)) || undefined);
-  if (!answers) throw timeout(`the registry at ${url}`, IMAGES_WITHIN_MS, plan, 'sw');
+  const isUp = await until(waitOptions, IMAGES_WITHIN_MS, async () => (await respondsOk(url)) || undefined);
+  if (!isUp) throw timeout(`the registry at ${url}`, IMAGES_WITHIN_MS, plan, 'sw');
 }
 
 /** Resolves when every node of the lab is Ready. Errors: `TIMEOUT` with the nodes that are not. */
-export async function untilReady(plan: LabPlan, waiting: Waiting, step: Step): Promise<void> {
+export async function waitForLabNodes(plan: LabPlan, waitOptions: WaitOptions, step: Step): Promise<void> {
   const names = plan.machines.filter(({ parts }) => parts.includes('node')).map(({ name }) => name);
   const withinMs = READY_WITHIN_MS + READY_EACH_MS * plan.machines.length;
   let missing: readonly string[] = names;
   const areReady = (client: Client) =>
-    until(waiting, withinMs, async () => {
+    until(waitOptions, withinMs, async () => {
       const ready = (await nodesOf(client))?.filter(isReady).map(({ metadata }) => metadata.name) ?? [];
       missing = names.filter((name) => !ready.includes(name));
-      step.note(`waiting for ${missing.join(', ')} to be Ready`);
+      step.update(`waiting for ${missing.join(', ')} to be Ready`);
       return missing.length === 0 ? true : undefined;
     });
-  if (await asClient(plan, waiting, areReady)) return;
+  if (await asClient(plan, waitOptions, areReady)) return;
   throw timeout(`${missing.join(', ')} to be Ready`, withinMs, plan, missing[0]!);
 }
 
 async function asClient<T>(
   plan: LabPlan,
-  { clock, signal }: Waiting,
+  { clock, signal }: WaitOptions,
   work: (client: Client) => Promise<T>,
 ): Promise<T> {
-  const { context: contextFile } = placesOf(plan.directory);
+  const { context: contextFile } = labPaths(plan.directory);
   const options = { contextFile, name: 'troupe lab', clock, trace: silentTrace, signal };
-  const { world, nats } = await connectFrom({ ...options, withinMs: SERVER_WITHIN_MS });
-  await using client: Client = clientOf({ ...world, cluster: plan.cluster, requestTimeoutMs: TRY_MS });
+  const { world, nats } = await connectWithContext({ ...options, withinMs: SERVER_WITHIN_MS });
+  await using client: Client = clientOf({ ...world, cluster: plan.cluster, requestTimeoutMs: ATTEMPT_TIMEOUT_MS });
   try {
     return await work(client);
   } finally {
@@ -101,24 +101,24 @@ async function nodesOf(client: Client): Promise<Node[] | undefined> {
 }
 
 async function until<T>(
-  { clock, signal }: Waiting,
+  { clock, signal }: WaitOptions,
   withinMs: number,
-  look: () => Promise<T | undefined>,
+  check: () => Promise<T | undefined>,
 ): Promise<T | undefined> {
-  const end = clock.monotonic() + withinMs;
+  const deadline = clock.monotonic() + withinMs;
   while (!signal.aborted) {
-    const found = await look();
-    if (found !== undefined || clock.monotonic() >= end) return found;
-    await clock.sleep(LOOK_MS, signal);
+    const found = await check();
+    if (found !== undefined || clock.monotonic() >= deadline) return found;
+    await clock.sleep(POLL_MS, signal);
   }
   throw new TroupeError('TIMEOUT', 'interrupted');
 }
 
-function answersAt(url: string): Promise<boolean> {
+function respondsOk(url: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const request = get(url, { timeout: TRY_MS, agent: false }, (answer) => {
-      answer.resume();
-      resolve(answer.statusCode === 200);
+    const request = get(url, { timeout: ATTEMPT_TIMEOUT_MS, agent: false }, (response) => {
+      response.resume();
+      resolve(response.statusCode === 200);
     });
     request.once('timeout', () => request.destroy());
     request.once('error', () => resolve(false));
@@ -126,12 +126,12 @@ function answersAt(url: string): Promise<boolean> {
 }
 
 function timeout(what: string, withinMs: number, plan: LabPlan, machine: string): TroupeError {
-  const words = lastWords(placesOf(plan.directory).logs(machine));
-  return new TroupeError('TIMEOUT', `not ready within ${withinMs / 1_000} s: ${what}${words}`);
+  const tails = logTails(labPaths(plan.directory).logs(machine));
+  return new TroupeError('TIMEOUT', `not ready within ${withinMs / 1_000} s: ${what}${tails}`);
 }
 
 /** The last lines of each of a machine's logs, which contain no secrets. */
-function lastWords(directory: string): string {
+function logTails(directory: string): string {
   if (!existsSync(directory)) return '';
   return readdirSync(directory)
     .map((name) => join(directory, name))

@@ -6,18 +6,18 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import {
   commandLine,
-  holdsWithin,
+  pollUntilTrue,
   killAndWait,
   systemPath,
 } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type LabPlan, namespaceOf, placesOf, SWITCH } from './plan.ts';
+import { type LabPlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
 import { linksIn, namespacePath } from './tools.ts';
 
 const MARK = 'troupe-lab-relay';
 const READY_WITHIN_MS = 10_000;
-const GONE_WITHIN_MS = 5_000;
+const EXIT_TIMEOUT_MS = 5_000;
 
 /**
  * $ARGV: marker, directory, machine, one-way delay in milliseconds, loss in percent. Frames keep their order. A full
@@ -56,14 +56,14 @@ while (1) {
 }
 `;
 
-export interface Slowness {
+export interface LinkImpairment {
   /** The delay in each direction. */
   readonly delayMs: number;
   readonly lossPercent: number;
 }
 
 /** The relay's two TAP devices: `outer` joins the segment, and `inner` is bridged to the machine's port. */
-export function relayEnds(machine: string) {
+export function relayDevices(machine: string) {
   return { outer: `${machine}a`, inner: `${machine}b` };
 }
 
@@ -71,55 +71,55 @@ export function relayEnds(machine: string) {
 export async function startRelay(
   plan: LabPlan,
   machine: string,
-  slow: Slowness,
+  slow: LinkImpairment,
   clock: Clock,
 ): Promise<void> {
-  const directory = placesOf(plan.directory).machine(SWITCH);
+  const directory = labPaths(plan.directory).machine(SWITCH);
   const path = join(directory, 'logs', `relay-${machine}.log`);
   const log = openSync(path, 'w', 0o600);
   const where = namespaceOf(plan.name, SWITCH);
-  const words = [MARK, plan.directory, machine, String(slow.delayMs), String(slow.lossPercent)];
-  const child = spawn('nsenter', [`--net=${namespacePath(where)}`, '--', 'perl', '-e', RELAY, ...words], {
+  const args = [MARK, plan.directory, machine, String(slow.delayMs), String(slow.lossPercent)];
+  const child = spawn('nsenter', [`--net=${namespacePath(where)}`, '--', 'perl', '-e', RELAY, ...args], {
     detached: true,
     cwd: '/',
     stdio: ['ignore', log, log],
     env: { PATH: systemPath() },
   });
   closeSync(log);
-  let isOver = false;
-  for (const end of ['exit', 'error'] as const) child.once(end, () => (isOver = true));
+  let hasExited = false;
+  for (const event of ['exit', 'error'] as const) child.once(event, () => (hasExited = true));
   child.unref();
-  const { outer, inner } = relayEnds(machine);
-  const isThere = async () => {
+  const { outer, inner } = relayDevices(machine);
+  const hasDevices = async () => {
     const links = await linksIn(where);
     return links.includes(outer) && links.includes(inner);
   };
-  await holdsWithin(clock, READY_WITHIN_MS, async () => isOver || (await isThere()));
-  if (!isOver && (await isThere())) return;
-  await endRelay(plan, machine, clock);
+  await pollUntilTrue(clock, READY_WITHIN_MS, async () => hasExited || (await hasDevices()));
+  if (!hasExited && (await hasDevices())) return;
+  await stopRelay(plan, machine, clock);
   const why = readFileSync(path, 'utf8').trim() || 'its relay failed to start';
-  const cure = 'The kernel has no netem, and the userspace fallback needs perl and TUN/TAP.';
-  throw new TroupeError('SETUP', `${machine} cannot be slowed down: ${why}. ${cure}`);
+  const hint = 'The kernel has no netem, and the userspace fallback needs perl and TUN/TAP.';
+  throw new TroupeError('SETUP', `${machine} cannot be slowed down: ${why}. ${hint}`);
 }
 
 /** Kills the relay, which also removes its devices. */
-export async function endRelay(plan: LabPlan, machine: string, clock: Clock): Promise<void> {
+export async function stopRelay(plan: LabPlan, machine: string, clock: Clock): Promise<void> {
   const pids = relaysOf(plan, machine).map(({ pid }) => pid);
-  await killAndWait(pids, clock, GONE_WITHIN_MS);
+  await killAndWait(pids, clock, EXIT_TIMEOUT_MS);
 }
 
 /** The current settings of a machine's relay, or undefined if none is running. */
-export function relayOf(plan: LabPlan, machine: string): Slowness | undefined {
+export function relayOf(plan: LabPlan, machine: string): LinkImpairment | undefined {
   return relaysOf(plan, machine)[0];
 }
 
-function relaysOf(plan: LabPlan, machine: string): (Slowness & { readonly pid: number })[] {
+function relaysOf(plan: LabPlan, machine: string): (LinkImpairment & { readonly pid: number })[] {
   return readdirSync('/proc').flatMap((name) => {
-    const words = /^\d+$/.test(name) ? commandLine(Number(name)) : [];
-    const at = words.indexOf(MARK);
-    if (at < 1 || !['perl', 'nsenter'].includes(basename(words[0]!))) return [];
-    if (words[at + 1] !== plan.directory || words[at + 2] !== machine) return [];
-    const [delayMs = 0, lossPercent = 0] = words.slice(at + 3).map(Number);
+    const args = /^\d+$/.test(name) ? commandLine(Number(name)) : [];
+    const at = args.indexOf(MARK);
+    if (at < 1 || !['perl', 'nsenter'].includes(basename(args[0]!))) return [];
+    if (args[at + 1] !== plan.directory || args[at + 2] !== machine) return [];
+    const [delayMs = 0, lossPercent = 0] = args.slice(at + 3).map(Number);
     return [{ pid: Number(name), delayMs, lossPercent }];
   });
 }

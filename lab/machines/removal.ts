@@ -5,22 +5,22 @@ import { basename, dirname, join } from 'node:path';
 import { removeCniCache } from '../../actors/node/drivers/network/cni.ts';
 import { cgroupFolders, removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
-import { holdsWithin, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
+import { pollUntilTrue, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { freeDevices } from '../../actors/node/drivers/storage/real-images.ts';
-import { namesOf } from '../../daemon/place.ts';
+import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
+import { nodeResourceNames } from '../../daemon/place.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { readLab } from './lab.ts';
 import { labFiles, machineNames } from './lab-files.ts';
-import { isNamespaceOf, type LabPlan, placesOf } from './plan.ts';
+import { isNamespaceOf, type LabPlan, labPaths } from './plan.ts';
 import { machineDirectories, powerOff } from './power.ts';
-import { removeBoxLink } from './switch.ts';
-import { must, namespaces } from './tools.ts';
-import { unmarkWhole } from './whole.ts';
+import { removeUplink } from './switch.ts';
+import { runChecked, listNetworkNamespaces } from './tools.ts';
+import { markLabIncomplete } from './whole.ts';
 
-const GONE_WITHIN_MS = 10_000;
+const REMOVAL_TIMEOUT_MS = 10_000;
 const ROUNDS = 10;
 const NAMESPACES = '/run/netns';
 
@@ -44,7 +44,7 @@ export async function removeLab(options: RemovalOptions): Promise<boolean> {
 
 /** The lab directories of the machines that run in the lab's network namespaces. */
 async function directoriesOf(name: string): Promise<string[]> {
-  const pids = await Promise.all((await spacesOf(name)).map(processesIn));
+  const pids = await Promise.all((await labNamespaces(name)).map(processesIn));
   return machineDirectories(pids.flat()).map((machine) => dirname(machine));
 }
 
@@ -52,23 +52,23 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
   const { directory, clock } = options;
   // A directory without a plan is not a lab, or has already been removed.
   const plan = readLab(directory);
-  if (plan) unmarkWhole(directory);
-  const machines = plan ? machineNames(plan).map(placesOf(directory).machine) : [];
+  if (plan) markLabIncomplete(directory);
+  const machines = plan ? machineNames(plan).map(labPaths(directory).machine) : [];
   const running = new Set<string>();
   let found = plan !== undefined;
   // A killed `lab up` may have left a child process that is still creating a resource.
   for (let round = 0; round < ROUNDS; round += 1) {
-    const there = await removeMachines(options);
-    for (const machine of there.machines) running.add(machine);
-    if (there.machines.length + there.spaces.length === 0) break;
+    const removed = await removeMachines(options);
+    for (const machine of removed.machines) running.add(machine);
+    if (removed.machines.length + removed.spaces.length === 0) break;
     found = true;
   }
   for (const machine of new Set([...machines, ...running])) {
     await unmountAll(machine);
-    await removeTraces(machine, clock);
+    await removeExternalState(machine, clock);
   }
   // Includes the loop devices of hostPath block volumes beside the machines' folders.
-  if (plan || running.size > 0) await freeDevices(directory);
+  if (plan || running.size > 0) await detachLoopDevicesBelow(directory);
   if (plan) await removeFiles(plan);
   await removeNamespaceFolder();
   return found;
@@ -80,38 +80,38 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
 async function removeMachines({ name, directory, clock }: RemovalOptions) {
   const machines = machineDirectories().filter((machine) => dirname(machine) === directory);
   for (const machine of machines) await powerOff(machine, clock);
-  await removeBoxLink(name);
-  const spaces = await spacesOf(name);
-  for (const space of spaces) await removeNamespace(space, clock);
+  await removeUplink(name);
+  const spaces = await labNamespaces(name);
+  for (const namespace of spaces) await removeNamespace(namespace, clock);
   return { machines, spaces };
 }
 
-async function spacesOf(name: string): Promise<string[]> {
-  return (await namespaces()).filter((space) => isNamespaceOf(name, space));
+async function labNamespaces(name: string): Promise<string[]> {
+  return (await listNetworkNamespaces()).filter((namespace) => isNamespaceOf(name, namespace));
 }
 
-async function processesIn(space: string): Promise<number[]> {
-  const { stdout } = await runProgram('ip', ['netns', 'pids', space]);
+async function processesIn(namespace: string): Promise<number[]> {
+  const { stdout } = await runProgram('ip', ['netns', 'pids', namespace]);
   return stdout.split('\n').filter(Boolean).map(Number);
 }
 
 /** Kills the processes that are still in the namespace, such as a user's shell, and deletes it. */
-async function removeNamespace(space: string, clock: Clock): Promise<void> {
-  for (const pid of await processesIn(space)) signalProcess(pid, 'SIGKILL');
-  if (!(await holdsWithin(clock, GONE_WITHIN_MS, async () => (await processesIn(space)).length === 0))) {
+async function removeNamespace(namespace: string, clock: Clock): Promise<void> {
+  for (const pid of await processesIn(namespace)) signalProcess(pid, 'SIGKILL');
+  if (!(await pollUntilTrue(clock, REMOVAL_TIMEOUT_MS, async () => (await processesIn(namespace)).length === 0))) {
     throw new TroupeError(
       'SETUP',
-      `processes in ${space} did not exit: ${(await processesIn(space)).join(' ')}`,
+      `processes in ${namespace} did not exit: ${(await processesIn(namespace)).join(' ')}`,
     );
   }
-  await must('ip', ['netns', 'delete', space]);
+  await runChecked('ip', ['netns', 'delete', namespace]);
 }
 
 /** Removes the machine's cgroups and libcni cache, which are outside its directory. */
-async function removeTraces(machine: string, clock: Clock): Promise<void> {
-  const { bridge, cgroupRoot } = namesOf(machine);
+async function removeExternalState(machine: string, clock: Clock): Promise<void> {
+  const { bridge, cgroupRoot } = nodeResourceNames(machine);
   await removeCniCache(bridge);
-  const isGone = await holdsWithin(clock, GONE_WITHIN_MS, async () => {
+  const isGone = await pollUntilTrue(clock, REMOVAL_TIMEOUT_MS, async () => {
     await removeCgroup(cgroupRoot);
     return (await cgroupFolders(cgroupRoot)).length === 0;
   });
@@ -121,7 +121,7 @@ async function removeTraces(machine: string, clock: Clock): Promise<void> {
 /** Removes the plan last, so that an interrupted removal can be repeated. */
 async function removeFiles(lab: LabPlan): Promise<void> {
   const { directory } = lab;
-  const { plan } = placesOf(directory);
+  const { plan } = labPaths(directory);
   for (const name of labFiles(lab)) {
     if (name !== basename(plan)) await rm(join(directory, name), { recursive: true, force: true });
   }

@@ -3,63 +3,63 @@
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type LabPlan, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
-import { endRelay, relayEnds, relayOf, type Slowness, startRelay } from './relay.ts';
+import { stopRelay, relayDevices, relayOf, type LinkImpairment, startRelay } from './relay.ts';
 import { segmentBridge } from './switch.ts';
-import { ipLines, linksIn, namespacePath } from './tools.ts';
+import { ipBatch, linksIn, namespacePath } from './tools.ts';
 
-export type Slow = Readonly<Record<string, Slowness>>;
+export type ImpairmentsByMachine = Readonly<Record<string, LinkImpairment>>;
 
 /** Sets the delay and loss of the machine's link. Undefined removes them. Errors: `SETUP`. */
-export async function setSlowness(
+export async function setLinkImpairment(
   plan: LabPlan,
   machine: MachinePlan,
-  wanted: Slowness | undefined,
+  wanted: LinkImpairment | undefined,
   clock: Clock,
 ): Promise<void> {
   if (await netem(plan, machine, wanted)) return;
-  const is = relayOf(plan, machine.name);
-  const isRight = is?.delayMs === wanted?.delayMs && is?.lossPercent === wanted?.lossPercent;
+  const current = relayOf(plan, machine.name);
+  const isUpToDate = current?.delayMs === wanted?.delayMs && current?.lossPercent === wanted?.lossPercent;
   const isWired =
-    wanted === undefined || (await linksIn(namespaceOf(plan.name, SWITCH))).includes(beside(machine));
-  if (isRight && isWired) return;
-  await unwire(plan, machine, clock);
+    wanted === undefined || (await linksIn(namespaceOf(plan.name, SWITCH))).includes(relayBridge(machine));
+  if (isUpToDate && isWired) return;
+  await removeRelay(plan, machine, clock);
   if (wanted === undefined) return;
   await startRelay(plan, machine.name, wanted, clock);
-  const { outer, inner } = relayEnds(machine.name);
-  await ipLines(namespaceOf(plan.name, SWITCH), [
-    `link add ${beside(machine)} type bridge`,
-    `link set ${beside(machine)} up`,
-    `link set ${machine.name} master ${beside(machine)}`,
-    `link set ${inner} master ${beside(machine)} up`,
+  const { outer, inner } = relayDevices(machine.name);
+  await ipBatch(namespaceOf(plan.name, SWITCH), [
+    `link add ${relayBridge(machine)} type bridge`,
+    `link set ${relayBridge(machine)} up`,
+    `link set ${machine.name} master ${relayBridge(machine)}`,
+    `link set ${inner} master ${relayBridge(machine)} up`,
     `link set ${outer} master ${segmentBridge(machine.segment)} up`,
   ]);
 }
 
 /** The bridge that connects a machine's port to the relay's inner device. */
-const beside = ({ name }: MachinePlan) => `${name}d`;
+const relayBridge = ({ name }: MachinePlan) => `${name}d`;
 
 /** Stops the relay and moves the machine's port, if it exists, back to its segment. */
-export async function unwire(plan: LabPlan, machine: MachinePlan, clock: Clock): Promise<void> {
-  const space = namespaceOf(plan.name, SWITCH);
-  await endRelay(plan, machine.name, clock);
-  const links = await linksIn(space);
-  if (!links.includes(beside(machine))) return;
-  await ipLines(space, [`link delete ${beside(machine)}`]);
+export async function removeRelay(plan: LabPlan, machine: MachinePlan, clock: Clock): Promise<void> {
+  const namespace = namespaceOf(plan.name, SWITCH);
+  await stopRelay(plan, machine.name, clock);
+  const links = await linksIn(namespace);
+  if (!links.includes(relayBridge(machine))) return;
+  await ipBatch(namespace, [`link delete ${relayBridge(machine)}`]);
   if (!links.includes(machine.name)) return;
-  await ipLines(space, [`link set ${machine.name} master ${segmentBridge(machine.segment)}`]);
+  await ipBatch(namespace, [`link set ${machine.name} master ${segmentBridge(machine.segment)}`]);
 }
 
 /**
  * Configures netem on the switch for inbound traffic and on the machine for outbound traffic. False if that fails, as
  * on a kernel without netem.
  */
-async function netem(plan: LabPlan, machine: MachinePlan, wanted: Slowness | undefined): Promise<boolean> {
+async function netem(plan: LabPlan, machine: MachinePlan, wanted: LinkImpairment | undefined): Promise<boolean> {
   const ends = [
     [namespaceOf(plan.name, SWITCH), machine.name],
     [namespaceOf(plan.name, machine.name), 'eth0'],
   ] as const;
-  for (const [space, device] of ends) {
-    const how = wanted
+  for (const [namespace, device] of ends) {
+    const qdiscArgs = wanted
       ? [
           'replace',
           'dev',
@@ -72,8 +72,8 @@ async function netem(plan: LabPlan, machine: MachinePlan, wanted: Slowness | und
           `${wanted.lossPercent}%`,
         ]
       : ['delete', 'dev', device, 'root', 'netem'];
-    const words = [`--net=${namespacePath(space)}`, '--', 'tc', 'qdisc', ...how];
-    const { exitCode } = await runProgram('nsenter', words);
+    const args = [`--net=${namespacePath(namespace)}`, '--', 'tc', 'qdisc', ...qdiscArgs];
+    const { exitCode } = await runProgram('nsenter', args);
     if (exitCode !== 0) return false;
   }
   return true;

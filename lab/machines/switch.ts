@@ -4,8 +4,8 @@
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
-  boxAddress,
-  boxLink,
+  uplinkAddress,
+  uplinkName,
   gatewayOf,
   type LabPlan,
   type MachinePlan,
@@ -13,15 +13,15 @@ import {
   namespaceOf,
   SWITCH,
 } from './plan.ts';
-import { ipLines, linksIn, must, mustIn, namespaces } from './tools.ts';
+import { ipBatch, linksIn, runChecked, runInNamespace, listNetworkNamespaces } from './tools.ts';
 
 /** The name of a segment's bridge on the switch. */
 export const segmentBridge = (segment: number) => `seg${segment + 1}`;
 
 /** Creates the switch with all its segments and the uplink. Errors: `SETUP`. */
-export async function makeSwitch(plan: LabPlan): Promise<void> {
+export async function createSwitch(plan: LabPlan): Promise<void> {
   const namespace = namespaceOf(plan.name, SWITCH);
-  await must('ip', ['netns', 'add', namespace]);
+  await runChecked('ip', ['netns', 'add', namespace]);
   const lines = plan.segments.flatMap((segment, index) => {
     const bridge = segmentBridge(index);
     const gateway = gatewayOf(segment);
@@ -31,54 +31,54 @@ export async function makeSwitch(plan: LabPlan): Promise<void> {
       `link set ${bridge} up`,
     ];
   });
-  await ipLines(namespace, ['link set lo up', ...lines]);
+  await ipBatch(namespace, ['link set lo up', ...lines]);
   // Enables routing between segments.
-  await mustIn(namespace, 'tee', ['/proc/sys/net/ipv4/ip_forward'], '1\n');
-  const link = boxLink(plan.name);
-  await must('ip', ['link', 'add', link, 'type', 'veth', 'peer', 'name', 'box', 'netns', namespace]);
-  await ipLines(undefined, [`address add ${boxAddress(plan)}/24 dev ${link}`, `link set ${link} up`]);
-  await ipLines(namespace, [`link set box master ${segmentBridge(0)} up`]);
+  await runInNamespace(namespace, 'tee', ['/proc/sys/net/ipv4/ip_forward'], '1\n');
+  const link = uplinkName(plan.name);
+  await runChecked('ip', ['link', 'add', link, 'type', 'veth', 'peer', 'name', 'box', 'netns', namespace]);
+  await ipBatch(undefined, [`address add ${uplinkAddress(plan)}/24 dev ${link}`, `link set ${link} up`]);
+  await ipBatch(namespace, [`link set box master ${segmentBridge(0)} up`]);
 }
 
 /** Creates a machine's network namespace, link and address, replacing any that exist. */
-export async function plug(plan: LabPlan, machine: MachinePlan): Promise<void> {
+export async function connectMachine(plan: LabPlan, machine: MachinePlan): Promise<void> {
   const namespace = namespaceOf(plan.name, machine.name);
-  const switchSpace = namespaceOf(plan.name, SWITCH);
-  await unplug(plan, machine.name);
-  await must('ip', ['netns', 'add', namespace]);
+  const switchNamespace = namespaceOf(plan.name, SWITCH);
+  await disconnectMachine(plan, machine.name);
+  await runChecked('ip', ['netns', 'add', namespace]);
   const port = ['link', 'add', machine.name, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace];
-  await must('ip', ['-n', switchSpace, ...port]);
-  await ipLines(namespace, [
+  await runChecked('ip', ['-n', switchNamespace, ...port]);
+  await ipBatch(namespace, [
     'link set lo up',
     `link set eth0 address ${macOf(machine.address)}`,
     `address add ${machine.address}/24 dev eth0`,
     'link set eth0 up',
     `route add default via ${gatewayOf(plan.segments[machine.segment]!)}`,
   ]);
-  await ipLines(switchSpace, [`link set ${machine.name} master ${segmentBridge(machine.segment)} up`]);
+  await ipBatch(switchNamespace, [`link set ${machine.name} master ${segmentBridge(machine.segment)} up`]);
 }
 
 /** Deletes the machine's link and network namespace, if they exist. */
-export async function unplug(plan: LabPlan, name: string): Promise<void> {
+export async function disconnectMachine(plan: LabPlan, name: string): Promise<void> {
   const namespace = namespaceOf(plan.name, name);
   // Delete the switch's end first, because the name can be reused only after the link is gone.
-  if ((await ports(plan)).includes(name)) {
-    await must('ip', ['-n', namespaceOf(plan.name, SWITCH), 'link', 'delete', name]);
+  if ((await connectedMachines(plan)).includes(name)) {
+    await runChecked('ip', ['-n', namespaceOf(plan.name, SWITCH), 'link', 'delete', name]);
   }
-  if ((await namespaces()).includes(namespace)) await must('ip', ['netns', 'delete', namespace]);
+  if ((await listNetworkNamespaces()).includes(namespace)) await runChecked('ip', ['netns', 'delete', namespace]);
 }
 
 /** The names of the machines that are connected to the switch. */
-export async function ports(plan: LabPlan): Promise<string[]> {
+export async function connectedMachines(plan: LabPlan): Promise<string[]> {
   const links = await linksIn(namespaceOf(plan.name, SWITCH));
   return plan.machines.map(({ name }) => name).filter((name) => links.includes(name));
 }
 
 /** Deletes the uplink. Deleting the switch also removes it, but asynchronously. Idempotent. */
-export async function removeBoxLink(lab: string): Promise<void> {
-  const link = boxLink(lab);
-  const isThere = async () => (await runProgram('ip', ['link', 'show', 'dev', link])).exitCode === 0;
-  if (!(await isThere())) return;
+export async function removeUplink(lab: string): Promise<void> {
+  const link = uplinkName(lab);
+  const exists = async () => (await runProgram('ip', ['link', 'show', 'dev', link])).exitCode === 0;
+  if (!(await exists())) return;
   const { stderr } = await runProgram('ip', ['link', 'delete', link]);
-  if (await isThere()) throw new TroupeError('SETUP', `failed to delete link ${link}: ${stderr.trim()}`);
+  if (await exists()) throw new TroupeError('SETUP', `failed to delete link ${link}: ${stderr.trim()}`);
 }

@@ -10,32 +10,32 @@ export function namespacePath(namespace: string): string {
 }
 
 /** Runs a program and returns its standard output. Errors: `SETUP`. */
-export async function must(program: string, args: readonly string[], input?: string): Promise<string> {
+export async function runChecked(program: string, args: readonly string[], input?: string): Promise<string> {
   const { exitCode, stdout, stderr } = await runProgram(program, args, input);
   if (exitCode === 0) return stdout;
-  const words = stderr.trim().split('\n').slice(-3).join(' ') || `exit code ${exitCode}`;
-  throw new TroupeError('SETUP', `${program} ${args.join(' ')}: ${words}`);
+  const reason = stderr.trim().split('\n').slice(-3).join(' ') || `exit code ${exitCode}`;
+  throw new TroupeError('SETUP', `${program} ${args.join(' ')}: ${reason}`);
 }
 
-/** Like {@link must}, in a network namespace. */
-export function mustIn(
+/** Like {@link runChecked}, in a network namespace. */
+export function runInNamespace(
   namespace: string,
   program: string,
   args: readonly string[],
   input?: string,
 ): Promise<string> {
-  return must('nsenter', [`--net=${namespacePath(namespace)}`, '--', program, ...args], input);
+  return runChecked('nsenter', [`--net=${namespacePath(namespace)}`, '--', program, ...args], input);
 }
 
 /** Runs a batch of ip(8) commands in a network namespace, or on the outer system if it is undefined. */
-export async function ipLines(namespace: string | undefined, lines: readonly string[]): Promise<void> {
+export async function ipBatch(namespace: string | undefined, lines: readonly string[]): Promise<void> {
   const where = namespace === undefined ? [] : ['-n', namespace];
-  await must('ip', [...where, '-batch', '-'], `${lines.join('\n')}\n`);
+  await runChecked('ip', [...where, '-batch', '-'], `${lines.join('\n')}\n`);
 }
 
 /** The names of all network namespaces on the system. */
-export async function namespaces(): Promise<string[]> {
-  const text = await must('ip', ['netns', 'list']);
+export async function listNetworkNamespaces(): Promise<string[]> {
+  const text = await runChecked('ip', ['netns', 'list']);
   return text
     .split('\n')
     .map((line) => line.split(' ')[0]!)
@@ -43,7 +43,7 @@ export async function namespaces(): Promise<string[]> {
 }
 
 export async function linksIn(namespace: string): Promise<string[]> {
-  const links = JSON.parse((await must('ip', ['-n', namespace, '-j', 'link', 'show'])) || '[]') as {
+  const links = JSON.parse((await runChecked('ip', ['-n', namespace, '-j', 'link', 'show'])) || '[]') as {
     ifname?: string;
   }[];
   return links.flatMap(({ ifname }) => (ifname === undefined ? [] : [ifname]));

@@ -5,15 +5,15 @@ import { TroupeError } from '../../schemas/errors.ts';
 
 const WAIT_SECONDS = 60;
 /** The lock is taken on a directory that always exists, so that no lock file is left behind. */
-const LOCKED = '/run';
+const LOCK_PATH = '/run';
 
 /**
  * Runs `work` with the lock. flock(1) holds it while this process keeps the pipe open. Errors: `SETUP`, and those of
  * `work`.
  */
-export async function inTurn<T>(work: () => Promise<T>): Promise<T> {
-  const words = ['--timeout', String(WAIT_SECONDS), LOCKED, 'sh', '-c', 'echo; exec cat'];
-  const holder = spawn('flock', words, { stdio: ['pipe', 'pipe', 'ignore'] });
+export async function withAllocationLock<T>(work: () => Promise<T>): Promise<T> {
+  const args = ['--timeout', String(WAIT_SECONDS), LOCK_PATH, 'sh', '-c', 'echo; exec cat'];
+  const holder = spawn('flock', args, { stdio: ['pipe', 'pipe', 'ignore'] });
   const isHeld = await Promise.race([
     once(holder.stdout, 'data').then(() => true),
     once(holder, 'exit').then(() => false),

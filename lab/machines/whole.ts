@@ -2,34 +2,34 @@
 // the system has rebooted. Such a lab can only be removed, and other commands fail with an error that explains this.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type LabPlan, placesOf, SWITCH } from './plan.ts';
+import { type LabPlan, labPaths, SWITCH } from './plan.ts';
 import { powerOf } from './power.ts';
 
-export function markWhole({ directory }: LabPlan): void {
-  writeFileSync(placesOf(directory).whole, '', { mode: 0o600 });
+export function markLabComplete({ directory }: LabPlan): void {
+  writeFileSync(labPaths(directory).whole, '', { mode: 0o600 });
 }
 
 /** Call it before removing any part of the lab. */
-export function unmarkWhole(directory: string): void {
-  rmSync(placesOf(directory).whole, { force: true });
+export function markLabIncomplete(directory: string): void {
+  rmSync(labPaths(directory).whole, { force: true });
 }
 
 /** Errors: `SETUP`, with instructions to remove the lab. */
-export function needsWhole(plan: LabPlan): void {
-  const places = placesOf(plan.directory);
+export function requireCompleteLab(plan: LabPlan): void {
+  const paths = labPaths(plan.directory);
   const lab = `lab "${plan.name}"`;
-  if (!existsSync(places.whole)) {
-    throw new TroupeError('SETUP', `${lab} is incomplete or still being created: ${takeDown(plan)}`);
+  if (!existsSync(paths.whole)) {
+    throw new TroupeError('SETUP', `${lab} is incomplete or still being created: ${labRemovalHint(plan)}`);
   }
-  if (powerOf(places.machine(SWITCH)) === 'off') {
+  if (powerOf(paths.machine(SWITCH)) === 'off') {
     throw new TroupeError(
       'SETUP',
-      `the network switch of ${lab} is down, possibly after a reboot: ${takeDown(plan)}`,
+      `the network switch of ${lab} is down, possibly after a reboot: ${labRemovalHint(plan)}`,
     );
   }
 }
 
 /** The hint that tells the user how to remove a lab. */
-export function takeDown({ name, directory }: LabPlan): string {
+export function labRemovalHint({ name, directory }: LabPlan): string {
   return `remove it first (troupe lab down --name ${name} --directory ${directory})`;
 }

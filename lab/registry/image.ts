@@ -11,7 +11,7 @@ const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json';
 const CONFIG_TYPE = 'application/vnd.oci.image.config.v1+json';
 const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar+gzip';
 const EPOCH = '1970-01-01T00:00:00Z';
-const REQUEST_BOUND_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 
 /** The defaults for the image's containers, with the field names of the OCI image specification. */
 export interface ImageConfig {
@@ -82,7 +82,7 @@ export function imageOf(layer: Buffer, config: Buffer): Image {
 }
 
 /** Whether the uncompressed layer has the digest that the configuration lists. */
-export async function isWhole(image: Image): Promise<boolean> {
+export async function hasValidLayer(image: Image): Promise<boolean> {
   try {
     const { rootfs } = JSON.parse(image.config.toString('utf8')) as { rootfs: { diff_ids: string[] } };
     return digestOf(await promisify(gunzip)(image.layer)) === rootfs.diff_ids[0];
@@ -131,14 +131,14 @@ export async function pushImage(
   image: Image,
 ): Promise<string> {
   for (const blob of [image.layer, image.config]) await pushBlob(registry, repository, blob);
-  const answer = await ask(
+  const response = await registryRequest(
     'PUT',
     new URL(`/v2/${repository}/manifests/${tag}`, registry),
     201,
     image.manifest,
     MANIFEST_TYPE,
   );
-  const digest = answer.headers.get('docker-content-digest');
+  const digest = response.headers.get('docker-content-digest');
   if (digest !== image.digest) {
     throw new TroupeError(
       'SETUP',
@@ -150,15 +150,15 @@ export async function pushImage(
 
 async function pushBlob(registry: string, repository: string, blob: Buffer): Promise<void> {
   const digest = digestOf(blob);
-  const there = await ask('HEAD', new URL(`/v2/${repository}/blobs/${digest}`, registry), undefined);
-  if (there.status === 200) return;
-  const started = await ask('POST', new URL(`/v2/${repository}/blobs/uploads/`, registry), 202);
+  const existing = await registryRequest('HEAD', new URL(`/v2/${repository}/blobs/${digest}`, registry), undefined);
+  if (existing.status === 200) return;
+  const started = await registryRequest('POST', new URL(`/v2/${repository}/blobs/uploads/`, registry), 202);
   const upload = new URL(started.headers.get('location') ?? '', registry);
   upload.searchParams.set('digest', digest);
-  await ask('PUT', upload, 201, blob, 'application/octet-stream');
+  await registryRequest('PUT', upload, 201, blob, 'application/octet-stream');
 }
 
-async function ask(
+async function registryRequest(
   method: string,
   url: URL,
   expected: number | undefined,
@@ -166,15 +166,15 @@ async function ask(
   contentType?: string,
 ): Promise<Response> {
   const headers = contentType === undefined ? undefined : { 'content-type': contentType };
-  const signal = AbortSignal.timeout(REQUEST_BOUND_MS);
-  const answer = await fetch(url, { method, headers, body: body && new Uint8Array(body), signal }).catch(
+  const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
+  const response = await fetch(url, { method, headers, body: body && new Uint8Array(body), signal }).catch(
     (cause: unknown) => {
       throw new TroupeError('UNAVAILABLE', `registry ${url.origin} is not responding`, { cause });
     },
   );
-  const text = await answer.text();
-  if (expected !== undefined && answer.status !== expected) {
-    throw new TroupeError('SETUP', `${method} ${url.pathname}: ${answer.status} ${text.slice(0, 200)}`);
+  const text = await response.text();
+  if (expected !== undefined && response.status !== expected) {
+    throw new TroupeError('SETUP', `${method} ${url.pathname}: ${response.status} ${text.slice(0, 200)}`);
   }
-  return answer;
+  return response;
 }

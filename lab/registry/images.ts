@@ -15,8 +15,8 @@ import { runTool } from './tool.ts';
 const NGINX_RECIPE = 1;
 const BUSYBOX = '/bin/busybox';
 const PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-const DOWNLOAD_BOUND_MS = 180_000;
-const TOOL_BOUND_MS = 60_000;
+const DOWNLOAD_TIMEOUT_MS = 180_000;
+const TOOL_TIMEOUT_MS = 60_000;
 
 /** The image also gets nginx's libraries. base-files and netbase provide Debian's directory layout and /etc. */
 const NGINX_PACKAGES = ['nginx', 'nginx-common', 'media-types', 'base-files', 'netbase'];
@@ -56,17 +56,17 @@ export async function buildNginx(directory: string, options: BuildOptions = {}):
   const libraries = await librariesOf('nginx', (names) => apt('apt-cache', ['depends', ...names]));
   const packages = [...NGINX_PACKAGES, ...libraries];
   const key = `nginx-${machineArchitecture()}-${await packagesKey(packages)}`;
-  const kept = options.cache === undefined ? undefined : await storedImage(options.cache, key);
-  if (kept !== undefined) return kept;
+  const cached = options.cache === undefined ? undefined : await storedImage(options.cache, key);
+  if (cached !== undefined) return cached;
   options.progress?.('building image nginx from Debian’s package');
-  const image = await inside(directory, 'nginx', async (work) => {
+  const image = await withTempDirectory(directory, 'nginx', async (work) => {
     const root = join(work, 'root');
     const archives = join(work, 'archives');
     await mkdir(root, { mode: 0o755 });
     await mkdir(archives, { mode: 0o700 });
     await apt('apt-get', ['download', ...packages], archives);
     for (const file of (await readdir(archives)).sort()) {
-      await runTool('dpkg', ['-x', join(archives, file), root], { boundMs: TOOL_BOUND_MS });
+      await runTool('dpkg', ['-x', join(archives, file), root], { timeoutMs: TOOL_TIMEOUT_MS });
     }
     await finishNginx(root);
     return buildImage(root, {
@@ -82,7 +82,7 @@ export async function buildNginx(directory: string, options: BuildOptions = {}):
 
 /** Builds an image of Debian's static busybox, with a symlink for each of its commands. */
 export async function buildBusybox(directory: string): Promise<Image> {
-  return inside(directory, 'busybox', async (root) => {
+  return withTempDirectory(directory, 'busybox', async (root) => {
     await addBusybox(root);
     await addAccounts(root);
     await addFile(root, 'etc/hostname', 'busybox\n');
@@ -92,7 +92,7 @@ export async function buildBusybox(directory: string): Promise<Image> {
 
 /** Builds the pause image, whose process holds a pod's namespaces open. */
 export async function buildPause(directory: string): Promise<Image> {
-  return inside(directory, 'pause', async (root) => {
+  return withTempDirectory(directory, 'pause', async (root) => {
     await writeFile(join(root, 'pause'), pauseProgram(machineArchitecture()));
     await chmod(join(root, 'pause'), 0o755);
     return buildImage(root, { Entrypoint: ['/pause'] });
@@ -100,7 +100,7 @@ export async function buildPause(directory: string): Promise<Image> {
 }
 
 /** Calls `work` with a temporary directory in `parent`, and removes the directory afterwards. */
-async function inside<T>(parent: string, name: string, work: (path: string) => Promise<T>): Promise<T> {
+async function withTempDirectory<T>(parent: string, name: string, work: (path: string) => Promise<T>): Promise<T> {
   await mkdir(parent, { recursive: true, mode: 0o700 });
   const path = await mkdtemp(join(parent, `${name}-`));
   try {
@@ -136,18 +136,18 @@ async function apt(
   const run = () =>
     runTool(program, ['-q', '-o', 'APT::Sandbox::User=root', ...args], {
       directory,
-      boundMs: DOWNLOAD_BOUND_MS,
+      timeoutMs: DOWNLOAD_TIMEOUT_MS,
     });
   try {
     return await run();
   } catch (first) {
     if (process.getuid?.() !== 0) throw first;
     try {
-      await runTool('apt-get', ['update', '-q'], { boundMs: DOWNLOAD_BOUND_MS });
+      await runTool('apt-get', ['update', '-q'], { timeoutMs: DOWNLOAD_TIMEOUT_MS });
       return await run();
     } catch (cause) {
-      const about = `Debian’s nginx package cannot be downloaded: ${(cause as Error).message}`;
-      throw new TroupeError('SETUP', `${about}; check that apt-get update works on this machine`, { cause });
+      const reason = `Debian’s nginx package cannot be downloaded: ${(cause as Error).message}`;
+      throw new TroupeError('SETUP', `${reason}; check that apt-get update works on this machine`, { cause });
     }
   }
 }
@@ -175,11 +175,11 @@ async function addBusybox(root: string): Promise<void> {
   await addDirectory(root, 'bin');
   const program = join(root, 'bin/busybox');
   await copyFile(BUSYBOX, program).catch((cause: unknown) => {
-    const cure = 'apt-get install -y --no-install-recommends busybox-static';
-    throw new TroupeError('SETUP', `${BUSYBOX} is missing; run: ${cure}`, { cause });
+    const hint = 'apt-get install -y --no-install-recommends busybox-static';
+    throw new TroupeError('SETUP', `${BUSYBOX} is missing; run: ${hint}`, { cause });
   });
   await chmod(program, 0o755);
-  const names = (await runTool(BUSYBOX, ['--list'], { boundMs: TOOL_BOUND_MS })).split('\n').filter(Boolean);
+  const names = (await runTool(BUSYBOX, ['--list'], { timeoutMs: TOOL_TIMEOUT_MS })).split('\n').filter(Boolean);
   for (const name of names) {
     if (name === 'busybox') continue;
     await symlink('busybox', join(root, 'bin', name)).catch(keepExisting);
@@ -202,11 +202,11 @@ async function addAccounts(root: string): Promise<void> {
 
 /** Sets the mode with chmod, so that the process's umask does not affect the image. */
 async function addDirectory(root: string, path: string): Promise<void> {
-  let whole = root;
+  let current = root;
   for (const part of path.split('/')) {
-    whole = join(whole, part);
-    const made = await mkdir(whole).then(() => true, keepExisting);
-    if (made) await chmod(whole, 0o755);
+    current = join(current, part);
+    const isCreated = await mkdir(current).then(() => true, keepExisting);
+    if (isCreated) await chmod(current, 0o755);
   }
 }
 

@@ -4,14 +4,14 @@
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ownFile } from '../../messaging/system/index.ts';
+import { packageFile } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Image, pushImage } from './image.ts';
 import { buildBusybox, buildNginx, buildPause, type Progress } from './images.ts';
 import { startRegistry } from './registry.ts';
 
 const PUBLIC_REGISTRY = 'https://registry-1.docker.io/v2/';
-const REACHABLE_BOUND_MS = 3_000;
+const REACHABLE_TIMEOUT_MS = 3_000;
 
 export interface ServedImage {
   /** The fully qualified name, for example `docker.io/library/nginx:latest`. */
@@ -50,10 +50,10 @@ export interface DebianImagesOptions {
  */
 export async function publicRegistryReachable(url = PUBLIC_REGISTRY): Promise<boolean> {
   try {
-    const signal = AbortSignal.timeout(REACHABLE_BOUND_MS);
-    const answer = await fetch(url, { method: 'HEAD', redirect: 'error', signal });
-    const version = answer.headers.get('docker-distribution-api-version');
-    return (answer.status === 200 || answer.status === 401) && version === 'registry/2.0';
+    const signal = AbortSignal.timeout(REACHABLE_TIMEOUT_MS);
+    const response = await fetch(url, { method: 'HEAD', redirect: 'error', signal });
+    const version = response.headers.get('docker-distribution-api-version');
+    return (response.status === 200 || response.status === 401) && version === 'registry/2.0';
   } catch {
     return false;
   }
@@ -100,6 +100,6 @@ export async function serveDebianImages(options: DebianImagesOptions): Promise<D
 
 /** The image cache in this package's node_modules, or undefined if the package has no node_modules. */
 export function packageCache(): string | undefined {
-  const modules = join(dirname(ownFile('package.json')), 'node_modules');
+  const modules = join(dirname(packageFile('package.json')), 'node_modules');
   return existsSync(modules) ? join(modules, '.cache', 'troupe') : undefined;
 }

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { TroupeError } from '../../schemas/errors.ts';
 
-const READY_BOUND_MS = 15_000;
-const STOP_BOUND_MS = 5_000;
+const READY_TIMEOUT_MS = 15_000;
+const STOP_TIMEOUT_MS = 5_000;
 const KEPT_LINES = 20;
 /** The alphabet of bcrypt salts. A salt's last character carries only two bits, but libcrypt accepts any character. */
 const SALT = './ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
@@ -45,23 +45,23 @@ export async function startRegistry(options: RegistryOptions): Promise<Registry>
   if (options.users) await writeFile(passwordFile(options), await htpasswd(options.users), { mode: 0o600 });
   // Pass only PATH, since REGISTRY_* variables would override the configuration.
   const environment = { PATH: `${process.env.PATH ?? ''}:/usr/sbin:/usr/bin:/sbin:/bin` };
-  const words = ['--pdeathsig', 'TERM', ...registryProgram(configuration)];
-  const child = spawn('setpriv', words, {
+  const args = ['--pdeathsig', 'TERM', ...registryProgram(configuration)];
+  const child = spawn('setpriv', args, {
     env: environment,
     stdio: ['ignore', 'ignore', 'pipe'],
   });
-  const ended = new Promise<void>((resolve) => {
+  const exited = new Promise<void>((resolve) => {
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
-  const stop = () => end(child, ended);
+  const stop = () => terminate(child, exited);
   try {
-    const port = await listening(child);
+    const port = await waitForPort(child);
     const url = `http://127.0.0.1:${port}`;
-    const answer = await fetch(`${url}/v2/`, { signal: AbortSignal.timeout(READY_BOUND_MS) });
-    if (answer.status !== (options.users ? 401 : 200))
-      throw new TroupeError('SETUP', `docker-registry returned ${answer.status} at ${url}`);
-    await answer.arrayBuffer();
+    const response = await fetch(`${url}/v2/`, { signal: AbortSignal.timeout(READY_TIMEOUT_MS) });
+    if (response.status !== (options.users ? 401 : 200))
+      throw new TroupeError('SETUP', `docker-registry returned ${response.status} at ${url}`);
+    await response.arrayBuffer();
     return { url, port, pid: child.pid!, stop };
   } catch (error) {
     await stop();
@@ -121,39 +121,39 @@ async function htpasswd(users: Readonly<Record<string, string>>): Promise<string
 }
 
 /** Resolves to the port in docker-registry's log line `listening on 127.0.0.1:PORT`. */
-function listening(child: ChildProcess): Promise<number> {
+function waitForPort(child: ChildProcess): Promise<number> {
   return new Promise((resolve, reject) => {
     const last: string[] = [];
     const fail = (what: string) => reject(new TroupeError('SETUP', [what, ...last].join('\n')));
-    const bound = setTimeout(
-      () => fail(`docker-registry was not ready within ${READY_BOUND_MS} ms`),
-      READY_BOUND_MS,
+    const timer = setTimeout(
+      () => fail(`docker-registry was not ready within ${READY_TIMEOUT_MS} ms`),
+      READY_TIMEOUT_MS,
     );
     // Keep reading while the process runs, so that the pipe never fills up.
     createInterface({ input: child.stderr! }).on('line', (line) => {
       const port = /listening on 127\.0\.0\.1:(\d+)/.exec(line)?.[1];
       if (port !== undefined) {
-        clearTimeout(bound);
+        clearTimeout(timer);
         resolve(Number(port));
       }
       last.push(line);
       if (last.length > KEPT_LINES) last.shift();
     });
     child.once('error', (error) => {
-      clearTimeout(bound);
+      clearTimeout(timer);
       fail(`docker-registry cannot be started: ${error.message}`);
     });
     child.once('close', (code) => {
-      clearTimeout(bound);
+      clearTimeout(timer);
       fail(`docker-registry exited with ${code}; is the package docker-registry installed?`);
     });
   });
 }
 
-async function end(child: ChildProcess, ended: Promise<void>): Promise<void> {
+async function terminate(child: ChildProcess, exited: Promise<void>): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) return;
   child.kill('SIGTERM');
-  const bound = setTimeout(() => child.kill('SIGKILL'), STOP_BOUND_MS);
-  await ended;
-  clearTimeout(bound);
+  const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
+  await exited;
+  clearTimeout(timer);
 }

@@ -2,14 +2,14 @@
 // only after its digests are verified. Several processes may share the cache.
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Image, imageOf, isWhole } from './image.ts';
+import { type Image, imageOf, hasValidLayer } from './image.ts';
 
 /** The image cached under `key`, or undefined if it is missing or corrupt. */
 export async function storedImage(directory: string, key: string): Promise<Image | undefined> {
   try {
     const layer = await readFile(join(directory, key, 'layer'));
     const image = imageOf(layer, await readFile(join(directory, key, 'config')));
-    return (await isWhole(image)) ? image : undefined;
+    return (await hasValidLayer(image)) ? image : undefined;
   } catch {
     return undefined;
   }
@@ -20,14 +20,14 @@ export async function storedImage(directory: string, key: string): Promise<Image
  */
 export async function storeImage(directory: string, key: string, image: Image): Promise<void> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const aside = await mkdtemp(join(directory, `${key}.`));
+  const temporary = await mkdtemp(join(directory, `${key}.`));
   try {
-    await writeFile(join(aside, 'layer'), image.layer, { mode: 0o600 });
-    await writeFile(join(aside, 'config'), image.config, { mode: 0o600 });
+    await writeFile(join(temporary, 'layer'), image.layer, { mode: 0o600 });
+    await writeFile(join(temporary, 'config'), image.config, { mode: 0o600 });
     await rm(join(directory, key), { recursive: true, force: true });
-    await rename(aside, join(directory, key));
+    await rename(temporary, join(directory, key));
   } catch (error) {
-    await rm(aside, { recursive: true, force: true });
+    await rm(temporary, { recursive: true, force: true });
     // Another process has stored the same image in the meantime.
     if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY') throw error;
   }

@@ -6,7 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 export interface ToolOptions {
   readonly directory?: string;
   /** The program is terminated after this time. */
-  readonly boundMs: number;
+  readonly timeoutMs: number;
 }
 
 /** Returns the program's standard output. Throws `SETUP` if it cannot be started, fails or times out. */
@@ -17,15 +17,15 @@ export function runTool(program: string, args: readonly string[], options: ToolO
       args,
       {
         cwd: options.directory,
-        timeout: options.boundMs,
+        timeout: options.timeoutMs,
         maxBuffer: 16 * 1024 * 1024,
         env: { ...process.env, LC_ALL: 'C', DEBIAN_FRONTEND: 'noninteractive' },
       },
       (error, stdout, stderr) => {
         if (error === null) return resolve(stdout);
-        const words = stderr.trim().split('\n').slice(-3).join(' ').slice(0, 500);
-        const about = error.killed ? `took longer than ${options.boundMs} ms` : words || error.message;
-        reject(new TroupeError('SETUP', `${program} ${args[0] ?? ''}: ${about}`, { cause: error }));
+        const stderrTail = stderr.trim().split('\n').slice(-3).join(' ').slice(0, 500);
+        const reason = error.killed ? `took longer than ${options.timeoutMs} ms` : stderrTail || error.message;
+        reject(new TroupeError('SETUP', `${program} ${args[0] ?? ''}: ${reason}`, { cause: error }));
       },
     );
   });

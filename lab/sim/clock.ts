@@ -10,9 +10,9 @@ export class ProcessClock implements Clock {
   /** How far this machine's wall clock is ahead. */
   skewMs = 0;
   private readonly timeline: Timeline;
-  private held: (() => void)[] | undefined;
+  private deferred: (() => void)[] | undefined;
   private readonly sleepers = new WeakMap<AbortSignal, Set<() => void>>();
-  private ended = false;
+  private isStopped = false;
   private live = 0;
 
   constructor(timeline: Timeline) {
@@ -20,7 +20,7 @@ export class ProcessClock implements Clock {
   }
 
   get paused(): boolean {
-    return this.held !== undefined;
+    return this.deferred !== undefined;
   }
 
   /** The number of pending timers, including deferred ones. */
@@ -45,8 +45,8 @@ export class ProcessClock implements Clock {
       timer.cancel();
     };
     const fire = (): void => {
-      if (!open || this.ended) return;
-      if (this.held) this.held.push(fire);
+      if (!open || this.isStopped) return;
+      if (this.deferred) this.deferred.push(fire);
       else {
         cancel();
         run();
@@ -83,26 +83,26 @@ export class ProcessClock implements Clock {
   }
 
   /** Runs the callback now, or when the paused process resumes. Drops it if the process has terminated. */
-  whenAwake(run: () => void): void {
-    if (this.ended) return;
-    if (this.held) this.held.push(run);
+  whenRunning(run: () => void): void {
+    if (this.isStopped) return;
+    if (this.deferred) this.deferred.push(run);
     else run();
   }
 
   pause(): void {
-    this.held ??= [];
+    this.deferred ??= [];
   }
 
   resume(): void {
-    const held = this.held ?? [];
-    this.held = undefined;
+    const deferred = this.deferred ?? [];
+    this.deferred = undefined;
     // One step per callback, so that their effects interleave with other processes.
-    for (const run of held) this.timeline.after(0, () => this.whenAwake(run));
+    for (const run of deferred) this.timeline.after(0, () => this.whenRunning(run));
   }
 
   /** Called when the process terminates. */
-  end(): void {
-    this.ended = true;
-    this.held = undefined;
+  stop(): void {
+    this.isStopped = true;
+    this.deferred = undefined;
   }
 }

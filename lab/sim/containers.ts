@@ -131,10 +131,10 @@ export class SimContainers {
   }
 
   #start(node: SimNode, id: string): void {
-    const container = node.runtime.runningContainers().find(({ birth }) => birth.id === id);
+    const container = node.runtime.runningContainers().find(({ definition: birth }) => birth.id === id);
     // The runtime also reports the start of sandboxes.
     if (!container) return;
-    const instance = this.#created.get(container.birth.config)!;
+    const instance = this.#created.get(container.definition.config)!;
     this.running.set(id, instance);
     this.changed();
     if (instance.hasStarted) return;

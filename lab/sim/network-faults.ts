@@ -1,7 +1,7 @@
 // Translates the scenario faults that hit a percentage of the traffic into rules of the memory network.
 import { ackLossRule, chance, messageRule, watchBreakRule } from '../../messaging/memory/fault-rules.ts';
 import type { NetworkFaults } from '../../messaging/memory/index.ts';
-import { covers } from '../../messaging/memory/subject-tree.ts';
+import { subjectMatches } from '../../messaging/memory/subject-tree.ts';
 import type { Injection } from '../engine/world.ts';
 import type { FaultStep } from '../scenarios/scenario.ts';
 import { shortSubject } from './trace.ts';
@@ -24,7 +24,7 @@ export function shareRule(
     const subject = shortSubject(full);
     // A node sends `mail.…` as `from.<node>.mail.…`.
     const unprefixed = subject.replace(/^from\.[^.]+\./, '');
-    if (pattern && !covers(pattern, subject) && !covers(pattern, unprefixed)) return false;
+    if (pattern && !subjectMatches(pattern, subject) && !subjectMatches(pattern, unprefixed)) return false;
     hit(subject.startsWith('_INBOX.') ? 'replies' : `${unprefixed.split('.', 1)[0]} messages`);
     return true;
   };

@@ -1,6 +1,6 @@
 // A production agent in a simulated process, on a machine whose containers and disk outlive that process.
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
-import { MemoryNameSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryDnsSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
 import { MemoryPodRoutes } from '../../actors/node/drivers/network/memory-routes.ts';
 import { MemoryPacketRules } from '../../actors/node/drivers/proxy/memory-rules.ts';
@@ -53,7 +53,7 @@ export class SimNode extends Member {
   protected readonly volumes = new MemoryVolumes();
   protected readonly podRoutes = new MemoryPodRoutes();
   protected readonly packets: MemoryPacketRules;
-  protected names: MemoryNameSockets | undefined;
+  protected names: MemoryDnsSockets | undefined;
   protected podCIDR = '';
   readonly #files = new FillableFiles();
   readonly #cluster: SimCluster;
@@ -128,7 +128,7 @@ export class SimNode extends Member {
     const { name: node, address, runtime, volumes } = this;
     const { world } = process;
     runtime.revive();
-    this.names = new MemoryNameSockets(process.clock);
+    this.names = new MemoryDnsSockets(process.clock);
     const machine = { runtime, volumes, files: this.#files, names: this.names };
     const drivers = simulatedDrivers({ world, node, address, machine });
     startAgent({
@@ -138,13 +138,13 @@ export class SimNode extends Member {
       cluster: CLUSTER,
       shards: this.#cluster.shards,
       identity: { id: this.machine },
-      runtime: process.outside(runtime),
-      files: process.outside(this.#files),
-      volumes: process.outside(volumes),
-      storage: process.outside(drivers.storage),
-      prober: process.outside(drivers.prober),
-      routes: process.outside(this.podRoutes),
-      packets: process.outside(this.packets),
+      runtime: process.wrapExternal(runtime),
+      files: process.wrapExternal(this.#files),
+      volumes: process.wrapExternal(volumes),
+      storage: process.wrapExternal(drivers.storage),
+      prober: process.wrapExternal(drivers.prober),
+      routes: process.wrapExternal(this.podRoutes),
+      packets: process.wrapExternal(this.packets),
       levels: { read: async () => this.#levels() },
       onPodCIDR: (cidr) => {
         this.podCIDR = cidr;

@@ -20,7 +20,7 @@ import { ProcessClock } from './clock.ts';
 import type { Timeline } from './timeline.ts';
 
 /** A commit that was acknowledged to its writer. */
-export interface Acknowledged {
+export interface AcknowledgedWrite {
   readonly by: string;
   readonly key: string;
   readonly expected: number;
@@ -35,7 +35,7 @@ export interface ProcessOptions {
   readonly log?: (line: string) => void;
   readonly random: Random;
   /** Called for each write whose acknowledgement reaches this process. */
-  readonly onAcknowledged?: (write: Acknowledged) => void;
+  readonly onAcknowledged?: (write: AcknowledgedWrite) => void;
   /** Intercepts each message when the process receives it. */
   readonly wrapMessage?: (message: Message) => Message;
   /** Wraps each bucket, to inject a fault. */
@@ -82,7 +82,7 @@ export class SimProcess {
   crash(): void {
     this.alive = false;
     this.options.network.crash(this.name);
-    this.clock.end();
+    this.clock.stop();
   }
 
   private trace(given: Record<string, unknown>): Trace {
@@ -96,18 +96,18 @@ export class SimProcess {
   }
 
   /** Settles like the promise, but only while the process is running. */
-  private async awake<T>(promise: Promise<T>): Promise<T> {
+  private async settleWhenRunning<T>(promise: Promise<T>): Promise<T> {
     try {
       const value = await promise;
-      if (this.isHeld) await this.goingOn();
+      if (this.isSuspended) await this.untilResumed();
       return value;
     } catch (error) {
-      if (this.isHeld) await this.goingOn();
+      if (this.isSuspended) await this.untilResumed();
       throw error;
     }
   }
 
-  private get isHeld(): boolean {
+  private get isSuspended(): boolean {
     return this.clock.paused || !this.alive;
   }
 
@@ -115,26 +115,26 @@ export class SimProcess {
    * Wraps an external dependency, such as the machine's container runtime. The dependency outlives the process, but its
    * results are deferred while the process is paused and dropped after a crash.
    */
-  outside<T extends object>(thing: T): T {
-    return new Proxy(thing, {
+  wrapExternal<T extends object>(dependency: T): T {
+    return new Proxy(dependency, {
       get: (target, name) => {
         const member = Reflect.get(target, name, target);
         if (typeof member !== 'function') return member;
         return (...args: unknown[]) => {
           const result = member.apply(target, args);
-          if (result instanceof Promise) return this.awake(result);
+          if (result instanceof Promise) return this.settleWhenRunning(result);
           return isIterable(result) ? this.iterate(result) : result;
         };
       },
     });
   }
 
-  private goingOn(): Promise<void> {
-    return new Promise((resolve) => this.clock.whenAwake(resolve));
+  private untilResumed(): Promise<void> {
+    return new Promise((resolve) => this.clock.whenRunning(resolve));
   }
 
   private receive(message: Message, onMessage: (message: Message) => void): void {
-    this.clock.whenAwake(() => onMessage(this.options.wrapMessage?.(message) ?? message));
+    this.clock.whenRunning(() => onMessage(this.options.wrapMessage?.(message) ?? message));
   }
 
   private wrapBus(bus: Bus): Bus {
@@ -148,7 +148,7 @@ export class SimProcess {
           stop();
         },
         drain: async () => {
-          await this.awake(given.drain());
+          await this.settleWhenRunning(given.drain());
           if (isOpen) this.open -= 1;
           isOpen = false;
           stop();
@@ -161,7 +161,7 @@ export class SimProcess {
         return bus.status;
       },
       publish: (...args) => bus.publish(...args),
-      request: (...args) => this.awake(bus.request(...args)),
+      request: (...args) => this.settleWhenRunning(bus.request(...args)),
       stream: (...args) => this.iterate(bus.stream(...args)),
       channel: (subject, data, headers, onMessage, onFailure) =>
         bus.channel(
@@ -169,7 +169,7 @@ export class SimProcess {
           data,
           headers,
           (message) => this.receive(message, onMessage),
-          (error) => this.clock.whenAwake(() => onFailure(error)),
+          (error) => this.clock.whenRunning(() => onFailure(error)),
         ),
       subscribe: (subject, onMessage, options) => {
         const subscription = bus.subscribe(
@@ -185,15 +185,15 @@ export class SimProcess {
         });
       },
       serve: async (service, onMessage) => {
-        const serving = await this.awake(
+        const serving = await this.settleWhenRunning(
           bus.serve(service, (message, endpoint) =>
             this.receive(message, (given) => onMessage(given, endpoint)),
           ),
         );
         return opened(serving, () => serving.unsubscribe());
       },
-      onStatus: (listener) => bus.onStatus((status) => this.clock.whenAwake(() => listener(status))),
-      flush: () => this.awake(bus.flush()),
+      onStatus: (listener) => bus.onStatus((status) => this.clock.whenRunning(() => listener(status))),
+      flush: () => this.settleWhenRunning(bus.flush()),
       close: () => bus.close(),
     };
   }
@@ -201,11 +201,11 @@ export class SimProcess {
   private wrapStore(store: Store): Store {
     return {
       bucket: async (name: string, options?: BucketOptions) => {
-        const bucket = await this.awake(store.bucket(name, options));
+        const bucket = await this.settleWhenRunning(store.bucket(name, options));
         return this.wrapBucket(this.options.wrapBucket?.(bucket) ?? bucket);
       },
-      destroy: (name) => this.awake(store.destroy(name)),
-      durability: (buckets) => this.awake(store.durability(buckets)),
+      destroy: (name) => this.settleWhenRunning(store.destroy(name)),
+      durability: (buckets) => this.settleWhenRunning(store.durability(buckets)),
       close: () => store.close(),
     };
   }
@@ -218,17 +218,17 @@ export class SimProcess {
     };
     return {
       name: bucket.name,
-      get: (key, options) => this.awake(bucket.get(key, options)),
-      getRevision: (key, revision) => this.awake(bucket.getRevision(key, revision)),
+      get: (key, options) => this.settleWhenRunning(bucket.get(key, options)),
+      getRevision: (key, revision) => this.settleWhenRunning(bucket.getRevision(key, revision)),
       update: async (key, value, expected) =>
-        acknowledged(key, expected, await this.awake(bucket.update(key, value, expected))),
-      put: (key, value) => this.awake(bucket.put(key, value)),
+        acknowledged(key, expected, await this.settleWhenRunning(bucket.update(key, value, expected))),
+      put: (key, value) => this.settleWhenRunning(bucket.put(key, value)),
       delete: async (key, expected, user, value) =>
-        acknowledged(key, expected, await this.awake(bucket.delete(key, expected, user, value))),
-      history: (key) => this.awake(bucket.history(key)),
-      trim: (key, revision, options) => this.awake(bucket.trim(key, revision, options)),
-      usage: () => this.awake(bucket.usage()),
-      lastRevision: () => this.awake(bucket.lastRevision()),
+        acknowledged(key, expected, await this.settleWhenRunning(bucket.delete(key, expected, user, value))),
+      history: (key) => this.settleWhenRunning(bucket.history(key)),
+      trim: (key, revision, options) => this.settleWhenRunning(bucket.trim(key, revision, options)),
+      usage: () => this.settleWhenRunning(bucket.usage()),
+      lastRevision: () => this.settleWhenRunning(bucket.lastRevision()),
       watch: (options?: WatchOptions) => this.iterate<WatchEvent>(bucket.watch(options)),
     };
   }
@@ -239,7 +239,7 @@ export class SimProcess {
       [Symbol.asyncIterator]: () => {
         const iterator = source[Symbol.asyncIterator]();
         return {
-          next: () => this.awake(iterator.next()),
+          next: () => this.settleWhenRunning(iterator.next()),
           return: async () => (await iterator.return?.()) ?? { done: true, value: undefined },
         };
       },

@@ -1,7 +1,7 @@
 // Repeats runs: to reproduce a failure, to detect nondeterminism, and to shrink a failure to the faults that it needs.
 import { refuse } from '../../schemas/options.ts';
 import type { ReplayFile, SimResult } from '../engine/result.ts';
-import { isAlike } from '../engine/summary.ts';
+import { isSameFailure } from '../engine/summary.ts';
 import { execute, runSeed, type SeedOptions } from './run.ts';
 import type { UserCode } from './user-code.ts';
 
@@ -36,7 +36,7 @@ export async function shrink(file: ReplayFile, options: ReplayOptions = {}): Pro
   const failsWithout = async (steps: SimResult['steps']): Promise<boolean> => {
     const skip = [...best.replay!.skip, ...steps.map(({ id }) => id)];
     const result = await runSeed({ ...options, objects, scenario, seed, skip });
-    if (isAlike(violation, result.violation)) best = result;
+    if (isSameFailure(violation, result.violation)) best = result;
     return best === result;
   };
   const faults = (): SimResult['steps'] => best.steps.filter(({ isFault }) => isFault);

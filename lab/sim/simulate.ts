@@ -1,7 +1,7 @@
 // Runs many seeds of a scenario in this process, for test runners such as Jest and vitest.
 
 import type { AnyManifest } from '../../messaging/client/kind-types.ts';
-import { objectsOf } from '../../messaging/client/shapes.ts';
+import { parseObjects } from '../../messaging/client/shapes.ts';
 import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
 import type { Divergence, Seed, SimResult } from '../engine/result.ts';
 import { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from '../engine/summary.ts';
@@ -56,7 +56,7 @@ const RULES: Record<keyof SimulateOptions, Rule> = {
 export async function simulate(options: SimulateOptions): Promise<Simulation> {
   checkArgument(fields(RULES), options, 'options');
   const { manifests = [], scenario: source, seeds = 10, shrink: shrinks = true, ...code } = options;
-  const [objects, scenario] = [objectsOf(manifests), scenarioOf(source)];
+  const [objects, scenario] = [parseObjects(manifests), scenarioOf(source)];
   const results: SimResult[] = [];
   for (const seed of typeof seeds === 'number'
     ? Array.from({ length: seeds }, (_, index) => index + 1)

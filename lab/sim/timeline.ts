@@ -10,7 +10,7 @@ const MAX_PER_INSTANT = 100_000;
 const INSTANTS_PER_TURN = 4_096;
 const RESOLVED = Promise.resolve();
 
-class Pending implements Timer {
+class PendingTimer implements Timer {
   readonly at: number;
   readonly rank: number;
   run: (() => void) | undefined;
@@ -31,7 +31,7 @@ export class Timeline {
   elapsedMs = 0;
   /** The number of timers that have run. */
   steps = 0;
-  readonly #heap = new Heap<Pending>((a, b) => a.at < b.at || (a.at === b.at && a.rank < b.rank));
+  readonly #heap = new Heap<PendingTimer>((a, b) => a.at < b.at || (a.at === b.at && a.rank < b.rank));
   readonly #ties: Random | undefined;
   #created = 0;
   #instants = 0;
@@ -44,7 +44,7 @@ export class Timeline {
   }
 
   after(ms: number, run: () => void): Timer {
-    const timer = new Pending(this.elapsedMs + Math.max(0, ms), this.#ties?.next() ?? this.#created++, run);
+    const timer = new PendingTimer(this.elapsedMs + Math.max(0, ms), this.#ties?.next() ?? this.#created++, run);
     this.#heap.push(timer);
     return timer;
   }
@@ -105,7 +105,7 @@ export class Timeline {
     }
   }
 
-  #peek(): Pending | undefined {
+  #peek(): PendingTimer | undefined {
     const heap = this.#heap;
     while (heap.first && !heap.first.run) heap.pop();
     return heap.first;

@@ -6,7 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
-import { sharedEnding } from '../ending.ts';
+import { sharedAbortController } from '../ending.ts';
 import { HEADER } from '../envelope.ts';
 import type { ObjectHistory, PointInTime } from '../history.ts';
 import type { Clock } from '../ports.ts';
@@ -14,7 +14,7 @@ import { Session } from '../session.ts';
 import { subjectsOf } from '../subjects.ts';
 import { checkedOptions, isDryRun } from '../verb-options.ts';
 import { Discovery } from './discovery.ts';
-import { Door } from './door.ts';
+import { RawClient } from './door.ts';
 import { FactStream } from './facts.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
 import type { AnyManifest, Kinds } from './kind-types.ts';
@@ -23,13 +23,13 @@ import { readList } from './listing.ts';
 import { PodRef } from './pod.ts';
 import { PodStreams } from './pod-streams.ts';
 import { RemoteConnection, RemoteProcess } from './remote.ts';
-import { ask, type Requester } from './request.ts';
+import { callApi, type Requester } from './request.ts';
 import { type CustomResource, type RefOf, Resource, type ResourceOptions } from './resource.ts';
-import { scaleOf } from './scale.ts';
-import { objectsOf, withNamespace, withoutTail } from './shapes.ts';
+import { requestScale } from './scale.ts';
+import { parseObjects, withNamespace, withoutTrailingWildcard } from './shapes.ts';
 import { unlessAborted } from './signals.ts';
 import { StoredFacts } from './stored-facts.ts';
-import { addressOf, collectionOf, kindNamed, targetOf } from './target.ts';
+import { identifyObject, collectionOf, kindNamed, parseObjectId } from './target.ts';
 import type {
   Applied,
   ClientOptions,
@@ -69,26 +69,26 @@ export class Client implements AsyncDisposable {
   readonly cluster: string;
   readonly clock: Clock;
   /** The low-level API, for programs that translate it into another protocol. */
-  readonly door: Door;
+  readonly door: RawClient;
   /** The kinds that the cluster serves, custom ones included. */
   readonly kinds: Discovery;
   readonly #streams: PodStreams;
   readonly #requester: Requester;
-  readonly #closing = sharedEnding();
+  readonly #shutdown = sharedAbortController();
   readonly #facts = new Set<FactStream>();
 
   constructor(options: ClientOptions) {
     const { clock, cluster, requestTimeoutMs = CLIENT_LIMITS.requestMs } = options;
     this.cluster = cluster;
     this.clock = clock;
-    const { signal } = this.#closing;
+    const { signal } = this.#shutdown;
     const { onRepeat = () => {}, onWarning = () => {} } = options;
     const subjects = subjectsOf(cluster);
     const { session = new Session() } = options;
     this.#requester = { ...options, session, subjects, requestTimeoutMs, onRepeat, onWarning, signal };
     this.kinds = new Discovery(this.#requester);
     this.#streams = new PodStreams(this.#requester);
-    this.door = new Door(this.#requester);
+    this.door = new RawClient(this.#requester);
   }
 
   /** Creates an object and returns it as stored. Errors: `ALREADY_EXISTS`, `INVALID`. */
@@ -106,7 +106,7 @@ export class Client implements AsyncDisposable {
     options: WriteOptions = {},
   ): Promise<Applied[]> {
     const applied: Applied[] = [];
-    const objects = objectsOf(desired, this.#requester.onWarning);
+    const objects = parseObjects(desired, this.#requester.onWarning);
     for (const [index, object] of objects.entries()) {
       // Two documents can describe one object.
       const requestId = options.requestId && index > 0 ? `${options.requestId}/${index}` : options.requestId;
@@ -122,8 +122,8 @@ export class Client implements AsyncDisposable {
 
   /** Applies a patch atomically: a JSON merge patch (RFC 7386), unless `patchType` names another format. */
   async patch(kind: string, name: string, patch: object, options: PatchOptions = {}): Promise<KubeObject> {
-    const id = targetOf(await this.kinds.named(kind), name);
-    return (await ask(this.#requester, { verb: 'patch', id, body: patch, options })).value as KubeObject;
+    const id = parseObjectId(await this.kinds.named(kind), name);
+    return (await callApi(this.#requester, { verb: 'patch', id, body: patch, options })).value as KubeObject;
   }
 
   /**
@@ -131,10 +131,10 @@ export class Client implements AsyncDisposable {
    * result is a Success `Status`. Errors: `NOT_FOUND`, `CONFLICT`.
    */
   async delete(kind: string, name: string, options: DeleteOptions = {}): Promise<KubeObject> {
-    const id = targetOf(await this.kinds.named(kind), name);
+    const id = parseObjectId(await this.kinds.named(kind), name);
     const { dryRun, requestId, ...rest } = options;
     const body = { apiVersion: 'v1', kind: 'DeleteOptions', ...rest };
-    return (await ask(this.#requester, { verb: 'delete', id, body, options: { dryRun, requestId } }))
+    return (await callApi(this.#requester, { verb: 'delete', id, body, options: { dryRun, requestId } }))
       .value as KubeObject;
   }
 
@@ -143,7 +143,7 @@ export class Client implements AsyncDisposable {
    * disruption budget; a later retry may succeed.
    */
   async evict(name: string, options: EvictOptions = {}): Promise<void> {
-    const id = targetOf(kindNamed('pods'), name);
+    const id = parseObjectId(kindNamed('pods'), name);
     const { dryRun, requestId, ...deleteOptions } = options;
     const body = {
       apiVersion: 'policy/v1',
@@ -151,12 +151,12 @@ export class Client implements AsyncDisposable {
       metadata: { name: id.name, namespace: id.namespace },
       deleteOptions: { ...deleteOptions, ...(isDryRun({ dryRun }) ? { dryRun: ['All'] } : {}) },
     };
-    await ask(this.#requester, { verb: 'evict', id, body, options: { requestId } });
+    await callApi(this.#requester, { verb: 'evict', id, body, options: { requestId } });
   }
 
   /** Returns the current and desired replicas of a workload. With `replicas`, scales it first. */
   async scale(kind: string, name: string, replicas?: number, options: ScaleOptions = {}): Promise<Scale> {
-    return scaleOf(this.#requester, targetOf(await this.kinds.named(kind), name), replicas, options);
+    return requestScale(this.#requester, parseObjectId(await this.kinds.named(kind), name), replicas, options);
   }
 
   /** Gets one object. `name` is `default/web`, or `web` in the default namespace. Errors: `NOT_FOUND`. */
@@ -165,14 +165,14 @@ export class Client implements AsyncDisposable {
     name: string,
     options: { resourceVersion?: string; asOf?: PointInTime } = {},
   ): Promise<KubeObject> {
-    const id = targetOf(await this.kinds.named(kind), name);
-    return (await ask(this.#requester, { verb: 'get', id, options })).value as KubeObject;
+    const id = parseObjectId(await this.kinds.named(kind), name);
+    return (await callApi(this.#requester, { verb: 'get', id, options })).value as KubeObject;
   }
 
   /** The retained changes of an object, even a deleted one. Errors: `NOT_FOUND`; `GONE` if `since` is too old. */
   async history(kind: string, name: string, options: { since?: PointInTime } = {}): Promise<ObjectHistory> {
-    const id = targetOf(await this.kinds.named(kind), name);
-    return (await ask(this.#requester, { verb: 'history', id, options })).value as ObjectHistory;
+    const id = parseObjectId(await this.kinds.named(kind), name);
+    return (await callApi(this.#requester, { verb: 'history', id, options })).value as ObjectHistory;
   }
 
   /** Lists the objects of a kind at one revision. Errors: `GONE` if that revision has expired. */
@@ -200,7 +200,7 @@ export class Client implements AsyncDisposable {
 
   /** Streams a container's log as bytes. `name` is as in {@link Client.get}. */
   logs(name: string, options: LogOptions = {}): AsyncIterable<Uint8Array> {
-    return this.#streams.logs(targetOf(kindNamed('pods'), name), options);
+    return this.#streams.logs(parseObjectId(kindNamed('pods'), name), options);
   }
 
   /**
@@ -241,21 +241,21 @@ export class Client implements AsyncDisposable {
    * for await (const bytes of connection) process.stdout.write(bytes);
    */
   async portForward(name: string, port: number, options: StreamOptions = {}): Promise<RemoteConnection> {
-    const id = targetOf(kindNamed('pods'), name);
+    const id = parseObjectId(kindNamed('pods'), name);
     checkedOptions('portForward', options, ['signal']);
     return new RemoteConnection(await this.#streams.open('portforward', id, { port }, options.signal));
   }
 
   /** Explains the scheduling of a pod, with the result for every node. Errors: `NOT_FOUND`. */
   async why(name: string): Promise<PlacementReport> {
-    const id = targetOf(kindNamed('pods'), name);
-    return (await ask(this.#requester, { verb: 'why', id })).value as PlacementReport;
+    const id = parseObjectId(kindNamed('pods'), name);
+    return (await callApi(this.#requester, { verb: 'why', id })).value as PlacementReport;
   }
 
   /** Returns the bytes used on a claim's volume; undefined if no pod mounts it. Errors: `NOT_FOUND`. */
   async measure(claim: string): Promise<number | undefined> {
-    const id = targetOf(kindNamed('persistentvolumeclaims'), claim);
-    return ((await ask(this.#requester, { verb: 'measure', id })).value as { usedBytes?: number }).usedBytes;
+    const id = parseObjectId(kindNamed('persistentvolumeclaims'), claim);
+    return ((await callApi(this.#requester, { verb: 'measure', id })).value as { usedBytes?: number }).usedBytes;
   }
 
   /**
@@ -265,8 +265,8 @@ export class Client implements AsyncDisposable {
   async usage(kind: 'pods' | 'nodes', options: UsageOptions = {}): Promise<MetricsList> {
     const { namespace, name, ...selectors } = options;
     const named = await this.kinds.named(kind);
-    const id = name === undefined ? collectionOf(named, namespace) : targetOf(named, name);
-    const { value } = await ask(this.#requester, { verb: 'usage', id, options: selectors });
+    const id = name === undefined ? collectionOf(named, namespace) : parseObjectId(named, name);
+    const { value } = await callApi(this.#requester, { verb: 'usage', id, options: selectors });
     return value as MetricsList;
   }
 
@@ -275,7 +275,7 @@ export class Client implements AsyncDisposable {
    * `nodes.>`. Facts can be lost while disconnected. With `since`, it replays and follows the stored facts instead.
    */
   facts(filter = '>', options: { since?: PointInTime } = {}): AsyncIterableIterator<Fact> & AsyncDisposable {
-    const keys = withoutTail(filter);
+    const keys = withoutTrailingWildcard(filter);
     const isStored = Object.values(options).some((value) => value !== undefined);
     if (isStored) return new StoredFacts(this.#requester, this.cluster, keys, options);
     const { bus, subjects } = this.#requester;
@@ -286,7 +286,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a handle for a pod, `default/web` or `web`. The pod need not exist. */
   pod(name: string): PodRef {
-    return new PodRef(this, targetOf(kindNamed('pods'), name));
+    return new PodRef(this, parseObjectId(kindNamed('pods'), name));
   }
 
   /** A typed handle on a kind: a built-in one by its plural, one from `defineKind`, or a custom resource by name. */
@@ -305,12 +305,12 @@ export class Client implements AsyncDisposable {
     { kind }: TypedKind<Own, Event>,
     name: string,
   ): ActorRef<Own, Event> {
-    return new ActorRef(this, kind, targetOf(kind, name));
+    return new ActorRef(this, kind, parseObjectId(kind, name));
   }
 
   /** Closes the client's streams and pending requests. A bus that the caller supplied stays open. */
   async close(): Promise<void> {
-    this.#closing.abort();
+    this.#shutdown.abort();
     for (const stream of this.#facts) stream.close();
   }
 
@@ -323,14 +323,14 @@ export class Client implements AsyncDisposable {
     const kinds = await this.kinds.tableWith(
       (table) => !object?.kind || !object.apiVersion || table.of(object),
     );
-    const { id } = addressOf(object, namespace, kinds);
+    const { id } = identifyObject(object, namespace, kinds);
     if (id.name === '' && verb !== 'create') {
       throw new TroupeError('INVALID', 'metadata.name: Required value: name is required');
     }
     const body = id.namespace ? withNamespace(object, id.namespace) : object;
-    const answer = await ask(this.#requester, { verb, id, body, options: rest });
-    const result = answer.headers[HEADER.result] as Applied['result'] | undefined;
-    const { value, warnings } = answer;
+    const reply = await callApi(this.#requester, { verb, id, body, options: rest });
+    const result = reply.headers[HEADER.result] as Applied['result'] | undefined;
+    const { value, warnings } = reply;
     return { object: value as KubeObject, result: result ?? 'configured', warnings };
   }
 }

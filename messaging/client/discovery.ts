@@ -3,7 +3,7 @@
 import { DISCOVERY, discoveredKind, type KindSummary } from '../../schemas/discovery.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { BUILT_IN, type Kind, KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';
-import { ask, type Requester } from './request.ts';
+import { callApi, type Requester } from './request.ts';
 import { kindNamed } from './target.ts';
 
 /** How long discovered kinds are cached. */
@@ -20,7 +20,7 @@ export class Discovery {
 
   /** Fetches the kinds from the cluster. Returns the same table instance as long as the kinds do not change. */
   async refresh(): Promise<KindTable> {
-    const items = await this.#ask('');
+    const items = await this.#fetch('');
     const text = JSON.stringify(items);
     const table =
       text === this.#known.text
@@ -38,18 +38,18 @@ export class Discovery {
   }
 
   /** Resolves a name such as `po` or `orders.example.dev` to its kind. Errors: `UNSUPPORTED`. */
-  async named(word: string): Promise<Kind> {
-    return kindNamed(word, await this.tableWith((table) => table.find(word)));
+  async named(kindName: string): Promise<Kind> {
+    return kindNamed(kindName, await this.tableWith((table) => table.find(kindName)));
   }
 
   /** A discovered kind with its `jsonSchema`; empty when it is no longer served. */
   async withSchema({ plural }: Kind): Promise<Kind[]> {
-    return (await this.#ask(plural)).map(discoveredKind);
+    return (await this.#fetch(plural)).map(discoveredKind);
   }
 
-  async #ask(name: string): Promise<KindSummary[]> {
+  async #fetch(name: string): Promise<KindSummary[]> {
     try {
-      const { value } = await ask(this.#requester, {
+      const { value } = await callApi(this.#requester, {
         verb: 'get',
         id: { plural: DISCOVERY, namespace: '', name },
       });

@@ -5,8 +5,8 @@ import { hasCode } from '../../schemas/errors.ts';
 import { patchTypeOf } from '../../schemas/patch/patched.ts';
 import type { ActorId } from '../identity.ts';
 import type { Options } from '../verb-options.ts';
-import { type ListBatches, type Listed, readBatches, readList } from './listing.ts';
-import { type ApiAnswer, ask, pauseAfter, type Requester } from './request.ts';
+import { type ListBatches, type ListResult, readBatches, readList } from './listing.ts';
+import { type ApiResponse, callApi, clientBackoffMs, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
 import { batchStream, type WatchBatch, type WatchCriteria, watchStream } from './watch-stream.ts';
 
@@ -24,7 +24,7 @@ export interface TypedPatch {
   readonly attempts?: number;
 }
 
-export class Door {
+export class RawClient {
   readonly #requester: Requester;
 
   /** @internal */
@@ -42,19 +42,19 @@ export class Door {
     verb: string,
     id: ActorId,
     { body, options }: { body?: unknown; options?: object } = {},
-  ): Promise<ApiAnswer> {
-    return ask(this.#requester, { verb, id, body, options });
+  ): Promise<ApiResponse> {
+    return callApi(this.#requester, { verb, id, body, options });
   }
 
   /** Applies a patch of any media type to the current object, atomically. Errors: `UNSUPPORTED_MEDIA`. */
-  async patch(id: ActorId, { patch, type, options }: TypedPatch): Promise<ApiAnswer> {
+  async patch(id: ActorId, { patch, type, options }: TypedPatch): Promise<ApiResponse> {
     const patchType = patchTypeOf(type);
     const typed = patchType === 'merge' ? options : { ...options, patchType };
     return this.ask('patch', id, { body: patch, options: typed });
   }
 
   /** All pages of one snapshot; with a `limit`, one page. */
-  list(id: ActorId, options: Options, signal?: AbortSignal): Promise<Listed> {
+  list(id: ActorId, options: Options, signal?: AbortSignal): Promise<ListResult> {
     return readList(this.#requester, id, options, signal);
   }
 
@@ -86,23 +86,23 @@ export class Door {
     let { resourceVersion } = criteria;
     let failures = 0;
     /** The start of the current run of failures. */
-    let aloneSince: number | undefined;
-    const isOver = () => signal.aborted || criteria.signal?.aborted === true;
-    while (!isOver()) {
+    let failingSince: number | undefined;
+    const isStopped = () => signal.aborted || criteria.signal?.aborted === true;
+    while (!isStopped()) {
       try {
         for await (const event of open(this.#requester, id, { ...criteria, resourceVersion })) {
           failures = 0;
-          aloneSince = undefined;
+          failingSince = undefined;
           resourceVersion = versionOf(event) ?? resourceVersion;
           yield event;
         }
       } catch (error) {
-        if (isOver()) return;
-        const mayPass = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
-        aloneSince ??= clock.monotonic();
-        if (!mayPass || clock.monotonic() - aloneSince > requestTimeoutMs) throw error;
+        if (isStopped()) return;
+        const isTransient = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
+        failingSince ??= clock.monotonic();
+        if (!isTransient || clock.monotonic() - failingSince > requestTimeoutMs) throw error;
       }
-      await clock.sleep(pauseAfter(failures, random), criteria.signal ?? signal);
+      await clock.sleep(clientBackoffMs(failures, random), criteria.signal ?? signal);
       failures += 1;
     }
   }

@@ -10,7 +10,7 @@ import type { Fact } from './types.ts';
 export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable {
   readonly #subscription: Subscription;
   readonly #onClose: (stream: FactStream) => void;
-  readonly #waiting = new BoundedQueue<Fact>(CLIENT_LIMITS.factsWaiting, CLIENT_LIMITS.factsWaitingBytes);
+  readonly #unread = new BoundedQueue<Fact>(CLIENT_LIMITS.factsWaiting, CLIENT_LIMITS.factsWaitingBytes);
   #failure: TroupeError | undefined;
   #closed = false;
   #wake: (() => void) | undefined;
@@ -22,7 +22,7 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
 
   async next(): Promise<IteratorResult<Fact>> {
     for (;;) {
-      const fact = this.#waiting.shift();
+      const fact = this.#unread.shift();
       if (fact) return { done: false, value: fact };
       if (this.#failure) {
         const failure = this.#failure;
@@ -53,7 +53,7 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#waiting.clear();
+    this.#unread.clear();
     this.#failure = undefined;
     this.#subscription.unsubscribe();
     this.#onClose(this);
@@ -62,8 +62,8 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
 
   #receive(message: Message): void {
     if (this.#closed || this.#failure) return;
-    const fact = factOf(message);
-    if (fact && !this.#waiting.push(fact, message.data.length)) {
+    const fact = parseFact(message);
+    if (fact && !this.#unread.push(fact, message.data.length)) {
       this.#failure = new TroupeError(
         'TOO_MANY_REQUESTS',
         'slow consumer: facts arrive faster than they are read',
@@ -74,11 +74,11 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
 }
 
 /** Any NATS client can publish on these subjects, so a message that is not a fact is dropped. */
-function factOf(message: Message): Fact | undefined {
+function parseFact(message: Message): Fact | undefined {
   try {
     const fact = decode(message.data) as Partial<Fact> | undefined;
-    const sound = typeof fact?.type === 'string' && typeof fact.subject === 'string';
-    return sound ? (fact as Fact) : undefined;
+    const isValid = typeof fact?.type === 'string' && typeof fact.subject === 'string';
+    return isValid ? (fact as Fact) : undefined;
   } catch {
     return undefined;
   }

@@ -5,7 +5,7 @@ import type { Kind } from '../../schemas/kind.ts';
 import type { ObjectMeta } from '../../schemas/object.ts';
 import { HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
-import type { Door } from './door.ts';
+import type { RawClient } from './door.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
 import type { RequestIdOption } from './types.ts';
 
@@ -18,13 +18,13 @@ export interface TypedKind<Own, Event> {
 
 /** Writes fail with `NO_HOST` while no service hosts the kind. */
 export class ActorRef<Own extends UntypedObject, Event> extends ObjectRef<Own> {
-  readonly #door: Door;
+  readonly #rawClient: RawClient;
   readonly #kind: Kind;
 
   /** @internal */
-  constructor(client: ObjectSource & { readonly door: Door }, kind: Kind, id: ActorId) {
+  constructor(client: ObjectSource & { readonly door: RawClient }, kind: Kind, id: ActorId) {
     super(client, kind, id);
-    this.#door = client.door;
+    this.#rawClient = client.door;
     this.#kind = kind;
   }
 
@@ -39,17 +39,17 @@ export class ActorRef<Own extends UntypedObject, Event> extends ObjectRef<Own> {
       body: { apiVersion, kind, metadata, spec },
       options: { fieldValidation: 'Strict', ...options },
     };
-    return (await this.#door.ask('apply', this.id, request)).value as Own;
+    return (await this.#rawClient.ask('apply', this.id, request)).value as Own;
   }
 
   /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
   async send(event: Event, options?: RequestIdOption): Promise<boolean> {
-    const { headers } = await this.#door.ask('send', this.id, { body: event, options });
+    const { headers } = await this.#rawClient.ask('send', this.id, { body: event, options });
     return headers[HEADER.result] !== 'unchanged';
   }
 
   /** Resolves to the object after the event. Errors: `NOT_FOUND`; `CONFLICT` when the state does not handle it. */
   async ask(event: Event, options?: RequestIdOption): Promise<Own> {
-    return (await this.#door.ask('ask', this.id, { body: event, options })).value as Own;
+    return (await this.#rawClient.ask('ask', this.id, { body: event, options })).value as Own;
   }
 }

@@ -5,10 +5,10 @@ import { HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import type { Options } from '../verb-options.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { type ApiAnswer, type ApiRequest, ask, type Requester } from './request.ts';
+import { type ApiResponse, type ApiRequest, callApi, type Requester } from './request.ts';
 import type { ObjectList } from './types.ts';
 
-export interface Listed {
+export interface ListResult {
   readonly list: ObjectList;
   readonly warnings: readonly string[];
 }
@@ -31,7 +31,7 @@ export async function readList(
   id: ActorId,
   options: Options,
   signal?: AbortSignal,
-): Promise<Listed> {
+): Promise<ListResult> {
   const { metadata, pages, warnings } = await readPages(requester, { verb: 'list', id }, options, signal);
   const lists = pages.map(({ value }) => value as ObjectList);
   const list =
@@ -60,14 +60,14 @@ async function readPages(
   request: ApiRequest,
   options: Options,
   signal: AbortSignal | undefined,
-): Promise<Pages<ApiAnswer>> {
+): Promise<Pages<ApiResponse>> {
   const { labelSelector, fieldSelector } = options;
   const warnings = new Set<string>();
-  const page = async (given: Options): Promise<ApiAnswer> => {
+  const page = async (given: Options): Promise<ApiResponse> => {
     if (signal?.aborted) throw new TroupeError('STREAM_BROKEN', 'the list was cancelled');
-    const answer = await ask(requester, { ...request, options: given });
-    for (const warning of answer.warnings) warnings.add(warning);
-    return answer;
+    const reply = await callApi(requester, { ...request, options: given });
+    for (const warning of reply.warnings) warnings.add(warning);
+    return reply;
   };
   for (let attempt = 1; ; attempt += 1) {
     const pages = [await page(options)];
@@ -86,6 +86,6 @@ async function readPages(
   }
 }
 
-function metadataOf({ batch, headers, value }: ApiAnswer): ObjectList['metadata'] {
+function metadataOf({ batch, headers, value }: ApiResponse): ObjectList['metadata'] {
   return batch ? JSON.parse(headers[HEADER.batch]!) : (value as ObjectList).metadata;
 }

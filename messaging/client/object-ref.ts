@@ -8,7 +8,7 @@ import type { Client } from './client.ts';
 import type { Patch } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { recentEvents } from './recent-events.ts';
-import { type KindName, wordOf } from './target.ts';
+import { type KindName, qualifiedKindName } from './target.ts';
 import type { DeleteOptions, PatchOptions, UntilOptions, WatchEvent, WatchOptions } from './types.ts';
 
 export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | 'clock'>;
@@ -17,25 +17,25 @@ export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | '
 export class ObjectRef<T extends UntypedObject> {
   protected readonly id: ActorId;
   readonly #client: ObjectSource;
-  readonly #word: string;
+  readonly #kindName: string;
   readonly #singular: string;
 
   /** @internal */
   constructor(client: ObjectSource, kind: KindName, id: ActorId) {
     this.#client = client;
-    this.#word = wordOf(kind);
+    this.#kindName = qualifiedKindName(kind);
     this.#singular = kind.singular;
     this.id = id;
   }
 
   /** Errors: `NOT_FOUND`. */
   async get(): Promise<T> {
-    return (await this.#client.get(this.#word, this.path)) as T;
+    return (await this.#client.get(this.#kindName, this.path)) as T;
   }
 
   /** Applies a JSON merge patch. Unknown fields are refused by default. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT`. */
   async patch(patch: Patch<T>, options: PatchOptions = {}): Promise<T> {
-    return (await this.#client.patch(this.#word, this.path, patch, {
+    return (await this.#client.patch(this.#kindName, this.path, patch, {
       fieldValidation: 'Strict',
       ...options,
     })) as T;
@@ -70,7 +70,7 @@ export class ObjectRef<T extends UntypedObject> {
 
   /** Resolves when the deletion is stored; the object may still be terminating. Errors: `NOT_FOUND`, `CONFLICT`. */
   delete(options?: DeleteOptions): Promise<KubeObject> {
-    return this.#client.delete(this.#word, this.path, options);
+    return this.#client.delete(this.#kindName, this.path, options);
   }
 
   protected get path(): string {
@@ -79,7 +79,7 @@ export class ObjectRef<T extends UntypedObject> {
 
   #watch(options: WatchOptions): AsyncIterable<WatchEvent> {
     const { namespace, name } = this.id;
-    return this.#client.watch(this.#word, { ...options, namespace, fieldSelector: `metadata.name=${name}` });
+    return this.#client.watch(this.#kindName, { ...options, namespace, fieldSelector: `metadata.name=${name}` });
   }
 
   async #wait(
@@ -105,7 +105,7 @@ export class ObjectRef<T extends UntypedObject> {
       }
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      throw new TroupeError(error.code, `${this.#waited(object, synced, expected)}: ${error.message}`, {
+      throw new TroupeError(error.code, `${this.#describeWait(object, synced, expected)}: ${error.message}`, {
         cause: error,
       });
     } finally {
@@ -116,7 +116,7 @@ export class ObjectRef<T extends UntypedObject> {
     const why = signal?.aborted ? 'the wait was aborted' : limit;
     const isTimeout = signal?.aborted ? signal.reason?.name === 'TimeoutError' : ended.signal.aborted;
     const events = object && isTimeout ? await recentEvents(this.#client, object) : '';
-    throw new TroupeError('TIMEOUT', `${why}: ${this.#waited(object, synced, expected)}${events}`, {
+    throw new TroupeError('TIMEOUT', `${why}: ${this.#describeWait(object, synced, expected)}${events}`, {
       cause: signal?.reason,
     });
   }
@@ -134,7 +134,7 @@ export class ObjectRef<T extends UntypedObject> {
       .slice(0, 1_000);
   }
 
-  #waited(object: T | undefined, synced: boolean, expected: string): string {
+  #describeWait(object: T | undefined, synced: boolean, expected: string): string {
     const absent = synced ? `there is no such ${this.#singular}` : 'no response from the cluster';
     const actual = object ? this.summary(object) : absent;
     const phase = object ? object.status?.phase : 'none';

@@ -2,11 +2,11 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
 import type { ByteStream, StreamVerb } from '../stream/index.ts';
-import { ask, type Requester } from './request.ts';
+import { callApi, type Requester } from './request.ts';
 import { containerNamesOf } from './shapes.ts';
-import { anyOf } from './signals.ts';
-import { openVerb } from './streams.ts';
-import { kindNamed, targetOf } from './target.ts';
+import { combineSignals } from './signals.ts';
+import { openApiStream } from './streams.ts';
+import { kindNamed, parseObjectId } from './target.ts';
 import type { LogOptions } from './types.ts';
 
 export class PodStreams {
@@ -25,18 +25,18 @@ export class PodStreams {
       yield* stream.read('log');
       await stream.done;
     } finally {
-      stream.leave();
+      stream.cancel();
     }
   }
 
   async stream(
     verb: StreamVerb,
     name: string,
-    asked: { body: object; container: string | undefined; signal: AbortSignal | undefined },
+    request: { body: object; container: string | undefined; signal: AbortSignal | undefined },
   ): Promise<ByteStream> {
-    const id = targetOf(kindNamed('pods'), name);
-    const container = asked.container ?? (await this.#defaultContainer(id));
-    return this.open(verb, id, { ...asked.body, container }, asked.signal);
+    const id = parseObjectId(kindNamed('pods'), name);
+    const container = request.container ?? (await this.#defaultContainer(id));
+    return this.open(verb, id, { ...request.body, container }, request.signal);
   }
 
   /** The stream ends when the client is closed or `signal` is aborted. */
@@ -46,19 +46,19 @@ export class PodStreams {
     body: object,
     signal: AbortSignal | undefined,
   ): Promise<ByteStream> {
-    const either = anyOf(this.#requester.signal, signal);
+    const combined = combineSignals(this.#requester.signal, signal);
     try {
-      const stream = await openVerb(this.#requester, verb, id, body, either.signal);
-      stream.signal.addEventListener('abort', either.release);
+      const stream = await openApiStream(this.#requester, verb, id, body, combined.signal);
+      stream.signal.addEventListener('abort', combined.release);
       return stream;
     } catch (error) {
-      either.release();
+      combined.release();
       throw error;
     }
   }
 
   async #defaultContainer(id: ActorId): Promise<string | undefined> {
-    const { value } = await ask(this.#requester, { verb: 'get', id });
+    const { value } = await callApi(this.#requester, { verb: 'get', id });
     return containerNamesOf(value as KubeObject).default;
   }
 }

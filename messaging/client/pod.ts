@@ -49,8 +49,8 @@ function describeContainer({ name, state = {}, ready, restartCount }: ContainerS
     const exit = `container ${name} terminated with exit code ${terminated.exitCode}${restarts}`;
     return join(exit, terminated.reason, terminated.message);
   }
-  const word = running ? (ready ? 'running and ready' : 'running, not ready') : 'not started';
-  return `container ${name} ${word}${restarts}`;
+  const stateText = running ? (ready ? 'running and ready' : 'running, not ready') : 'not started';
+  return `container ${name} ${stateText}${restarts}`;
 }
 
 function join(what: string, reason: string | undefined, message: string | undefined): string {

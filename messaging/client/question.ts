@@ -3,26 +3,26 @@
 import type { Clock, Timer } from '../ports.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 
-export interface QuestionOptions {
+export interface HedgeOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
   /** The delay before the second copy. It grows with each copy. */
-  readonly againMs: number;
+  readonly hedgeMs: number;
 }
 
 /** `send` sends one copy. Rejects when every copy in flight has failed, with the first failure. */
-export function question<T>(send: (timeoutMs: number) => Promise<T>, options: QuestionOptions): Promise<T> {
+export function hedgedRequest<T>(send: (timeoutMs: number) => Promise<T>, options: HedgeOptions): Promise<T> {
   const { clock } = options;
   const endsAt = clock.monotonic() + options.timeoutMs;
   return new Promise((resolve, reject) => {
     let inFlight = 0;
     let failure: unknown;
     let next: Timer | undefined;
-    const sendCopy = (againMs: number) => {
+    const sendCopy = (hedgeMs: number) => {
       const timeoutMs = endsAt - clock.monotonic();
-      const again = () => sendCopy(CLIENT_LIMITS.againGrowth * againMs);
+      const sendNext = () => sendCopy(CLIENT_LIMITS.againGrowth * hedgeMs);
       inFlight += 1;
-      next = timeoutMs > againMs ? clock.after(againMs, again) : undefined;
+      next = timeoutMs > hedgeMs ? clock.after(hedgeMs, sendNext) : undefined;
       send(timeoutMs).then(
         (reply) => {
           next?.cancel();
@@ -37,6 +37,6 @@ export function question<T>(send: (timeoutMs: number) => Promise<T>, options: Qu
         },
       );
     };
-    sendCopy(options.againMs);
+    sendCopy(options.hedgeMs);
   });
 }

@@ -51,7 +51,7 @@ export class RemoteProcess implements AsyncDisposable {
 
   /** Closes the stream. A command is terminated; an attached container keeps running. */
   async close(): Promise<void> {
-    this.#stream.leave();
+    this.#stream.cancel();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -85,7 +85,7 @@ export class RemoteConnection implements AsyncDisposable, AsyncIterable<Uint8Arr
   }
 
   async close(): Promise<void> {
-    this.#stream.leave();
+    this.#stream.cancel();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

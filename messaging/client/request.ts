@@ -6,7 +6,7 @@ import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { ACCESS_VERB } from '../access.ts';
-import { answerOf, encode, HEADER } from '../envelope.ts';
+import { decodeReply, encode, HEADER } from '../envelope.ts';
 import { checkPoint } from '../history.ts';
 import type { ActorId } from '../identity.ts';
 import { staleStampRevision, wasApplied } from '../outcome.ts';
@@ -16,7 +16,7 @@ import type { Subjects } from '../subjects.ts';
 import { userHeader } from '../user-header.ts';
 import { isMutation } from '../verb-options.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { question } from './question.ts';
+import { hedgedRequest } from './question.ts';
 import { WriteCopies } from './write-copies.ts';
 
 export interface Requester {
@@ -45,7 +45,7 @@ export interface ApiRequest {
   readonly acceptsBatch?: boolean;
 }
 
-export interface ApiAnswer {
+export interface ApiResponse {
   readonly value: unknown;
   /** @internal The body instead of `value`, if it is a batch. */
   readonly batch?: Uint8Array;
@@ -79,7 +79,7 @@ export function requestHeaders(
  * Errors: the error that the cluster returns; `UNAVAILABLE` if the request was not applied in time; `TIMEOUT` if the
  * outcome is unknown.
  */
-export async function ask(requester: Requester, request: ApiRequest): Promise<ApiAnswer> {
+export async function callApi(requester: Requester, request: ApiRequest): Promise<ApiResponse> {
   const { bus, subjects, session } = requester;
   const { verb, id, body } = request;
   const { requestId, ...options } = (request.options ?? {}) as { requestId?: unknown };
@@ -88,19 +88,19 @@ export async function ask(requester: Requester, request: ApiRequest): Promise<Ap
   const headers = requestId === undefined ? given : { ...given, [HEADER.id]: checkedId(requestId) };
   const data = body === undefined ? EMPTY : encode(body);
   if (!isMutation(verb, body, options)) {
-    return repeat(requester, request, (timeoutMs) => {
-      const timed = isRead(verb) ? headers : patient(headers, timeoutMs);
+    return sendWithRetries(requester, request, (timeoutMs) => {
+      const timed = isRead(verb) ? headers : withTimeoutHeader(headers, timeoutMs);
       return bus.request(subject, data, { timeoutMs, headers: timed });
     });
   }
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
   // A key expires by its host's clock, so a write that has one is numbered too.
   const copies = new WriteCopies(session, session.begin(name, given[HEADER.id]!), requestId !== undefined);
-  const send: Send = (timeoutMs) => copies.send(bus, subject, data, patient(headers, timeoutMs), timeoutMs);
+  const send: Send = (timeoutMs) => copies.send(bus, subject, data, withTimeoutHeader(headers, timeoutMs), timeoutMs);
   try {
-    return await repeat(requester, request, send, copies);
+    return await sendWithRetries(requester, request, send, copies);
   } catch (error) {
-    throw copies.conclude(error);
+    throw copies.toCallerError(error);
   } finally {
     copies.end();
   }
@@ -113,22 +113,22 @@ function isRead(verb: string): boolean {
   return verb === 'get' || verb === 'list' || verb === ACCESS_VERB;
 }
 
-async function repeat(
+async function sendWithRetries(
   requester: Requester,
   { verb, id }: ApiRequest,
   send: Send,
   copies?: WriteCopies,
-): Promise<ApiAnswer> {
+): Promise<ApiResponse> {
   const { clock, random, session, requestTimeoutMs, signal } = requester;
   // Events have no actor that could detect a duplicate, and their revisions come from another bucket.
   const isEvent = id.plural === 'events';
   const isSentOnce = isEvent && copies !== undefined;
-  const againMs = isRead(verb) ? CLIENT_LIMITS.readAgainMs : CLIENT_LIMITS.writeAgainMs;
+  const hedgeMs = isRead(verb) ? CLIENT_LIMITS.readAgainMs : CLIENT_LIMITS.writeAgainMs;
   const startedAt = clock.monotonic();
   let endsAt = startedAt + requestTimeoutMs;
   let sent = 0;
   /** The last error that was not a timeout. */
-  let told: TroupeError | undefined;
+  let lastError: TroupeError | undefined;
   for (let attempt = 0; ; attempt += 1) {
     if (signal.aborted) throw new TroupeError('UNAVAILABLE', 'the client is closed');
     const leftMs = endsAt - clock.monotonic();
@@ -138,25 +138,25 @@ async function repeat(
       return send(timeoutMs);
     };
     try {
-      const timing = { clock, timeoutMs: attemptMs, againMs: isSentOnce ? attemptMs + 1 : againMs };
-      const answer = answerIn(requester, await question(sendCopy, timing), sent > 1);
-      const revision = Number((answer.value as Partial<KubeObject> | undefined)?.metadata?.resourceVersion);
+      const timing = { clock, timeoutMs: attemptMs, hedgeMs: isSentOnce ? attemptMs + 1 : hedgeMs };
+      const reply = parseReply(requester, await hedgedRequest(sendCopy, timing), sent > 1);
+      const revision = Number((reply.value as Partial<KubeObject> | undefined)?.metadata?.resourceVersion);
       if (!isEvent && revision > session.revision) session.revision = revision;
-      return answer;
+      return reply;
     } catch (error) {
       if (copies?.isUnresolvable || wasApplied(error)) throw error;
       if (copies && staleStampRevision(error) !== undefined && clock.monotonic() < endsAt) continue;
-      const mayPass = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
+      const isTransient = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
       // An error with causes is a rejection, such as by a disruption budget, and not a full queue.
-      if (!mayPass || error.details.causes !== undefined || (isSentOnce && error.code === 'TIMEOUT'))
+      if (!isTransient || error.details.causes !== undefined || (isSentOnce && error.code === 'TIMEOUT'))
         throw error;
-      if (error.code !== 'TIMEOUT') told = error;
+      if (error.code !== 'TIMEOUT') lastError = error;
       const isPending = !isRead(verb) && error.code === 'TIMEOUT';
       endsAt = startedAt + ((isPending && requester.pendingWriteMs) || requestTimeoutMs);
-      const pauseMs = pauseAfter(attempt, random);
+      const pauseMs = clientBackoffMs(attempt, random);
       // A last copy that has no time for a reply would turn "not applied" into "unknown".
       const replyMs = copies && !isPending ? Math.min(CLIENT_LIMITS.replyMs, requestTimeoutMs / 4) : 0;
-      if (clock.monotonic() + pauseMs + replyMs >= endsAt) throw givenUp(error, told);
+      if (clock.monotonic() + pauseMs + replyMs >= endsAt) throw finalError(error, lastError);
       requester.onRepeat(error);
       await clock.sleep(pauseMs, signal);
     }
@@ -171,26 +171,26 @@ function checkedId(id: unknown): string {
   );
 }
 
-function answerIn(requester: Requester, message: Message, repeated: boolean): ApiAnswer {
+function parseReply(requester: Requester, message: Message, repeated: boolean): ApiResponse {
   const { data, headers } = message;
   const isBatch = headers[HEADER.batch] !== undefined;
-  const value = isBatch ? undefined : answerOf(message);
-  const answer = { value, headers, warnings: warned(requester, message), repeated };
-  return isBatch ? { ...answer, batch: data } : answer;
+  const value = isBatch ? undefined : decodeReply(message);
+  const reply = { value, headers, warnings: reportWarnings(requester, message), repeated };
+  return isBatch ? { ...reply, batch: data } : reply;
 }
 
 /** Adds the client's timeout, so that a host that cannot complete the request replies with an error in time. */
-function patient(headers: Headers, timeoutMs: number): Headers {
+function withTimeoutHeader(headers: Headers, timeoutMs: number): Headers {
   return { ...headers, [HEADER.timeout]: String(Math.ceil(timeoutMs)) };
 }
 
 /** The final error. After a timeout it includes the last explicit error, which is more informative. */
-function givenUp(last: TroupeError, told: TroupeError | undefined): TroupeError {
-  if (last.code !== 'TIMEOUT' || told === undefined) return last;
-  return new TroupeError('TIMEOUT', `${last.message}; before that: ${told.message}`, { cause: told });
+function finalError(last: TroupeError, lastError: TroupeError | undefined): TroupeError {
+  if (last.code !== 'TIMEOUT' || lastError === undefined) return last;
+  return new TroupeError('TIMEOUT', `${last.message}; before that: ${lastError.message}`, { cause: lastError });
 }
 
-function warned({ onWarning }: Requester, { headers }: Message): string[] {
+function reportWarnings({ onWarning }: Requester, { headers }: Message): string[] {
   const text = headers[HEADER.warning];
   const warnings = text === undefined ? [] : (JSON.parse(text) as string[]);
   for (const warning of warnings) onWarning(warning);
@@ -201,7 +201,7 @@ function warned({ onWarning }: Requester, { headers }: Message): string[] {
  * Exponential backoff with jitter: a random delay in the upper half of the range, so that clients do not retry
  * together.
  */
-export function pauseAfter(attempt: number, random: Random): number {
+export function clientBackoffMs(attempt: number, random: Random): number {
   const { firstPauseMs, longestPauseMs } = CLIENT_LIMITS;
   const fullMs = backOff(attempt, firstPauseMs, longestPauseMs);
   return fullMs / 2 + random.next() * (fullMs / 2);

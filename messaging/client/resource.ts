@@ -11,7 +11,7 @@ import type { Kinds, Manifest, Patch } from './kind-types.ts';
 import { ObjectRef, withoutBookmarks } from './object-ref.ts';
 import { PodRef } from './pod.ts';
 import { Rollout } from './rollout/rollout.ts';
-import { type KindName, targetOf, wordOf } from './target.ts';
+import { type KindName, parseObjectId, qualifiedKindName } from './target.ts';
 import type {
   DeleteOptions,
   ListOptions,
@@ -41,7 +41,7 @@ export class ScalableRef<T extends UntypedObject> extends ObjectRef<T> {
   /** @internal */
   constructor(client: Client, kind: KindName, id: ActorId) {
     super(client, kind, id);
-    this.scale = (replicas, options) => client.scale(wordOf(kind), this.path, replicas, options);
+    this.scale = (replicas, options) => client.scale(qualifiedKindName(kind), this.path, replicas, options);
   }
 }
 
@@ -109,16 +109,16 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
   }
 
   async get(name: string, options?: Parameters<Client['get']>[2]): Promise<T> {
-    return (await this.#client.get(wordOf(this.#kind), this.#path(name), options)) as T;
+    return (await this.#client.get(qualifiedKindName(this.#kind), this.#path(name), options)) as T;
   }
 
   async list(options?: ListOptions & PageOptions): Promise<ObjectList<T>> {
-    return (await this.#client.list(wordOf(this.#kind), this.#scoped(options))) as ObjectList<T>;
+    return (await this.#client.list(qualifiedKindName(this.#kind), this.#scoped(options))) as ObjectList<T>;
   }
 
   /** The existing objects, then each change, without bookmarks. */
   watch(options?: WatchOptions): AsyncIterable<WatchEvent<T>> {
-    return withoutBookmarks<T>(this.#client.watch(wordOf(this.#kind), this.#scoped(options)));
+    return withoutBookmarks<T>(this.#client.watch(qualifiedKindName(this.#kind), this.#scoped(options)));
   }
 
   async patch(name: string, patch: Patch<T>, options?: PatchOptions): Promise<T> {
@@ -130,7 +130,7 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
   }
 
   #ref(name: string): ObjectRef<AnyType> {
-    const id = targetOf(this.#kind, this.#path(name));
+    const id = parseObjectId(this.#kind, this.#path(name));
     if (typeof this.#given !== 'string') return new ActorRef(this.#client, this.#given.kind, id);
     if (id.plural === 'pods') return new PodRef(this.#client, id);
     const ref = new ScalableRef(this.#client, this.#kind, id);
@@ -152,7 +152,7 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
   }
 
   async #complete(object: Manifest<T>): Promise<KubeObject> {
-    const own = await this.#client.kinds.named(wordOf(this.#kind));
+    const own = await this.#client.kinds.named(qualifiedKindName(this.#kind));
     const { apiVersion = own.apiVersion, kind = own.kind, ...fields } = object as KubeObject;
     if (apiVersion === own.apiVersion && kind === own.kind) return { apiVersion, kind, ...fields };
     throw new TroupeError(

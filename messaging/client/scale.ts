@@ -1,10 +1,10 @@
 // Reads or sets the replica count of a workload through its scale subresource.
 import type { ActorId } from '../identity.ts';
-import { ask, type Requester } from './request.ts';
+import { callApi, type Requester } from './request.ts';
 import type { Scale, ScaleOptions } from './types.ts';
 
 /** Without `replicas`, only reads the scale. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT`. */
-export async function scaleOf(
+export async function requestScale(
   requester: Requester,
   id: ActorId,
   replicas: number | undefined,
@@ -14,5 +14,5 @@ export async function scaleOf(
   const metadata = { name: id.name, namespace: id.namespace, resourceVersion };
   const scale = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata, spec: { replicas } };
   const body = replicas === undefined ? {} : scale;
-  return (await ask(requester, { verb: 'scale', id, body, options: rest })).value as Scale;
+  return (await callApi(requester, { verb: 'scale', id, body, options: rest })).value as Scale;
 }

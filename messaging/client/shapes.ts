@@ -18,7 +18,7 @@ export function containerNamesOf(pod: KubeObject): {
   return { all, default: marked && all.includes(marked) ? marked : own[0] };
 }
 
-export function objectsOf(
+export function parseObjects(
   desired: string | object,
   onWarning?: (warning: string) => void,
 ): readonly KubeObject[] {
@@ -34,6 +34,6 @@ export function withNamespace(object: KubeObject, namespace: string): KubeObject
 /**
  * Removes a trailing `.>`. `pods.>` is equivalent to `pods`, because the subject of a fact always has further tokens.
  */
-export function withoutTail(filter: string): string {
+export function withoutTrailingWildcard(filter: string): string {
   return filter.length > 2 && filter.endsWith('.>') ? filter.slice(0, -2) : filter;
 }

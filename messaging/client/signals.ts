@@ -1,11 +1,11 @@
 // Helpers for combining and racing abort signals.
-import { sharedEnding } from '../ending.ts';
+import { sharedAbortController } from '../ending.ts';
 
 /** Returns a signal that is aborted when either input is. `release` removes the listeners from both. */
-export function anyOf(first: AbortSignal, second: AbortSignal | undefined) {
+export function combineSignals(first: AbortSignal, second: AbortSignal | undefined) {
   if (!second) return { signal: first, release: () => {} };
-  const both = sharedEnding();
-  const abort = () => both.abort();
+  const combined = sharedAbortController();
+  const abort = () => combined.abort();
   if (first.aborted || second.aborted) abort();
   first.addEventListener('abort', abort);
   second.addEventListener('abort', abort);
@@ -13,7 +13,7 @@ export function anyOf(first: AbortSignal, second: AbortSignal | undefined) {
     first.removeEventListener('abort', abort);
     second.removeEventListener('abort', abort);
   };
-  return { signal: both.signal, release };
+  return { signal: combined.signal, release };
 }
 
 /** The result of `work`, or undefined as soon as `signal` aborts. */

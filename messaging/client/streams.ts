@@ -4,10 +4,10 @@ import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import { type ByteStream, openStream, STREAM_CHANNELS, type StreamVerb } from '../stream/index.ts';
-import { pauseAfter, type Requester, requestHeaders } from './request.ts';
+import { clientBackoffMs, type Requester, requestHeaders } from './request.ts';
 
 /** Errors: the error that the cluster returns; `UNAVAILABLE` if no host responds, `TIMEOUT` if the node does not. */
-export async function openVerb(
+export async function openApiStream(
   requester: Requester,
   verb: StreamVerb,
   id: ActorId,
@@ -32,9 +32,9 @@ export async function openVerb(
         signal,
       });
     } catch (error) {
-      const pauseMs = pauseAfter(attempt, random);
-      const mayRepeat = hasCode(error, 'UNAVAILABLE') && clock.monotonic() + pauseMs < endsAt;
-      if (!mayRepeat || signal.aborted) throw error;
+      const pauseMs = clientBackoffMs(attempt, random);
+      const canRetry = hasCode(error, 'UNAVAILABLE') && clock.monotonic() + pauseMs < endsAt;
+      if (!canRetry || signal.aborted) throw error;
       requester.onRepeat(error);
       await clock.sleep(pauseMs, signal);
     }

@@ -13,19 +13,19 @@ export const DEFAULT_NAMESPACE = 'default';
 export type KindName = Pick<Kind, 'apiVersion' | 'plural' | 'resource' | 'singular' | 'namespaced'>;
 
 /** The unambiguous name of a kind: `pods`, `orders.example.dev`. */
-export function wordOf(kind: KindName): string {
+export function qualifiedKindName(kind: KindName): string {
   return kind.resource ? `${kind.resource}.${groupOf(kind)}` : kind.plural;
 }
 
 /** Resolves a name such as `po`, `pod`, `pods` or `Pod` to its kind. Errors: `UNSUPPORTED`. */
-export function kindNamed(word: string, kinds = BUILT_IN): Kind {
-  const kind = kinds.find(word);
-  if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${word}"`);
+export function kindNamed(kindName: string, kinds = BUILT_IN): Kind {
+  const kind = kinds.find(kindName);
+  if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${kindName}"`);
   return kind;
 }
 
 /** Parses `default/web` or `web` into an identity. Cluster-scoped kinds use only the name. */
-export function targetOf(kind: KindName, name: string): ActorId {
+export function parseObjectId(kind: KindName, name: string): ActorId {
   const slash = name.indexOf('/');
   const namespace = slash < 0 ? DEFAULT_NAMESPACE : name.slice(0, slash);
   const own = name.slice(slash + 1);
@@ -42,7 +42,7 @@ export function collectionOf(kind: Kind, namespace = ''): ActorId {
  * Reads the kind and identity from an object. Errors: `UNSUPPORTED` for an unknown kind, `BAD_REQUEST` for a missing
  * one.
  */
-export function addressOf(
+export function identifyObject(
   object: KubeObject,
   namespace = DEFAULT_NAMESPACE,
   kinds = BUILT_IN,

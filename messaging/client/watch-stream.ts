@@ -4,10 +4,10 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { decode, HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import type { Message, Timer } from '../ports.ts';
-import { InOrder } from './in-order.ts';
+import { ReorderBuffer } from './in-order.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { type Requester, requestHeaders } from './request.ts';
-import { anyOf } from './signals.ts';
+import { combineSignals } from './signals.ts';
 import type { WatchEvent } from './types.ts';
 
 export interface WatchCriteria {
@@ -59,41 +59,41 @@ async function* decodedStream<T>(
   const { bus, clock, subjects, signal } = requester;
   const { labelSelector, fieldSelector, resourceVersion } = criteria;
   const options = { labelSelector, fieldSelector, resourceVersion };
-  const either = anyOf(signal, criteria.signal);
+  const combined = combineSignals(signal, criteria.signal);
   // Initial events arrive immediately, so time out without them. NATS does not report "no responders" when another
   // client subscribes to all subjects.
-  const silent = new AbortController();
-  const answered = clock.after(CLIENT_LIMITS.attemptMs, () => silent.abort());
-  if (resourceVersion !== undefined) answered.cancel();
-  const any = anyOf(either.signal, silent.signal);
-  const order = new InOrder<Message>();
+  const timedOut = new AbortController();
+  const firstReplyTimer = clock.after(CLIENT_LIMITS.attemptMs, () => timedOut.abort());
+  if (resourceVersion !== undefined) firstReplyTimer.cancel();
+  const stop = combineSignals(combined.signal, timedOut.signal);
+  const order = new ReorderBuffer<Message>();
   // After a gap, the stream ends so that the caller reopens the watch and receives the lost events.
-  let missing: Timer | undefined;
-  let answerer: string | undefined;
+  let gapTimer: Timer | undefined;
+  let responder: string | undefined;
   try {
-    const answers = bus.stream(subjects.api('watch', id), EMPTY, {
+    const replies = bus.stream(subjects.api('watch', id), EMPTY, {
       headers: requestHeaders(requester, options, acceptsBatch),
       idleMs: CLIENT_LIMITS.watchIdleMs,
-      signal: any.signal,
+      signal: stop.signal,
     });
-    for await (const message of answers) {
-      answered.cancel();
-      const { [HEADER.sequence]: number, [HEADER.id]: by } = message.headers;
-      answerer ??= by;
-      if (by !== answerer) throw new TroupeError('TIMEOUT', 'the watch was answered twice');
-      for (const next of order.take(message, number === undefined ? undefined : Number(number))) {
+    for await (const message of replies) {
+      firstReplyTimer.cancel();
+      const { [HEADER.sequence]: number, [HEADER.id]: sender } = message.headers;
+      responder ??= sender;
+      if (sender !== responder) throw new TroupeError('TIMEOUT', 'the watch was answered twice');
+      for (const next of order.add(message, number === undefined ? undefined : Number(number))) {
         yield read(next);
       }
-      if (!order.isMissing) {
-        missing?.cancel();
-        missing = undefined;
-      } else missing ??= clock.after(CLIENT_LIMITS.watchLateMs, () => silent.abort());
+      if (!order.hasGap) {
+        gapTimer?.cancel();
+        gapTimer = undefined;
+      } else gapTimer ??= clock.after(CLIENT_LIMITS.watchLateMs, () => timedOut.abort());
     }
   } finally {
-    answered.cancel();
-    missing?.cancel();
-    any.release();
-    either.release();
+    firstReplyTimer.cancel();
+    gapTimer?.cancel();
+    stop.release();
+    combined.release();
   }
 }
 

@@ -5,7 +5,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
 import { readList } from './listing.ts';
-import { pauseAfter, type Requester } from './request.ts';
+import { clientBackoffMs, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
 import { type WatchCriteria, watchStream } from './watch-stream.ts';
 
@@ -20,11 +20,11 @@ class Watch {
   readonly #known = new Map<string, KubeObject>();
   #after: string | undefined;
   /** During a relist: the names received so far. */
-  #met: Set<string> | undefined;
+  #relisted: Set<string> | undefined;
   /** True until the bookmark that ends the initial events arrives. */
-  #isBeginning = false;
+  #isSyncing = false;
   /** Streams that broke partway through the existing objects. */
-  #brokenBeginnings = 0;
+  #interruptedSyncs = 0;
 
   constructor(requester: Requester, id: ActorId, criteria: WatchCriteria) {
     this.#requester = requester;
@@ -42,21 +42,21 @@ class Watch {
         for await (const event of this.#open()) {
           failures = 0;
           downSinceMs = undefined;
-          yield* this.#take(event);
+          yield* this.#process(event);
         }
         if (this.#stopped) return;
       } catch (error) {
         if (this.#stopped) return;
         if (hasCode(error, 'GONE')) {
           this.#after = undefined;
-          this.#met = new Set();
+          this.#relisted = new Set();
         } else if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
         else if (error.code !== 'TIMEOUT') {
           downSinceMs ??= clock.monotonic();
           if (clock.monotonic() - downSinceMs > this.#requester.requestTimeoutMs) throw error;
         }
       }
-      await clock.sleep(pauseAfter(failures, random), this.#criteria.signal ?? signal);
+      await clock.sleep(clientBackoffMs(failures, random), this.#criteria.signal ?? signal);
       failures += 1;
     }
   }
@@ -66,15 +66,15 @@ class Watch {
   }
 
   #open(): AsyncGenerator<WatchEvent> {
-    if (this.#isBeginning && this.#known.size > 0) this.#brokenBeginnings += 1;
-    this.#isBeginning = this.#after === undefined;
-    if (this.#after === undefined && this.#known.size > 0) this.#met = new Set();
-    if (this.#isBeginning && this.#brokenBeginnings > 1) return this.#listed();
+    if (this.#isSyncing && this.#known.size > 0) this.#interruptedSyncs += 1;
+    this.#isSyncing = this.#after === undefined;
+    if (this.#after === undefined && this.#known.size > 0) this.#relisted = new Set();
+    if (this.#isSyncing && this.#interruptedSyncs > 1) return this.#initialEventsFromList();
     return watchStream(this.#requester, this.#id, { ...this.#criteria, resourceVersion: this.#after });
   }
 
   /** The existing objects from a paged list, for collections that overflow the buffers of a stream. */
-  async *#listed(): AsyncGenerator<WatchEvent> {
+  async *#initialEventsFromList(): AsyncGenerator<WatchEvent> {
     const { labelSelector, fieldSelector, signal } = this.#criteria;
     const { list } = await readList(this.#requester, this.#id, { labelSelector, fieldSelector }, signal);
     for (const object of list.items) {
@@ -86,29 +86,29 @@ class Watch {
     yield { type: 'BOOKMARK', object: object as unknown as KubeObject };
   }
 
-  *#take(event: WatchEvent): Generator<WatchEvent> {
+  *#process(event: WatchEvent): Generator<WatchEvent> {
     const { type, object } = event;
     const name = nameOf(object);
     if (type === 'BOOKMARK') {
       const isEnd = object.metadata.annotations?.[INITIAL_END] === 'true';
       // Hosts send the bookmark that ends the initial events before any other. It was lost, and initial events may be
       // too.
-      if (this.#isBeginning && !isEnd)
+      if (this.#isSyncing && !isEnd)
         throw new TroupeError('TIMEOUT', 'the initial events of the watch were lost');
-      this.#isBeginning = false;
+      this.#isSyncing = false;
       this.#after = object.metadata.resourceVersion ?? this.#after;
-      if (isEnd) yield* this.#vanished();
+      if (isEnd) yield* this.#deletedSinceLastSync();
       yield event;
       return;
     }
     // Initial events are not in revision order, so only the bookmark that ends them gives a revision to resume from.
     if (this.#after !== undefined) this.#after = object.metadata.resourceVersion ?? this.#after;
     if (type === 'DELETED') {
-      if (this.#known.delete(name) || this.#met === undefined) yield event;
+      if (this.#known.delete(name) || this.#relisted === undefined) yield event;
       return;
     }
     const before = this.#known.get(name);
-    this.#met?.add(name);
+    this.#relisted?.add(name);
     this.#known.set(name, object);
     if (before === undefined) yield event;
     else if (before.metadata.uid !== object.metadata.uid) {
@@ -119,12 +119,12 @@ class Watch {
     }
   }
 
-  *#vanished(): Generator<WatchEvent> {
-    const met = this.#met;
-    this.#met = undefined;
-    if (!met) return;
+  *#deletedSinceLastSync(): Generator<WatchEvent> {
+    const relisted = this.#relisted;
+    this.#relisted = undefined;
+    if (!relisted) return;
     for (const [name, object] of this.#known) {
-      if (met.has(name)) continue;
+      if (relisted.has(name)) continue;
       this.#known.delete(name);
       yield { type: 'DELETED', object };
     }

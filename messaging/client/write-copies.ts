@@ -2,7 +2,7 @@
 // has stored the outcome. So a rejection reaches the caller only if it is final, or if every other copy is known not to
 // have been applied.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { answerOf, asTroupeError, HEADER } from '../envelope.ts';
+import { decodeReply, asTroupeError, HEADER } from '../envelope.ts';
 import {
   isFinal,
   isNotApplied,
@@ -54,7 +54,7 @@ export class WriteCopies {
       throw error;
     }
     const error = errorIn(reply);
-    if (error) return this.judge(reply, error, isRetry);
+    if (error) return this.classifyError(reply, error, isRetry);
     // A first copy that changed nothing is not stored, so a second one could still change the object.
     const isStored = isRetry || this.hasKey || (reply.headers[HEADER.result] ?? 'unchanged') !== 'unchanged';
     if (isStored || this.open === 1) return reply;
@@ -63,7 +63,7 @@ export class WriteCopies {
   }
 
   /** Returns the error to report to the caller. */
-  conclude(error: unknown): unknown {
+  toCallerError(error: unknown): unknown {
     if (!(error instanceof TroupeError)) return error;
     if (isFinal(error)) return withoutFinal(error);
     if (this.open > 0 && isNotApplied(error)) return unknownOutcome(error);
@@ -75,7 +75,7 @@ export class WriteCopies {
     this.ticket.end();
   }
 
-  private judge(reply: Message, error: TroupeError, isRetry: boolean): Message {
+  private classifyError(reply: Message, error: TroupeError, isRetry: boolean): Message {
     if (isFinal(error) || wasApplied(error)) return reply;
     if (!isNotApplied(error)) return reply;
     this.open -= 1;
@@ -85,16 +85,16 @@ export class WriteCopies {
       this.since = this.session.revision;
       return reply;
     }
-    const isVerdict = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');
-    if (isVerdict && (isRetry || this.hasKey)) this.isUnresolvable = true;
-    throw isVerdict ? unknownOutcome(error) : error;
+    const isRejection = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');
+    if (isRejection && (isRetry || this.hasKey)) this.isUnresolvable = true;
+    throw isRejection ? unknownOutcome(error) : error;
   }
 }
 
 function errorIn(reply: Message): TroupeError | undefined {
   if (reply.headers[HEADER.serviceErrorCode] === undefined) return undefined;
   try {
-    answerOf(reply);
+    decodeReply(reply);
     return undefined;
   } catch (error) {
     return asTroupeError(error);

@@ -1,8 +1,8 @@
 // The contents of an in-memory bucket: entries by key and by revision, bounded by history and age. It is synchronous
 // and injects no faults. Clients access it through `bucket.ts`.
-import { type BucketSettings, canTrim, NEVER, staleRevision } from '../buckets.ts';
+import { type BucketSettings, canTrim, NO_ENTRY, staleRevision } from '../buckets.ts';
 import type { BucketUsage, Entry } from '../ports.ts';
-import { covers, SubjectTree } from './subject-tree.ts';
+import { subjectMatches, SubjectTree } from './subject-tree.ts';
 
 /** A live watch. It is notified of each new entry, and when the bucket is closed. */
 export interface Observer {
@@ -18,7 +18,7 @@ export class BucketState {
   open = true;
   lastRevision = 0;
   readonly observers = new SubjectTree<Observer>();
-  readonly #everyObserver = new Set<Observer>();
+  readonly #allObservers = new Set<Observer>();
   readonly #byKey = new Map<string, Entry[]>();
   /** In revision order, because a Map keeps insertion order. */
   readonly #byRevision = new Map<number, Entry>();
@@ -55,7 +55,7 @@ export class BucketState {
   /** Throws STALE_REVISION unless `expected` is the key's newest revision. */
   compare(key: string, expected: number, nowMs: number): void {
     const newest = this.newest(key, nowMs);
-    const revision = newest?.revision ?? NEVER;
+    const revision = newest?.revision ?? NO_ENTRY;
     if (revision === expected) return;
     if (expected === 0 && newest?.operation !== 'put') return;
     throw staleRevision(this.name, key, expected, newest?.revision ?? 0);
@@ -110,7 +110,7 @@ export class BucketState {
     const found: Entry[] = [];
     for (const [key, kept] of this.#byKey) {
       const newest = kept.at(-1)!;
-      if (newest.operation === 'put' && covers(filter, key)) found.push(newest);
+      if (newest.operation === 'put' && subjectMatches(filter, key)) found.push(newest);
     }
     return found.sort((a, b) => a.revision - b.revision);
   }
@@ -121,7 +121,7 @@ export class BucketState {
     const found: Entry[] = [];
     if (revision > this.lastRevision) return found;
     for (const entry of this.#byRevision.values()) {
-      if (entry.revision >= revision && covers(filter, entry.key)) found.push(entry);
+      if (entry.revision >= revision && subjectMatches(filter, entry.key)) found.push(entry);
     }
     return found;
   }
@@ -143,16 +143,16 @@ export class BucketState {
 
   observe(filter: string, observer: Observer): () => void {
     const remove = this.observers.add(filter, observer);
-    this.#everyObserver.add(observer);
+    this.#allObservers.add(observer);
     return () => {
       remove();
-      this.#everyObserver.delete(observer);
+      this.#allObservers.delete(observer);
     };
   }
 
   close(): void {
     this.open = false;
-    for (const observer of [...this.#everyObserver]) observer.onGone();
+    for (const observer of [...this.#allObservers]) observer.onGone();
   }
 
   #expire(nowMs: number): void {

@@ -4,7 +4,7 @@ import { type BucketSettings, checkMarker } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import type { Bucket, BucketUsage, Entry, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState } from './bucket-state.ts';
-import { type Client, clockOf } from './client.ts';
+import { type Client, crashAwareClock } from './client.ts';
 import type { ReadFate, WriteFate } from './faults.ts';
 import type { MemoryNetwork } from './network.ts';
 import { openState } from './store.ts';
@@ -120,20 +120,20 @@ export class MemoryBucket implements Bucket {
     return new TroupeError('UNAVAILABLE', `bucket "${this.name}": its leader is not confirmed by a quorum`);
   }
 
-  #reach(): void {
+  #requireConnection(): void {
     if (this.#closing.aborted || !this.#network.isConnected(this.#client)) {
       throw new TroupeError('UNAVAILABLE', `bucket "${this.name}": there is no connection to NATS`);
     }
   }
 
-  async #read<T>(key: string, look: (state: BucketState, nowMs: number, isBefore: boolean) => T): Promise<T> {
+  async #read<T>(key: string, read: (state: BucketState, nowMs: number, isFromDeposedLeader: boolean) => T): Promise<T> {
     if (!this.#client.alive) return new Promise(() => {});
-    this.#reach();
+    this.#requireConnection();
     const network = this.#network;
     const hook = network.faults.onRead;
     const fate: ReadFate = hook ? hook.call(network.faults, this.#client.name, this.name, key) : 'ok';
     if (fate === 'ok' || fate === undefined || fate === 'before') {
-      return look(this.#state(), network.clock.now(), fate === 'before');
+      return read(this.#state(), network.clock.now(), fate === 'before');
     }
     const delayMs = fate === 'lose' ? Number.POSITIVE_INFINITY : fate.delayMs;
     await this.#wait(Math.min(delayMs, network.writeTimeoutMs));
@@ -143,7 +143,7 @@ export class MemoryBucket implements Bucket {
         `bucket "${this.name}": no response within ${network.writeTimeoutMs} ms`,
       );
     }
-    return look(this.#state(), network.clock.now(), false);
+    return read(this.#state(), network.clock.now(), false);
   }
 
   async #write(
@@ -154,7 +154,7 @@ export class MemoryBucket implements Bucket {
     deletedBy?: string,
   ): Promise<number> {
     if (!this.#client.alive) return new Promise(() => {});
-    this.#reach();
+    this.#requireConnection();
     const network = this.#network;
     const store = (bytes: Uint8Array) => {
       const state = this.#state();
@@ -166,10 +166,10 @@ export class MemoryBucket implements Bucket {
     const fate: WriteFate = hook ? hook.call(network.faults, this.#client.name, this.name, key) : 'ok';
     if (fate === 'ok' || fate === undefined) return store(value);
     const bytes = value.slice();
-    return new Promise((resolve, reject) => this.#writeLate(fate, key, () => store(bytes), resolve, reject));
+    return new Promise((resolve, reject) => this.#writeWithFault(fate, key, () => store(bytes), resolve, reject));
   }
 
-  #writeLate(
+  #writeWithFault(
     fate: Exclude<WriteFate, 'ok'>,
     key: string,
     store: () => number,
@@ -178,7 +178,7 @@ export class MemoryBucket implements Bucket {
   ): void {
     const network = this.#network;
     const client = this.#client;
-    const clock = clockOf(client, network.clock);
+    const clock = crashAwareClock(client, network.clock);
     const end = (settle: () => void) => {
       timer.cancel();
       client.listeners.delete(onConnection);
@@ -199,15 +199,15 @@ export class MemoryBucket implements Bucket {
     network.clock.after(delayMs, () => {
       const outcome = attempt(store);
       if (replyDelayMs > network.writeTimeoutMs) return;
-      const answer = () =>
+      const acknowledge = () =>
         end(() => ('error' in outcome ? reject(outcome.error) : resolve(outcome.revision)));
-      if (replyDelayMs > 0) clock.after(replyDelayMs, answer);
-      else answer();
+      if (replyDelayMs > 0) clock.after(replyDelayMs, acknowledge);
+      else acknowledge();
     });
   }
 
   #wait(ms: number): Promise<void> {
-    const clock = clockOf(this.#client, this.#network.clock);
+    const clock = crashAwareClock(this.#client, this.#network.clock);
     return new Promise((resolve) => clock.after(ms, resolve));
   }
 }

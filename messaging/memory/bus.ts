@@ -1,9 +1,9 @@
 // The Bus port of one client of a memory network.
 import { TroupeError } from '../../schemas/errors.ts';
-import { answers } from '../answers.ts';
+import { streamReplies } from '../answers.ts';
 import { checkPattern, checkSubject } from '../checks.ts';
 import type {
-  AnswerChannel,
+  ReplyChannel,
   Bus,
   BusStatus,
   Clock,
@@ -14,10 +14,10 @@ import type {
   StreamOptions,
   Subscription,
 } from '../ports.ts';
-import { serveOver } from '../service.ts';
-import { type Client, clockOf } from './client.ts';
+import { serveMicroService } from '../service.ts';
+import { type Client, crashAwareClock } from './client.ts';
 import type { Interest, MemoryNetwork } from './network.ts';
-import { sendable } from './sendable.ts';
+import { prepareHeaders } from './sendable.ts';
 
 export class MemoryBus implements Bus {
   readonly maxPayloadBytes: number;
@@ -37,9 +37,9 @@ export class MemoryBus implements Bus {
     this.maxPayloadBytes = network.maxPayloadBytes;
     this.#network = network;
     this.#client = client;
-    this.#clock = clockOf(client, network.clock);
+    this.#clock = crashAwareClock(client, network.clock);
     this.#inbox = `_INBOX.${network.random.token(12)}`;
-    client.listeners.add((connected) => this.#changed(connected));
+    client.listeners.add((connected) => this.#onConnectionChange(connected));
   }
 
   get status(): BusStatus {
@@ -49,24 +49,24 @@ export class MemoryBus implements Bus {
 
   publish(subject: string, data: Uint8Array, headers?: Headers, reply?: string): void {
     checkSubject(subject);
-    const given = sendable(data, headers, this.maxPayloadBytes, subject);
+    const given = prepareHeaders(data, headers, this.maxPayloadBytes, subject);
     if (this.status === 'connected') this.#network.send(this.#client, subject, data, given, reply);
   }
 
   async request(subject: string, data: Uint8Array, options: RequestOptions): Promise<Message> {
     checkSubject(subject);
-    const given = sendable(data, options.headers, this.maxPayloadBytes, subject);
+    const given = prepareHeaders(data, options.headers, this.maxPayloadBytes, subject);
     if (!this.#client.alive) return new Promise(() => {});
     if (this.status !== 'connected') throw offline(subject);
     return new Promise((resolve, reject) =>
-      this.#ask(subject, data, given, options.timeoutMs, resolve, reject),
+      this.#sendRequest(subject, data, given, options.timeoutMs, resolve, reject),
     );
   }
 
   stream(subject: string, data: Uint8Array, options: StreamOptions): AsyncIterable<Message> {
     checkSubject(subject);
-    sendable(data, options.headers, this.maxPayloadBytes, subject);
-    return answers(this, this.#clock, subject, data, options);
+    prepareHeaders(data, options.headers, this.maxPayloadBytes, subject);
+    return streamReplies(this, this.#clock, subject, data, options);
   }
 
   channel(
@@ -75,9 +75,9 @@ export class MemoryBus implements Bus {
     headers: Headers | undefined,
     onMessage: (message: Message) => void,
     onFailure: (error: TroupeError) => void,
-  ): AnswerChannel {
+  ): ReplyChannel {
     checkSubject(subject);
-    const given = sendable(data, headers, this.maxPayloadBytes, subject);
+    const given = prepareHeaders(data, headers, this.maxPayloadBytes, subject);
     const reply = this.#newInbox();
     const interest = this.#interest(onMessage);
     this.#network.inboxes.set(reply, interest);
@@ -87,7 +87,7 @@ export class MemoryBus implements Bus {
       send: () => {
         if (this.status !== 'connected') onFailure(offline(subject));
         else if (this.#network.send(this.#client, subject, data, given, reply) === 0)
-          onFailure(nobody(subject));
+          onFailure(noResponders(subject));
       },
       close: () => {
         interest.open = false;
@@ -124,7 +124,7 @@ export class MemoryBus implements Bus {
     service: ServiceDescription,
     onMessage: (message: Message, endpoint: string) => void,
   ): Promise<Subscription> {
-    return serveOver(this, this.#network, service, onMessage);
+    return serveMicroService(this, this.#network, service, onMessage);
   }
 
   onStatus(listener: (status: BusStatus) => void): () => void {
@@ -147,7 +147,7 @@ export class MemoryBus implements Bus {
     this.#statusListeners.clear();
   }
 
-  #ask(
+  #sendRequest(
     subject: string,
     data: Uint8Array,
     headers: Headers,
@@ -171,10 +171,10 @@ export class MemoryBus implements Bus {
       end();
       resolve(message);
     });
-    const timer = this.#clock.after(timeoutMs, () => fail(late(subject, timeoutMs)));
+    const timer = this.#clock.after(timeoutMs, () => fail(timedOut(subject, timeoutMs)));
     network.inboxes.set(reply, interest);
     this.#waiting.add(fail);
-    if (network.send(this.#client, subject, data, headers, reply) === 0) fail(nobody(subject));
+    if (network.send(this.#client, subject, data, headers, reply) === 0) fail(noResponders(subject));
   }
 
   #interest(onMessage: (message: Message) => void, queue?: string): Interest {
@@ -186,9 +186,9 @@ export class MemoryBus implements Bus {
     return `${this.#inbox}.${this.#inboxes}`;
   }
 
-  #changed(connected: boolean): void {
+  #onConnectionChange(connected: boolean): void {
     if (!this.#client.alive) {
-      this.#vanish();
+      this.#onCrash();
       return;
     }
     if (!connected) this.#failWaiting('the connection was lost before the response arrived');
@@ -197,7 +197,7 @@ export class MemoryBus implements Bus {
   }
 
   /** Drops all state after a simulated crash, without notifying listeners. */
-  #vanish(): void {
+  #onCrash(): void {
     for (const stop of [...this.#open]) stop();
     this.#waiting.clear();
     this.#statusListeners.clear();
@@ -209,19 +209,19 @@ export class MemoryBus implements Bus {
 }
 
 function offline(subject: string): TroupeError {
-  return routine('UNAVAILABLE', `${subject}: there is no connection to NATS`);
+  return errorWithoutStack('UNAVAILABLE', `${subject}: there is no connection to NATS`);
 }
 
-function nobody(subject: string): TroupeError {
-  return routine('UNAVAILABLE', `${subject}: no responders`);
+function noResponders(subject: string): TroupeError {
+  return errorWithoutStack('UNAVAILABLE', `${subject}: no responders`);
 }
 
-function late(subject: string, timeoutMs: number): TroupeError {
-  return routine('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
+function timedOut(subject: string, timeoutMs: number): TroupeError {
+  return errorWithoutStack('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
 }
 
 /** An error without a stack trace, which would cost more than the request. Callers retry these. */
-function routine(code: TroupeError['code'], message: string): TroupeError {
+function errorWithoutStack(code: TroupeError['code'], message: string): TroupeError {
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', 0);
   const error = new TroupeError(code, message);

@@ -14,7 +14,7 @@ export class Client {
 }
 
 /** Wraps a clock so that the client's timers no longer fire after it has crashed. */
-export function clockOf(client: Client, clock: Clock): Clock {
+export function crashAwareClock(client: Client, clock: Clock): Clock {
   return {
     now: () => clock.now(),
     monotonic: () => clock.monotonic(),

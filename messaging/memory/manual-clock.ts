@@ -4,7 +4,7 @@ import { Heap } from '../heap.ts';
 import type { Clock, Timer } from '../ports.ts';
 import { settled } from '../system/settled.ts';
 
-interface Pending {
+interface PendingTimer {
   readonly at: number;
   readonly order: number;
   run: (() => void) | undefined;
@@ -16,10 +16,10 @@ const START_MS = 1_767_225_600_000;
 export class ManualClock implements Clock {
   readonly #startMs: number;
   #elapsedMs = 0;
-  #orders = 0;
+  #nextOrder = 0;
   #live = 0;
-  #movers = 0;
-  readonly #heap = new Heap<Pending>(before);
+  #activeRuns = 0;
+  readonly #heap = new Heap<PendingTimer>(isDueBefore);
 
   constructor(startMs: number = START_MS) {
     this.#startMs = startMs;
@@ -35,7 +35,7 @@ export class ManualClock implements Clock {
   }
 
   after(ms: number, run: () => void): Timer {
-    const timer: Pending = { at: this.#elapsedMs + Math.max(0, ms), order: this.#orders++, run };
+    const timer: PendingTimer = { at: this.#elapsedMs + Math.max(0, ms), order: this.#nextOrder++, run };
     this.#heap.push(timer);
     this.#live += 1;
     return {
@@ -72,7 +72,7 @@ export class ManualClock implements Clock {
 
   /** Advances time and runs every timer that becomes due, including timers created along the way. */
   async advance(ms: number): Promise<void> {
-    this.#movers += 1;
+    this.#activeRuns += 1;
     try {
       const until = this.#elapsedMs + ms;
       await settled();
@@ -82,7 +82,7 @@ export class ManualClock implements Clock {
       }
       this.#elapsedMs = Math.max(this.#elapsedMs, until);
     } finally {
-      this.#movers -= 1;
+      this.#activeRuns -= 1;
     }
   }
 
@@ -94,27 +94,27 @@ export class ManualClock implements Clock {
     };
     promise.then(close, close);
     const limit = this.#elapsedMs + withinMs;
-    this.#movers += 1;
+    this.#activeRuns += 1;
     try {
       await settled();
       while (open) {
         const next = this.#peek();
-        if (!next || next.at > limit) throw new Error(this.#stuck(next, withinMs));
+        if (!next || next.at > limit) throw new Error(this.#stuckMessage(next, withinMs));
         this.#runNext();
         await settled();
       }
     } finally {
-      this.#movers -= 1;
+      this.#activeRuns -= 1;
     }
     return promise;
   }
 
   /** Moves to the next timer and runs it, unless `advance` or `until` is already running timers. */
   step(): void {
-    if (this.#movers === 0 && this.#peek()) this.#runNext();
+    if (this.#activeRuns === 0 && this.#peek()) this.#runNext();
   }
 
-  #stuck(next: Pending | undefined, withinMs: number): string {
+  #stuckMessage(next: PendingTimer | undefined, withinMs: number): string {
     if (!next) return 'the promise is still pending and no timer is scheduled';
     return `the promise did not settle within ${withinMs} ms of the manual clock`;
   }
@@ -128,12 +128,12 @@ export class ManualClock implements Clock {
     run();
   }
 
-  #peek(): Pending | undefined {
+  #peek(): PendingTimer | undefined {
     while (this.#heap.first && !this.#heap.first.run) this.#heap.pop();
     return this.#heap.first;
   }
 }
 
-function before(a: Pending, b: Pending): boolean {
+function isDueBefore(a: PendingTimer, b: PendingTimer): boolean {
   return a.at < b.at || (a.at === b.at && a.order < b.order);
 }

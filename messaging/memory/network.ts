@@ -4,13 +4,13 @@
 //
 // Deliveries wait in one queue that a microtask drains in order, so a program always runs the same way. A delivery
 // never runs inside the call that caused it.
-import { OWN_MAX_PAYLOAD_BYTES, replyOf } from '../checks.ts';
+import { OWN_MAX_PAYLOAD_BYTES, safeReplySubject } from '../checks.ts';
 import type { Bus, Clock, Headers, Message, Random, Store, Trace } from '../ports.ts';
 import { type BucketState, dropVolatile } from './bucket-state.ts';
 import { MemoryBus } from './bus.ts';
 import { Client } from './client.ts';
 import type { MessageFate, NetworkFaults } from './faults.ts';
-import { sendable } from './sendable.ts';
+import { prepareHeaders } from './sendable.ts';
 import { MemoryStore } from './store.ts';
 import { SubjectTree } from './subject-tree.ts';
 
@@ -80,12 +80,12 @@ export class MemoryNetwork {
 
   /** Returns a bus for the process named `client`. */
   bus(client: string): Bus {
-    return new MemoryBus(this, this.#admit(client));
+    return new MemoryBus(this, this.#addClient(client));
   }
 
   /** Returns a store for the process named `client`. */
   store(client: string): Store {
-    return new MemoryStore(this, this.#admit(client));
+    return new MemoryStore(this, this.#addClient(client));
   }
 
   /** Number of messages delivered so far. */
@@ -122,7 +122,7 @@ export class MemoryNetwork {
 
   /** Simulates a server restart: clients reconnect and in-memory buckets are lost. */
   restart(): void {
-    for (const client of this.#clients) this.#announce(client, false);
+    for (const client of this.#clients) this.#setConnected(client, false);
     dropVolatile(this.buckets);
     this.refresh();
   }
@@ -133,9 +133,9 @@ export class MemoryNetwork {
    */
   markVolatile(): () => void {
     const volatile = [...this.buckets.values()].filter(({ settings }) => settings.storage === 'memory');
-    const back = volatile.map((bucket) => bucket.mark());
+    const rollbacks = volatile.map((bucket) => bucket.mark());
     return () => {
-      for (const goBack of back) goBack();
+      for (const rollback of rollbacks) rollback();
     };
   }
 
@@ -149,7 +149,7 @@ export class MemoryNetwork {
     if (!client.alive) return false;
     const hook = this.faults.connected;
     const connected = hook ? hook.call(this.faults, client.name) : true;
-    if (connected !== client.connected) this.#announce(client, connected);
+    if (connected !== client.connected) this.#setConnected(client, connected);
     return connected;
   }
 
@@ -162,17 +162,17 @@ export class MemoryNetwork {
     if (!inbox && found.length === 0) return 0;
     let receivers = 0;
     let groups: Map<string, Interest[]> | undefined;
-    const hand = (to: Interest) => {
+    const deliverTo = (to: Interest) => {
       // Each receiver gets its own copy of the payload.
       const bytes = pooledCopy(data);
       receivers += 1;
       this.#dispatch(from, to, new MemoryMessage(this, to.client, subject, bytes, headers, reply));
     };
-    if (inbox && this.isConnected(inbox.client)) hand(inbox);
+    if (inbox && this.isConnected(inbox.client)) deliverTo(inbox);
     for (const to of found) {
       if (!this.isConnected(to.client)) continue;
       if (to.queue === undefined) {
-        hand(to);
+        deliverTo(to);
         continue;
       }
       groups ??= new Map();
@@ -181,19 +181,19 @@ export class MemoryNetwork {
       else groups.set(to.queue, [to]);
     }
     for (const members of groups?.values() ?? []) {
-      hand(members.length === 1 ? members[0]! : members[this.#groups.below(members.length)]!);
+      deliverTo(members.length === 1 ? members[0]! : members[this.#groups.below(members.length)]!);
     }
     return receivers;
   }
 
-  #admit(name: string): Client {
+  #addClient(name: string): Client {
     const client = new Client(name);
     this.#clients.add(client);
     client.connected = this.faults.connected?.(name) ?? true;
     return client;
   }
 
-  #announce(client: Client, connected: boolean): void {
+  #setConnected(client: Client, connected: boolean): void {
     client.connected = connected;
     for (const listener of [...client.listeners]) listener(connected);
   }
@@ -241,7 +241,7 @@ export class MemoryNetwork {
     const round = this.#queue;
     this.#queue = [];
     for (const { to, message } of round) {
-      if (to.open && this.isConnected(to.client)) this.#hand(to, message);
+      if (to.open && this.isConnected(to.client)) this.#invokeHandler(to, message);
       to.onTheWay -= 1;
       if (to.onTheWay === 0) to.onPassed?.();
     }
@@ -250,16 +250,16 @@ export class MemoryNetwork {
     if (this.#queue.length > 0) this.#schedule();
   }
 
-  #hand(to: Interest, message: MemoryMessage): void {
+  #invokeHandler(to: Interest, message: MemoryMessage): void {
     this.#delivered += 1;
     try {
       to.onMessage(message);
     } catch (error) {
-      this.#thrown(to, message, error);
+      this.#reportHandlerError(to, message, error);
     }
   }
 
-  #thrown(to: Interest, message: MemoryMessage, error: unknown): void {
+  #reportHandlerError(to: Interest, message: MemoryMessage, error: unknown): void {
     if (!this.#trace) {
       queueMicrotask(() => {
         throw error;
@@ -301,13 +301,13 @@ export class MemoryMessage implements Message {
     this.subject = subject;
     this.data = data;
     this.headers = headers;
-    this.reply = replyOf(reply);
+    this.reply = safeReplySubject(reply);
   }
 
   respond(data: Uint8Array, headers?: Headers): void {
     if (this.reply === undefined) return;
     const network = this.#network;
-    const given = sendable(data, headers, network.maxPayloadBytes, this.reply);
+    const given = prepareHeaders(data, headers, network.maxPayloadBytes, this.reply);
     if (network.isConnected(this.#to)) network.send(this.#to, this.reply, data, given, undefined);
   }
 

@@ -4,7 +4,7 @@ import type { Headers } from '../ports.ts';
 
 const NO_HEADERS: Headers = Object.freeze({});
 
-export function sendable(
+export function prepareHeaders(
   data: Uint8Array,
   headers: Headers | undefined,
   limitBytes: number,

@@ -1,9 +1,9 @@
 // The Store port of one client of a memory network.
 
 import { TroupeError } from '../../schemas/errors.ts';
-import { type BucketSettings, checkOptions, checkSettings, missingBucket, settingsOf } from '../buckets.ts';
+import { type BucketSettings, checkOptions, checkSettings, missingBucket, bucketSettings } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
-import { sharedEnding } from '../ending.ts';
+import { sharedAbortController } from '../ending.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
 import { MemoryBucket } from './bucket.ts';
 import { BucketState } from './bucket-state.ts';
@@ -13,7 +13,7 @@ import type { MemoryNetwork } from './network.ts';
 export class MemoryStore implements Store {
   readonly #network: MemoryNetwork;
   readonly #client: Client;
-  readonly #closing = sharedEnding();
+  readonly #closing = sharedAbortController();
 
   constructor(network: MemoryNetwork, client: Client) {
     this.#network = network;
@@ -23,24 +23,24 @@ export class MemoryStore implements Store {
   async bucket(name: string, options: BucketOptions = {}): Promise<Bucket> {
     checkBucketName(name);
     checkOptions(name, options);
-    await this.#reach();
+    await this.#requireConnection();
     const known = this.#network.buckets.get(name);
     if (known) checkSettings(name, known.settings, options);
     else if (options.create === false) throw missingBucket(name);
-    const settings = known?.settings ?? settingsOf(options);
+    const settings = known?.settings ?? bucketSettings(options);
     openState(this.#network, name, settings);
     return new MemoryBucket(this.#network, this.#client, name, settings, this.#closing.signal);
   }
 
   async destroy(name: string): Promise<void> {
-    await this.#reach();
+    await this.#requireConnection();
     const state = this.#network.buckets.get(name);
     this.#network.buckets.delete(name);
     state?.close();
   }
 
   async durability(buckets?: readonly string[]): Promise<Durability> {
-    await this.#reach();
+    await this.#requireConnection();
     const known = this.#network.buckets;
     const names = buckets ?? [...known.keys()];
     const lost = names.filter((name) => !known.has(name));
@@ -65,7 +65,7 @@ export class MemoryStore implements Store {
     this.#network.dismiss(this.#client);
   }
 
-  async #reach(): Promise<void> {
+  async #requireConnection(): Promise<void> {
     if (!this.#client.alive) return new Promise(() => {});
     if (this.#closing.signal.aborted || !this.#network.isConnected(this.#client)) {
       throw new TroupeError('UNAVAILABLE', 'there is no connection to NATS');

@@ -10,13 +10,13 @@ interface Branch<T> {
 }
 
 /** The size limit of the cache, which is cleared when it is full. Reply subjects occur only once and would fill it. */
-const MAX_REMEMBERED = 20_000;
+const MAX_CACHED = 20_000;
 
 const NONE: readonly never[] = [];
 
 export class SubjectTree<T> {
   readonly #root: Branch<T> = branch();
-  readonly #remembered = new Map<string, readonly T[]>();
+  readonly #cache = new Map<string, readonly T[]>();
   #size = 0;
 
   get size(): number {
@@ -39,22 +39,22 @@ export class SubjectTree<T> {
     const values = open ? end.rest : end.here;
     values.add(value);
     this.#size += 1;
-    this.#remembered.clear();
+    this.#cache.clear();
     return () => {
       if (!values.delete(value)) return;
       this.#size -= 1;
-      this.#remembered.clear();
+      this.#cache.clear();
       prune(path, tokens);
     };
   }
 
   /** Returns the values whose pattern matches. Values with the same pattern are in insertion order. */
   match(subject: string): readonly T[] {
-    const known = this.#remembered.get(subject);
+    const known = this.#cache.get(subject);
     if (known) return known;
     const found = this.matchOnce(subject);
-    if (this.#remembered.size >= MAX_REMEMBERED) this.#remembered.clear();
-    this.#remembered.set(subject, found);
+    if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
+    this.#cache.set(subject, found);
     return found;
   }
 
@@ -67,7 +67,7 @@ export class SubjectTree<T> {
 }
 
 /** True if `pattern` matches `subject`. */
-export function covers(pattern: string, subject: string): boolean {
+export function subjectMatches(pattern: string, subject: string): boolean {
   if (pattern === '>' || pattern === subject) return true;
   const wanted = pattern.split('.');
   const given = subject.split('.');

@@ -4,7 +4,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Entry, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState, Observer } from './bucket-state.ts';
-import { type Client, clockOf } from './client.ts';
+import { type Client, crashAwareClock } from './client.ts';
 import type { WatchFate } from './faults.ts';
 import type { MemoryNetwork } from './network.ts';
 
@@ -99,7 +99,7 @@ class Watch implements Observer {
     for (;;) {
       if (this.ended) return false;
       if (!network.isConnected(client) && !(await this.connected())) return false;
-      if (this.#gone) throw this.#vanished();
+      if (this.#gone) throw this.#bucketLostError();
       if (this.#lost) this.#replay();
       if (!wait || this.#next < this.#queue.length) return true;
       await this.#sleep();
@@ -131,7 +131,7 @@ class Watch implements Observer {
     this.#cursor = entry.revision;
     if (isRemoved) return undefined;
     if (fate !== 'ok') {
-      const clock = clockOf(client, network.clock);
+      const clock = crashAwareClock(client, network.clock);
       await new Promise<void>((resolve) => clock.after(fate.delayMs, resolve));
     }
     return { ...entry, value: entry.value.slice() };
@@ -202,7 +202,7 @@ class Watch implements Observer {
     return revision > this.#cursor && revision <= this.#startRevision;
   }
 
-  #vanished(): TroupeError {
+  #bucketLostError(): TroupeError {
     const text = `bucket "${this.#input.name}" was lost by the server`;
     const volatile = this.#state.settings.storage === 'memory';
     return new TroupeError(volatile ? 'GONE' : 'NOT_FOUND', text);

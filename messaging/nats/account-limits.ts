@@ -1,5 +1,5 @@
 // Adapts the configuration of a new stream to the limits of the account, after JetStream has rejected it.
-import { isRefused, REFUSAL } from './refusals.ts';
+import { isJetStreamError, JS_ERROR } from './refusals.ts';
 import type { AccountInfo, StreamConfig } from './stream-api.ts';
 
 const MIB = 1_048_576;
@@ -16,9 +16,9 @@ export async function fitToAccount(
   error: unknown,
   account: () => Promise<AccountInfo | undefined>,
 ): Promise<StreamConfig | undefined> {
-  if (config.storage === 'memory' && isRefused(error, REFUSAL.memoryExceeded))
+  if (config.storage === 'memory' && isJetStreamError(error, JS_ERROR.memoryExceeded))
     return { ...config, storage: 'file', description: ON_DISK, max_bytes: -1 };
-  if (config.max_bytes === -1 && isRefused(error, REFUSAL.maxBytesRequired))
+  if (config.max_bytes === -1 && isJetStreamError(error, JS_ERROR.maxBytesRequired))
     return { ...config, max_bytes: maxBytesFor(config, await account()) };
   return undefined;
 }

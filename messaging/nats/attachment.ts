@@ -8,19 +8,19 @@
 import type { Msg, Subscription } from '@nats-io/transport-node';
 import { encode } from '../envelope.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
-import { Refused, refusalToError } from './refusals.ts';
+import { JetStreamError, fromJetStreamError } from './refusals.ts';
 import { MARKER_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
-import { statusOf } from './wire.ts';
+import { controlStatusOf } from './wire.ts';
 
 const NANOS_PER_MS = 1_000_000;
 /** The number of entries per pull, chosen so that at most about BATCH_BYTES are buffered for the reader. */
 const FIRST_BATCH = 64;
-const LEAST_BATCH = 4;
-const MOST_BATCH = 512;
+const MIN_BATCH = 4;
+const MAX_BATCH = 512;
 const BATCH_BYTES = 8 * 1_048_576;
 /** The factor by which the largest recent entry size decays with each new entry. */
-const FORGET = 0.98;
+const SIZE_DECAY = 0.98;
 const PULL_MS = 30_000;
 /** The interval of the server's idle heartbeats. */
 const HEARTBEAT_MS = 500;
@@ -29,39 +29,39 @@ const SILENCE_MS = 1_500;
 /** The server deletes a consumer that receives no pull for this long. */
 const INACTIVE_MS = 15_000;
 /** In a cluster, how often an idle watch checks with the stream leader that it has missed nothing. */
-const AUDIT_MS = 5_000;
+const LEADER_CHECK_MS = 5_000;
 /** A consumer that lags behind the leader for this long is replaced. */
-const BEHIND_MS = 3_000;
+const MAX_LAG_MS = 3_000;
 
 const EMPTY = new Uint8Array(0);
 
-export class Attachment {
+export class WatchConsumer {
   readonly #input: StreamWatchInput;
   readonly #consumer: string;
   readonly #inbox: string;
   readonly #pullSubject: string;
   readonly #end: AbortSignal;
-  readonly #waiting: (Entry | 'current')[] = [];
+  readonly #buffered: (Entry | 'current')[] = [];
   #subscription: Subscription | undefined;
   #stopStatus: () => void = () => {};
   #stopDenials: () => void = () => {};
   #denial: Error | undefined;
-  #silence: Timer | undefined;
-  #heardAt = 0;
+  #heartbeatTimer: Timer | undefined;
+  #lastMessageAt = 0;
   /** The messages still outstanding from the current pull. */
-  #asked = 0;
+  #outstanding = 0;
   #batch = FIRST_BATCH;
   /** The last consumer sequence, used to detect gaps. */
   #delivered = 0;
   /** The size of the largest recent entry, which limits the next batch. */
   #largestBytes = BATCH_BYTES / FIRST_BATCH;
-  #over = false;
+  #isEnded = false;
   #isCurrent = true;
   #lastRevision = 0;
   /** The newest revision received by this or an earlier consumer. */
   #seen = 0;
-  #isAsking = false;
-  #askedAt = 0;
+  #isCheckingLeader = false;
+  #leaderCheckedAt = 0;
   /** When the leader was first found to have newer entries than were received. */
   #behindSince: number | undefined;
   #wake: (() => void) | undefined;
@@ -100,31 +100,31 @@ export class Attachment {
     let pending: number;
     try {
       const verb = `CONSUMER.CREATE.${stream}.${this.#consumer}.${filter}`;
-      const made = await api.call(verb, request, known.withinMs);
-      pending = (made as { num_pending?: number }).num_pending ?? 0;
+      const created = await api.call(verb, request, known.withinMs);
+      pending = (created as { num_pending?: number }).num_pending ?? 0;
     } catch (error) {
       this.close();
-      throw error instanceof Refused ? refusalToError(error, `watch of "${this.#input.name}"`) : error;
+      throw error instanceof JetStreamError ? fromJetStreamError(error, `watch of "${this.#input.name}"`) : error;
     }
-    if (pending === 0) this.#nothingWaits();
+    if (pending === 0) this.#onIdle();
     this.#pull();
-    this.#listen();
+    this.#monitorHeartbeats();
   }
 
   /** The next event, or undefined when the consumer has ended. */
   async next(): Promise<WatchEvent | undefined> {
     for (;;) {
       // Buffered events are yielded even after the consumer is lost, because they are in order and have no gaps.
-      const event = this.#waiting.shift();
+      const event = this.#buffered.shift();
       if (this.#end.aborted) return undefined;
       if (event !== undefined) {
-        if (this.#asked === 0 && this.#waiting.length < this.#batch / 2) this.#pull();
+        if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
         if (event === 'current') return { type: 'current', revision: this.#lastRevision };
         return { type: 'entry', entry: event };
       }
       if (this.#denial) throw this.#denial;
-      if (this.#over) return undefined;
-      if (this.#asked === 0) this.#pull();
+      if (this.#isEnded) return undefined;
+      if (this.#outstanding === 0) this.#pull();
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -163,58 +163,58 @@ export class Attachment {
 
   #pull(): void {
     const { link } = this.#input;
-    if (this.#over || link.status !== 'connected') return;
+    if (this.#isEnded || link.status !== 'connected') return;
     // Not `max_bytes`: nats-server 2.9 loses the message that does not fit.
     const fitting = Math.floor(BATCH_BYTES / this.#largestBytes);
-    this.#asked = Math.min(MOST_BATCH, Math.max(LEAST_BATCH, fitting));
-    this.#batch = this.#asked;
-    const ask = {
-      batch: this.#asked,
+    this.#outstanding = Math.min(MAX_BATCH, Math.max(MIN_BATCH, fitting));
+    this.#batch = this.#outstanding;
+    const pull = {
+      batch: this.#outstanding,
       expires: PULL_MS * NANOS_PER_MS,
       idle_heartbeat: HEARTBEAT_MS * NANOS_PER_MS,
     };
-    this.#heardAt = link.clock.monotonic();
-    link.connection.publish(this.#pullSubject, encode(ask), { reply: this.#inbox });
+    this.#lastMessageAt = link.clock.monotonic();
+    link.connection.publish(this.#pullSubject, encode(pull), { reply: this.#inbox });
   }
 
   #receive(message: Msg): void {
-    this.#heardAt = this.#input.link.clock.monotonic();
-    const status = statusOf(message);
+    this.#lastMessageAt = this.#input.link.clock.monotonic();
+    const status = controlStatusOf(message);
     if (status !== 0) this.#control(status, message);
-    else if (!this.#over) this.#arrived(message);
+    else if (!this.#isEnded) this.#onEntry(message);
   }
 
   #control(status: number, message: Msg): void {
     if (status === 100) {
-      this.#nothingWaits();
+      this.#onIdle();
       return;
     }
     const text = message.headers?.description ?? '';
     if (status === 408 || status === 404 || (status === 409 && /batch completed/i.test(text))) {
-      this.#asked = 0;
-      if (this.#waiting.length < this.#batch / 2) this.#pull();
+      this.#outstanding = 0;
+      if (this.#buffered.length < this.#batch / 2) this.#pull();
       return;
     }
     this.#finish();
   }
 
-  #arrived(message: Msg): void {
+  #onEntry(message: Msg): void {
     const position = positionOf(message.reply ?? '');
     if (!position || position.delivered !== this.#delivered + 1) {
       this.#finish();
       return;
     }
     this.#delivered = position.delivered;
-    this.#asked -= 1;
-    this.#largestBytes = Math.max(this.#largestBytes * FORGET, message.data.length, 1);
+    this.#outstanding -= 1;
+    this.#largestBytes = Math.max(this.#largestBytes * SIZE_DECAY, message.data.length, 1);
     const { revision } = position;
     if (revision > this.#lastRevision) this.#reachCurrent();
     this.#push(this.#entry(message, revision, position.createdAt));
     this.#seen = Math.max(this.#seen, revision);
     this.#behindSince = undefined;
     if (revision >= this.#lastRevision) this.#reachCurrent();
-    else if (position.pending === 0) this.#nothingWaits();
-    if (this.#asked === 0 && this.#waiting.length < this.#batch / 2) this.#pull();
+    else if (position.pending === 0) this.#onIdle();
+    if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
   }
 
   #entry(message: Msg, revision: number, createdAt: number): Entry {
@@ -237,36 +237,36 @@ export class Attachment {
   }
 
   /** Called when the consumer's server has sent all its entries, and on each idle heartbeat after that. */
-  #nothingWaits(): void {
-    if (this.#isAsking || this.#over) return;
+  #onIdle(): void {
+    if (this.#isCheckingLeader || this.#isEnded) return;
     if (!this.#isCurrent && this.#seen >= this.#lastRevision) this.#reachCurrent();
     const { clock, isClustered } = this.#input.link;
-    const isDue = isClustered && clock.monotonic() - this.#askedAt >= AUDIT_MS;
-    if (!this.#isCurrent || this.#behindSince !== undefined || isDue) void this.#askLeader();
+    const isDue = isClustered && clock.monotonic() - this.#leaderCheckedAt >= LEADER_CHECK_MS;
+    if (!this.#isCurrent || this.#behindSince !== undefined || isDue) void this.#checkLeader();
   }
 
   /**
    * Compares with the leader's newest matching entry. That can be older than the bucket's last revision, because later
    * entries were removed or do not match the filter.
    */
-  async #askLeader(): Promise<void> {
+  async #checkLeader(): Promise<void> {
     const { api, link, stream } = this.#input;
-    this.#isAsking = true;
-    this.#askedAt = link.clock.monotonic();
+    this.#isCheckingLeader = true;
+    this.#leaderCheckedAt = link.clock.monotonic();
     try {
       const newest = (await api.message(stream, { last_by_subj: this.#filter }))?.seq ?? 0;
-      if (this.#over) return;
+      if (this.#isEnded) return;
       if (this.#seen >= newest) {
         this.#behindSince = undefined;
         this.#reachCurrent();
         return;
       }
-      this.#behindSince ??= this.#askedAt;
-      if (link.clock.monotonic() - this.#behindSince >= BEHIND_MS) this.#finish();
+      this.#behindSince ??= this.#leaderCheckedAt;
+      if (link.clock.monotonic() - this.#behindSince >= MAX_LAG_MS) this.#finish();
     } catch {
       // The stream has no leader at the moment.
     } finally {
-      this.#isAsking = false;
+      this.#isCheckingLeader = false;
     }
   }
 
@@ -277,27 +277,27 @@ export class Attachment {
   }
 
   #push(event: Entry | 'current'): void {
-    this.#waiting.push(event);
+    this.#buffered.push(event);
     this.#wake?.();
   }
 
   /** Periodically checks for missed heartbeats. Silence counts only while a pull is outstanding. */
-  #listen(): void {
+  #monitorHeartbeats(): void {
     const { clock } = this.#input.link;
-    if (this.#over) return;
-    this.#silence = clock.after(HEARTBEAT_MS, () => {
-      const silentMs = clock.monotonic() - this.#heardAt;
-      if (this.#asked > 0 && silentMs > SILENCE_MS) this.#finish();
-      else this.#listen();
+    if (this.#isEnded) return;
+    this.#heartbeatTimer = clock.after(HEARTBEAT_MS, () => {
+      const silentMs = clock.monotonic() - this.#lastMessageAt;
+      if (this.#outstanding > 0 && silentMs > SILENCE_MS) this.#finish();
+      else this.#monitorHeartbeats();
     });
   }
 
   #finish(): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     this.#stopStatus();
     this.#stopDenials();
-    this.#silence?.cancel();
+    this.#heartbeatTimer?.cancel();
     this.#wake?.();
   }
 

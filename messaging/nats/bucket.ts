@@ -1,16 +1,16 @@
 // The Bucket port over a JetStream stream. Writes are plain publishes to the key's subject with the expected
 // revision in a header; reads go to the stream's leader, never to a follower. quorum.ts confirms that leader.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { canTrim, checkMarker, isStoreFull, NEVER, staleRevision } from '../buckets.ts';
+import { canTrim, checkMarker, isStoreFull, NO_ENTRY, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
 import type { Bucket, BucketUsage, Entry, Headers, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import type { Elections } from './elections.ts';
 import type { Link } from './link.ts';
-import { isLeaderless, patiently, READ_MS } from './patience.ts';
+import { isFailoverError, retryDuringFailover, READ_MS } from './patience.ts';
 import { Quorum } from './quorum.ts';
 import type { QuotaGuard } from './quota-guard.ts';
-import { isRefused, REFUSAL, type Refused, refusalToError } from './refusals.ts';
+import { isJetStreamError, JS_ERROR, type JetStreamError, fromJetStreamError } from './refusals.ts';
 import { entryOf, MARKER_HEADER, type StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
@@ -36,7 +36,7 @@ export interface BucketInput {
   readonly writeTimeoutMs: number;
   readonly closing: AbortSignal;
   /** Fetches the stream's info. If the stream is missing, re-creates a memory stream and otherwise throws NOT_FOUND. */
-  readonly revive: () => Promise<StreamInfo>;
+  readonly ensureStream: () => Promise<StreamInfo>;
 }
 
 export class NatsBucket implements Bucket {
@@ -55,7 +55,7 @@ export class NatsBucket implements Bucket {
   async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
     if (options?.confirmed && this.#quorum.isReplicated) await this.lastRevision();
-    const entry = await this.#look({ last_by_subj: this.#prefix + key });
+    const entry = await this.#getEntry({ last_by_subj: this.#prefix + key });
     // An old server can report no value after it has rejected a write for the quota.
     return entry ?? (this.#input.quota.hasSeenQuota ? (await this.history(key)).at(-1) : undefined);
   }
@@ -63,7 +63,7 @@ export class NatsBucket implements Bucket {
   async getRevision(key: string, revision: number): Promise<Entry | undefined> {
     checkKey(key);
     if (revision < 1) return undefined;
-    const entry = await this.#look({ seq: revision });
+    const entry = await this.#getEntry({ seq: revision });
     return entry?.key === key ? entry : undefined;
   }
 
@@ -71,7 +71,7 @@ export class NatsBucket implements Bucket {
     checkKey(key);
     const entries: Entry[] = [];
     for (let seq = 1; ; ) {
-      const entry = await this.#look({ seq, next_by_subj: this.#prefix + key });
+      const entry = await this.#getEntry({ seq, next_by_subj: this.#prefix + key });
       if (!entry) return entries;
       entries.push(entry);
       seq = entry.revision + 1;
@@ -109,10 +109,10 @@ export class NatsBucket implements Bucket {
   async update(key: string, value: Uint8Array, expected: number): Promise<number> {
     checkKey(key);
     try {
-      return await this.#write(key, value, expecting(expected));
+      return await this.#write(key, value, expectedRevisionHeader(expected));
     } catch (error) {
-      if (expected !== 0 || !isRefused(error, REFUSAL.wrongLastSequence))
-        throw this.#refused(error, key, expected);
+      if (expected !== 0 || !isJetStreamError(error, JS_ERROR.wrongLastSequence))
+        throw this.#writeError(error, key, expected);
       return this.#updateDeleted(key, value);
     }
   }
@@ -122,7 +122,7 @@ export class NatsBucket implements Bucket {
     try {
       return await this.#write(key, value, undefined);
     } catch (error) {
-      throw this.#refused(error, key, 0);
+      throw this.#writeError(error, key, 0);
     }
   }
 
@@ -132,25 +132,25 @@ export class NatsBucket implements Bucket {
     if (expected === 0) {
       const newest = await this.get(key).catch(notSent);
       if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
-      return this.delete(key, newest?.revision ?? NEVER, user, value);
+      return this.delete(key, newest?.revision ?? NO_ENTRY, user, value);
     }
     const headers = {
       ...DELETION,
-      ...expecting(expected),
+      ...expectedRevisionHeader(expected),
       ...(user && { 'Troupe-Deleted-By': toToken(user) }),
       ...(value.length > 0 && { [MARKER_HEADER]: Buffer.from(value).toString('latin1') }),
     };
     try {
       return await this.#write(key, EMPTY, headers);
     } catch (error) {
-      throw this.#refused(error, key, expected);
+      throw this.#writeError(error, key, expected);
     }
   }
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
     checkFilter(options.filter ?? '>');
-    const { link, api, name, stream, closing, revive } = this.#input;
-    return watchStream({ link, api, name, stream, prefix: this.#prefix, options, closing, revive });
+    const { link, api, name, stream, closing, ensureStream } = this.#input;
+    return watchStream({ link, api, name, stream, prefix: this.#prefix, options, closing, ensureStream });
   }
 
   /** Handles a key that exists although none was expected. The write proceeds if the newest entry is a deletion. */
@@ -158,9 +158,9 @@ export class NatsBucket implements Bucket {
     const newest = await this.get(key).catch(notSent);
     if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
     try {
-      return await this.#write(key, value, expecting(newest?.revision ?? NEVER));
+      return await this.#write(key, value, expectedRevisionHeader(newest?.revision ?? NO_ENTRY));
     } catch (error) {
-      throw this.#refused(error, key, 0);
+      throw this.#writeError(error, key, 0);
     }
   }
 
@@ -173,13 +173,13 @@ export class NatsBucket implements Bucket {
     return quota.admit(config, bytes, () => this.#send(key, value, headers));
   }
 
-  /** Sends the write again only after proof that it was not stored. Throws {@link Refused}, or a TroupeError. */
+  /** Sends the write again only after proof that it was not stored. Throws {@link JetStreamError}, or a TroupeError. */
   async #send(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
     const { link, elections, stream, writeTimeoutMs } = this.#input;
     const subject = this.#prefix + key;
-    const ask = () => link.ask(subject, value, headers, writeTimeoutMs);
+    const request = () => link.rawRequest(subject, value, headers, writeTimeoutMs);
     const what = { key, stream, mayBeReplicated: link.mayBeReplicated };
-    const write = async () => revisionIn((await elections.attend(stream, ask)).data, what);
+    const write = async () => revisionIn((await elections.withLeaderCheck(stream, request)).data, what);
     try {
       return await write();
     } catch (why) {
@@ -189,8 +189,8 @@ export class NatsBucket implements Bucket {
     const canResend = (why: unknown) =>
       why === 'nobody' || (hasCode(why, 'UNAVAILABLE') && !isStoreFull(why));
     try {
-      return await patiently(link, READ_MS, canResend, async () => {
-        await this.#input.revive().catch(notSent);
+      return await retryDuringFailover(link, READ_MS, canResend, async () => {
+        await this.#input.ensureStream().catch(notSent);
         return write();
       });
     } catch (why) {
@@ -198,38 +198,38 @@ export class NatsBucket implements Bucket {
     }
   }
 
-  #refused(error: unknown, key: string, expected: number): unknown {
+  #writeError(error: unknown, key: string, expected: number): unknown {
     const stale =
-      isRefused(error, REFUSAL.wrongLastSequence) || isRefused(error, REFUSAL.wrongLastSequenceConstant);
-    if (!stale) return refusalToError(error, `${this.name}/${key}`);
-    const has = /: (\d+)$/.exec((error as Refused).message)?.[1];
-    return staleRevision(this.name, key, expected, has === undefined ? undefined : Number(has));
+      isJetStreamError(error, JS_ERROR.wrongLastSequence) || isJetStreamError(error, JS_ERROR.wrongLastSequenceConstant);
+    if (!stale) return fromJetStreamError(error, `${this.name}/${key}`);
+    const actual = /: (\d+)$/.exec((error as JetStreamError).message)?.[1];
+    return staleRevision(this.name, key, expected, actual === undefined ? undefined : Number(actual));
   }
 
-  async #look(which: object): Promise<Entry | undefined> {
-    const stored = await this.#read(() => this.#input.api.message(this.#input.stream, which));
+  async #getEntry(query: object): Promise<Entry | undefined> {
+    const stored = await this.#read(() => this.#input.api.message(this.#input.stream, query));
     return stored && entryOf(this.#prefix, stored);
   }
 
-  async #read<T>(ask: () => Promise<T>): Promise<T> {
-    const patient = () => patiently(this.#input.link, READ_MS, isLeaderless, ask);
+  async #read<T>(request: () => Promise<T>): Promise<T> {
+    const withRetries = () => retryDuringFailover(this.#input.link, READ_MS, isFailoverError, request);
     try {
-      return await patient();
+      return await withRetries();
     } catch (error) {
-      if (!isRefused(error, REFUSAL.streamNotFound)) throw refusalToError(error, `bucket "${this.name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${this.name}"`);
     }
-    await this.#input.revive();
+    await this.#input.ensureStream();
     try {
-      return await patient();
+      return await withRetries();
     } catch (error) {
-      throw refusalToError(error, `bucket "${this.name}"`);
+      throw fromJetStreamError(error, `bucket "${this.name}"`);
     }
   }
 }
 
-/** JetStream uses an expected sequence of 0 for {@link NEVER}. */
-function expecting(revision: number): Headers {
-  return { [EXPECTED]: String(revision === NEVER ? 0 : revision) };
+/** JetStream uses an expected sequence of 0 for {@link NO_ENTRY}. */
+function expectedRevisionHeader(revision: number): Headers {
+  return { [EXPECTED]: String(revision === NO_ENTRY ? 0 : revision) };
 }
 
 /** If a read times out before the write is sent, the write is certainly not stored. */

@@ -2,10 +2,10 @@
 
 import type { Msg } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
-import { answers } from '../answers.ts';
-import { checkHeaders, checkPattern, checkSize, checkSubject, replyOf } from '../checks.ts';
+import { streamReplies } from '../answers.ts';
+import { checkHeaders, checkPattern, checkSize, checkSubject, safeReplySubject } from '../checks.ts';
 import type {
-  AnswerChannel,
+  ReplyChannel,
   Bus,
   BusStatus,
   Headers,
@@ -15,11 +15,11 @@ import type {
   StreamOptions,
   Subscription,
 } from '../ports.ts';
-import { serveOver } from '../service.ts';
+import { serveMicroService } from '../service.ts';
 import { credentialOfInbox } from '../user-subjects.ts';
-import { type Link, nobody, offline } from './link.ts';
+import { type Link, noResponders, offline } from './link.ts';
 import { isStrayAck } from './publish-ack.ts';
-import { forbidden, fromWire, statusOf, toWire } from './wire.ts';
+import { forbidden, fromWire, controlStatusOf, toWire } from './wire.ts';
 
 export class NatsBus implements Bus {
   readonly #link: Link;
@@ -58,7 +58,7 @@ export class NatsBus implements Bus {
   stream(subject: string, data: Uint8Array, options: StreamOptions): AsyncIterable<Message> {
     checkSubject(subject);
     this.#check(subject, data, options.headers);
-    return answers(this, this.#link.clock, subject, data, options);
+    return streamReplies(this, this.#link.clock, subject, data, options);
   }
 
   channel(
@@ -67,7 +67,7 @@ export class NatsBus implements Bus {
     headers: Headers | undefined,
     onMessage: (message: Message) => void,
     onFailure: (error: TroupeError) => void,
-  ): AnswerChannel {
+  ): ReplyChannel {
     checkSubject(subject);
     this.#check(subject, data, headers);
     const link = this.#link;
@@ -79,7 +79,7 @@ export class NatsBus implements Bus {
     const inbox = link.subscribe(reply, {
       callback: (error, message) => {
         if (error) onFailure(forbidden('subscribe', reply));
-        else if (statusOf(message) === 503) onFailure(nobody(subject));
+        else if (controlStatusOf(message) === 503) onFailure(noResponders(subject));
         else if (!isStrayAck(message, subject, headers)) deliver(link, message, onMessage);
       },
     });
@@ -127,7 +127,7 @@ export class NatsBus implements Bus {
     service: ServiceDescription,
     onMessage: (message: Message, endpoint: string) => void,
   ): Promise<Subscription> {
-    const subscription = serveOver(this, this.#link, service, onMessage);
+    const subscription = serveMicroService(this, this.#link, service, onMessage);
     const denied = new Set<string>();
     this.#denied.add(denied);
     await this.flush().finally(() => this.#denied.delete(denied));
@@ -193,7 +193,7 @@ class NatsMessage implements Message {
   }
 
   get reply(): string | undefined {
-    return replyOf(this.#message.reply);
+    return safeReplySubject(this.#message.reply);
   }
 
   respond(data: Uint8Array, headers?: Headers): void {

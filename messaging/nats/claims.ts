@@ -1,16 +1,16 @@
 // Pushes updated account JWTs to the NATS servers. The servers disconnect revoked users, store the JWTs, and pass them
 // on to servers that are currently offline.
 import { TroupeError } from '../../schemas/errors.ts';
-import { askEach } from './every-server.ts';
+import { requestFromAll } from './every-server.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
 
 const UPDATE = '$SYS.REQ.CLAIMS.UPDATE';
 /** How long to wait for replies if some known server has not responded. */
-const ANSWERS_MS = 2_000;
+const REPLY_TIMEOUT_MS = 2_000;
 
-interface Answer {
+interface UpdateReply {
   readonly server?: { readonly name?: string };
   readonly data?: { readonly code?: number };
   readonly error?: { readonly description?: string };
@@ -20,7 +20,7 @@ interface Answer {
  * Requires a system account user. Resolves to the names of the servers that accepted all the JWTs.
  * Errors: connection errors; `UNAVAILABLE` if no server accepts one of the JWTs.
  */
-export async function spreadClaims(
+export async function pushAccountClaims(
   options: NatsOptions,
   accountJwts: readonly string[],
 ): Promise<readonly string[]> {
@@ -28,7 +28,7 @@ export async function spreadClaims(
   try {
     let all: readonly string[] | undefined;
     for (const jwt of accountJwts) {
-      const names = await spread(link, jwt);
+      const names = await pushClaims(link, jwt);
       all = all?.filter((name) => names.includes(name)) ?? names;
     }
     return all ?? [];
@@ -37,16 +37,16 @@ export async function spreadClaims(
   }
 }
 
-async function spread(link: Link, accountJwt: string): Promise<readonly string[]> {
+async function pushClaims(link: Link, accountJwt: string): Promise<readonly string[]> {
   const names: string[] = [];
-  let refusal = 'no server responded';
+  let reason = 'no server responded';
   const known = new Set(link.connection.info?.connect_urls).size || 1;
-  await askEach(link, { subject: UPDATE, body: accountJwt, withinMs: ANSWERS_MS }, (answer) => {
-    const { server, data, error } = answer as Answer;
+  await requestFromAll(link, { subject: UPDATE, body: accountJwt, withinMs: REPLY_TIMEOUT_MS }, (reply) => {
+    const { server, data, error } = reply as UpdateReply;
     if (data?.code === 200) names.push(server?.name ?? '');
-    else refusal = error?.description ?? refusal;
+    else reason = error?.description ?? reason;
     return names.length >= known;
   });
   if (names.length > 0) return names.sort();
-  throw new TroupeError('UNAVAILABLE', `the NATS servers did not accept the revocation list: ${refusal}`);
+  throw new TroupeError('UNAVAILABLE', `the NATS servers did not accept the revocation list: ${reason}`);
 }

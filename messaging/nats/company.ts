@@ -4,34 +4,34 @@
 import type { Clock, Timer } from '../ports.ts';
 
 /** Servers that are starting, or briefly lose contact, form a cluster again within this time. */
-const FIRST_MS = 2_000;
-const MOST_MS = 300_000;
+const INITIAL_DELAY_MS = 2_000;
+const MAX_DELAY_MS = 300_000;
 
-export class Company {
+export class PeerMonitor {
   readonly #clock: Clock;
-  readonly #onAlone: () => void;
+  readonly #onIsolated: () => void;
   /** The largest number of servers seen so far. */
-  #most = 0;
-  #pauseMs = FIRST_MS;
+  #maxServers = 0;
+  #delayMs = INITIAL_DELAY_MS;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, onAlone: () => void) {
+  constructor(clock: Clock, onIsolated: () => void) {
     this.#clock = clock;
-    this.#onAlone = onAlone;
+    this.#onIsolated = onIsolated;
   }
 
   /** Records the number of servers that the connected server reports, including itself. */
-  told(count: number): void {
-    this.#most = Math.max(this.#most, count);
-    if (2 * count >= this.#most) {
+  reportServerCount(count: number): void {
+    this.#maxServers = Math.max(this.#maxServers, count);
+    if (2 * count >= this.#maxServers) {
       this.stop();
-      this.#pauseMs = FIRST_MS;
+      this.#delayMs = INITIAL_DELAY_MS;
       return;
     }
-    this.#timer ??= this.#clock.after(this.#pauseMs, () => {
+    this.#timer ??= this.#clock.after(this.#delayMs, () => {
       this.#timer = undefined;
-      this.#pauseMs = Math.min(2 * this.#pauseMs, MOST_MS);
-      this.#onAlone();
+      this.#delayMs = Math.min(2 * this.#delayMs, MAX_DELAY_MS);
+      this.#onIsolated();
     });
   }
 

@@ -21,7 +21,7 @@ export function connect(options: ConnectionOptions): Promise<NatsConnection> {
 
 /** The class is declared here so that importing the library does not load the NATS client. */
 function newTransport(): NodeTransport {
-  class EndingTransport extends NodeTransport {
+  class BatchingTransport extends NodeTransport {
     override dial({ hostname, port }: { hostname: string; port: number }): Promise<Socket> {
       const socket = createConnection(port, hostname).setNoDelay(true);
       // Stored before it connects, so that `close` can abort the attempt.
@@ -55,5 +55,5 @@ function newTransport(): NodeTransport {
       return super.close(error);
     }
   }
-  return new EndingTransport();
+  return new BatchingTransport();
 }

@@ -1,14 +1,14 @@
 // Pure functions that derive the durability of writes from what the NATS servers report: the replicas of each bucket,
 // which of them are available, each server's version, and how often it syncs to disk. A setting that a server does not
 // report is shown as unknown, unless the caller that configured the servers supplies it.
-import type { BucketFacts, Durability, ServerFacts } from '../ports.ts';
+import type { BucketInfo, Durability, StoreServerInfo } from '../ports.ts';
 import { featuresOf, versionWarnings } from './features.ts';
 import type { SystemUser } from './servers.ts';
 import type { StreamInfo } from './stream-api.ts';
 
 export interface DurabilityInput {
   readonly isClustered: boolean;
-  readonly servers: readonly ServerFacts[];
+  readonly servers: readonly StoreServerInfo[];
   readonly system: SystemUser;
   /** Whether the servers use `sync_interval: always`, if the caller knows. */
   readonly syncAlways: boolean | undefined;
@@ -19,8 +19,8 @@ export interface DurabilityInput {
 }
 
 /** The default sync interval of nats-server. */
-const COMPILED_SYNC_MS = 120_000;
-const LATE_LEADER = 'NATS leader failover takes 4 to 9 s.';
+const DEFAULT_SYNC_MS = 120_000;
+const SLOW_FAILOVER = 'NATS leader failover takes 4 to 9 s.';
 
 export function durabilityOf(input: DurabilityInput): Durability {
   const { isClustered, lost } = input;
@@ -33,13 +33,13 @@ export function durabilityOf(input: DurabilityInput): Durability {
   });
   const onDisk = buckets.filter(({ storage }) => storage === 'file').map(({ replicas }) => replicas);
   const replicas = onDisk.length === 0 ? 1 : Math.min(...onDisk);
-  const away = [...new Set([...input.streams.values()].flatMap(awayOf))].sort();
-  const syncAlways = together(servers);
+  const away = [...new Set([...input.streams.values()].flatMap(unavailableReplicas))].sort();
+  const syncAlways = allSyncAlways(servers);
   const warnings = [
     ...mixedWarnings(servers),
     ...versionsOf(servers).flatMap(versionWarnings),
     ...lost.map((name) => `Bucket "${name}" does not exist on the server.`),
-    ...copyWarnings(buckets, replicas, isClustered),
+    ...replicaWarnings(buckets, replicas, isClustered),
     ...away.map((name) => `NATS server "${name}" is offline or lagging: writes have one replica fewer.`),
     ...syncWarnings(servers),
     ...systemWarnings(input.system, isClustered),
@@ -48,35 +48,35 @@ export function durabilityOf(input: DurabilityInput): Durability {
 }
 
 function systemWarnings(system: SystemUser, isClustered: boolean): string[] {
-  if (system === 'refused') return [`The given system user has no system account access: ${LATE_LEADER}`];
-  return system === 'missing' && isClustered ? [`No system user is configured: ${LATE_LEADER}`] : [];
+  if (system === 'refused') return [`The given system user has no system account access: ${SLOW_FAILOVER}`];
+  return system === 'missing' && isClustered ? [`No system user is configured: ${SLOW_FAILOVER}`] : [];
 }
 
 /** The servers whose replica of the stream is offline or lagging. */
-function awayOf({ cluster }: StreamInfo): string[] {
-  const copies = cluster?.replicas ?? [];
-  return copies
+function unavailableReplicas({ cluster }: StreamInfo): string[] {
+  const replication = cluster?.replicas ?? [];
+  return replication
     .filter(({ current, offline }) => offline === true || current === false)
     .map(({ name }) => name);
 }
 
 /** True if all servers sync every write, false if any does not, and otherwise undefined. */
-function together(servers: readonly ServerFacts[]): boolean | undefined {
+function allSyncAlways(servers: readonly StoreServerInfo[]): boolean | undefined {
   if (servers.some(({ syncAlways }) => syncAlways === false)) return false;
   return servers.length > 0 && servers.every(({ syncAlways }) => syncAlways) ? true : undefined;
 }
 
-function versionsOf(servers: readonly ServerFacts[]): string[] {
+function versionsOf(servers: readonly StoreServerInfo[]): string[] {
   return [...new Set(servers.map(({ version }) => version))].sort();
 }
 
-function mixedWarnings(servers: readonly ServerFacts[]): string[] {
+function mixedWarnings(servers: readonly StoreServerInfo[]): string[] {
   if (versionsOf(servers).length < 2) return [];
   const each = servers.map(({ name, version }) => `"${name}" ${version}`).join(', ');
   return [`NATS servers run different versions, so only the features of the oldest are used: ${each}.`];
 }
 
-function copyWarnings(buckets: readonly BucketFacts[], replicas: number, isClustered: boolean): string[] {
+function replicaWarnings(buckets: readonly BucketInfo[], replicas: number, isClustered: boolean): string[] {
   if (replicas > 1) {
     const fewer = buckets.filter((bucket) => bucket.replicas < replicas);
     return fewer.map(({ name }) => `Bucket "${name}" has fewer replicas than the other buckets.`);
@@ -85,49 +85,49 @@ function copyWarnings(buckets: readonly BucketFacts[], replicas: number, isClust
   return [isClustered ? `${text} More servers are available: increase the streams' replicas.` : text];
 }
 
-function syncWarnings(servers: readonly ServerFacts[]): string[] {
-  const late = servers.filter(({ syncAlways }) => syncAlways === false);
-  const silent = servers.filter(({ syncAlways }) => syncAlways === undefined);
+function syncWarnings(servers: readonly StoreServerInfo[]): string[] {
+  const periodic = servers.filter(({ syncAlways }) => syncAlways === false);
+  const unknown = servers.filter(({ syncAlways }) => syncAlways === undefined);
   const warnings: string[] = [];
-  if (late.length > 0) {
-    const who = late.length === servers.length ? 'Writes' : `On ${named(late)} writes`;
-    const text = `${who} reach the disk up to ${longestSync(late)} late: a power cut loses them.`;
-    const old = versionsOf(late).find((version) => !featuresOf(version).syncAlways);
+  if (periodic.length > 0) {
+    const subject = periodic.length === servers.length ? 'Writes' : `On ${quotedNames(periodic)} writes`;
+    const text = `${subject} reach the disk up to ${longestSync(periodic)} late: a power cut loses them.`;
+    const old = versionsOf(periodic).find((version) => !featuresOf(version).syncAlways);
     warnings.push(old === undefined ? text : `${text} nats-server ${old} cannot sync every write.`);
   }
-  if (silent.length > 0) {
-    const who = silent.length === servers.length ? 'The server does' : `NATS server ${named(silent)} does`;
-    warnings.push(`${who} not report whether it syncs each write: set sync_interval: always.`);
+  if (unknown.length > 0) {
+    const subject = unknown.length === servers.length ? 'The server does' : `NATS server ${quotedNames(unknown)} does`;
+    warnings.push(`${subject} not report whether it syncs each write: set sync_interval: always.`);
   }
   return warnings;
 }
 
-function named(servers: readonly ServerFacts[]): string {
+function quotedNames(servers: readonly StoreServerInfo[]): string {
   return servers.map(({ name }) => `"${name}"`).join(', ');
 }
 
 /** Describes the durability in one sentence, for users. */
 export function durabilityLine({ servers, replicas, away, syncAlways }: Durability): string {
-  const copies = replicas === 1 ? 'stored on one server' : `stored on ${replicas} servers`;
+  const replication = replicas === 1 ? 'stored on one server' : `stored on ${replicas} servers`;
   const missing = away.length === 0 ? '' : ` (${away.length} unavailable)`;
   const versions = versionsOf(servers).join(', ');
-  return `each write is ${copies}${missing}, ${syncWords(syncAlways, servers)} (nats-server ${versions})`;
+  return `each write is ${replication}${missing}, ${syncText(syncAlways, servers)} (nats-server ${versions})`;
 }
 
 /** Describes a server in a few words, for users. */
-export function serverLine(server: ServerFacts): string {
+export function serverLine(server: StoreServerInfo): string {
   const { name, version, syncAlways } = server;
-  return `"${name}" runs nats-server ${version}, ${syncWords(syncAlways, [server])}`;
+  return `"${name}" runs nats-server ${version}, ${syncText(syncAlways, [server])}`;
 }
 
-function syncWords(syncAlways: boolean | undefined, servers: readonly ServerFacts[]): string {
+function syncText(syncAlways: boolean | undefined, servers: readonly StoreServerInfo[]): string {
   if (syncAlways === undefined) return 'sync interval unknown';
   return syncAlways ? 'synced immediately' : `synced every ${longestSync(servers)}`;
 }
 
 /** The longest sync interval among the servers, as text. */
-function longestSync(servers: readonly ServerFacts[]): string {
-  const late = servers.filter(({ syncAlways }) => syncAlways === false);
-  const ms = Math.max(...late.map(({ syncEveryMs = COMPILED_SYNC_MS }) => syncEveryMs));
+function longestSync(servers: readonly StoreServerInfo[]): string {
+  const periodic = servers.filter(({ syncAlways }) => syncAlways === false);
+  const ms = Math.max(...periodic.map(({ syncEveryMs = DEFAULT_SYNC_MS }) => syncEveryMs));
   return ms > 60_000 && ms % 60_000 === 0 ? `${ms / 60_000} minutes` : `${ms / 1_000} s`;
 }

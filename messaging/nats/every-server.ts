@@ -4,23 +4,23 @@ import type { Link } from './link.ts';
 import { addressesOf, type NatsOptions } from './options.ts';
 
 /** The `host:port` of the configured servers and of the servers that they advertise. */
-export function placesOf({ connection }: Link, options: NatsOptions): string[] {
+export function knownServerAddresses({ connection }: Link, options: NatsOptions): string[] {
   const all = [...addressesOf(options), ...(connection.info?.connect_urls ?? [])];
   return [...new Set(all.map((url) => url.replace(/^\w+:\/\//, '')))];
 }
 
 /** Passes each reply to `onReply` until it returns true, there are no responders, or the timeout expires. */
-export async function askEach(
+export async function requestFromAll(
   link: Link,
-  question: { readonly subject: string; readonly body: string | Uint8Array; readonly withinMs: number },
-  take: (answer: unknown) => boolean,
+  request: { readonly subject: string; readonly body: string | Uint8Array; readonly withinMs: number },
+  onReply: (reply: unknown) => boolean,
 ): Promise<void> {
-  const { subject, body, withinMs } = question;
+  const { subject, body, withinMs } = request;
   const enough = new AbortController();
   const inbox = link.newInbox();
   const subscription = link.connection.subscribe(inbox, {
     callback: (error, message) => {
-      if (error || message.data.length === 0 || take(decode(message.data))) enough.abort();
+      if (error || message.data.length === 0 || onReply(decode(message.data))) enough.abort();
     },
   });
   link.connection.publish(subject, body, { reply: inbox });

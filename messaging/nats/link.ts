@@ -12,15 +12,15 @@ import {
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BusStatus, Clock, Headers, Random, Trace } from '../ports.ts';
 import { asUserSubject, credentialOfInbox } from '../user-subjects.ts';
-import { Company } from './company.ts';
+import { PeerMonitor } from './company.ts';
 import type { NatsOptions } from './options.ts';
-import { Pulse } from './pulse.ts';
+import { PingMonitor } from './pulse.ts';
 import { type NoReply, ReplyMux } from './reply-mux.ts';
 import { secretToken } from './secret-token.ts';
 import { forbidden } from './wire.ts';
 
 /** The minimum time between two reconnects away from an isolated server. If all are slow, switching does not help. */
-const LONELY_EACH_MS = 5_000;
+const MIN_SWITCH_INTERVAL_MS = 5_000;
 
 export class Link {
   readonly connection: NatsConnection;
@@ -33,9 +33,9 @@ export class Link {
   readonly #mux: ReplyMux;
   readonly #listeners = new Set<(status: BusStatus) => void>();
   readonly #outage: Outage;
-  readonly #pulse: Pulse;
-  readonly #company: Company;
-  readonly #given: number;
+  readonly #pingMonitor: PingMonitor;
+  readonly #peerMonitor: PeerMonitor;
+  readonly #configuredServers: number;
   readonly #jsPrefix: string | undefined;
   /** True if the caller owns the connection. Only the owner may close or reconnect it. */
   readonly #isBorrowed: boolean;
@@ -44,15 +44,15 @@ export class Link {
   readonly #events: AsyncIterable<Status> & { stop?(): void };
   readonly #denialListeners = new Set<(subject: string, error: TroupeError) => void>();
   #status: BusStatus = 'connected';
-  #staysUntil = 0;
+  #nextSwitchAt = 0;
 
-  constructor(connection: NatsConnection, options: NatsOptions, outage: Outage, given: number) {
+  constructor(connection: NatsConnection, options: NatsOptions, outage: Outage, configuredServers: number) {
     this.connection = connection;
     this.clock = options.clock;
     this.random = options.random;
     this.trace = options.trace;
     this.#outage = outage;
-    this.#given = given;
+    this.#configuredServers = configuredServers;
     this.#jsPrefix = options.jsDomain
       ? `$JS.${options.jsDomain}.API`
       : options.jsApiPrefix?.replace(/\.$/, '');
@@ -60,11 +60,11 @@ export class Link {
     this.#events = connection.status();
     this.#inboxPrefix = options.inboxPrefix ?? '_INBOX';
     this.credential = credentialOfInbox(this.#inboxPrefix);
-    this.#pulse = new Pulse(connection, options.clock, () => this.#leave('is not responding'));
-    this.#company = new Company(options.clock, () => this.#leave('has lost contact with its peers'));
+    this.#pingMonitor = new PingMonitor(connection, options.clock, () => this.#switchServer('is not responding'));
+    this.#peerMonitor = new PeerMonitor(options.clock, () => this.#switchServer('has lost contact with its peers'));
     this.#mux = new ReplyMux(connection, options.clock, this.newInbox());
-    this.#attend();
-    void this.#follow();
+    this.#startMonitors();
+    void this.#followStatus();
   }
 
   /** True if the server is part of a cluster, so that streams can have several replicas. */
@@ -78,8 +78,8 @@ export class Link {
   }
 
   /** True if there is another server to fail over to. */
-  get hasOthers(): boolean {
-    return this.#given > 1 || (this.connection.info?.connect_urls?.length ?? 0) > 1;
+  get hasOtherServers(): boolean {
+    return this.#configuredServers > 1 || (this.connection.info?.connect_urls?.length ?? 0) > 1;
   }
 
   get status(): BusStatus {
@@ -134,7 +134,7 @@ export class Link {
   }
 
   /** Waits until connected. Resolves to false if `signal` is aborted or the connection is closed. */
-  async up(signal: AbortSignal): Promise<boolean> {
+  async whenConnected(signal: AbortSignal): Promise<boolean> {
     while (this.#status === 'disconnected' && !signal.aborted) {
       await new Promise<void>((resolve) => {
         const done = () => {
@@ -150,7 +150,7 @@ export class Link {
   }
 
   /** Rejects with a TroupeError if nothing was sent, and otherwise with a {@link NoReply}. */
-  async ask(
+  async rawRequest(
     subject: string,
     data: Uint8Array,
     headers: Headers | undefined,
@@ -173,7 +173,7 @@ export class Link {
     timeoutMs: number,
   ): Promise<Msg> {
     try {
-      return await this.ask(subject, data, headers, timeoutMs);
+      return await this.rawRequest(subject, data, headers, timeoutMs);
     } catch (why) {
       throw requestFailure(this.route(subject), why, timeoutMs);
     }
@@ -182,18 +182,18 @@ export class Link {
   /**
    * Reconnects because the other servers have a quorum without the connected one. `isSure`: that server confirms it.
    */
-  leaveLonely(isSure: boolean): void {
+  leaveIsolatedServer(isSure: boolean): void {
     const now = this.clock.monotonic();
-    if (this.#status !== 'connected' || now < this.#staysUntil || !(isSure || this.#pulse.isWeak)) return;
-    this.#staysUntil = now + LONELY_EACH_MS;
-    this.#leave('has lost contact with its peers');
+    if (this.#status !== 'connected' || now < this.#nextSwitchAt || !(isSure || this.#pingMonitor.isOverdue)) return;
+    this.#nextSwitchAt = now + MIN_SWITCH_INTERVAL_MS;
+    this.#switchServer('has lost contact with its peers');
   }
 
   async close(): Promise<void> {
     if (this.#status === 'closed') return;
     const wasUp = this.#status === 'connected';
-    this.#become('closed');
-    this.#neglect();
+    this.#setStatus('closed');
+    this.#stopMonitors();
     this.#mux.close();
     this.#listeners.clear();
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
@@ -207,58 +207,58 @@ export class Link {
     else await this.connection.close();
   }
 
-  async #follow(): Promise<void> {
+  async #followStatus(): Promise<void> {
     for await (const event of this.#events) {
       if (this.#status === 'closed') return;
-      if (event.type === 'disconnect') this.#lost();
-      else if (event.type === 'reconnect') this.#found();
-      else if (event.type === 'update') this.#count();
-      else if (event.type === 'error') this.#refused(event.error);
+      if (event.type === 'disconnect') this.#onDisconnect();
+      else if (event.type === 'reconnect') this.#onReconnect();
+      else if (event.type === 'update') this.#reportServerCount();
+      else if (event.type === 'error') this.#onServerError(event.error);
     }
     if (this.#status === 'closed') return;
-    this.#become('closed');
-    this.#neglect();
+    this.#setStatus('closed');
+    this.#stopMonitors();
     this.#mux.close();
   }
 
   /** Drops the connection, so that the client fails over to another server. */
-  #leave(why: string): void {
+  #switchServer(why: string): void {
     if (this.#isBorrowed) return;
     this.trace.log('warn', `NATS server ${why}: disconnecting`, { server: this.connection.getServer() });
     void this.connection.reconnect();
   }
 
   /** Starts monitoring the server, if there is another one to fail over to. */
-  #attend(): void {
-    if (!this.hasOthers || this.#isBorrowed) return;
-    this.#pulse.start();
-    this.#count();
+  #startMonitors(): void {
+    if (!this.hasOtherServers || this.#isBorrowed) return;
+    this.#pingMonitor.start();
+    this.#reportServerCount();
   }
 
-  #neglect(): void {
-    this.#pulse.stop();
-    this.#company.stop();
+  #stopMonitors(): void {
+    this.#pingMonitor.stop();
+    this.#peerMonitor.stop();
   }
 
-  #count(): void {
+  #reportServerCount(): void {
     const known = this.connection.info?.connect_urls?.length;
-    if (known !== undefined && this.#status === 'connected') this.#company.told(known);
+    if (known !== undefined && this.#status === 'connected') this.#peerMonitor.reportServerCount(known);
   }
 
-  #lost(): void {
-    this.#neglect();
+  #onDisconnect(): void {
+    this.#stopMonitors();
     this.#outage.since ??= this.clock.monotonic();
-    this.#become('disconnected');
+    this.#setStatus('disconnected');
     this.#mux.failAll('disconnected');
   }
 
-  #found(): void {
+  #onReconnect(): void {
     this.#outage.since = undefined;
-    this.#become('connected');
-    this.#attend();
+    this.#setStatus('connected');
+    this.#startMonitors();
   }
 
-  #refused(error: Error): void {
+  #onServerError(error: Error): void {
     // No instanceof: a borrowed connection may come from another copy of the client package.
     const { operation, subject } = error as PermissionViolationError;
     if (operation === 'publish') {
@@ -269,7 +269,7 @@ export class Link {
     this.trace.log('warn', 'NATS reports an error', { error: error.message });
   }
 
-  #become(status: BusStatus): void {
+  #setStatus(status: BusStatus): void {
     if (this.#status === status) return;
     this.#status = status;
     this.trace.log(status === 'disconnected' ? 'warn' : 'info', `NATS ${status}`);
@@ -285,14 +285,14 @@ export function offline(subject: string): TroupeError {
   return new TroupeError('UNAVAILABLE', `${subject}: there is no connection to NATS`);
 }
 
-export function nobody(subject: string): TroupeError {
+export function noResponders(subject: string): TroupeError {
   return new TroupeError('UNAVAILABLE', `${subject}: no responders`);
 }
 
 function requestFailure(subject: string, why: unknown, timeoutMs: number): unknown {
   switch (why as NoReply) {
     case 'nobody':
-      return nobody(subject);
+      return noResponders(subject);
     case 'timeout':
       return new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
     case 'disconnected':

@@ -3,7 +3,7 @@ import type { ConnectionOptions, NatsConnection } from '@nats-io/transport-node'
 import { TroupeError } from '../../schemas/errors.ts';
 import { connect } from './dial.ts';
 import { Link, type Outage } from './link.ts';
-import { addressesOf, authenticate, type NatsOptions } from './options.ts';
+import { addressesOf, authOptions, type NatsOptions } from './options.ts';
 import { reconnectPolicy } from './reconnect.ts';
 import { CREDENTIAL_NAMES, checkNatsSettings } from './settings.ts';
 import { connectFailure } from './wire.ts';
@@ -12,20 +12,20 @@ import { connectFailure } from './wire.ts';
 const PING_INTERVAL_MS = 5_000;
 const CONNECT_TIMEOUT_MS = 5_000;
 /** A shorter connect timeout for when there is another server to try. */
-const CONNECT_ONE_OF_MS = 2_000;
+const FAILOVER_CONNECT_TIMEOUT_MS = 2_000;
 
 export async function openLink(options: NatsOptions): Promise<Link> {
   checkNatsSettings(options);
   if (options.connection) return borrow(options.connection, options);
   const servers = addressesOf(options);
   const outage: Outage = { since: undefined };
-  const secure = authenticate(options);
+  const secure = authOptions(options);
   try {
     const connection = await connectOnce({
       servers,
       name: options.name,
       ...secure,
-      timeout: options.connectTimeoutMs ?? (servers.length > 1 ? CONNECT_ONE_OF_MS : CONNECT_TIMEOUT_MS),
+      timeout: options.connectTimeoutMs ?? (servers.length > 1 ? FAILOVER_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS),
       ...reconnectPolicy(options, outage),
       pingInterval: PING_INTERVAL_MS,
       maxPingOut: 2,

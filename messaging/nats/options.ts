@@ -6,7 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Clock, Random, Trace } from '../ports.ts';
 import { hasIdentity, type NatsSettings, parseServerUrl, readSettingFile } from './settings.ts';
 import { readCreds } from './trust.ts';
-import { privateKeyOf, signedText } from './user-key.ts';
+import { privateKeyOf, signNonce } from './user-key.ts';
 
 /** A user and password, or the path of a `.creds` file. */
 export interface Login {
@@ -46,7 +46,7 @@ export function addressesOf({ servers }: NatsOptions): string[] {
   return [servers].flat().map((url) => parseServerUrl(url).address);
 }
 
-export function authenticate(options: NatsOptions): ConnectionOptions {
+export function authOptions(options: NatsOptions): ConnectionOptions {
   const secure = { tls: tlsOf(options), inboxPrefix: options.inboxPrefix };
   if (options.creds !== undefined) {
     const path = options.creds;
@@ -54,7 +54,7 @@ export function authenticate(options: NatsOptions): ConnectionOptions {
     const inboxPrefix = secure.inboxPrefix ?? allowed;
     const authenticator = (nonce = '') => {
       const { jwt, publicKey: nkey, seed } = readCreds(read(path), path);
-      return { jwt, nkey, sig: signedText(privateKeyOf(seed), nonce) };
+      return { jwt, nkey, sig: signNonce(privateKeyOf(seed), nonce) };
     };
     return { ...secure, inboxPrefix, authenticator };
   }
@@ -70,7 +70,7 @@ function nkeyAuthenticator(path: string): ConnectionOptions['authenticator'] {
   const [seed = ''] = /SU[A-Z2-7]{56}/.exec(readSettingFile(path, 'NKey seed')) ?? [];
   try {
     const nkey = nkeys.fromSeed(Buffer.from(seed)).getPublicKey();
-    return (nonce = '') => ({ nkey, sig: signedText(privateKeyOf(seed), nonce) });
+    return (nonce = '') => ({ nkey, sig: signNonce(privateKeyOf(seed), nonce) });
   } catch {
     throw new TroupeError('SETUP', `${path} does not contain an NKey user seed`);
   }
@@ -78,7 +78,7 @@ function nkeyAuthenticator(path: string): ConnectionOptions['authenticator'] {
 
 function tlsOf(options: NatsOptions): TlsOptions | undefined {
   const { ca, certFile, keyFile } = options;
-  const tls = ca === undefined ? options.tls : { ...options.tls, ...provenBy(ca, addressesOf(options)) };
+  const tls = ca === undefined ? options.tls : { ...options.tls, ...verifiedTls(ca, addressesOf(options)) };
   if (certFile === undefined || keyFile === undefined) return tls;
   return {
     ...tls,
@@ -91,11 +91,11 @@ function tlsOf(options: NatsOptions): TlsOptions | undefined {
  * Requires a certificate from this CA for one of the configured hosts. The NATS client has no name to verify when it is
  * given an IP address.
  */
-function provenBy(ca: string, servers: readonly string[]): TlsOptions {
+function verifiedTls(ca: string, servers: readonly string[]): TlsOptions {
   const given = servers.map(hostOf);
   const checkServerIdentity = (_name: string, certificate: PeerCertificate) => {
-    const complaints = given.map((host) => serverIdentity(host, certificate));
-    return complaints.includes(undefined) ? undefined : complaints[0];
+    const mismatches = given.map((host) => serverIdentity(host, certificate));
+    return mismatches.includes(undefined) ? undefined : mismatches[0];
   };
   return { ca, checkServerIdentity } as TlsOptions;
 }

@@ -3,22 +3,22 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import type { StreamInfo } from './stream-api.ts';
 
-export interface PlaceInput {
+export interface WatchCursorInput {
   /** The name of the bucket. */
   readonly name: string;
   readonly options: WatchOptions;
 }
 
 /** Tracks the last revision that a watch has yielded, and the stream that it belongs to. */
-export class Place {
-  readonly #input: PlaceInput;
+export class WatchCursor {
+  readonly #input: WatchCursorInput;
   /** The creation time of the stream. A different time means that the stream was re-created. */
   #created: string | undefined;
   #startRevision = 0;
   #cursor = 0;
   #isCurrent = false;
 
-  constructor(input: PlaceInput) {
+  constructor(input: WatchCursorInput) {
     this.#input = input;
     if (input.options.fromRevision !== undefined) this.#cursor = input.options.fromRevision - 1;
   }
@@ -50,7 +50,7 @@ export class Place {
   }
 
   /** Returns a consumer's event if the reader should see it, and advances the cursor. */
-  pass(event: WatchEvent): WatchEvent | undefined {
+  accept(event: WatchEvent): WatchEvent | undefined {
     if (event.type === 'current') {
       if (this.#isCurrent) return undefined;
       this.#isCurrent = true;

@@ -4,21 +4,21 @@
 import type { NatsConnection } from '@nats-io/transport-node';
 import type { Clock, Timer } from '../ports.ts';
 
-const LOOK_MS = 250;
+const CHECK_INTERVAL_MS = 250;
 /** The number of consecutive checks without a received byte before the server counts as stalled: 1.25 s. */
-const SILENT_LOOKS = 5;
+const MAX_SILENT_CHECKS = 5;
 
-export class Pulse {
+export class PingMonitor {
   readonly #connection: Pick<NatsConnection, 'flush' | 'stats'>;
   readonly #clock: Clock;
   readonly #onSilent: () => void;
   #timer: Timer | undefined;
-  #lookedAt = 0;
-  #silent = 0;
-  #heardBytes = 0;
-  #asked = false;
+  #checkedAt = 0;
+  #silentChecks = 0;
+  #receivedBytes = 0;
+  #isPingPending = false;
   /** Incremented on each stop, so that replies to pings from an earlier connection are ignored. */
-  #life = 0;
+  #generation = 0;
 
   constructor(connection: Pick<NatsConnection, 'flush' | 'stats'>, clock: Clock, onSilent: () => void) {
     this.#connection = connection;
@@ -27,52 +27,52 @@ export class Pulse {
   }
 
   /** True if a reply is already overdue. */
-  get isWeak(): boolean {
-    return this.#silent > 0;
+  get isOverdue(): boolean {
+    return this.#silentChecks > 0;
   }
 
   start(): void {
     this.stop();
-    this.#silent = 0;
-    this.#lookedAt = this.#clock.monotonic();
-    this.#next();
+    this.#silentChecks = 0;
+    this.#checkedAt = this.#clock.monotonic();
+    this.#scheduleCheck();
   }
 
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#asked = false;
-    this.#life += 1;
+    this.#isPingPending = false;
+    this.#generation += 1;
   }
 
-  #next(): void {
-    this.#timer = this.#clock.after(LOOK_MS, () => this.#look());
+  #scheduleCheck(): void {
+    this.#timer = this.#clock.after(CHECK_INTERVAL_MS, () => this.#check());
   }
 
-  #look(): void {
+  #check(): void {
     const now = this.#clock.monotonic();
-    const isOnTime = now - this.#lookedAt < 2 * LOOK_MS;
-    this.#lookedAt = now;
+    const isOnTime = now - this.#checkedAt < 2 * CHECK_INTERVAL_MS;
+    this.#checkedAt = now;
     const { inBytes } = this.#connection.stats();
-    const isSilent = this.#asked && inBytes === this.#heardBytes;
-    this.#heardBytes = inBytes;
-    if (!isSilent) this.#silent = 0;
-    else if (isOnTime) this.#silent += 1;
-    if (this.#silent >= SILENT_LOOKS) {
+    const isSilent = this.#isPingPending && inBytes === this.#receivedBytes;
+    this.#receivedBytes = inBytes;
+    if (!isSilent) this.#silentChecks = 0;
+    else if (isOnTime) this.#silentChecks += 1;
+    if (this.#silentChecks >= MAX_SILENT_CHECKS) {
       this.stop();
       this.#onSilent();
       return;
     }
-    if (!this.#asked) this.#ask();
-    this.#next();
+    if (!this.#isPingPending) this.#ping();
+    this.#scheduleCheck();
   }
 
-  #ask(): void {
-    const life = this.#life;
-    this.#asked = true;
-    const answered = () => {
-      if (life === this.#life) this.#asked = false;
+  #ping(): void {
+    const generation = this.#generation;
+    this.#isPingPending = true;
+    const onPong = () => {
+      if (generation === this.#generation) this.#isPingPending = false;
     };
-    this.#connection.flush().then(answered, () => {});
+    this.#connection.flush().then(onPong, () => {});
   }
 }

@@ -3,10 +3,10 @@
 import { allowsVoteRequest } from './features.ts';
 
 /** A leader replicates writes immediately, and otherwise sends a heartbeat every second. */
-const HEARD_MS = 400;
+const RECENT_CONTACT_MS = 400;
 
 /** A server's report on its own state in a Raft group. */
-export interface Member {
+export interface RaftMember {
   readonly id: string;
   readonly state: string;
   readonly size: number;
@@ -24,9 +24,9 @@ export interface Member {
 }
 
 /** Extracts the members from a RAFTZ reply for a single group. */
-export function membersIn(answer: unknown): Member[] {
-  const { data, server } = (answer ?? {}) as Pick<Member, 'server'> & {
-    data?: Record<string, Record<string, Member>>;
+export function parseRaftMembers(reply: unknown): RaftMember[] {
+  const { data, server } = (reply ?? {}) as Pick<RaftMember, 'server'> & {
+    data?: Record<string, Record<string, RaftMember>>;
   };
   return Object.values(data ?? {}).flatMap((groups) =>
     Object.values(groups).map((member) => ({ ...member, server })),
@@ -34,56 +34,56 @@ export function membersIn(answer: unknown): Member[] {
 }
 
 /** The request reaches the whole group, so every member that reported must allow it. */
-export function mayRequestVotes(members: readonly Member[]): boolean {
+export function mayRequestVotes(members: readonly RaftMember[]): boolean {
   return members.every(({ server }) => allowsVoteRequest(server?.ver, server?.tags));
 }
 
 /** Whether enough members reported to elect a leader. With fewer, it is unknown whether there is a leader. */
-export function isQuorum([first, ...others]: readonly Member[]): boolean {
+export function isQuorum([first, ...others]: readonly RaftMember[]): boolean {
   return first !== undefined && others.length + 1 >= first.quorum_needed;
 }
 
 /**
  * Whether the group has a leader in the newest term. A leader of an earlier term has been deposed without knowing it.
  */
-export function isLed(members: readonly Member[]): boolean {
-  return isQuorum(members) && newestOf(members).some(({ state }) => state === 'LEADER');
+export function hasRaftLeader(members: readonly RaftMember[]): boolean {
+  return isQuorum(members) && inNewestTerm(members).some(({ state }) => state === 'LEADER');
 }
 
 /**
  * Whether the group needs an election. A group with empty logs is left to elect its first leader: its members would
  * vote for the requested candidate, and each would restart its election timeout.
  */
-export function isLeaderless(members: readonly Member[]): boolean {
-  return isQuorum(members) && !isLed(members) && members.some(({ pindex }) => pindex > 0);
+export function needsElection(members: readonly RaftMember[]): boolean {
+  return isQuorum(members) && !hasRaftLeader(members) && members.some(({ pindex }) => pindex > 0);
 }
 
 /**
  * Whether waiting will not help: either no election has started since the leader went silent, or the candidate's log is
  * too far behind to win a quorum.
  */
-export function isStuck(members: readonly Member[]): boolean {
-  const isHopeless = (one: Member) =>
+export function isStuck(members: readonly RaftMember[]): boolean {
+  const cannotWin = (one: RaftMember) =>
     members.filter((other) => !isAhead(other, one)).length < one.quorum_needed;
-  return newestOf(members).some((one) => one.leader || (one.state === 'CANDIDATE' && isHopeless(one)));
+  return inNewestTerm(members).some((one) => one.leader || (one.state === 'CANDIDATE' && cannotWin(one)));
 }
 
 /**
  * Whether a follower had contact with the leader very recently, which means that the leader is only slow to respond.
  */
-export function isHeard(members: readonly Member[]): boolean {
+export function isLeaderActive(members: readonly RaftMember[]): boolean {
   return members.some(({ leader = '', peers = {} }) => {
     const [, ago, unit] = /^([\d.]+)([nµm]s)$/.exec(peers[leader]?.last_seen ?? '') ?? [];
-    return unit !== undefined && (unit !== 'ms' || Number(ago) < HEARD_MS);
+    return unit !== undefined && (unit !== 'ms' || Number(ago) < RECENT_CONTACT_MS);
   });
 }
 
 /** The members that are in the newest term. */
-function newestOf(members: readonly Member[]): readonly Member[] {
-  return members.filter(({ term }) => term === termOf(members));
+function inNewestTerm(members: readonly RaftMember[]): readonly RaftMember[] {
+  return members.filter(({ term }) => term === newestTerm(members));
 }
 
-function termOf(members: readonly Member[]): number {
+function newestTerm(members: readonly RaftMember[]): number {
   return Math.max(...members.map(({ term }) => term));
 }
 
@@ -95,20 +95,20 @@ function termOf(members: readonly Member[]): number {
  * The candidate must be a member of the group. Up to nats-server 2.11.10 and in 2.12.0, a leader adds an unknown
  * candidate as a member and then waits for its acknowledgements.
  */
-export function callTo(members: readonly Member[]): Uint8Array {
-  const best = bestOf(members);
+export function encodeVoteRequest(members: readonly RaftMember[]): Uint8Array {
+  const best = mostUpToDate(members);
   const bytes = Buffer.alloc(32);
-  bytes.writeBigUInt64LE(BigInt(termOf(members) + 1), 0);
+  bytes.writeBigUInt64LE(BigInt(newestTerm(members) + 1), 0);
   bytes.writeBigUInt64LE(BigInt(best.pterm), 8);
   bytes.writeBigUInt64LE(BigInt(best.pindex - 1), 16);
   bytes.write(best.id, 24, 'latin1');
   return bytes;
 }
 
-function bestOf(members: readonly Member[]): Member {
+function mostUpToDate(members: readonly RaftMember[]): RaftMember {
   return members.reduce((one, other) => (isAhead(other, one) ? other : one));
 }
 
-function isAhead(one: Member, other: Member): boolean {
+function isAhead(one: RaftMember, other: RaftMember): boolean {
   return one.pterm === other.pterm ? one.pindex > other.pindex : one.pterm > other.pterm;
 }

@@ -2,7 +2,7 @@
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 
 /** The JetStream error codes that Troupe handles. */
-export const REFUSAL = {
+export const JS_ERROR = {
   streamNotFound: 10059,
   streamNameInUse: 10058,
   messageNotFound: 10037,
@@ -34,8 +34,8 @@ export interface ApiError {
 }
 
 /** An error response from the JetStream API. */
-export class Refused extends Error {
-  override readonly name = 'Refused';
+export class JetStreamError extends Error {
+  override readonly name = 'JetStreamError';
   readonly refusal: ApiError;
 
   constructor(refusal: ApiError) {
@@ -44,28 +44,28 @@ export class Refused extends Error {
   }
 }
 
-export function isRefused(error: unknown, code: number): boolean {
-  return error instanceof Refused && error.refusal.err_code === code;
+export function isJetStreamError(error: unknown, code: number): boolean {
+  return error instanceof JetStreamError && error.refusal.err_code === code;
 }
 
 /** True if the stream has no responders, or the responding server reports that it has no leader. */
-export function isUnled(error: unknown): boolean {
-  return error === 'nobody' || hasCode(error, 'UNAVAILABLE') || UNLED.some((code) => isRefused(error, code));
+export function isNoLeaderError(error: unknown): boolean {
+  return error === 'nobody' || hasCode(error, 'UNAVAILABLE') || NO_LEADER_CODES.some((code) => isJetStreamError(error, code));
 }
 
-const UNLED = [REFUSAL.clusterNotAvailable, REFUSAL.clusterNotLeader, REFUSAL.clusterIncomplete];
+const NO_LEADER_CODES = [JS_ERROR.clusterNotAvailable, JS_ERROR.clusterNotLeader, JS_ERROR.clusterIncomplete];
 
 /** Converts a JetStream error to a TroupeError for the user. Returns other errors unchanged. */
-export function refusalToError(error: unknown, what: string): unknown {
-  if (!(error instanceof Refused)) return error;
+export function fromJetStreamError(error: unknown, what: string): unknown {
+  if (!(error instanceof JetStreamError)) return error;
   const { refusal } = error;
   switch (refusal.err_code) {
-    case REFUSAL.notEnabled:
-    case REFUSAL.notEnabledForAccount:
+    case JS_ERROR.notEnabled:
+    case JS_ERROR.notEnabledForAccount:
       return new TroupeError('SETUP', `JetStream is not enabled on this NATS: ${error.message}`, {
         cause: error,
       });
-    case REFUSAL.messageTooLarge:
+    case JS_ERROR.messageTooLarge:
       return new TroupeError('TOO_LARGE', `${what}: ${error.message}`, { cause: error });
     default: {
       const code = refusal.code >= 500 ? 'UNAVAILABLE' : 'INTERNAL';

@@ -6,7 +6,7 @@ import type { TroupeError } from '../../schemas/errors.ts';
 import type { Clock, Headers, Timer } from '../ports.ts';
 import { isStrayAck } from './publish-ack.ts';
 import { secretToken } from './secret-token.ts';
-import { forbidden, statusOf, toWire } from './wire.ts';
+import { forbidden, controlStatusOf, toWire } from './wire.ts';
 
 /**
  * Why no reply arrived. With `nobody` (no responders) the request was certainly not delivered. Otherwise it may have
@@ -14,7 +14,7 @@ import { forbidden, statusOf, toWire } from './wire.ts';
  */
 export type NoReply = 'nobody' | 'timeout' | 'disconnected' | 'closed' | 'denied';
 
-interface Waiting {
+interface PendingRequest {
   readonly subject: string;
   readonly headers: Headers | undefined;
   readonly resolve: (message: Msg) => void;
@@ -35,7 +35,7 @@ export class ReplyMux {
   #isAccepted = false;
   /** The requests that wait for the subscription to be accepted, by ID. */
   readonly #unsent = new Map<string, Uint8Array>();
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #pending = new Map<string, PendingRequest>();
   /** Request IDs by the tick in which they time out. */
   readonly #wheel = new Map<number, string[]>();
   #wheelTimer: Timer | undefined;
@@ -52,7 +52,7 @@ export class ReplyMux {
     const subject = `${this.#prefix}*`;
     const subscription = this.#connection.subscribe(subject, {
       callback: (error, message) => {
-        if (!error) return this.#replied(message);
+        if (!error) return this.#onReply(message);
         this.#subscription = undefined;
         this.#isAccepted = false;
         for (const id of this.#unsent.keys()) this.#reject(id, forbidden('subscribe', subject, INBOX_HINT));
@@ -77,14 +77,14 @@ export class ReplyMux {
   }
 
   get size(): number {
-    return this.#waiting.size;
+    return this.#pending.size;
   }
 
   /** Rejects with a {@link NoReply} or FORBIDDEN; throws what the client throws for a message that cannot be sent. */
   request(subject: string, data: Uint8Array, headers: Headers | undefined, timeoutMs: number): Promise<Msg> {
     const id = secretToken();
     return new Promise((resolve, reject) => {
-      this.#waiting.set(id, { subject, headers, resolve, reject });
+      this.#pending.set(id, { subject, headers, resolve, reject });
       this.#arm(id, timeoutMs);
       if (this.#isAccepted) return this.#send(id, data);
       this.#unsent.set(id, data);
@@ -97,7 +97,7 @@ export class ReplyMux {
   }
 
   #send(id: string, data: Uint8Array): void {
-    const { subject, headers } = this.#waiting.get(id)!;
+    const { subject, headers } = this.#pending.get(id)!;
     const reply = this.#prefix + id;
     this.#unsent.delete(id);
     try {
@@ -109,12 +109,12 @@ export class ReplyMux {
 
   /** Fails every request in flight. */
   failAll(why: NoReply): void {
-    for (const id of [...this.#waiting.keys()]) this.#reject(id, why);
+    for (const id of [...this.#pending.keys()]) this.#reject(id, why);
   }
 
   /** Fails the newest request to this subject. Older ones may have been delivered before the permission was revoked. */
   deny(subject: string, denial: TroupeError): void {
-    const [id] = [...this.#waiting].findLast(([, one]) => one.subject === subject) ?? [];
+    const [id] = [...this.#pending].findLast(([, one]) => one.subject === subject) ?? [];
     if (id !== undefined) this.#reject(id, denial);
   }
 
@@ -124,19 +124,19 @@ export class ReplyMux {
     this.#subscription?.unsubscribe();
   }
 
-  #replied(message: Msg): void {
+  #onReply(message: Msg): void {
     const id = message.subject.slice(this.#prefix.length);
-    const one = this.#waiting.get(id);
+    const one = this.#pending.get(id);
     if (!one || isStrayAck(message, one.subject, one.headers)) return;
-    this.#waiting.delete(id);
-    if (statusOf(message) === 503) one.reject('nobody');
+    this.#pending.delete(id);
+    if (controlStatusOf(message) === 503) one.reject('nobody');
     else one.resolve(message);
   }
 
   #arm(id: string, timeoutMs: number): void {
     if (!this.#wheelTimer) {
       this.#tick = this.#nowTick();
-      this.#wheelTimer = this.#clock.after(TICK_MS, () => this.#turn());
+      this.#wheelTimer = this.#clock.after(TICK_MS, () => this.#onTick());
     }
     const tick = this.#nowTick() + Math.ceil(timeoutMs / TICK_MS) + 1;
     const due = this.#wheel.get(tick);
@@ -148,7 +148,7 @@ export class ReplyMux {
     return Math.floor(this.#clock.monotonic() / TICK_MS);
   }
 
-  #turn(): void {
+  #onTick(): void {
     this.#wheelTimer = undefined;
     for (const now = this.#nowTick(); this.#tick <= now; this.#tick += 1) {
       const due = this.#wheel.get(this.#tick);
@@ -156,14 +156,14 @@ export class ReplyMux {
       this.#wheel.delete(this.#tick);
       for (const id of due) this.#reject(id, 'timeout');
     }
-    if (this.#waiting.size === 0) this.#wheel.clear();
-    else this.#wheelTimer ??= this.#clock.after(TICK_MS, () => this.#turn());
+    if (this.#pending.size === 0) this.#wheel.clear();
+    else this.#wheelTimer ??= this.#clock.after(TICK_MS, () => this.#onTick());
   }
 
   #reject(id: string, why: unknown): void {
-    const one = this.#waiting.get(id);
+    const one = this.#pending.get(id);
     if (!one) return;
-    this.#waiting.delete(id);
+    this.#pending.delete(id);
     this.#unsent.delete(id);
     one.reject(why);
   }

@@ -4,17 +4,17 @@
 import { randomFillSync } from 'node:crypto';
 
 const TOKEN_BYTES = 15;
-const drawn = Buffer.alloc(512 * TOKEN_BYTES);
-let used = drawn.length;
+const pool = Buffer.alloc(512 * TOKEN_BYTES);
+let used = pool.length;
 
 /**
  * Returns 120 random bits as 20 characters. The bytes are generated in batches, because every request needs a token.
  */
 export function secretToken(): string {
-  if (used === drawn.length) {
-    randomFillSync(drawn);
+  if (used === pool.length) {
+    randomFillSync(pool);
     used = 0;
   }
   used += TOKEN_BYTES;
-  return drawn.toString('base64url', used - TOKEN_BYTES, used);
+  return pool.toString('base64url', used - TOKEN_BYTES, used);
 }

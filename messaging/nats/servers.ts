@@ -4,18 +4,18 @@
 import type { ConnectionOptions } from '@nats-io/transport-node';
 import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
-import type { ServerFacts } from '../ports.ts';
+import type { StoreServerInfo } from '../ports.ts';
 import { connect } from './dial.ts';
-import { askEach, placesOf } from './every-server.ts';
+import { requestFromAll, knownServerAddresses } from './every-server.ts';
 import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
-import { asSystem, authenticate, type NatsOptions } from './options.ts';
+import { asSystem, authOptions, type NatsOptions } from './options.ts';
 
 /** Every server replies to this, but only for a user of the system account. */
-const ASK_SERVERS = '$SYS.REQ.SERVER.PING.JSZ';
+const JSZ_SUBJECT = '$SYS.REQ.SERVER.PING.JSZ';
 /** A server that does not respond within this time is omitted. */
-const ASK_MS = 1_000;
+const QUERY_TIMEOUT_MS = 1_000;
 const NANOS_PER_MS = 1_000_000;
 
 /**
@@ -24,21 +24,21 @@ const NANOS_PER_MS = 1_000_000;
  */
 export type SystemUser = 'taken' | 'refused' | 'missing' | 'away';
 
-export interface ServersTold {
+export interface ServerReport {
   /** Sorted by name. */
-  readonly servers: readonly ServerFacts[];
+  readonly servers: readonly StoreServerInfo[];
   readonly system: SystemUser;
 }
 
-export async function serversOf(link: Link, options: NatsOptions): Promise<ServersTold> {
-  const { system, found } = await askedAll(options);
-  const told = found.length > 0 ? found : await greeted(link, options);
-  const byName = new Map(told.map((server) => [server.name, server]));
+export async function queryServers(link: Link, options: NatsOptions): Promise<ServerReport> {
+  const { system, found } = await queryAsSystemUser(options);
+  const reported = found.length > 0 ? found : await probeServers(link, options);
+  const byName = new Map(reported.map((server) => [server.name, server]));
   const servers = [...byName.values()].sort((left, right) => (left.name < right.name ? -1 : 1));
   return { servers, system };
 }
 
-async function askedAll(options: NatsOptions): Promise<{ system: SystemUser; found: ServerFacts[] }> {
+async function queryAsSystemUser(options: NatsOptions): Promise<{ system: SystemUser; found: StoreServerInfo[] }> {
   if (options.system === undefined) return { system: 'missing', found: [] };
   let link: Link;
   try {
@@ -51,26 +51,26 @@ async function askedAll(options: NatsOptions): Promise<{ system: SystemUser; fou
     throw error;
   }
   try {
-    const found = await answersOf(link);
+    const found = await collectReplies(link);
     return { system: found.length > 0 ? 'taken' : 'refused', found };
   } finally {
     await link.close();
   }
 }
 
-/** Resolves when all servers of the cluster have replied, or after {@link ASK_MS}. */
-async function answersOf(link: Link): Promise<ServerFacts[]> {
-  const found: ServerFacts[] = [];
-  const question = { subject: ASK_SERVERS, body: encode({ config: true }), withinMs: ASK_MS };
-  await askEach(link, question, (answer) => {
-    const facts = factsIn(answer);
+/** Resolves when all servers of the cluster have replied, or after {@link QUERY_TIMEOUT_MS}. */
+async function collectReplies(link: Link): Promise<StoreServerInfo[]> {
+  const found: StoreServerInfo[] = [];
+  const request = { subject: JSZ_SUBJECT, body: encode({ config: true }), withinMs: QUERY_TIMEOUT_MS };
+  await requestFromAll(link, request, (reply) => {
+    const facts = parseServerInfo(reply);
     if (facts) found.push(facts);
-    return found.length >= ((answer as ServerAnswer).data?.meta_cluster?.cluster_size ?? 1);
+    return found.length >= ((reply as JszReply).data?.meta_cluster?.cluster_size ?? 1);
   });
   return found;
 }
 
-interface ServerAnswer {
+interface JszReply {
   readonly server?: { readonly name?: string; readonly ver?: string };
   readonly data?: {
     readonly config?: { readonly sync_always?: unknown; readonly sync_interval?: unknown };
@@ -79,16 +79,16 @@ interface ServerAnswer {
 }
 
 /** Parses one reply; undefined if it is invalid. Exported for its spec. */
-export function factsIn(answer: unknown): ServerFacts | undefined {
-  const { server, data } = (answer ?? {}) as ServerAnswer;
+export function parseServerInfo(reply: unknown): StoreServerInfo | undefined {
+  const { server, data } = (reply ?? {}) as JszReply;
   if (typeof server?.name !== 'string' || typeof server.ver !== 'string') return undefined;
-  const syncAlways = syncIn(server.ver, data?.config);
+  const syncAlways = syncsEveryWrite(server.ver, data?.config);
   const nanos = syncAlways === false ? data?.config?.sync_interval : undefined;
-  const often = typeof nanos === 'number' ? { syncEveryMs: nanos / NANOS_PER_MS } : {};
-  return { name: server.name, version: server.ver, syncAlways, ...often };
+  const interval = typeof nanos === 'number' ? { syncEveryMs: nanos / NANOS_PER_MS } : {};
+  return { name: server.name, version: server.ver, syncAlways, ...interval };
 }
 
-function syncIn(version: string, config: NonNullable<ServerAnswer['data']>['config']): boolean | undefined {
+function syncsEveryWrite(version: string, config: NonNullable<JszReply['data']>['config']): boolean | undefined {
   // Older servers do not have the setting, and sync every two minutes.
   if (!featuresOf(version).syncAlways) return false;
   // `sync_always` is omitted when false. `sync_interval` is present if the server reports these settings at all.
@@ -97,21 +97,21 @@ function syncIn(version: string, config: NonNullable<ServerAnswer['data']>['conf
 }
 
 /** Reads the INFO message of each configured or advertised server. */
-async function greeted(link: Link, options: NatsOptions): Promise<ServerFacts[]> {
+async function probeServers(link: Link, options: NatsOptions): Promise<StoreServerInfo[]> {
   const { info } = link.connection;
-  const places = link.isClustered && !options.connection ? placesOf(link, options) : [];
-  const others = await Promise.all(places.map((place) => greeting(place, authenticate(options))));
+  const addresses = link.isClustered && !options.connection ? knownServerAddresses(link, options) : [];
+  const others = await Promise.all(addresses.map((address) => probeServer(address, authOptions(options))));
   const own = { server: { name: info?.server_name, ver: info?.version } };
-  return [factsIn(own), ...others].filter((facts) => facts !== undefined);
+  return [parseServerInfo(own), ...others].filter((facts) => facts !== undefined);
 }
 
-async function greeting(server: string, secure: ConnectionOptions): Promise<ServerFacts | undefined> {
+async function probeServer(server: string, secure: ConnectionOptions): Promise<StoreServerInfo | undefined> {
   try {
-    const options = { ...secure, servers: [server], timeout: ASK_MS, reconnect: false, noAsyncTraces: true };
+    const options = { ...secure, servers: [server], timeout: QUERY_TIMEOUT_MS, reconnect: false, noAsyncTraces: true };
     const connection = await connect(options);
     const { info } = connection;
     await connection.close();
-    return factsIn({ server: { name: info?.server_name, ver: info?.version } });
+    return parseServerInfo({ server: { name: info?.server_name, ver: info?.version } });
   } catch {
     // Missing servers are reported through the replica state of their streams.
     return undefined;

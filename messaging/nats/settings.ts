@@ -60,7 +60,7 @@ export function checkNatsSettings(settings: NatsSettings): void {
     fail(`invalid JetStream domain "${jsDomain}": must be a single subject token`);
   if (jsApiPrefix !== undefined && !LITERAL_SUBJECT.test(jsApiPrefix.replace(/\.$/, '')))
     fail(`invalid JetStream API prefix "${jsApiPrefix}": must be a subject without wildcards`);
-  // Hosts never reply to these subjects; see `replyOf`.
+  // Hosts never reply to these subjects; see `safeReplySubject`.
   if (
     inboxPrefix !== undefined &&
     (!LITERAL_SUBJECT.test(inboxPrefix) || /^(\$|troupe(\.|$))/.test(inboxPrefix))

@@ -2,23 +2,23 @@
 // closed as soon as it opens. A failed connection is retried by the next caller.
 
 export class SharedConnections<T extends { close(): Promise<unknown> }> {
-  readonly #open: (place: string) => Promise<T>;
+  readonly #open: (address: string) => Promise<T>;
   readonly #opened = new Map<string, Promise<T | undefined>>();
 
-  constructor(open: (place: string) => Promise<T>) {
+  constructor(open: (address: string) => Promise<T>) {
     this.#open = open;
   }
 
   /** Resolves to undefined if the connection cannot be opened. */
-  get(place: string): Promise<T | undefined> {
-    const known = this.#opened.get(place);
+  get(address: string): Promise<T | undefined> {
+    const known = this.#opened.get(address);
     if (known) return known;
-    const opening: Promise<T | undefined> = this.#open(place).catch(() => {
+    const opening: Promise<T | undefined> = this.#open(address).catch(() => {
       // The pool may have been closed in the meantime, and hold a newer connection to this address.
-      if (this.#opened.get(place) === opening) this.#opened.delete(place);
+      if (this.#opened.get(address) === opening) this.#opened.delete(address);
       return undefined;
     });
-    this.#opened.set(place, opening);
+    this.#opened.set(address, opening);
     return opening;
   }
 

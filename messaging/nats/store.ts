@@ -3,9 +3,9 @@
 // cluster.
 
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { checkOptions, checkSettings, missingBucket, settingsOf } from '../buckets.ts';
+import { checkOptions, checkSettings, missingBucket, bucketSettings } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
-import { sharedEnding } from '../ending.ts';
+import { sharedAbortController } from '../ending.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
 import { fitToAccount, isTransient } from './account-limits.ts';
 import { NatsBucket } from './bucket.ts';
@@ -14,10 +14,10 @@ import { Elections } from './elections.ts';
 import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import type { NatsOptions } from './options.ts';
-import { ELECTION_MS, GATHERING_MS, isLeaderless, patiently } from './patience.ts';
+import { ELECTION_MS, PEER_DISCOVERY_MS, isFailoverError, retryDuringFailover } from './patience.ts';
 import { QuotaGuard } from './quota-guard.ts';
-import { isRefused, REFUSAL, refusalToError } from './refusals.ts';
-import { serversOf } from './servers.ts';
+import { isJetStreamError, JS_ERROR, fromJetStreamError } from './refusals.ts';
+import { queryServers } from './servers.ts';
 import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 
 const NANOS_PER_MS = 1_000_000;
@@ -37,7 +37,7 @@ export class NatsStore implements Store {
   readonly #elections: Elections;
   readonly #api: StreamApi;
   readonly #quota: QuotaGuard;
-  readonly #closing = sharedEnding();
+  readonly #closing = sharedAbortController();
   /** The stream configurations of the buckets that this store has opened. */
   readonly #opened = new Map<string, StreamConfig>();
 
@@ -52,7 +52,7 @@ export class NatsStore implements Store {
   async bucket(name: string, options: BucketOptions = {}): Promise<Bucket> {
     checkBucketName(name);
     checkOptions(name, options);
-    const info = this.#opened.has(name) ? await this.#revive(name) : await this.#openStream(name, options);
+    const info = this.#opened.has(name) ? await this.#ensureStream(name) : await this.#openStream(name, options);
     checkSettings(name, settingsOfStream(info.config), options);
     this.#opened.set(name, info.config);
     return new NatsBucket({
@@ -67,7 +67,7 @@ export class NatsStore implements Store {
       canDelete: info.config.deny_delete !== true,
       writeTimeoutMs: this.#options.writeTimeoutMs,
       closing: this.#closing.signal,
-      revive: () => this.#revive(name),
+      ensureStream: () => this.#ensureStream(name),
     });
   }
 
@@ -76,27 +76,27 @@ export class NatsStore implements Store {
     try {
       await this.#api.remove(streamOf(name));
     } catch (error) {
-      if (!isRefused(error, REFUSAL.streamNotFound)) throw refusalToError(error, `bucket "${name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${name}"`);
     }
     this.#opened.delete(name);
   }
 
   async durability(buckets: readonly string[] = [...this.#opened.keys()]): Promise<Durability> {
     const { connection } = this.#options;
-    const told = serversOf(this.#link, connection);
+    const report = queryServers(this.#link, connection);
     const streams = new Map<string, StreamInfo>();
     const lost: string[] = [];
     for (const name of buckets) {
       try {
-        streams.set(name, await (this.#opened.has(name) ? this.#revive(name) : this.#info(streamOf(name))));
+        streams.set(name, await (this.#opened.has(name) ? this.#ensureStream(name) : this.#info(streamOf(name))));
       } catch (error) {
-        if (!hasCode(error, 'NOT_FOUND') && !isRefused(error, REFUSAL.streamNotFound)) throw error;
+        if (!hasCode(error, 'NOT_FOUND') && !isJetStreamError(error, JS_ERROR.streamNotFound)) throw error;
         lost.push(name);
       }
     }
     const { syncAlways } = connection;
     const { isClustered } = this.#link;
-    return durabilityOf({ isClustered, ...(await told), syncAlways, streams, lost });
+    return durabilityOf({ isClustered, ...(await report), syncAlways, streams, lost });
   }
 
   /** Ends the watches. The connection stays open, because its owner closes it. */
@@ -109,7 +109,7 @@ export class NatsStore implements Store {
     try {
       return await this.#info(stream);
     } catch (error) {
-      if (!isRefused(error, REFUSAL.streamNotFound)) throw refusalToError(error, `bucket "${name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${name}"`);
     }
     if (options.create === false) throw missingBucket(name);
     const replicas = options.replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : undefined);
@@ -120,35 +120,35 @@ export class NatsStore implements Store {
   }
 
   #info(stream: string): Promise<StreamInfo> {
-    return patiently(this.#link, ELECTION_MS, isLeaderless, () => this.#api.info(stream));
+    return retryDuringFailover(this.#link, ELECTION_MS, isFailoverError, () => this.#api.info(stream));
   }
 
   /** Creates the stream. If another process created it first, returns the existing stream. */
   async #create(config: StreamConfig, hasDefaultReplicas = false): Promise<StreamInfo> {
-    const isAlone = (error: unknown) => isRefused(error, REFUSAL.clusterNoPeers);
-    const create = () => patiently(this.#link, ELECTION_MS, isLeaderless, () => this.#api.create(config));
+    const hasTooFewPeers = (error: unknown) => isJetStreamError(error, JS_ERROR.clusterNoPeers);
+    const create = () => retryDuringFailover(this.#link, ELECTION_MS, isFailoverError, () => this.#api.create(config));
     try {
-      return await patiently(this.#link, GATHERING_MS, isAlone, create);
+      return await retryDuringFailover(this.#link, PEER_DISCOVERY_MS, hasTooFewPeers, create);
     } catch (error) {
-      if (isRefused(error, REFUSAL.streamNameInUse)) return this.#info(config.name);
+      if (isJetStreamError(error, JS_ERROR.streamNameInUse)) return this.#info(config.name);
       // A leaf node does not reveal whether the JetStream behind it is clustered.
-      if (hasDefaultReplicas && isRefused(error, REFUSAL.replicasNotSupported))
+      if (hasDefaultReplicas && isJetStreamError(error, JS_ERROR.replicasNotSupported))
         return this.#create({ ...config, num_replicas: 1 });
       const fitted = await fitToAccount(config, error, () => this.#api.account());
       if (fitted) return this.#create(fitted, hasDefaultReplicas);
-      if (isRefused(error, REFUSAL.clusterNoPeers) || isRefused(error, REFUSAL.replicasNotSupported)) {
+      if (isJetStreamError(error, JS_ERROR.clusterNoPeers) || isJetStreamError(error, JS_ERROR.replicasNotSupported)) {
         throw tooFewServers(config, error);
       }
-      throw refusalToError(error, `stream ${config.name}`);
+      throw fromJetStreamError(error, `stream ${config.name}`);
     }
   }
 
-  async #revive(name: string): Promise<StreamInfo> {
+  async #ensureStream(name: string): Promise<StreamInfo> {
     const stream = streamOf(name);
     try {
       return await this.#info(stream);
     } catch (error) {
-      if (!isRefused(error, REFUSAL.streamNotFound)) throw refusalToError(error, `bucket "${name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${name}"`);
     }
     const config = this.#opened.get(name);
     if (config?.storage !== 'memory') {
@@ -161,8 +161,8 @@ export class NatsStore implements Store {
   }
 }
 
-function tooFewServers({ name, num_replicas: copies }: StreamConfig, cause: unknown): TroupeError {
-  const text = `stream ${name}: there are too few NATS servers for ${copies} replicas`;
+function tooFewServers({ name, num_replicas: replicaCount }: StreamConfig, cause: unknown): TroupeError {
+  const text = `stream ${name}: there are too few NATS servers for ${replicaCount} replicas`;
   return new TroupeError(
     'SETUP',
     `${text} (${(cause as Error).message}). Start more servers, or use --replicas 1`,
@@ -177,7 +177,7 @@ function streamOf(bucket: string): string {
 }
 
 function streamConfig(bucket: string, options: BucketOptions, version: string): StreamConfig {
-  const { history, storage, maxAgeMs, replicas } = settingsOf(options);
+  const { history, storage, maxAgeMs, replicas } = bucketSettings(options);
   const windowMs = maxAgeMs > 0 ? Math.min(maxAgeMs, DUPLICATE_WINDOW_MS) : DUPLICATE_WINDOW_MS;
   return {
     name: streamOf(bucket),

@@ -1,11 +1,11 @@
-// The JetStream API requests that a bucket needs, sent as JSON. Error responses are thrown as {@link Refused}.
+// The JetStream API requests that a bucket needs, sent as JSON. Error responses are thrown as {@link JetStreamError}.
 import { hasCode } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import { fromToken } from '../identity.ts';
 import type { Entry } from '../ports.ts';
-import { ASSIGNERS, type Elections } from './elections.ts';
+import { META_GROUP, type Elections } from './elections.ts';
 import type { Link } from './link.ts';
-import { type ApiError, isRefused, REFUSAL, Refused } from './refusals.ts';
+import { type ApiError, isJetStreamError, JS_ERROR, JetStreamError } from './refusals.ts';
 
 export interface StreamConfig {
   readonly name: string;
@@ -92,13 +92,13 @@ export class StreamApi {
 
   async info(stream: string): Promise<StreamInfo> {
     const info = (await this.#read(`STREAM.INFO.${stream}`, undefined, stream)) as StreamInfo;
-    this.#elections.learn(stream, info);
+    this.#elections.registerStream(stream, info);
     return info;
   }
 
   async create(config: StreamConfig): Promise<StreamInfo> {
     const info = (await this.call(`STREAM.CREATE.${config.name}`, config)) as StreamInfo;
-    this.#elections.learn(config.name, info);
+    this.#elections.registerStream(config.name, info);
     return info;
   }
 
@@ -107,22 +107,22 @@ export class StreamApi {
   }
 
   /** Reads a message from the stream's leader. Undefined if it does not exist. */
-  async message(stream: string, which: object): Promise<StoredMessage | undefined> {
+  async message(stream: string, query: object): Promise<StoredMessage | undefined> {
     try {
-      const answer = await this.#read(`STREAM.MSG.GET.${stream}`, which, stream);
-      return (answer as { message: StoredMessage }).message;
+      const response = await this.#read(`STREAM.MSG.GET.${stream}`, query, stream);
+      return (response as { message: StoredMessage }).message;
     } catch (error) {
-      if (isRefused(error, REFUSAL.messageNotFound)) return undefined;
+      if (isJetStreamError(error, JS_ERROR.messageNotFound)) return undefined;
       throw error;
     }
   }
 
   async deleteMessage(stream: string, seq: number, erase: boolean): Promise<void> {
     try {
-      await this.#ask(`STREAM.MSG.DELETE.${stream}`, { seq, no_erase: !erase }, this.#timeoutMs);
+      await this.#request(`STREAM.MSG.DELETE.${stream}`, { seq, no_erase: !erase }, this.#timeoutMs);
     } catch (error) {
       // The code for a message that is already gone differs between server versions.
-      if (!(error instanceof Refused) || (await this.message(stream, { seq }))) throw error;
+      if (!(error instanceof JetStreamError) || (await this.message(stream, { seq }))) throw error;
     }
   }
 
@@ -131,7 +131,7 @@ export class StreamApi {
     // nats-server 2.9.10 moves every consumer whose filter contains the purged one forward, past messages of other
     // keys that it has not delivered. This filter selects the same messages, but no `$KV.…` filter contains it.
     const filter = subject.replace('$KV.', '*.');
-    await this.#ask(`STREAM.PURGE.${stream}`, { filter, seq: seq + 1 }, this.#timeoutMs);
+    await this.#request(`STREAM.PURGE.${stream}`, { filter, seq: seq + 1 }, this.#timeoutMs);
   }
 
   /** Resolves when the stream's Raft group has committed a removal that matches no message. */
@@ -142,15 +142,15 @@ export class StreamApi {
     } catch (error) {
       // A file store and a memory store report it differently, both only when they apply the entry.
       const isNotInFile =
-        isRefused(error, REFUSAL.messageDeleteFailed) && /no message found/.test(String(error));
-      if (!isNotInFile && !isRefused(error, REFUSAL.sequenceNotFound)) throw error;
+        isJetStreamError(error, JS_ERROR.messageDeleteFailed) && /no message found/.test(String(error));
+      if (!isNotInFile && !isJetStreamError(error, JS_ERROR.sequenceNotFound)) throw error;
     }
   }
 
   /** Undefined if this user may not read it. */
   async account(): Promise<AccountInfo | undefined> {
     try {
-      return (await this.#ask('INFO', undefined, this.#timeoutMs)) as AccountInfo;
+      return (await this.#request('INFO', undefined, this.#timeoutMs)) as AccountInfo;
     } catch (error) {
       if (hasCode(error, 'FORBIDDEN')) return undefined;
       throw error;
@@ -158,28 +158,28 @@ export class StreamApi {
   }
 
   /**
-   * Sends a request that creates or deletes a stream or consumer. Throws {@link Refused}, UNAVAILABLE, TIMEOUT or
+   * Sends a request that creates or deletes a stream or consumer. Throws {@link JetStreamError}, UNAVAILABLE, TIMEOUT or
    * FORBIDDEN.
    */
   call(verb: string, body?: object, withinMs = this.#timeoutMs): Promise<object> {
-    return this.#elections.attend(ASSIGNERS, () => this.#ask(verb, body, withinMs));
+    return this.#elections.withLeaderCheck(META_GROUP, () => this.#request(verb, body, withinMs));
   }
 
   /** Runs in the background, so it triggers no leader check. Errors: as for {@link StreamApi.call}. */
   async removeConsumer(stream: string, name: string): Promise<void> {
-    await this.#ask(`CONSUMER.DELETE.${stream}.${name}`, {}, this.#timeoutMs);
+    await this.#request(`CONSUMER.DELETE.${stream}.${name}`, {}, this.#timeoutMs);
   }
 
   #read(verb: string, body: object | undefined, stream: string): Promise<object> {
-    return this.#elections.attend(stream, () => this.#ask(verb, body, this.#readMs));
+    return this.#elections.withLeaderCheck(stream, () => this.#request(verb, body, this.#readMs));
   }
 
-  async #ask(verb: string, body: object | undefined, timeoutMs: number): Promise<object> {
+  async #request(verb: string, body: object | undefined, timeoutMs: number): Promise<object> {
     const data = body === undefined ? new Uint8Array(0) : encode(body);
     const message = await this.#link.request(`$JS.API.${verb}`, data, undefined, timeoutMs);
-    const answer = decode(message.data) as { error?: ApiError };
-    if (answer.error) throw new Refused(answer.error);
-    return answer;
+    const response = decode(message.data) as { error?: ApiError };
+    if (response.error) throw new JetStreamError(response.error);
+    return response;
   }
 }
 

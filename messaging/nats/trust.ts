@@ -19,7 +19,7 @@ import {
 } from '@nats-io/jwt';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Permissions } from '../permissions.ts';
-import { isPair, privateKeyOf } from './user-key.ts';
+import { isKeyPair, privateKeyOf } from './user-key.ts';
 
 /** The secret keys of a cluster, as NKey seeds. */
 export interface Seeds {
@@ -31,7 +31,7 @@ export interface Seeds {
 }
 
 /** The JWTs and public keys for the server configuration. Contains no secrets. */
-export interface TrustTexts {
+export interface TrustConfig {
   readonly operator: string;
   readonly systemAccount: string;
   readonly account: string;
@@ -53,7 +53,7 @@ export interface UserClaims {
 }
 
 /** The contents of a `.creds` file, without its seed. */
-export interface CredsFacts {
+export interface CredsInfo {
   readonly name: string;
   readonly publicKey: string;
   readonly expiresAt: number | undefined;
@@ -96,7 +96,7 @@ export function newUser(): UserKeys {
 }
 
 /** Derives a user's keys from a seed. Errors: `SETUP`, which never quotes the seed. */
-export function userOf(seed: string, where: string): UserKeys {
+export function userKeysFromSeed(seed: string, where: string): UserKeys {
   try {
     return { publicKey: keysOf(seed.trim()).getPublicKey(), seed: seed.trim() };
   } catch {
@@ -107,11 +107,11 @@ export function userOf(seed: string, where: string): UserKeys {
 /** Maps the public key of a user to a time in epoch seconds. JWTs issued for that user up to that time are revoked. */
 export type Revocations = Readonly<Record<string, number>>;
 
-export async function trustTexts(
+export async function buildTrustConfig(
   seeds: Seeds,
   cluster: string,
   revocations: Revocations = {},
-): Promise<TrustTexts> {
+): Promise<TrustConfig> {
   const [operator, system, account, signer] = [seeds.operator, seeds.system, seeds.account, seeds.signer].map(
     keysOf,
   );
@@ -152,7 +152,7 @@ export function newSealKey(): { publicKey: string; open(text: string, by: string
   };
 }
 
-export function sealed(text: string, sealTo: string): { text: string; by: string } {
+export function sealText(text: string, sealTo: string): { text: string; by: string } {
   const keys = createCurve();
   const bytes = keys.seal(new TextEncoder().encode(text), sealTo);
   return { text: Buffer.from(bytes).toString('base64'), by: keys.getPublicKey() };
@@ -177,7 +177,7 @@ function signedUser(
   options: { signer?: KeyPair } = {},
 ): Promise<string> {
   const { name, publicKey, permissions, expiresAt } = claims;
-  return encodeUser(name, userKey(publicKey), keysOf(account), permissions && rightsOf(permissions), {
+  return encodeUser(name, userKey(publicKey), keysOf(account), permissions && jwtPermissions(permissions), {
     ...options,
     ...(expiresAt !== undefined && { exp: Math.ceil(expiresAt / 1_000) }),
   });
@@ -188,11 +188,11 @@ export function credsText(jwt: string, seed: string): string {
 }
 
 /** Parses a `.creds` file. Errors: `SETUP` if it is invalid. The error never quotes the content. */
-export function readCreds(text: string, where: string): CredsFacts & { jwt: string; seed: string } {
+export function readCreds(text: string, where: string): CredsInfo & { jwt: string; seed: string } {
   const [jwt, seed] = [...text.matchAll(/-{3,}BEGIN[^\n]*-{3,}\s+(\S+)\s+-{3,}END/g)].map(([, body]) => body);
   try {
     const { name, sub: publicKey, exp, iat, nats } = claimsIn(jwt!);
-    if (!isPair(privateKeyOf(seed!), publicKey)) throw new Error('the seed does not match the user JWT');
+    if (!isKeyPair(privateKeyOf(seed!), publicKey)) throw new Error('the seed does not match the user JWT');
     return {
       jwt: jwt!,
       seed: seed!,
@@ -212,7 +212,7 @@ function claimsIn(jwt: string): ReturnType<typeof decode<User>> {
   return JSON.parse(Buffer.from(jwt.split('.')[1]!, 'base64url').toString());
 }
 
-function rightsOf({ publish, subscribe }: Permissions): Partial<User> {
+function jwtPermissions({ publish, subscribe }: Permissions): Partial<User> {
   return {
     pub: { allow: [...publish] },
     sub: { allow: [...subscribe] },

@@ -12,10 +12,10 @@
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
-import { Attachment } from './attachment.ts';
+import { WatchConsumer } from './attachment.ts';
 import type { Link } from './link.ts';
-import { Place } from './place.ts';
-import { isRefused, REFUSAL } from './refusals.ts';
+import { WatchCursor } from './place.ts';
+import { isJetStreamError, JS_ERROR } from './refusals.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
 
 /** The bounds of the exponential backoff between consumers, before jitter. */
@@ -25,10 +25,10 @@ const RETRY_MAX_MS = 5_000;
  * The timeout for creating a consumer. A new consumer can be assigned to a lost server and get no response, while a
  * retry is likely to be assigned to another. The timeout grows with each failure, for busy clusters.
  */
-const MADE_MS = 500;
-const MADE_MOST_MS = 5_000;
+const CREATE_TIMEOUT_MS = 500;
+const MAX_CREATE_TIMEOUT_MS = 5_000;
 /** The maximum number of earlier consumers to track until their deletion is confirmed. */
-const MOST_FORMER = 16;
+const MAX_STALE_CONSUMERS = 16;
 /** How long a file bucket may be missing while its server starts. */
 const MISSING_MS = 5_000;
 
@@ -41,7 +41,7 @@ export interface StreamWatchInput {
   readonly prefix: string;
   readonly options: WatchOptions;
   readonly closing: AbortSignal;
-  readonly revive: () => Promise<StreamInfo>;
+  readonly ensureStream: () => Promise<StreamInfo>;
 }
 
 export function watchStream(input: StreamWatchInput): AsyncIterable<WatchEvent> {
@@ -55,75 +55,75 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
     if (signal?.aborted) return;
     signal?.addEventListener('abort', stop);
   }
-  const place = new Place(input);
-  const former = new Set<string>();
-  let attachment: Attachment | undefined;
+  const cursor = new WatchCursor(input);
+  const stale = new Set<string>();
+  let active: WatchConsumer | undefined;
   try {
     for (let failures = 0; !end.signal.aborted; ) {
-      attachment = await attach(input, place, former, { failures, end: end.signal });
-      if (!attachment) {
+      active = await openConsumer(input, cursor, stale, { failures, end: end.signal });
+      if (!active) {
         failures += 1;
         await pause(input, failures, end.signal);
         continue;
       }
-      void removeFormer(input, former);
+      void deleteStaleConsumers(input, stale);
       for (;;) {
-        const event = await attachment.next();
+        const event = await active.next();
         if (!event) break;
         failures = 0;
-        const yielded = place.pass(event);
+        const yielded = cursor.accept(event);
         if (yielded) yield yielded;
       }
-      attachment.close();
-      former.add(attachment.consumer);
+      active.close();
+      stale.add(active.consumer);
       failures += 1;
       await pause(input, failures, end.signal);
     }
   } finally {
-    attachment?.close();
+    active?.close();
     for (const signal of [input.closing, input.options.signal]) signal?.removeEventListener('abort', stop);
   }
 }
 
 /** Deletes earlier consumers. One that no longer exists counts as deleted, and a failed deletion is retried later. */
-async function removeFormer({ api, stream }: StreamWatchInput, former: Set<string>): Promise<void> {
-  for (const name of [...former].slice(0, -MOST_FORMER)) former.delete(name);
-  for (const name of [...former]) {
+async function deleteStaleConsumers({ api, stream }: StreamWatchInput, stale: Set<string>): Promise<void> {
+  for (const name of [...stale].slice(0, -MAX_STALE_CONSUMERS)) stale.delete(name);
+  for (const name of [...stale]) {
     try {
       await api.removeConsumer(stream, name);
-      former.delete(name);
+      stale.delete(name);
     } catch (error) {
-      if (isRefused(error, REFUSAL.consumerNotFound)) former.delete(name);
+      if (isJetStreamError(error, JS_ERROR.consumerNotFound)) stale.delete(name);
     }
   }
 }
 
 /** Creates a new consumer. Returns undefined if the server is temporarily unavailable. */
-async function attach(
+async function openConsumer(
   input: StreamWatchInput,
-  place: Place,
-  former: Set<string>,
+  cursor: WatchCursor,
+  stale: Set<string>,
   { failures, end }: { readonly failures: number; readonly end: AbortSignal },
-): Promise<Attachment | undefined> {
+): Promise<WatchConsumer | undefined> {
   const { link } = input;
-  if (!(await link.up(end))) {
+  if (!(await link.whenConnected(end))) {
     if (link.status === 'closed' && !end.aborted)
       throw new TroupeError('UNAVAILABLE', 'the connection was closed');
     return undefined;
   }
   try {
     const info = await streamInfo(input, end);
-    const { fromRevision } = place.resume(info);
-    const attachment = new Attachment(input, end);
+    const { fromRevision } = cursor.resume(info);
+    const active = new WatchConsumer(input, end);
     // Tracked until its creation is confirmed, because the consumer can exist even if the reply is lost.
-    former.add(attachment.consumer);
-    await attachment.open(fromRevision, {
+    stale.add(active.consumer);
+    await active.open(fromRevision, {
       lastRevision: info.state.last_seq,
-      isCurrent: place.isCurrent,
-      withinMs: Math.min(MADE_MOST_MS, MADE_MS * Math.max(1, failures)),
+      isCurrent: cursor.isCurrent,
+      withinMs: Math.min(MAX_CREATE_TIMEOUT_MS, CREATE_TIMEOUT_MS * Math.max(1, failures)),
     });
-    former.delete(attachment.consumer);
-    return attachment;
+    stale.delete(active.consumer);
+    return active;
   } catch (error) {
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
     throw error;
@@ -136,7 +136,7 @@ async function streamInfo(input: StreamWatchInput, end: AbortSignal): Promise<St
   const since = link.clock.monotonic();
   for (;;) {
     try {
-      return await input.revive();
+      return await input.ensureStream();
     } catch (error) {
       const missingMs = link.clock.monotonic() - since;
       if (!hasCode(error, 'NOT_FOUND') || missingMs > MISSING_MS || end.aborted) throw error;

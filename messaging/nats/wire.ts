@@ -25,7 +25,7 @@ export function fromWire(message: Msg): Headers {
 }
 
 /** The status code of a control message from the server (503 no responders, 100 heartbeat, 404, 408, 409), or 0. */
-export function statusOf(message: Msg): number {
+export function controlStatusOf(message: Msg): number {
   return message.data.length === 0 ? (message.headers?.code ?? 0) : 0;
 }
 

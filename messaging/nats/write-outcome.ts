@@ -2,7 +2,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { storeFull } from '../buckets.ts';
 import { decode } from '../envelope.ts';
-import { type ApiError, REFUSAL, Refused } from './refusals.ts';
+import { type ApiError, JS_ERROR, JetStreamError } from './refusals.ts';
 import type { NoReply } from './reply-mux.ts';
 
 export const RAISE_QUOTA = 'raise the JetStream quota of the NATS account';
@@ -13,7 +13,7 @@ export interface Write {
   readonly mayBeReplicated: boolean;
 }
 
-/** Returns the new revision. Throws {@link Refused} or a TroupeError. */
+/** Returns the new revision. Throws {@link JetStreamError} or a TroupeError. */
 export function revisionIn(reply: Uint8Array, write: Write): number {
   const { seq, error } = parse(reply);
   if (error) throw rejection(error, write);
@@ -47,14 +47,14 @@ function parse(reply: Uint8Array): { seq?: unknown; error?: ApiError } {
 }
 
 function rejection(error: ApiError, { key, stream, mayBeReplicated }: Write): Error {
-  const cause = new Refused(error);
+  const cause = new JetStreamError(error);
   const full = (remedy: string) => storeFull(`${cause.message}. Delete objects, or ${remedy}`, cause);
   const code = error.err_code;
-  if (code === REFUSAL.storeFailed && /^maximum (bytes|messages)/.test(cause.message))
+  if (code === JS_ERROR.storeFailed && /^maximum (bytes|messages)/.test(cause.message))
     return full(`raise the limit with "nats stream edit ${stream}"`);
-  if (code === REFUSAL.accountResourcesExceeded) return full(RAISE_QUOTA);
+  if (code === JS_ERROR.accountResourcesExceeded) return full(RAISE_QUOTA);
   // Older servers check their own limit again after a write is replicated, when the other replicas may store it.
-  if (code === REFUSAL.serverResourcesExceeded && !mayBeReplicated)
+  if (code === JS_ERROR.serverResourcesExceeded && !mayBeReplicated)
     return full('raise max_file_store and max_memory_store of nats-server');
   if (error.code === 429) return new TroupeError('UNAVAILABLE', `${key}: ${cause.message}`, { cause });
   if (error.code >= 400 && error.code < 500) return cause;

@@ -17,14 +17,14 @@ import { SpdyStream, type StreamHost } from './stream.ts';
 import { Backlog } from './unread.ts';
 
 /** The maximum number of streams that the peer may have open. Each forwarded connection uses two. */
-const MOST_STREAMS = 2_000;
+const MAX_STREAMS = 2_000;
 
 /** Handles a stream that the peer has opened. */
-export type TakeStream = (stream: SpdyStream, headers: SpdyHeaders) => void;
+export type StreamHandler = (stream: SpdyStream, headers: SpdyHeaders) => void;
 
 export class SpdyConnection {
   private readonly socket: Duplex;
-  private readonly onStream: TakeStream | undefined;
+  private readonly onStream: StreamHandler | undefined;
   private readonly reader = new FrameReader();
   private readonly headersIn = new HeaderReader();
   private readonly headersOut = new HeaderWriter();
@@ -34,13 +34,13 @@ export class SpdyConnection {
   /** Streams and pings of a client have odd numbers, those of a server even ones. */
   private nextId = 1;
   private nextPing: number;
-  private newestTaken = 0;
+  private lastAcceptedId = 0;
   private reason: Error | undefined;
   /** Resolves with the error that ended the connection, or undefined if either side closed it normally. */
   readonly closed: Promise<Error | undefined>;
 
   /** With `onStream`, this is the server side. */
-  constructor(socket: Duplex, head: Buffer, onStream?: TakeStream) {
+  constructor(socket: Duplex, head: Buffer, onStream?: StreamHandler) {
     this.socket = socket;
     this.onStream = onStream;
     this.nextPing = onStream ? 2 : 1;
@@ -56,8 +56,8 @@ export class SpdyConnection {
     });
     socket.on('end', () => socket.destroy());
     socket.on('drain', () => this.drained());
-    socket.on('data', (piece: Buffer) => this.take(piece));
-    if (head.length > 0) this.take(head);
+    socket.on('data', (chunk: Buffer) => this.onData(chunk));
+    if (head.length > 0) this.onData(head);
   }
 
   /** Opens a stream as a client. Header names must be in lower case. */
@@ -95,10 +95,10 @@ export class SpdyConnection {
     if (!this.socket.destroyed) this.socket.write(resetFrame(stream.id));
   }
 
-  private take(piece: Buffer): void {
+  private onData(chunk: Buffer): void {
     try {
-      for (const frame of this.reader.take(piece)) {
-        if (frame.kind === 'data') this.streams.get(frame.stream)?.take(frame.bytes, frame.isLast);
+      for (const frame of this.reader.push(chunk)) {
+        if (frame.kind === 'data') this.streams.get(frame.stream)?.receive(frame.bytes, frame.isLast);
         else this.control(frame.type, frame.isLast, frame.body);
       }
     } catch (error) {
@@ -114,14 +114,14 @@ export class SpdyConnection {
       if (body.length === 4 && !isOwn) this.socket.write(controlFrame(type, body));
       return;
     }
-    if (type === CONTROL.synStream) this.taken(isLast, body);
+    if (type === CONTROL.synStream) this.acceptStream(isLast, body);
     if (type !== CONTROL.synReply && type !== CONTROL.reset) return;
     if (body.length < 4) throw new SpdyError(`a control frame of type ${type} is truncated`);
     const stream = this.streams.get(body.readUInt32BE(0) & 0x7fff_ffff);
     if (!stream) return;
     if (type === CONTROL.synReply) {
       stream.reply();
-      if (isLast) stream.take(new Uint8Array(0), true);
+      if (isLast) stream.receive(new Uint8Array(0), true);
     } else {
       this.streams.delete(stream.id);
       stream.finish();
@@ -129,15 +129,15 @@ export class SpdyConnection {
   }
 
   /** Handles a SYN_STREAM frame from the peer. */
-  private taken(isLast: boolean, body: Buffer): void {
+  private acceptStream(isLast: boolean, body: Buffer): void {
     if (!this.onStream) throw new SpdyError('the server tried to open a stream');
     if (body.length < 10) throw new SpdyError('a SYN_STREAM frame is truncated');
     const id = body.readUInt32BE(0) & 0x7fff_ffff;
-    if (id % 2 === 0 || id <= this.newestTaken) throw new SpdyError(`invalid stream ID ${id}`);
-    this.newestTaken = id;
+    if (id % 2 === 0 || id <= this.lastAcceptedId) throw new SpdyError(`invalid stream ID ${id}`);
+    this.lastAcceptedId = id;
     // Always read the headers, because the next block is compressed against this one.
     const headers = this.headersIn.read(body.subarray(10));
-    if (this.streams.size >= MOST_STREAMS) {
+    if (this.streams.size >= MAX_STREAMS) {
       this.socket.write(resetFrame(id));
       return;
     }
@@ -145,7 +145,7 @@ export class SpdyConnection {
     this.streams.set(id, stream);
     this.socket.write(replyFrame(id, this.headersOut.block({})));
     stream.reply();
-    if (isLast) stream.take(new Uint8Array(0), true);
+    if (isLast) stream.receive(new Uint8Array(0), true);
     this.onStream(stream, headers);
   }
 

@@ -7,7 +7,7 @@ export const CONTROL = { synStream: 1, synReply: 2, reset: 3, settings: 4, ping:
 const FIN = 1;
 const VERSION = 0x8003;
 const HEAD_BYTES = 8;
-const LONGEST_CONTROL_BYTES = 64 * 1024;
+const MAX_CONTROL_BYTES = 64 * 1024;
 
 export type SpdyFrame =
   /** `isLast` marks the end of the stream. One data frame on the wire can be delivered in several parts. */
@@ -64,9 +64,9 @@ export class FrameReader {
   private data: { readonly stream: number; readonly isLast: boolean; left: number } | undefined;
 
   /** Errors: {@link SpdyError}, after which the reader is unusable. */
-  take(piece: Buffer): SpdyFrame[] {
+  push(chunk: Buffer): SpdyFrame[] {
     const frames: SpdyFrame[] = [];
-    let bytes = this.rest.length === 0 ? piece : Buffer.concat([this.rest, piece]);
+    let bytes = this.rest.length === 0 ? chunk : Buffer.concat([this.rest, chunk]);
     for (;;) {
       if (this.data) {
         const { stream, isLast, left } = this.data;
@@ -90,7 +90,7 @@ export class FrameReader {
         continue;
       }
       if (first >>> 16 !== VERSION) throw new SpdyError('the received data is not SPDY/3.1');
-      if (length > LONGEST_CONTROL_BYTES)
+      if (length > MAX_CONTROL_BYTES)
         throw new SpdyError(`a control frame of ${length} bytes is too large`);
       if (bytes.length < HEAD_BYTES + length) break;
       const body = bytes.subarray(HEAD_BYTES, HEAD_BYTES + length);

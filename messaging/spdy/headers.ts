@@ -10,7 +10,7 @@ const ZLIB_HEAD = Buffer.from([0x78, 0xbb, 0xe3, 0xc6, 0xa7, 0xc2]);
 /** An empty stored block, which makes the peer's inflater flush its output. */
 const FLUSH = Buffer.from([0, 0, 0, 0xff, 0xff]);
 const WINDOW_BYTES = 32 * 1024;
-const LONGEST_BLOCK_BYTES = 64 * 1024;
+const MAX_BLOCK_BYTES = 64 * 1024;
 
 /** Names in lower case. */
 export type SpdyHeaders = Readonly<Record<string, string>>;
@@ -32,7 +32,7 @@ export class HeaderWriter {
 
 /** Decodes the incoming header blocks of a connection. Every block must be read, in order. */
 export class HeaderReader {
-  private before: Buffer = DICTIONARY;
+  private dictionary: Buffer = DICTIONARY;
   private isFirst = true;
 
   /** Errors: {@link SpdyError}, after which the reader is unusable. */
@@ -45,8 +45,8 @@ export class HeaderReader {
       bytes = bytes.subarray(ZLIB_HEAD.length);
       this.isFirst = false;
     }
-    const plain = inflated(bytes, this.before);
-    this.before = Buffer.concat([this.before, plain]).subarray(-WINDOW_BYTES);
+    const plain = inflated(bytes, this.dictionary);
+    this.dictionary = Buffer.concat([this.dictionary, plain]).subarray(-WINDOW_BYTES);
     return headersOf(plain);
   }
 }
@@ -54,7 +54,7 @@ export class HeaderReader {
 function inflated(bytes: Buffer, dictionary: Buffer): Buffer {
   const { Z_SYNC_FLUSH: finishFlush } = constants;
   try {
-    return inflateRawSync(bytes, { dictionary, finishFlush, maxOutputLength: LONGEST_BLOCK_BYTES });
+    return inflateRawSync(bytes, { dictionary, finishFlush, maxOutputLength: MAX_BLOCK_BYTES });
   } catch (cause) {
     throw new SpdyError('cannot decompress the received headers', { cause });
   }

@@ -1,6 +1,6 @@
 // One bidirectional stream of a SPDY connection. Each direction closes separately. Unread data counts toward the
 // connection's backlog, which pauses the socket until the data is read.
-import { type Backlog, Unread } from './unread.ts';
+import { type Backlog, ChunkQueue } from './unread.ts';
 
 /** The operations that a stream needs from its connection. */
 export interface StreamHost {
@@ -12,36 +12,36 @@ export interface StreamHost {
   reset(stream: SpdyStream): void;
 }
 
-const PIECE_BYTES = 32 * 1024;
+const CHUNK_BYTES = 32 * 1024;
 
 export class SpdyStream implements AsyncIterable<Uint8Array> {
   readonly id: number;
   /** Aborted when the stream is reset or its connection closes. */
-  readonly cut: AbortSignal;
+  readonly signal: AbortSignal;
   private readonly host: StreamHost;
-  private readonly incoming: Unread;
-  private readonly cutting = new AbortController();
+  private readonly incoming: ChunkQueue;
+  private readonly controller = new AbortController();
   private readonly replied: Promise<void>;
   private onReply!: () => void;
-  private isShut = false;
-  private before: Promise<void>;
+  private isWriteClosed = false;
+  private lastWrite: Promise<void>;
 
   constructor(id: number, host: StreamHost) {
     this.id = id;
     this.host = host;
-    this.cut = this.cutting.signal;
-    this.incoming = new Unread(host.backlog);
+    this.signal = this.controller.signal;
+    this.incoming = new ChunkQueue(host.backlog);
     this.replied = new Promise((resolve) => {
       this.onReply = resolve;
     });
-    this.before = this.replied;
+    this.lastWrite = this.replied;
   }
 
   /** Writes in call order, and resolves when more can be written. Data for a closed stream is dropped. */
   write(bytes: Uint8Array): Promise<void> {
     return this.inOrder(async () => {
-      for (let at = 0; at < bytes.length && this.canSend; at += PIECE_BYTES) {
-        await this.host.send(this.id, bytes.subarray(at, at + PIECE_BYTES), false);
+      for (let at = 0; at < bytes.length && this.canSend; at += CHUNK_BYTES) {
+        await this.host.send(this.id, bytes.subarray(at, at + CHUNK_BYTES), false);
       }
     });
   }
@@ -50,9 +50,9 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
   end(): Promise<void> {
     return this.inOrder(async () => {
       if (!this.canSend) return;
-      this.isShut = true;
+      this.isWriteClosed = true;
       await this.host.send(this.id, new Uint8Array(0), true);
-      this.look();
+      this.closeIfDone();
     });
   }
 
@@ -61,13 +61,13 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
   }
 
   /** Discards all further incoming data. */
-  ignore(): void {
-    this.incoming.ignore();
+  discardInput(): void {
+    this.incoming.discard();
   }
 
   /** Ends the stream immediately in both directions. */
   reset(): void {
-    this.ignore();
+    this.discardInput();
     this.host.reset(this);
   }
 
@@ -76,30 +76,30 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
     this.onReply();
   }
 
-  take(bytes: Uint8Array, isLast: boolean): void {
+  receive(bytes: Uint8Array, isLast: boolean): void {
     this.incoming.add(bytes);
     if (isLast) this.incoming.end();
-    this.look();
+    this.closeIfDone();
   }
 
   /** Called when the stream is reset or its connection closes. */
   finish(): void {
-    this.cutting.abort();
+    this.controller.abort();
     this.incoming.end();
     this.onReply();
   }
 
   private get canSend(): boolean {
-    return !this.cut.aborted && !this.isShut;
+    return !this.signal.aborted && !this.isWriteClosed;
   }
 
-  private look(): void {
-    if (this.incoming.hasEnded && this.isShut) this.host.closed(this.id);
+  private closeIfDone(): void {
+    if (this.incoming.hasEnded && this.isWriteClosed) this.host.closed(this.id);
   }
 
   private inOrder(work: () => Promise<void>): Promise<void> {
-    const done = this.before.then(work);
-    this.before = done;
+    const done = this.lastWrite.then(work);
+    this.lastWrite = done;
     return done;
   }
 }

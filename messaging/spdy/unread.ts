@@ -13,8 +13,8 @@ export interface Source {
 /** Counts the unread bytes of one source across all its queues, and pauses or resumes the source. */
 export class Backlog {
   private readonly source: Source;
-  private waitingBytes = 0;
-  private isStopped = false;
+  private unreadBytes = 0;
+  private isPaused = false;
 
   constructor(source: Source) {
     this.source = source;
@@ -22,62 +22,62 @@ export class Backlog {
 
   /** Adjusts the count of unread bytes by a positive or negative amount. */
   change(bytes: number): void {
-    this.waitingBytes += bytes;
-    if (!this.isStopped && this.waitingBytes >= PAUSE_BYTES) {
-      this.isStopped = true;
+    this.unreadBytes += bytes;
+    if (!this.isPaused && this.unreadBytes >= PAUSE_BYTES) {
+      this.isPaused = true;
       this.source.pause();
-    } else if (this.isStopped && this.waitingBytes <= RESUME_BYTES) {
-      this.isStopped = false;
+    } else if (this.isPaused && this.unreadBytes <= RESUME_BYTES) {
+      this.isPaused = false;
       this.source.resume();
     }
   }
 }
 
 /** A FIFO queue of byte chunks with a single reader. */
-export class Unread implements AsyncIterable<Uint8Array> {
+export class ChunkQueue implements AsyncIterable<Uint8Array> {
   private readonly backlog: Backlog;
-  private pieces: Uint8Array[] = [];
+  private chunks: Uint8Array[] = [];
   private wake: (() => void) | undefined;
-  private isOver = false;
+  private isEnded = false;
   /** True once the reader has stopped, so that incoming data is dropped. */
-  private isIgnored = false;
+  private isDiscarding = false;
 
   constructor(backlog: Backlog) {
     this.backlog = backlog;
   }
 
   get hasEnded(): boolean {
-    return this.isOver;
+    return this.isEnded;
   }
 
   add(bytes: Uint8Array): void {
-    if (this.isOver || this.isIgnored || bytes.length === 0) return;
-    this.pieces.push(bytes);
+    if (this.isEnded || this.isDiscarding || bytes.length === 0) return;
+    this.chunks.push(bytes);
     this.backlog.change(bytes.length);
     this.wake?.();
   }
 
   /** Marks the end of the input. Buffered data can still be read. */
   end(): void {
-    this.isOver = true;
+    this.isEnded = true;
     this.wake?.();
   }
 
   /** Drops buffered data and all further input. */
-  ignore(): void {
-    this.isIgnored = true;
-    for (const piece of this.pieces) this.backlog.change(-piece.length);
-    this.pieces = [];
+  discard(): void {
+    this.isDiscarding = true;
+    for (const chunk of this.chunks) this.backlog.change(-chunk.length);
+    this.chunks = [];
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     try {
       for (;;) {
-        const piece = this.pieces.shift();
-        if (piece) {
-          this.backlog.change(-piece.length);
-          yield piece;
-        } else if (this.isOver) {
+        const chunk = this.chunks.shift();
+        if (chunk) {
+          this.backlog.change(-chunk.length);
+          yield chunk;
+        } else if (this.isEnded) {
           return;
         } else {
           await new Promise<void>((resolve) => {
@@ -87,7 +87,7 @@ export class Unread implements AsyncIterable<Uint8Array> {
         }
       }
     } finally {
-      this.ignore();
+      this.discard();
     }
   }
 }

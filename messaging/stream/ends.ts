@@ -9,13 +9,13 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { HEADER } from '../envelope.ts';
 import type { Bus, Clock, Headers, Message, Subscription } from '../ports.ts';
-import { meetingOf, meetingText } from '../subjects.ts';
+import { rendezvousOf, rendezvousId } from '../subjects.ts';
 import { toMessage } from './frame.ts';
 import { STREAM_LIMITS, type StreamLimits } from './limits.ts';
 import { ByteStream } from './stream.ts';
 
 /** The header value with which an opening request asks for a rendezvous. */
-export const WANTED = 'meet';
+export const RENDEZVOUS_REQUESTED = 'meet';
 
 export interface OpenOptions {
   readonly bus: Bus;
@@ -45,20 +45,20 @@ export async function openStream(options: OpenOptions): Promise<ByteStream> {
   const headers = {
     ...options.headers,
     [HEADER.window]: String(limits.windowBytes),
-    [HEADER.meeting]: WANTED,
+    [HEADER.meeting]: RENDEZVOUS_REQUESTED,
   };
-  let opposite: Subscription | undefined;
-  const hear = (message: Message) => {
-    const meeting = meetingOf(subject, message.headers[HEADER.meeting]);
-    if (meeting && stream.signal.aborted) return turnAway(bus, meeting.up, close);
-    if (meeting) {
-      opposite ??= bus.subscribe(meeting.down, (frame) => stream.take(frame));
-      stream.meet(meeting.up);
-      stream.greet();
+  let downstream: Subscription | undefined;
+  const onReply = (message: Message) => {
+    const rendezvous = rendezvousOf(subject, message.headers[HEADER.meeting]);
+    if (rendezvous && stream.signal.aborted) return endLatePeer(bus, rendezvous.up, close);
+    if (rendezvous) {
+      downstream ??= bus.subscribe(rendezvous.down, (frame) => stream.receive(frame));
+      stream.switchTarget(rendezvous.up);
+      stream.sendKeepAlive();
     }
-    stream.take(message);
+    stream.receive(message);
   };
-  const channel = bus.channel(subject, data, headers, hear, (error) => stream.lost(error));
+  const channel = bus.channel(subject, data, headers, onReply, (error) => stream.onUnreachable(error));
   const stream = new ByteStream({
     bus,
     clock,
@@ -73,16 +73,16 @@ export async function openStream(options: OpenOptions): Promise<ByteStream> {
     stopWaiting();
     channel.close();
   };
-  let isLeft = false;
-  const leave = () => {
-    isLeft = true;
-    stream.leave();
+  let isCancelled = false;
+  const cancel = () => {
+    isCancelled = true;
+    stream.cancel();
   };
-  signal?.addEventListener('abort', leave);
+  signal?.addEventListener('abort', cancel);
   stream.signal.addEventListener('abort', () => {
-    signal?.removeEventListener('abort', leave);
-    opposite?.unsubscribe();
-    if (!isLeft || opposite || stream.isOpen || bus.status !== 'connected') return close();
+    signal?.removeEventListener('abort', cancel);
+    downstream?.unsubscribe();
+    if (!isCancelled || downstream || stream.isOpen || bus.status !== 'connected') return close();
     // Cancelled before the rendezvous: keep listening for a while, to send an end frame if the peer still responds.
     const timer = clock.after(limits.openMs, close);
     const stopStatus = bus.onStatus(close);
@@ -97,7 +97,7 @@ export async function openStream(options: OpenOptions): Promise<ByteStream> {
 }
 
 /** Ends a stream whose peer responded after this side had cancelled it. */
-function turnAway(bus: Bus, up: string, close: () => void): void {
+function endLatePeer(bus: Bus, up: string, close: () => void): void {
   const { data, headers } = toMessage({ type: 'end', sequence: 1, end: 'ok', result: undefined });
   bus.publish(up, data, headers);
   close();
@@ -116,24 +116,24 @@ export function acceptStream(message: Message, options: AcceptOptions): ByteStre
   const { bus, clock, incoming, outgoing, peer, signal, meeting: own } = options;
   const { reply, headers } = message;
   if (reply === undefined) return undefined;
-  const text = own && meetingText(own.node, own.token);
-  const meeting = meetingOf(message.subject, text);
+  const text = own && rendezvousId(own.node, own.token);
+  const rendezvous = rendezvousOf(message.subject, text);
   const limits = { ...STREAM_LIMITS, ...options.limits };
-  const asked = Number(headers[HEADER.window] ?? Number.NaN);
+  const requestedBytes = Number(headers[HEADER.window] ?? Number.NaN);
   // Data in flight also uses memory on this side, so the window that the peer requests is capped.
-  const mostBytes = Math.max(limits.windowBytes, STREAM_LIMITS.windowBytes);
-  const windowBytes = Number.isSafeInteger(asked) && asked > 0 ? Math.min(asked, mostBytes) : mostBytes;
-  const isWanted = meeting !== undefined && headers[HEADER.meeting] === WANTED;
-  const greeting = isWanted ? { [HEADER.meeting]: text! } : undefined;
+  const maxBytes = Math.max(limits.windowBytes, STREAM_LIMITS.windowBytes);
+  const windowBytes = Number.isSafeInteger(requestedBytes) && requestedBytes > 0 ? Math.min(requestedBytes, maxBytes) : maxBytes;
+  const hasRendezvous = rendezvous !== undefined && headers[HEADER.meeting] === RENDEZVOUS_REQUESTED;
+  const greeting = hasRendezvous ? { [HEADER.meeting]: text! } : undefined;
   const settings = { bus, clock, limits, target: reply, greeting, incoming, outgoing, peer, windowBytes };
   const stream = new ByteStream(settings);
-  const inbox = bus.subscribe(meeting?.up ?? `${reply}.in`, (frame) => {
-    if (isWanted) stream.meet(meeting.down);
-    stream.take(frame);
+  const inbox = bus.subscribe(rendezvous?.up ?? `${reply}.in`, (frame) => {
+    if (hasRendezvous) stream.switchTarget(rendezvous.down);
+    stream.receive(frame);
   });
-  if (isWanted) stream.greet();
+  if (hasRendezvous) stream.sendKeepAlive();
   const stopStatus = bus.onStatus((status) => {
-    if (status !== 'connected') stream.lost(new TroupeError('UNAVAILABLE', 'there is no connection to NATS'));
+    if (status !== 'connected') stream.onUnreachable(new TroupeError('UNAVAILABLE', 'there is no connection to NATS'));
   });
   const stop = () => stream.fail(new TroupeError('UNAVAILABLE', 'the peer is shutting down'));
   signal?.addEventListener('abort', stop);

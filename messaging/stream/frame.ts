@@ -21,7 +21,7 @@ export type Frame =
   /** `sequence` is 0 if an intermediary rejects the stream on the peer's behalf. `end` is `ok` or a Status as JSON. */
   | { readonly type: 'end'; readonly sequence: number; readonly end: string; readonly result: unknown };
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 const CHANNEL = /^[a-z][a-z0-9-]{0,31}$/;
 
 export function toMessage(frame: Frame): { data: Uint8Array; headers: Headers } {
@@ -38,14 +38,14 @@ export function toMessage(frame: Frame): { data: Uint8Array; headers: Headers } 
       return message({ last: frame.last });
     case 'end': {
       const { sequence, end, result } = frame;
-      return message({ sequence, end }, result === undefined ? NOTHING : encode(result));
+      return message({ sequence, end }, result === undefined ? EMPTY : encode(result));
     }
   }
 }
 
 type Field = 'sequence' | 'channel' | 'close' | 'window' | 'credit' | 'last' | 'end';
 
-function message(fields: Partial<Record<Field, string | number>>, data: Uint8Array = NOTHING) {
+function message(fields: Partial<Record<Field, string | number>>, data: Uint8Array = EMPTY) {
   const headers: Record<string, string> = {};
   for (const [name, value] of Object.entries(fields)) headers[HEADER[name as Field]] = String(value);
   return { data, headers };
@@ -56,26 +56,26 @@ export function toFrame({ data, headers }: Pick<Message, 'data' | 'headers'>): F
   const end = headers[HEADER.end];
   const channel = headers[HEADER.channel];
   if (end !== undefined) {
-    const sequence = headers[HEADER.sequence] === undefined ? 0 : whole(headers, 'sequence');
+    const sequence = headers[HEADER.sequence] === undefined ? 0 : wholeNumberHeader(headers, 'sequence');
     return { type: 'end', sequence, end, result: decode(data) };
   }
-  if (channel !== undefined && !CHANNEL.test(channel)) throw wrong('channel');
+  if (channel !== undefined && !CHANNEL.test(channel)) throw invalidHeader('channel');
   if (headers[HEADER.last] !== undefined) {
-    const last = whole(headers, 'last');
+    const last = wholeNumberHeader(headers, 'last');
     if (channel === undefined) return { type: 'alive', last };
-    return { type: 'credit', last, channel, readBytes: whole(headers, 'credit') };
+    return { type: 'credit', last, channel, readBytes: wholeNumberHeader(headers, 'credit') };
   }
-  const sequence = whole(headers, 'sequence');
-  if (channel === undefined) return { type: 'accept', sequence, windowBytes: whole(headers, 'window') };
+  const sequence = wholeNumberHeader(headers, 'sequence');
+  if (channel === undefined) return { type: 'accept', sequence, windowBytes: wholeNumberHeader(headers, 'window') };
   return { type: 'bytes', sequence, channel, bytes: data, isLast: headers[HEADER.close] === '1' };
 }
 
-function whole(headers: Headers, field: Field): number {
+function wholeNumberHeader(headers: Headers, field: Field): number {
   const value = Number(headers[HEADER[field]] ?? 'none');
-  if (!Number.isSafeInteger(value) || value < 0) throw wrong(field);
+  if (!Number.isSafeInteger(value) || value < 0) throw invalidHeader(field);
   return value;
 }
 
-function wrong(field: Field): TroupeError {
+function invalidHeader(field: Field): TroupeError {
   return new TroupeError('BAD_REQUEST', `a stream message has an invalid header ${HEADER[field]}`);
 }

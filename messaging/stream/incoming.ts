@@ -2,17 +2,17 @@
 // and one that does not causes an error.
 import { TroupeError } from '../../schemas/errors.ts';
 
-export class Incoming {
+export class IncomingChannel {
   readonly #windowBytes: number;
   readonly #onRead: (readBytes: number) => void;
-  #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
+  #unread: Uint8Array[] = [];
+  #unreadBytes = 0;
   #readBytes = 0;
   #creditedBytes = 0;
   #isClosed = false;
   #failure: TroupeError | undefined;
   #wake: (() => void) | undefined;
-  #isTaken = false;
+  #hasReader = false;
 
   constructor(windowBytes: number, onRead: (readBytes: number) => void) {
     this.#windowBytes = windowBytes;
@@ -26,11 +26,11 @@ export class Incoming {
   /** Errors: `BAD_REQUEST` if the data exceeds the credit, or arrives after the channel was closed. */
   add(bytes: Uint8Array, isLast: boolean): void {
     if (this.#isClosed) throw new TroupeError('BAD_REQUEST', 'received data on a closed channel');
-    if (this.#waitingBytes + bytes.length > this.#windowBytes) {
+    if (this.#unreadBytes + bytes.length > this.#windowBytes) {
       throw new TroupeError('BAD_REQUEST', `more than ${this.#windowBytes} bytes were sent without credit`);
     }
-    if (bytes.length > 0) this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
+    if (bytes.length > 0) this.#unread.push(bytes);
+    this.#unreadBytes += bytes.length;
     if (isLast) this.#isClosed = true;
     this.#wake?.();
   }
@@ -44,12 +44,12 @@ export class Incoming {
 
   /** Can be read once, by one reader. */
   async *read(): AsyncGenerator<Uint8Array> {
-    if (this.#isTaken) throw new TroupeError('BAD_REQUEST', 'a channel of a stream can be read only once');
-    this.#isTaken = true;
+    if (this.#hasReader) throw new TroupeError('BAD_REQUEST', 'a channel of a stream can be read only once');
+    this.#hasReader = true;
     for (;;) {
-      const next = this.#waiting.shift();
+      const next = this.#unread.shift();
       if (next) {
-        this.#waitingBytes -= next.length;
+        this.#unreadBytes -= next.length;
         yield next;
         // Credit is granted only when the reader requests more, because it has then finished with these bytes.
         this.#credit(next.length);

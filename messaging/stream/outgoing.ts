@@ -6,7 +6,7 @@ export interface OutgoingOptions {
   readonly send: (bytes: Uint8Array, isLast: boolean) => void;
 }
 
-export class Outgoing {
+export class OutgoingChannel {
   readonly #options: OutgoingOptions;
   #grantedBytes = 0;
   #windowBytes = 0;
@@ -16,7 +16,7 @@ export class Outgoing {
   #hasStopped = false;
   #wake: (() => void) | undefined;
   /** Serializes concurrent writes. */
-  #before: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> = Promise.resolve();
 
   constructor(options: OutgoingOptions) {
     this.#options = options;
@@ -38,25 +38,25 @@ export class Outgoing {
   }
 
   write(bytes: Uint8Array): Promise<void> {
-    const done = this.#before.then(() => this.#write(bytes));
-    this.#before = done.catch(() => {});
+    const done = this.#lastWrite.then(() => this.#write(bytes));
+    this.#lastWrite = done.catch(() => {});
     return done;
   }
 
   /** Closes the channel after the pending writes. */
   close(): Promise<void> {
-    const done = this.#before.then(() => {
+    const done = this.#lastWrite.then(() => {
       if (this.#isClosed || this.#hasStopped) return;
       this.#isClosed = true;
       this.#options.send(new Uint8Array(0), true);
     });
-    this.#before = done;
+    this.#lastWrite = done;
     return done;
   }
 
   /** Resolves when all pending writes have been sent. */
   settled(): Promise<void> {
-    return this.#before;
+    return this.#lastWrite;
   }
 
   /** Stops sending. Further writes throw `failure`, or do nothing if there is none. */
@@ -71,12 +71,12 @@ export class Outgoing {
     for (let at = 0; at < bytes.length; ) {
       if (this.#failure) throw this.#failure;
       if (this.#hasStopped) return;
-      const most = Math.min(this.#options.pieceBytes, this.#grantedBytes - this.#sentBytes);
-      if (most > 0) {
-        const piece = bytes.subarray(at, at + most);
-        this.#sentBytes += piece.length;
-        at += piece.length;
-        this.#options.send(piece, false);
+      const maxBytes = Math.min(this.#options.pieceBytes, this.#grantedBytes - this.#sentBytes);
+      if (maxBytes > 0) {
+        const chunk = bytes.subarray(at, at + maxBytes);
+        this.#sentBytes += chunk.length;
+        at += chunk.length;
+        this.#options.send(chunk, false);
         continue;
       }
       await new Promise<void>((resolve) => {

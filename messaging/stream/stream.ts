@@ -6,15 +6,15 @@ import { fromStatus, isStatus, TroupeError } from '../../schemas/errors.ts';
 import { asTroupeError, statusOf } from '../envelope.ts';
 import type { Bus, Clock, Headers, Message, Timer } from '../ports.ts';
 import { type Frame, toFrame, toMessage } from './frame.ts';
-import { Incoming } from './incoming.ts';
+import { IncomingChannel } from './incoming.ts';
 import type { StreamLimits } from './limits.ts';
-import { Outgoing } from './outgoing.ts';
+import { OutgoingChannel } from './outgoing.ts';
 
 export interface StreamSettings {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly limits: StreamLimits;
-  /** The peer's subject, until {@link ByteStream.meet} sets another. */
+  /** The peer's subject, until {@link ByteStream.switchTarget} sets another. */
   readonly target: string;
   /** Headers added to each message until the rendezvous. If they are set, sequenced frames wait for it. */
   readonly greeting?: Headers;
@@ -32,9 +32,9 @@ const HEADER_BYTES = 1_024;
 
 export class ByteStream {
   readonly #settings: StreamSettings;
-  readonly #incoming = new Map<string, Incoming>();
-  readonly #outgoing = new Map<string, Outgoing>();
-  readonly #over = new AbortController();
+  readonly #incoming = new Map<string, IncomingChannel>();
+  readonly #outgoing = new Map<string, OutgoingChannel>();
+  readonly #closed = new AbortController();
   readonly #timer: { current: Timer | undefined } = { current: undefined };
   /** Resolves with the peer's result, or rejects with the error that ended the stream. */
   readonly done: Promise<unknown>;
@@ -46,20 +46,20 @@ export class ByteStream {
   #isOpen = false;
   #sent = 0;
   #received = 0;
-  #heardAt: number;
-  readonly #met: Promise<void>;
-  #onMet!: () => void;
-  #isMet: boolean;
+  #lastReceivedAt: number;
+  readonly #rendezvous: Promise<void>;
+  #onRendezvous!: () => void;
+  #hasRendezvous: boolean;
   #isAccepted = false;
   #target: string;
-  #greeting: Headers | undefined;
+  #handshakeHeaders: Headers | undefined;
 
   constructor(settings: StreamSettings) {
     this.#settings = settings;
     this.#target = settings.target;
-    this.#greeting = settings.greeting;
+    this.#handshakeHeaders = settings.greeting;
     const { clock, incoming, outgoing, limits, bus } = settings;
-    this.#heardAt = clock.monotonic();
+    this.#lastReceivedAt = clock.monotonic();
     this.done = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -74,45 +74,45 @@ export class ByteStream {
     for (const waited of [this.done, this.opened]) waited.catch(() => {});
     for (const name of incoming) {
       const credit = (readBytes: number) =>
-        this.#say({ type: 'credit', last: this.#sent, channel: name, readBytes });
-      this.#incoming.set(name, new Incoming(limits.windowBytes, credit));
+        this.#publish({ type: 'credit', last: this.#sent, channel: name, readBytes });
+      this.#incoming.set(name, new IncomingChannel(limits.windowBytes, credit));
     }
     const pieceBytes = Math.max(1, Math.min(limits.pieceBytes, bus.maxPayloadBytes - HEADER_BYTES));
     for (const name of outgoing) {
       const send = (bytes: Uint8Array, isLast: boolean) =>
-        this.#number({ type: 'bytes', sequence: 0, channel: name, bytes, isLast });
-      this.#outgoing.set(name, new Outgoing({ pieceBytes, send }));
+        this.#sendSequenced({ type: 'bytes', sequence: 0, channel: name, bytes, isLast });
+      this.#outgoing.set(name, new OutgoingChannel({ pieceBytes, send }));
     }
-    this.#isMet = settings.greeting === undefined;
-    this.#met = new Promise((resolve) => {
-      this.#onMet = resolve;
+    this.#hasRendezvous = settings.greeting === undefined;
+    this.#rendezvous = new Promise((resolve) => {
+      this.#onRendezvous = resolve;
     });
-    if (this.#isMet) this.#onMet();
-    if (this.#isMet && settings.windowBytes !== undefined) this.#begin(settings.windowBytes);
-    this.#beat();
+    if (this.#hasRendezvous) this.#onRendezvous();
+    if (this.#hasRendezvous && settings.windowBytes !== undefined) this.#begin(settings.windowBytes);
+    this.#scheduleKeepAlive();
   }
 
   /** Aborted when the stream ends for any reason. */
   get signal(): AbortSignal {
-    return this.#over.signal;
+    return this.#closed.signal;
   }
 
   /** Completes the rendezvous: all further messages go to this subject. */
-  meet(target: string): void {
-    if (this.#isMet && this.#target === target) return;
+  switchTarget(target: string): void {
+    if (this.#hasRendezvous && this.#target === target) return;
     this.#target = target;
-    this.#greeting = undefined;
+    this.#handshakeHeaders = undefined;
     const { windowBytes } = this.#settings;
-    if (this.#isMet || windowBytes === undefined) return;
-    this.#isMet = true;
+    if (this.#hasRendezvous || windowBytes === undefined) return;
+    this.#hasRendezvous = true;
     if (this.#isAccepted) this.accept();
     this.#begin(windowBytes);
-    this.#onMet();
+    this.#onRendezvous();
   }
 
   /** Sends a keepalive frame immediately. */
-  greet(): void {
-    this.#say({ type: 'alive', last: this.#sent });
+  sendKeepAlive(): void {
+    this.#publish({ type: 'alive', last: this.#sent });
   }
 
   /** True once the accepting side is ready. */
@@ -123,8 +123,8 @@ export class ByteStream {
   /** Signals that this side is ready. It is the first sequenced frame of the accepting side. */
   accept(): void {
     this.#isAccepted = true;
-    if (!this.#isMet) return;
-    this.#number({ type: 'accept', sequence: 0, windowBytes: this.#settings.limits.windowBytes });
+    if (!this.#hasRendezvous) return;
+    this.#sendSequenced({ type: 'accept', sequence: 0, windowBytes: this.#settings.limits.windowBytes });
   }
 
   /** Resolves when the window has accepted all the bytes. Errors: the error that ended the stream, if any. */
@@ -144,17 +144,17 @@ export class ByteStream {
 
   /** Ends the stream successfully, after all pending writes. */
   async end(result?: unknown): Promise<void> {
-    await Promise.race([this.#met, this.done]);
+    await Promise.race([this.#rendezvous, this.done]);
     await Promise.all([...this.#outgoing.values()].map((each) => each.settled()));
     if (this.signal.aborted) return;
-    this.#number({ type: 'end', sequence: 0, end: 'ok', result });
+    this.#sendSequenced({ type: 'end', sequence: 0, end: 'ok', result });
     this.#finish(undefined, undefined);
   }
 
   /** Ends the stream immediately, without an error. */
-  leave(): void {
+  cancel(): void {
     if (this.signal.aborted) return;
-    this.#number({ type: 'end', sequence: 0, end: 'ok', result: undefined });
+    this.#sendSequenced({ type: 'end', sequence: 0, end: 'ok', result: undefined });
     this.#finish(undefined, undefined);
   }
 
@@ -162,19 +162,19 @@ export class ByteStream {
   fail(reason: unknown): void {
     if (this.signal.aborted) return;
     const error = asTroupeError(reason);
-    this.#number({ type: 'end', sequence: 0, end: JSON.stringify(statusOf(error)), result: undefined });
+    this.#sendSequenced({ type: 'end', sequence: 0, end: JSON.stringify(statusOf(error)), result: undefined });
     this.#finish(error, undefined);
   }
 
   /** Ends the stream because the peer is unreachable. */
-  lost(error: TroupeError): void {
+  onUnreachable(error: TroupeError): void {
     const text = this.#isOpen ? 'the connection to NATS was lost in the middle of the stream' : error.message;
     this.#finish(this.#isOpen ? broken(text) : error, undefined);
   }
 
-  take(message: Message): void {
+  receive(message: Message): void {
     if (this.signal.aborted) return;
-    this.#heardAt = this.#settings.clock.monotonic();
+    this.#lastReceivedAt = this.#settings.clock.monotonic();
     try {
       this.#read(toFrame(message));
     } catch (error) {
@@ -195,7 +195,7 @@ export class ByteStream {
       this.#received = frame.sequence;
     }
     if (frame.type === 'accept') this.#begin(frame.windowBytes);
-    else if (frame.type === 'end') this.#ended(frame.end, frame.result);
+    else if (frame.type === 'end') this.#onPeerEnd(frame.end, frame.result);
     else this.#add(frame);
   }
 
@@ -218,7 +218,7 @@ export class ByteStream {
     this.#onOpen();
   }
 
-  #ended(end: string, result: unknown): void {
+  #onPeerEnd(end: string, result: unknown): void {
     this.#finish(end === 'ok' ? undefined : failureOf(end), result);
   }
 
@@ -229,39 +229,39 @@ export class ByteStream {
     for (const channel of this.#outgoing.values()) channel.finish(failure);
     if (failure) this.#reject(failure);
     else this.#resolve(result);
-    this.#over.abort();
+    this.#closed.abort();
   }
 
   /** Periodically sends a keepalive, and fails the stream if the peer has been silent for too long. */
-  #beat(): void {
+  #scheduleKeepAlive(): void {
     const { clock, limits, peer } = this.#settings;
     this.#timer.current = clock.after(limits.keepAliveMs, () => {
-      const silentMs = clock.monotonic() - this.#heardAt;
-      const mostMs = this.#isOpen ? limits.silenceMs : limits.openMs;
-      if (silentMs >= mostMs) {
+      const silentMs = clock.monotonic() - this.#lastReceivedAt;
+      const timeoutMs = this.#isOpen ? limits.silenceMs : limits.openMs;
+      if (silentMs >= timeoutMs) {
         const text = `${peer} stopped responding: no message for ${Math.round(silentMs)} ms`;
         this.fail(this.#isOpen ? broken(text) : new TroupeError('TIMEOUT', text));
       } else {
-        this.#say({ type: 'alive', last: this.#sent });
-        this.#beat();
+        this.#publish({ type: 'alive', last: this.#sent });
+        this.#scheduleKeepAlive();
       }
     });
   }
 
-  #number(frame: Extract<Frame, { sequence: number }>): void {
+  #sendSequenced(frame: Extract<Frame, { sequence: number }>): void {
     if (this.signal.aborted) return;
     // Before the rendezvous, the only such frame is a rejection, which has no sequence number.
-    if (this.#isMet) this.#sent += 1;
-    this.#say({ ...frame, sequence: this.#sent });
+    if (this.#hasRendezvous) this.#sent += 1;
+    this.#publish({ ...frame, sequence: this.#sent });
   }
 
-  #say(frame: Frame): void {
+  #publish(frame: Frame): void {
     if (this.signal.aborted) return;
     const { data, headers } = toMessage(frame);
     this.#settings.bus.publish(
       this.#target,
       data,
-      this.#greeting ? { ...headers, ...this.#greeting } : headers,
+      this.#handshakeHeaders ? { ...headers, ...this.#handshakeHeaders } : headers,
     );
   }
 }

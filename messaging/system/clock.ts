@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../ports.ts';
 
 /** Node's timers have a maximum delay, so a longer wait is split into several timers. */
-const LONGEST_MS = 2_000_000_000;
+const MAX_TIMER_MS = 2_000_000_000;
 
 export interface SystemClockOptions {
   /** If true, pending timers do not keep the process alive. Useful for embedded clusters. */
@@ -32,10 +32,10 @@ export function systemClock(options: SystemClockOptions = {}): Clock {
 }
 
 function arm(ms: number, run: () => void, background: boolean): Timer {
-  if (!(ms > 0)) return soon(run);
+  if (!(ms > 0)) return nextTurn(run);
   let timeout: NodeJS.Timeout;
   const wait = (leftMs: number) => {
-    const nowMs = Math.min(leftMs, LONGEST_MS);
+    const nowMs = Math.min(leftMs, MAX_TIMER_MS);
     timeout = setTimeout(() => (leftMs > nowMs ? wait(leftMs - nowMs) : run()), nowMs);
     if (background) timeout.unref();
   };
@@ -47,7 +47,7 @@ function arm(ms: number, run: () => void, background: boolean): Timer {
  * Runs on the next turn of the event loop, because a timer of 0 takes a millisecond. It keeps the process alive for
  * that turn even for a background clock: an unreferenced immediate would wait for another event.
  */
-function soon(run: () => void): Timer {
+function nextTurn(run: () => void): Timer {
   const immediate = setImmediate(run);
   return { cancel: () => clearImmediate(immediate) };
 }

@@ -8,7 +8,7 @@ import { TroupeError } from '../../schemas/errors.ts';
  * Returns the absolute path of a data file, given its path in the source tree.
  * @throws SETUP if the file is missing
  */
-export function ownFile(path: string): string {
+export function packageFile(path: string): string {
   for (let at = import.meta.dirname; ; at = dirname(at)) {
     const file = join(at, path);
     if (existsSync(file)) return file;

@@ -1,6 +1,6 @@
 // Metrics over NATS: hosts and agents reply with the Prometheus text format, so they need no listener of their own.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { answerOf, asTroupeError, HEADER, respondError } from '../envelope.ts';
+import { decodeReply, asTroupeError, HEADER, respondError } from '../envelope.ts';
 import type { Bus, Clock, Message } from '../ports.ts';
 import type { Subjects } from '../subjects.ts';
 import { render } from './exposition.ts';
@@ -45,7 +45,7 @@ export async function scrape(
       cause.code === 'TIMEOUT' ? `did not respond within ${SCRAPE_MS / 1_000} s` : 'is not connected';
     throw new TroupeError(cause.code, `${role} "${name}" ${why}`, { cause });
   });
-  if (reply.headers[HEADER.serviceError] !== undefined) answerOf(reply);
+  if (reply.headers[HEADER.serviceError] !== undefined) decodeReply(reply);
   return Buffer.from(reply.data).toString();
 }
 

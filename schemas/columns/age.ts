@@ -13,23 +13,23 @@ export function humanDuration(ms: number): string {
   if (seconds < -1) return '<invalid>';
   if (seconds < 0) return '0s';
   if (seconds < 2 * MINUTE) return `${seconds}s`;
-  if (seconds < 10 * MINUTE) return two(seconds, MINUTE, 'm', 1, 's');
-  if (seconds < 3 * HOUR) return one(seconds, MINUTE, 'm');
-  if (seconds < 8 * HOUR) return two(seconds, HOUR, 'h', MINUTE, 'm');
-  if (seconds < 2 * DAY) return one(seconds, HOUR, 'h');
-  if (seconds < 8 * DAY) return two(seconds, DAY, 'd', HOUR, 'h');
-  if (seconds < 2 * YEAR) return one(seconds, DAY, 'd');
-  if (seconds < 8 * YEAR) return two(seconds, YEAR, 'y', DAY, 'd');
-  return one(seconds, YEAR, 'y');
+  if (seconds < 10 * MINUTE) return twoUnits(seconds, MINUTE, 'm', 1, 's');
+  if (seconds < 3 * HOUR) return oneUnit(seconds, MINUTE, 'm');
+  if (seconds < 8 * HOUR) return twoUnits(seconds, HOUR, 'h', MINUTE, 'm');
+  if (seconds < 2 * DAY) return oneUnit(seconds, HOUR, 'h');
+  if (seconds < 8 * DAY) return twoUnits(seconds, DAY, 'd', HOUR, 'h');
+  if (seconds < 2 * YEAR) return oneUnit(seconds, DAY, 'd');
+  if (seconds < 8 * YEAR) return twoUnits(seconds, YEAR, 'y', DAY, 'd');
+  return oneUnit(seconds, YEAR, 'y');
 }
 
-function one(seconds: number, unit: number, name: string): string {
+function oneUnit(seconds: number, unit: number, name: string): string {
   return `${Math.floor(seconds / unit)}${name}`;
 }
 
-function two(seconds: number, unit: number, name: string, small: number, smallName: string): string {
+function twoUnits(seconds: number, unit: number, name: string, small: number, smallName: string): string {
   const rest = Math.floor((seconds % unit) / small);
-  return rest === 0 ? one(seconds, unit, name) : `${one(seconds, unit, name)}${rest}${smallName}`;
+  return rest === 0 ? oneUnit(seconds, unit, name) : `${oneUnit(seconds, unit, name)}${rest}${smallName}`;
 }
 
 /** The time since an RFC 3339 timestamp, or `<unknown>` if there is none. */

@@ -11,23 +11,23 @@ import type { Secret } from '../secret.ts';
 import type { EndpointSlice } from '../service/endpoint-slice.ts';
 import type { Service } from '../service/kind.ts';
 import { age, type Column, name } from './column.ts';
-import { summarise } from './pod-status.ts';
+import { summarisePod } from './pod-status.ts';
 import {
   clusterIpOf,
   endpointsText,
-  externalOf,
-  portsOf,
-  selectorOf,
+  externalIpsText,
+  servicePortsText,
+  serviceSelectorText,
   sliceAddresses,
   slicePorts,
 } from './services.ts';
 
 const NONE = '<none>';
-export const POD: readonly Column[] = [
+export const POD_COLUMNS: readonly Column[] = [
   name,
-  { header: 'Ready', cell: (pod: Pod, nowMs) => summarise(pod, nowMs).ready },
-  { header: 'Status', cell: (pod: Pod, nowMs) => summarise(pod, nowMs).status },
-  { header: 'Restarts', cell: (pod: Pod, nowMs) => summarise(pod, nowMs).restarts },
+  { header: 'Ready', cell: (pod: Pod, nowMs) => summarisePod(pod, nowMs).ready },
+  { header: 'Status', cell: (pod: Pod, nowMs) => summarisePod(pod, nowMs).status },
+  { header: 'Restarts', cell: (pod: Pod, nowMs) => summarisePod(pod, nowMs).restarts },
   age,
   { header: 'IP', wide: true, cell: (pod: Pod) => pod.status?.podIPs?.[0]?.ip || pod.status?.podIP || NONE },
   { header: 'Node', wide: true, cell: (pod: Pod) => pod.spec?.nodeName || NONE },
@@ -42,9 +42,9 @@ function gates(pod: Pod): string {
   return `${wanted.filter(({ conditionType }) => isTrue(conditionType)).length}/${wanted.length}`;
 }
 
-export const NODE: readonly Column[] = [
+export const NODE_COLUMNS: readonly Column[] = [
   name,
-  { header: 'Status', cell: nodeStatusWord },
+  { header: 'Status', cell: nodeStatusText },
   { header: 'Roles', cell: (node: Node) => nodeRoles(node).join(',') || NONE },
   age,
   { header: 'Version', cell: (node: Node) => node.status?.nodeInfo?.kubeletVersion ?? '' },
@@ -63,10 +63,10 @@ export const NODE: readonly Column[] = [
   },
 ];
 
-function nodeStatusWord(node: Node): string {
+function nodeStatusText(node: Node): string {
   const ready = findCondition(node.status?.conditions, 'Ready');
-  const word = ready ? (ready.status === 'True' ? 'Ready' : 'NotReady') : 'Unknown';
-  return node.spec?.unschedulable ? `${word},SchedulingDisabled` : word;
+  const readiness = ready ? (ready.status === 'True' ? 'Ready' : 'NotReady') : 'Unknown';
+  return node.spec?.unschedulable ? `${readiness},SchedulingDisabled` : readiness;
 }
 
 /** From the labels `node-role.kubernetes.io/<role>` and `kubernetes.io/role`. */
@@ -84,7 +84,7 @@ function addressOf(node: Node, type: string): string {
   return node.status?.addresses?.find((address) => address.type === type)?.address ?? NONE;
 }
 
-export const NAMESPACE: readonly Column[] = [
+export const NAMESPACE_COLUMNS: readonly Column[] = [
   name,
   { header: 'Status', cell: (object: KubeObject) => String(object.status?.phase ?? 'Active') },
   age,
@@ -93,20 +93,20 @@ export const NAMESPACE: readonly Column[] = [
 const count = (...maps: (object | undefined)[]) =>
   String(maps.reduce((sum, map) => sum + Object.keys(map ?? {}).length, 0));
 
-export const CONFIG_MAP: readonly Column[] = [
+export const CONFIG_MAP_COLUMNS: readonly Column[] = [
   name,
   { header: 'Data', cell: ({ data, binaryData }: ConfigMap) => count(data, binaryData) },
   age,
 ];
 
-export const SECRET: readonly Column[] = [
+export const SECRET_COLUMNS: readonly Column[] = [
   name,
   { header: 'Type', cell: ({ type }: Secret) => type ?? '' },
   { header: 'Data', cell: ({ data }: Secret) => count(data) },
   age,
 ];
 
-export const BUDGET: readonly Column[] = [
+export const BUDGET_COLUMNS: readonly Column[] = [
   name,
   { header: 'Min Available', cell: ({ spec }: DisruptionBudget) => String(spec?.minAvailable ?? 'N/A') },
   { header: 'Max Unavailable', cell: ({ spec }: DisruptionBudget) => String(spec?.maxUnavailable ?? 'N/A') },
@@ -117,7 +117,7 @@ export const BUDGET: readonly Column[] = [
   age,
 ];
 
-export const PRIORITY_CLASS: readonly Column[] = [
+export const PRIORITY_CLASS_COLUMNS: readonly Column[] = [
   name,
   { header: 'Value', cell: ({ value }: PriorityClass) => String(value) },
   { header: 'Global-Default', cell: ({ globalDefault }: PriorityClass) => String(globalDefault === true) },
@@ -125,23 +125,23 @@ export const PRIORITY_CLASS: readonly Column[] = [
   { header: 'PreemptionPolicy', cell: ({ preemptionPolicy }: PriorityClass) => preemptionPolicy ?? '' },
 ];
 
-export const SERVICE: readonly Column[] = [
+export const SERVICE_COLUMNS: readonly Column[] = [
   name,
   { header: 'Type', cell: ({ spec }: Service) => spec?.type ?? '' },
   { header: 'Cluster-IP', cell: clusterIpOf },
-  { header: 'External-IP', cell: (service: Service, _nowMs, isWide) => externalOf(service, isWide) },
-  { header: 'Port(s)', cell: portsOf },
+  { header: 'External-IP', cell: (service: Service, _nowMs, isWide) => externalIpsText(service, isWide) },
+  { header: 'Port(s)', cell: servicePortsText },
   age,
-  { header: 'Selector', wide: true, cell: selectorOf },
+  { header: 'Selector', wide: true, cell: serviceSelectorText },
 ];
 
-export const ENDPOINTS: readonly Column[] = [
+export const ENDPOINTS_COLUMNS: readonly Column[] = [
   name,
   { header: 'Endpoints', cell: (object) => endpointsText(object) },
   age,
 ];
 
-export const ENDPOINT_SLICE: readonly Column[] = [
+export const ENDPOINT_SLICE_COLUMNS: readonly Column[] = [
   name,
   { header: 'AddressType', cell: ({ addressType }: EndpointSlice) => addressType },
   { header: 'Ports', cell: slicePorts },

@@ -4,7 +4,7 @@ import type { KubeObject } from '../object.ts';
 import { ageOf } from './age.ts';
 import type { Column } from './column.ts';
 
-export const EVENT: readonly Column[] = [
+export const EVENT_COLUMNS: readonly Column[] = [
   { header: 'Last Seen', cell: (event: Event, nowMs) => ageOf(lastSeen(event), nowMs) },
   { header: 'Type', cell: (event: Event) => event.type ?? '' },
   { header: 'Reason', cell: (event: Event) => event.reason ?? '' },
@@ -26,7 +26,7 @@ const OBJECT: Column = {
 /** The columns of `kubectl events`, which differ from those of `kubectl get events`. */
 export function eventColumns(wide: boolean): Column[] {
   const others = new Map([SEEN, OBJECT].map((column) => [column.header, column]));
-  return EVENT.filter((column) => wide || !column.wide)
+  return EVENT_COLUMNS.filter((column) => wide || !column.wide)
     .map((column) => others.get(column.header) ?? column)
     .map((column) => ({ ...column, header: column.header.toUpperCase() }));
 }
@@ -56,8 +56,8 @@ export function firstSeen(event: Event): string | undefined {
   return event.firstTimestamp ?? event.eventTime ?? event.metadata.creationTimestamp;
 }
 
-function involved({ involvedObject: { kind = '', name: of = '' } }: Event): string {
-  return of ? `${kind.toLowerCase()}/${of}` : kind.toLowerCase();
+function involved({ involvedObject: { kind = '', name: objectName = '' } }: Event): string {
+  return objectName ? `${kind.toLowerCase()}/${objectName}` : kind.toLowerCase();
 }
 
 /** `component, host`. */

@@ -23,7 +23,7 @@ interface Tally {
   lastRestartMs: number;
 }
 
-export function summarise(pod: Pod, nowMs: number): PodSummary {
+export function summarisePod(pod: Pod, nowMs: number): PodSummary {
   const status = pod.status ?? {};
   const phase = status.phase ?? 'Unknown';
   const inits = pod.spec?.initContainers ?? [];
@@ -77,7 +77,7 @@ function countInits(
       if (container.ready) tally.ready += 1;
       continue;
     }
-    if (terminated) tally.reason = `Init:${terminated.reason || exitWord(terminated)}`;
+    if (terminated) tally.reason = `Init:${terminated.reason || exitReason(terminated)}`;
     else if (waiting?.reason && waiting.reason !== 'PodInitializing') tally.reason = `Init:${waiting.reason}`;
     else tally.reason = `Init:${index}/${total}`;
     return true;
@@ -92,7 +92,7 @@ function countContainers(pod: Pod, statuses: readonly ContainerStatus[], tally: 
     countRestarts(container, tally);
     const { terminated, waiting, running: runs } = container.state ?? {};
     if (waiting?.reason) tally.reason = waiting.reason;
-    else if (terminated) tally.reason = terminated.reason || exitWord(terminated);
+    else if (terminated) tally.reason = terminated.reason || exitReason(terminated);
     else if (container.ready && runs) {
       running = true;
       tally.ready += 1;
@@ -109,6 +109,6 @@ function countRestarts(container: ContainerStatus, tally: Tally): void {
   if (ms !== undefined) tally.lastRestartMs = Math.max(tally.lastRestartMs, ms);
 }
 
-function exitWord({ signal, exitCode }: { signal?: number; exitCode: number }): string {
+function exitReason({ signal, exitCode }: { signal?: number; exitCode: number }): string {
   return signal ? `Signal:${signal}` : `ExitCode:${exitCode}`;
 }

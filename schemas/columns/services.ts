@@ -6,17 +6,17 @@ import type { Service } from '../service/kind.ts';
 const NONE = '<none>';
 const UNSET = '<unset>';
 /** The maximum number of addresses in a cell. */
-const MOST_SHOWN = 3;
+const MAX_SHOWN = 3;
 /** Load balancer addresses are truncated to this width, except with `-o wide`. */
-const WIDTH = 16;
+const MAX_INGRESS_WIDTH = 16;
 
-export function externalOf({ spec = {}, status }: Service, isWide = false): string {
+export function externalIpsText({ spec = {}, status }: Service, isWide = false): string {
   const { type, externalName, externalIPs = [] } = spec;
   if (type === 'ExternalName') return externalName || NONE;
   if (type === 'LoadBalancer') {
     const given = status?.loadBalancer?.ingress?.map(({ ip, hostname }) => ip || hostname || '') ?? [];
     const text = [...new Set(given)].filter(Boolean).sort().join(',');
-    const short = isWide || text.length <= WIDTH ? text : `${text.slice(0, WIDTH - 3)}...`;
+    const short = isWide || text.length <= MAX_INGRESS_WIDTH ? text : `${text.slice(0, MAX_INGRESS_WIDTH - 3)}...`;
     return [short, ...externalIPs].filter(Boolean).join(',') || '<pending>';
   }
   return externalIPs.join(',') || NONE;
@@ -26,14 +26,14 @@ export function clusterIpOf({ spec }: Service): string {
   return spec?.clusterIP || NONE;
 }
 
-export function portsOf({ spec }: Service): string {
+export function servicePortsText({ spec }: Service): string {
   const ports = (spec?.ports ?? []).map(({ port, nodePort, protocol = 'TCP' }) =>
     nodePort ? `${port}:${nodePort}/${protocol}` : `${port}/${protocol}`,
   );
   return ports.join(',') || NONE;
 }
 
-export function selectorOf({ spec }: Service): string {
+export function serviceSelectorText({ spec }: Service): string {
   const pairs = Object.entries(spec?.selector ?? {}).sort(([left], [right]) => (left < right ? -1 : 1));
   return pairs.map(([name, value]) => `${name}=${value}`).join(',') || NONE;
 }
@@ -42,9 +42,9 @@ export function selectorOf({ spec }: Service): string {
 export function endpointsText({ subsets = [] }: Endpoints): string {
   const all = subsets.flatMap(({ addresses = [], ports = [] }) => {
     if (ports.length === 0) return addresses.map(({ ip }) => ip);
-    return ports.flatMap((one) => addresses.map(({ ip }) => joined(ip, one.port)));
+    return ports.flatMap((one) => addresses.map(({ ip }) => joinHostPort(ip, one.port)));
   });
-  return few(all) || NONE;
+  return truncatedList(all) || NONE;
 }
 
 /** The ready addresses for the named port, from all EndpointSlices of a Service. */
@@ -54,24 +54,24 @@ export function sliceText(slices: readonly EndpointSlice[], port: string): strin
     const ready = endpoints.filter(({ conditions }) => conditions?.ready !== false);
     if (ports.length === 0) return ready.map(({ addresses }) => addresses[0]!);
     const shown = ports.filter((one) => (one.name ?? '') === port && one.port !== undefined);
-    return shown.flatMap((one) => ready.map(({ addresses }) => joined(addresses[0]!, one.port!)));
+    return shown.flatMap((one) => ready.map(({ addresses }) => joinHostPort(addresses[0]!, one.port!)));
   });
-  return few(all);
+  return truncatedList(all);
 }
 
 export function slicePorts({ ports = [] }: EndpointSlice): string {
-  return few(ports.map(({ port }) => (port === undefined ? '*' : String(port)))) || UNSET;
+  return truncatedList(ports.map(({ port }) => (port === undefined ? '*' : String(port)))) || UNSET;
 }
 
 export function sliceAddresses({ endpoints }: EndpointSlice): string {
-  return few(endpoints.flatMap(({ addresses }) => addresses)) || UNSET;
+  return truncatedList(endpoints.flatMap(({ addresses }) => addresses)) || UNSET;
 }
 
-function few(all: readonly string[]): string {
-  const shown = all.slice(0, MOST_SHOWN).join(',');
-  return all.length > MOST_SHOWN ? `${shown} + ${all.length - MOST_SHOWN} more...` : shown;
+function truncatedList(all: readonly string[]): string {
+  const shown = all.slice(0, MAX_SHOWN).join(',');
+  return all.length > MAX_SHOWN ? `${shown} + ${all.length - MAX_SHOWN} more...` : shown;
 }
 
-function joined(ip: string, port: number): string {
+function joinHostPort(ip: string, port: number): string {
   return ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`;
 }

@@ -7,7 +7,7 @@ import type { Column } from './column.ts';
 
 const text = (value: unknown) => (value === undefined ? '' : String(value));
 
-export const SNAPSHOT: readonly Column[] = [
+export const SNAPSHOT_COLUMNS: readonly Column[] = [
   { header: 'ReadyToUse', cell: ({ status }: VolumeSnapshot) => text(status?.readyToUse) },
   {
     header: 'SourcePVC',
@@ -30,7 +30,7 @@ export const SNAPSHOT: readonly Column[] = [
   },
 ];
 
-export const SNAPSHOT_CONTENT: readonly Column[] = [
+export const SNAPSHOT_CONTENT_COLUMNS: readonly Column[] = [
   { header: 'ReadyToUse', cell: ({ status }: SnapshotContent) => text(status?.readyToUse) },
   { header: 'RestoreSize', cell: ({ status }: SnapshotContent) => text(status?.restoreSize) },
   { header: 'DeletionPolicy', cell: ({ spec }: SnapshotContent) => text(spec?.deletionPolicy) },
@@ -46,7 +46,7 @@ export const SNAPSHOT_CONTENT: readonly Column[] = [
   },
 ];
 
-export const SNAPSHOT_CLASS: readonly Column[] = [
+export const SNAPSHOT_CLASS_COLUMNS: readonly Column[] = [
   { header: 'Driver', cell: ({ driver }: SnapshotClass) => driver },
   { header: 'DeletionPolicy', cell: ({ deletionPolicy }: SnapshotClass) => deletionPolicy },
 ];

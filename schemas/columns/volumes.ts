@@ -28,7 +28,7 @@ export const VOLUME_MODE: Column = {
   cell: ({ spec }: VolumeClaim) => spec?.volumeMode ?? UNSET,
 };
 
-export const VOLUME: readonly Column[] = [
+export const VOLUME_COLUMNS: readonly Column[] = [
   { header: 'Capacity', cell: ({ spec }: PersistentVolume) => spec?.capacity?.storage ?? '' },
   { header: 'Access Modes', cell: ({ spec }: PersistentVolume) => shortModes(spec?.accessModes) },
   {
@@ -42,7 +42,7 @@ export const VOLUME: readonly Column[] = [
   { header: 'Reason', cell: ({ status }: PersistentVolume) => status?.reason ?? '' },
 ];
 
-export const CLAIM: readonly Column[] = [
+export const CLAIM_COLUMNS: readonly Column[] = [
   { header: 'Status', cell: phaseOf },
   { header: 'Volume', cell: ({ spec }: VolumeClaim) => spec?.volumeName ?? '' },
   { header: 'Capacity', cell: ({ status }: VolumeClaim) => status?.capacity?.storage ?? '' },
@@ -55,7 +55,7 @@ export function nameOfClass(object: StorageClass): string {
   return `${object.metadata.name}${isDefaultClass(object) ? ' (default)' : ''}`;
 }
 
-export const CLASS: readonly Column[] = [
+export const STORAGE_CLASS_COLUMNS: readonly Column[] = [
   { header: 'Name', cell: nameOfClass },
   { header: 'Provisioner', cell: ({ provisioner }: StorageClass) => provisioner },
   { header: 'ReclaimPolicy', cell: ({ reclaimPolicy }: StorageClass) => reclaimPolicy ?? 'Delete' },

@@ -77,12 +77,12 @@ export function nodeSelectorText({ spec }: DaemonSet): string {
 }
 
 const JOB: readonly Column[] = [
-  { header: 'Status', cell: jobStatusWord },
+  { header: 'Status', cell: jobStatusText },
   { header: 'Completions', cell: completionsText },
   { header: 'Duration', cell: (job: Job, nowMs) => jobDuration(job, nowMs) ?? '' },
 ];
 
-function jobStatusWord({ metadata, status }: Job): string {
+function jobStatusText({ metadata, status }: Job): string {
   const isTrue = (type: string) => isConditionTrue(status?.conditions, type);
   if (isTrue('Complete')) return 'Complete';
   if (isTrue('Failed')) return 'Failed';
@@ -128,7 +128,7 @@ const REVISION: readonly Column[] = [
 ];
 
 /** The columns between Name and Age for each kind. The `template` columns come after Age. */
-export const WORKLOADS = {
+export const WORKLOAD_COLUMNS = {
   deployment: DEPLOYMENT,
   replicaSet: REPLICA_SET,
   daemonSet: DAEMON_SET,

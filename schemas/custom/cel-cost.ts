@@ -67,8 +67,8 @@ const contains: Charge = (item, all) => {
 /** The library copies the text for each replacement. */
 const replace: Charge = (text, part, by, limit) => {
   search(text, part);
-  const most = limit === undefined ? lengthOf(text) : Math.max(0, Number(limit));
-  const times = part === '' ? most : Math.min(most, String(text).split(String(part)).length - 1);
+  const maxTimes = limit === undefined ? lengthOf(text) : Math.max(0, Number(limit));
+  const times = part === '' ? maxTimes : Math.min(maxTimes, String(text).split(String(part)).length - 1);
   const length = lengthOf(text) + times * lengthOf(by);
   charge(length + times * (VALUE_COST + length / 128));
 };
@@ -145,9 +145,9 @@ export function chargingFunctions(): CelFunc[] {
   const LIST = listType(DYN);
   return [
     celFunc('_+_', [LIST, LIST], LIST, concatenate),
-    celFunc('@iteration', [BOOL, DOUBLE], BOOL, (goesOn, nodes) => {
+    celFunc('@iteration', [BOOL, DOUBLE], BOOL, (shouldContinue, nodes) => {
       charge(nodes * NODE_COST);
-      return goesOn;
+      return shouldContinue;
     }),
     celFunc('@range', [DYN], DYN, (range) => {
       charge(2 * countOf(range));

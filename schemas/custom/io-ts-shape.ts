@@ -9,7 +9,7 @@ import { isPlainObject, Shape } from '../shape.ts';
 export function shapeFor(codec: t.Mixed): Shape<unknown> {
   const description = describe(codec);
   const read = (given: unknown, path: string, findings: Findings) => {
-    const value = known(given, description, path, findings);
+    const value = withoutUnknownFields(given, description, path, findings);
     const decoded = codec.decode(value);
     if (decoded._tag === 'Right') return codec.encode(decoded.right);
     const errors = new Map(decoded.left.map((error) => [locate(error, path).field, error]));
@@ -35,14 +35,14 @@ function locate({ context }: t.ValidationError, root: string): { field: string; 
 }
 
 /** Returns the value without the fields that the codec does not list. */
-function known(value: unknown, { fields, items }: Description, path: string, findings: Findings): unknown {
+function withoutUnknownFields(value: unknown, { fields, items }: Description, path: string, findings: Findings): unknown {
   if (Array.isArray(value) && items)
-    return value.map((item, at) => known(item, items, `${path}[${at}]`, findings));
+    return value.map((item, at) => withoutUnknownFields(item, items, `${path}[${at}]`, findings));
   if (!isPlainObject(value) || !(fields ?? items)) return value;
   const kept = Object.entries(value).flatMap(([name, field]) => {
     const inner = fields && Object.hasOwn(fields, name) ? fields[name] : items;
     if (!inner) findings.unknownField(child(path, name));
-    return inner ? [[name, known(field, inner, child(path, name), findings)]] : [];
+    return inner ? [[name, withoutUnknownFields(field, inner, child(path, name), findings)]] : [];
   });
   return Object.fromEntries(kept);
 }

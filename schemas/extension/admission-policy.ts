@@ -8,7 +8,7 @@ import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { subdomainErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { labelSelector, WHOLE } from '../references.ts';
+import { labelSelector, ATOMIC_MAP } from '../references.ts';
 import { choice, int64, text, time } from '../scalars.ts';
 import { checkLabelSelector } from '../selector.ts';
 import { list, struct } from '../shape.ts';
@@ -40,7 +40,7 @@ const matchResources = meta(
       resourceRules: list(namedRule),
     },
   ),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 const validation = struct(
@@ -63,7 +63,7 @@ const policySpec = struct(
       default: 'Fail',
     }),
     matchConditions,
-    paramKind: meta(struct('ParamKind', { apiVersion: text, kind: text }, {}), WHOLE),
+    paramKind: meta(struct('ParamKind', { apiVersion: text, kind: text }, {}), ATOMIC_MAP),
     validations: list(validation),
     variables: meta(list(struct('Variable', { name: text, expression: text }, {})), BY_NAME),
   },
@@ -94,7 +94,7 @@ const paramRef = struct(
 const bindingSpec = struct(
   'ValidatingAdmissionPolicyBindingSpec',
   { policyName: text, validationActions: list(choice('Audit', 'Deny', 'Warn')) },
-  { matchResources, paramRef: meta(paramRef, WHOLE) },
+  { matchResources, paramRef: meta(paramRef, ATOMIC_MAP) },
 );
 
 export type MatchResources = t.TypeOf<typeof matchResources>;

@@ -7,14 +7,14 @@ type Json = Record<string, unknown>;
 export function difference(before: Json, after: Json): Json {
   // Use Maps, since a label or ConfigMap key may have the name of an Object.prototype property.
   const [old, fresh] = [valuesOf(before), valuesOf(after)];
-  const gone = [...old.keys()].filter((key) => !fresh.has(key)).map((key) => [key, null] as const);
+  const removed = [...old.keys()].filter((key) => !fresh.has(key)).map((key) => [key, null] as const);
   const changed = [...fresh]
     .filter(([key, value]) => !sameJson(old.get(key), value))
     .map(([key, value]) => {
       const former = old.get(key);
       return [key, isPlain(former) && isPlain(value) ? difference(former, value) : value] as const;
     });
-  return Object.fromEntries([...gone, ...changed]);
+  return Object.fromEntries([...removed, ...changed]);
 }
 
 function valuesOf(object: Json): Map<string, unknown> {

@@ -15,27 +15,27 @@ type Path = readonly string[];
 type Holder = { document?: unknown };
 
 interface Operation {
-  readonly op: keyof typeof DONE;
+  readonly op: keyof typeof OPERATIONS;
   readonly path: Path;
   readonly from: Path;
   readonly value: unknown;
 }
 
-const DONE = {
+const OPERATIONS = {
   add: (holder: Holder, { path, value }: Operation) => add(holder, path, structuredClone(value)),
   remove: (holder: Holder, { path }: Operation) => remove(holder, path),
   replace(holder: Holder, { path, value }: Operation) {
-    const [parent, key] = placeOf(holder, path);
+    const [parent, key] = locateValue(holder, path);
     parent[key] = structuredClone(value);
   },
   move(holder: Holder, { path, from }: Operation) {
     const isInside = path.length > from.length && from.every((part, index) => part === path[index]);
-    if (isInside) throw misfit(path, 'is inside the value being moved');
+    if (isInside) throw cannotApply(path, 'is inside the value being moved');
     add(holder, path, remove(holder, from));
   },
   copy: (holder: Holder, { path, from }: Operation) => add(holder, path, structuredClone(at(holder, from))),
   test(holder: Holder, { path, value }: Operation) {
-    if (!sameJson(at(holder, path), value)) throw misfit(path, 'does not match the tested value');
+    if (!sameJson(at(holder, path), value)) throw cannotApply(path, 'does not match the tested value');
   },
 } as const;
 
@@ -58,14 +58,14 @@ export function jsonPatch(document: unknown, patch: unknown): unknown {
     if (copiedBytes > MAX_COPIED_BYTES) {
       throw new TroupeError('TOO_LARGE', `the patch copies more than ${MAX_COPIED_BYTES} bytes`);
     }
-    DONE[operation.op](holder, operation);
+    OPERATIONS[operation.op](holder, operation);
   }
   return holder.document;
 }
 
 function operationOf(given: unknown): Operation {
   const { op, path, from, value } = isPlainObject(given) ? given : {};
-  if (typeof op !== 'string' || !Object.hasOwn(DONE, op)) {
+  if (typeof op !== 'string' || !Object.hasOwn(OPERATIONS, op)) {
     throw new TroupeError(
       'BAD_REQUEST',
       `invalid JSON patch operation ${JSON.stringify(op) ?? 'without "op"'}`,
@@ -93,22 +93,22 @@ function pathOf(pointer: unknown): Path {
 }
 
 function at(holder: Holder, path: Path): unknown {
-  const [parent, key] = placeOf(holder, path);
+  const [parent, key] = locateValue(holder, path);
   return parent[key];
 }
 
 /** The parent and key of a value, which must exist. */
-function placeOf(holder: Holder, path: Path): [Record<string | number, unknown>, string | number] {
+function locateValue(holder: Holder, path: Path): [Record<string | number, unknown>, string | number] {
   const parent = parentOf(holder, path);
   const key = Array.isArray(parent) ? indexOf(parent, path, parent.length - 1) : path.at(-1)!;
-  if (!Object.hasOwn(parent, key)) throw misfit(path, 'does not exist');
+  if (!Object.hasOwn(parent, key)) throw cannotApply(path, 'does not exist');
   return [parent as Record<string | number, unknown>, key];
 }
 
 function parentOf(holder: Holder, path: Path): Record<string, unknown> | unknown[] {
   const parent = path.length === 1 ? holder : at(holder, path.slice(0, -1));
   if (isPlainObject(parent) || Array.isArray(parent)) return parent;
-  throw misfit(path, 'does not exist');
+  throw cannotApply(path, 'does not exist');
 }
 
 function add(holder: Holder, path: Path, value: unknown): void {
@@ -119,7 +119,7 @@ function add(holder: Holder, path: Path, value: unknown): void {
 }
 
 function remove(holder: Holder, path: Path): unknown {
-  const [parent, key] = placeOf(holder, path);
+  const [parent, key] = locateValue(holder, path);
   const value = parent[key];
   if (Array.isArray(parent)) parent.splice(key as number, 1);
   else delete parent[key];
@@ -130,10 +130,10 @@ function indexOf(list: readonly unknown[], path: Path, last: number): number {
   const key = path.at(-1)!;
   const index = /^(0|[1-9]\d{0,8})$/.test(key) ? Number(key) : -1;
   if (index >= 0 && index <= last) return index;
-  throw misfit(path, `is not a valid index in a list of ${list.length}`);
+  throw cannotApply(path, `is not a valid index in a list of ${list.length}`);
 }
 
-function misfit(path: Path, why: string): TroupeError {
+function cannotApply(path: Path, reason: string): TroupeError {
   const pointer = path.slice(1).map((part) => `/${part.replaceAll('~', '~0').replaceAll('/', '~1')}`);
-  return new TroupeError('INVALID', `the patch cannot be applied: "${pointer.join('')}" ${why}`);
+  return new TroupeError('INVALID', `the patch cannot be applied: "${pointer.join('')}" ${reason}`);
 }

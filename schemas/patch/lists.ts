@@ -26,54 +26,54 @@ export function keyOf(item: Item, mergeKey: string | undefined, path: string): u
   throw new TroupeError('BAD_REQUEST', `the patch cannot be applied: an item of ${path} has no ${mergeKey}`);
 }
 
-export function mergedList(patch: ListPatch): Item[] {
+export function mergeListPatch(patch: ListPatch): Item[] {
   const { current, given, order, leaving, mergeKey, path } = patch;
   const key = (item: Item) => keyOf(item, mergeKey, path);
   const directive = (item: Item) => (isPlainObject(item) ? item.$patch : undefined);
   const isReplaced = given.some((item) => directive(item) === 'replace');
   const changes = given.filter((item) => !['replace', 'delete'].includes(directive(item) as string));
-  const gone = new Set([
+  const deleted = new Set([
     ...given.filter((item) => directive(item) === 'delete').map(key),
     ...(leaving ?? []),
   ]);
-  const old = isReplaced ? [] : current.filter((item) => !gone.has(key(item)));
+  const old = isReplaced ? [] : current.filter((item) => !deleted.has(key(item)));
   const merged = withChanges(old, changes, patch);
-  return inOrder(merged, (order ?? changes).map(key), current.map(key), key);
+  return orderListItems(merged, (order ?? changes).map(key), current.map(key), key);
 }
 
 /** Merges each change into the first item with its key, or appends it if there is none. */
 function withChanges(old: readonly Item[], changes: readonly Item[], patch: ListPatch): Item[] {
   const { mergeKey, path, merge, plain } = patch;
   const items = [...old];
-  const places = new Map<unknown, number>();
+  const indexByKey = new Map<unknown, number>();
   for (const [index, item] of items.entries()) {
     const key = keyOf(item, mergeKey, path);
-    if (!places.has(key)) places.set(key, index);
+    if (!indexByKey.has(key)) indexByKey.set(key, index);
   }
   for (const change of changes) {
     const key = keyOf(change, mergeKey, path);
-    const place = places.get(key);
-    if (place === undefined) places.set(key, items.push(plain(change)) - 1);
-    else if (mergeKey !== undefined) items[place] = merge(items[place], change);
+    const position = indexByKey.get(key);
+    if (position === undefined) indexByKey.set(key, items.push(plain(change)) - 1);
+    else if (mergeKey !== undefined) items[position] = merge(items[position], change);
   }
   return items;
 }
 
-export function inOrder(
+export function orderListItems(
   items: readonly Item[],
   wanted: readonly unknown[],
   before: readonly unknown[],
   key: (item: Item) => unknown,
 ): Item[] {
-  const rank = new Map([...wanted.entries()].map(([index, of]) => [of, index]));
-  const place = new Map([...before.entries()].map(([index, of]) => [of, index]));
+  const rank = new Map([...wanted.entries()].map(([index, itemKey]) => [itemKey, index]));
+  const position = new Map([...before.entries()].map(([index, itemKey]) => [itemKey, index]));
   const named = items.filter((item) => rank.has(key(item)));
   named.sort((left, right) => rank.get(key(left))! - rank.get(key(right))!);
   const others = items.filter((item) => !rank.has(key(item)));
   const result: Item[] = [];
   for (const item of named) {
-    const at = place.get(key(item));
-    while (at !== undefined && others.length > 0 && place.get(key(others[0]!))! < at)
+    const at = position.get(key(item));
+    while (at !== undefined && others.length > 0 && position.get(key(others[0]!))! < at)
       result.push(others.shift()!);
     result.push(item);
   }

@@ -43,7 +43,7 @@ export function patchTypeOf(contentType: string): PatchType {
  * @example
  * applyPatch(node, { spec: { unschedulable: true } }, 'application/strategic-merge-patch+json');
  */
-export function patched(current: KubeObject, patch: unknown, contentType: string): KubeObject {
+export function applyPatch(current: KubeObject, patch: unknown, contentType: string): KubeObject {
   const result = PATCHES[patchTypeOf(contentType)](current, patch);
   if (isPlainObject(result) && isPlainObject(result.metadata)) return result as KubeObject;
   throw new TroupeError('INVALID', 'the result of the patch is not an object with metadata');

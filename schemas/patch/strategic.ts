@@ -12,13 +12,13 @@ import { kindOf } from '../kinds.ts';
 import type { Description } from '../meta.ts';
 import type { KubeObject } from '../object.ts';
 import { isPlainObject } from '../shape.ts';
-import { type Item, keyOf, mergedList } from './lists.ts';
+import { type Item, keyOf, mergeListPatch } from './lists.ts';
 import { descriptionOf, strategyOf } from './strategy.ts';
 
 type Json = Record<string, unknown>;
 
 const ORDER = '$setElementOrder/';
-const LEAVING = '$deleteFromPrimitiveList/';
+const DELETE_FROM_LIST = '$deleteFromPrimitiveList/';
 const DIRECTIVE = /^\$(patch$|retainKeys$|setElementOrder\/|deleteFromPrimitiveList\/)/;
 
 /** Returns a patched copy of the object. Errors: `BAD_REQUEST`, naming the field. */
@@ -27,13 +27,13 @@ export function strategicPatch(current: KubeObject, patch: Json): unknown {
   return mergedObject(current, patch, kind && descriptionOf(kind), '');
 }
 
-function mergedObject(current: Json, patch: Json, about: Description | undefined, path: string): Json {
+function mergedObject(current: Json, patch: Json, description: Description | undefined, path: string): Json {
   if (patch.$patch === 'delete') return {};
   if (patch.$patch === 'replace') return plain(patch) as Json;
   checkDirective(patch, path);
   const values = new Map(Object.entries(retained(current, patch, path)));
   for (const name of fieldsOf(patch)) {
-    const value = mergedField(values.get(name), patch, name, about, path === '' ? name : `${path}.${name}`);
+    const value = mergedField(values.get(name), patch, name, description, path === '' ? name : `${path}.${name}`);
     if (value === undefined) values.delete(name);
     else values.set(name, value);
   }
@@ -43,7 +43,7 @@ function mergedObject(current: Json, patch: Json, about: Description | undefined
 /** The fields that the patch affects, including lists for which it has only an order or delete directive. */
 function fieldsOf(patch: Json): Set<string> {
   const names = Object.keys(patch).map((key) => {
-    const isOfList = key.startsWith(ORDER) || key.startsWith(LEAVING);
+    const isOfList = key.startsWith(ORDER) || key.startsWith(DELETE_FROM_LIST);
     return isOfList ? key.slice(key.indexOf('/') + 1) : DIRECTIVE.test(key) ? undefined : key;
   });
   return new Set(names.filter((name) => name !== undefined));
@@ -53,23 +53,23 @@ function mergedField(
   current: unknown,
   patch: Json,
   name: string,
-  about: Description | undefined,
+  description: Description | undefined,
   path: string,
 ): unknown {
   const given = patch[name];
   const order = listIn(patch, `${ORDER}${name}`, path);
-  const leaving = listIn(patch, `${LEAVING}${name}`, path);
+  const deletions = listIn(patch, `${DELETE_FROM_LIST}${name}`, path);
   if (given === null) return undefined;
-  const field = about?.fields?.[name] ?? (about?.type === 'map' ? about.items : undefined);
+  const field = description?.fields?.[name] ?? (description?.type === 'map' ? description.items : undefined);
   const { merges, mergeKey } = strategyOf(field);
-  if (order === undefined && leaving === undefined && !Array.isArray(given)) {
+  if (order === undefined && deletions === undefined && !Array.isArray(given)) {
     if (!isPlainObject(given) || !isPlainObject(current) || !merges) return plain(given);
     return mergedObject(current, given, field, path);
   }
-  if (given !== undefined && !Array.isArray(given)) throw refusal(path, 'is not a list in the patch');
+  if (given !== undefined && !Array.isArray(given)) throw patchError(path, 'is not a list in the patch');
   const old = Array.isArray(current) ? current : undefined;
   if (old === undefined && given === undefined) return current;
-  if (!merges && leaving === undefined && given !== undefined) return plain(given);
+  if (!merges && deletions === undefined && given !== undefined) return plain(given);
   const merge = (item: Item, change: Item) =>
     mergedObject(
       item as Json,
@@ -77,23 +77,23 @@ function mergedField(
       field?.items,
       `${path}[${String(keyOf(item, mergeKey, path))}]`,
     );
-  return mergedList({ current: old ?? [], given: given ?? [], order, leaving, mergeKey, path, merge, plain });
+  return mergeListPatch({ current: old ?? [], given: given ?? [], order, leaving: deletions, mergeKey, path, merge, plain });
 }
 
 function listIn(patch: Json, key: string, path: string): unknown[] | undefined {
   const value = patch[key];
   if (value === undefined || Array.isArray(value)) return value;
-  throw refusal(path, `needs a list as the value of ${key.slice(0, key.indexOf('/'))}`);
+  throw patchError(path, `needs a list as the value of ${key.slice(0, key.indexOf('/'))}`);
 }
 
 /** The object with only the fields that `$retainKeys` lists. */
 function retained(current: Json, patch: Json, path: string): Json {
   const { $retainKeys } = patch;
   if ($retainKeys === undefined) return current;
-  if (!Array.isArray($retainKeys)) throw refusal(path, 'needs a list as the value of $retainKeys');
+  if (!Array.isArray($retainKeys)) throw patchError(path, 'needs a list as the value of $retainKeys');
   const keys = new Set($retainKeys);
-  const stray = [...fieldsOf(patch)].find((name) => patch[name] != null && !keys.has(name));
-  if (stray !== undefined) throw refusal(path, `has the field ${stray}, which its $retainKeys does not list`);
+  const unlisted = [...fieldsOf(patch)].find((name) => patch[name] != null && !keys.has(name));
+  if (unlisted !== undefined) throw patchError(path, `has the field ${unlisted}, which its $retainKeys does not list`);
   return Object.fromEntries(Object.entries(current).filter(([name]) => keys.has(name)));
 }
 
@@ -101,21 +101,21 @@ function retained(current: Json, patch: Json, path: string): Json {
 function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.filter((item) => !isOnlyDirective(item)).map(plain);
   if (!isPlainObject(value)) return value;
-  if (isLeaving(value)) return undefined;
+  if (isDeletion(value)) return undefined;
   const entries = Object.entries(value).filter(([key, inner]) => !DIRECTIVE.test(key) && inner !== null);
   return Object.fromEntries(entries.map(([key, inner]) => [key, plain(inner)]));
 }
 
-const isLeaving = (value: unknown) => isPlainObject(value) && value.$patch === 'delete';
+const isDeletion = (value: unknown) => isPlainObject(value) && value.$patch === 'delete';
 /** In a list, `$patch: replace` is a separate item. */
 const isOnlyDirective = (item: unknown) =>
-  isLeaving(item) || (isPlainObject(item) && item.$patch === 'replace');
+  isDeletion(item) || (isPlainObject(item) && item.$patch === 'replace');
 
 function checkDirective({ $patch }: Json, path: string): void {
   if ($patch === undefined || $patch === 'merge') return;
-  throw refusal(path, `has an unknown directive: $patch: ${JSON.stringify($patch)}`);
+  throw patchError(path, `has an unknown directive: $patch: ${JSON.stringify($patch)}`);
 }
 
-function refusal(path: string, why: string): TroupeError {
-  return new TroupeError('BAD_REQUEST', `the patch cannot be applied: ${path || 'the object'} ${why}`);
+function patchError(path: string, reason: string): TroupeError {
+  return new TroupeError('BAD_REQUEST', `the patch cannot be applied: ${path || 'the object'} ${reason}`);
 }

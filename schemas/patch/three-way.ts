@@ -3,27 +3,27 @@
 // are replaced.
 import type { Description } from '../meta.ts';
 import { isPlainObject } from '../shape.ts';
-import { inOrder } from './lists.ts';
+import { orderListItems } from './lists.ts';
 import { strategyOf } from './strategy.ts';
 
 export function threeWayMerge(
   live: unknown,
   last: unknown,
   wanted: unknown,
-  about: Description | undefined,
+  description: Description | undefined,
 ): unknown {
-  const { merges, word } = strategyOf(about);
+  const { merges, word } = strategyOf(description);
   if (!merges) return wanted;
   if (Array.isArray(wanted)) {
-    if (about?.type !== 'array' || !Array.isArray(live)) return wanted;
-    return mergeList(live, Array.isArray(last) ? last : [], wanted, about);
+    if (description?.type !== 'array' || !Array.isArray(live)) return wanted;
+    return mergeList(live, Array.isArray(last) ? last : [], wanted, description);
   }
   if (!isPlainObject(wanted)) return wanted;
   const [result, former, given] = [entriesOf(live), entriesOf(last), entriesOf(wanted)];
   const removable = word === 'retainKeys' && given.size > 0 ? result : former;
   for (const key of removable.keys()) if (!given.has(key)) result.delete(key);
   for (const [key, value] of given) {
-    const field = about?.type === 'map' ? about.items : about?.fields?.[key];
+    const field = description?.type === 'map' ? description.items : description?.fields?.[key];
     if (value !== null) result.set(key, threeWayMerge(result.get(key), former.get(key), value, field));
     else if (result.get(key) !== null) result.delete(key);
   }
@@ -36,8 +36,8 @@ function entriesOf(value: unknown): Map<string, unknown> {
   );
 }
 
-function mergeList(live: unknown[], last: unknown[], wanted: unknown[], about: Description): unknown[] {
-  const { items, mergeKey, listMapKeys, patchStrategy } = about;
+function mergeList(live: unknown[], last: unknown[], wanted: unknown[], description: Description): unknown[] {
+  const { items, mergeKey, listMapKeys, patchStrategy } = description;
   const keyOf = (item: unknown, fields: readonly string[] | undefined) =>
     JSON.stringify(
       fields && isPlainObject(item)
@@ -58,7 +58,7 @@ function mergeList(live: unknown[], last: unknown[], wanted: unknown[], about: D
   for (const key of former.keys()) if (!given.has(key)) result.delete(key);
   for (const [key, value] of given)
     result.set(key, threeWayMerge(result.get(key), former.get(key), value, item));
-  return inOrder([...result.keys()], [...given.keys()], liveOrder, (key) => key).map((key) =>
+  return orderListItems([...result.keys()], [...given.keys()], liveOrder, (key) => key).map((key) =>
     result.get(key as string),
   );
 }

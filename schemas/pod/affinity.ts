@@ -1,7 +1,7 @@
 // A pod's scheduling constraints: node and pod affinity, tolerations and topology spread.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { labelSelector, WHOLE } from '../references.ts';
+import { labelSelector, ATOMIC_MAP } from '../references.ts';
 import { anyText, choice, int32, int64, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 
@@ -31,7 +31,7 @@ export const nodeSelectorTerm = meta(
       }),
     },
   ),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 export const nodeSelector = meta(
@@ -45,7 +45,7 @@ export const nodeSelector = meta(
     },
     {},
   ),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 const preferredSchedulingTerm = struct(

@@ -8,7 +8,7 @@ import type { PodSpec } from './pod-spec.ts';
 /** `cpu`, `memory`, `ephemeral-storage`, or an extended resource. */
 export type Resource = string;
 type Amounts = Readonly<Record<string, string>> | undefined;
-type Parts = Pick<PodSpec, 'containers' | 'initContainers' | 'resources' | 'overhead'>;
+type ResourceSpec = Pick<PodSpec, 'containers' | 'initContainers' | 'resources' | 'overhead'>;
 
 /** Returns millicores for `cpu`, and bytes or units for other resources. Returns 0 if the resource is not listed. */
 export function amountOf(amounts: Amounts, resource: Resource): number {
@@ -19,8 +19,8 @@ export function amountOf(amounts: Amounts, resource: Resource): number {
 
 /** The request defaults to the limit. */
 export function requestOf({ resources }: Pick<Container, 'resources'>, resource: Resource): number {
-  const asked = resources?.requests?.[resource] !== undefined;
-  return amountOf(asked ? resources?.requests : resources?.limits, resource);
+  const requested = resources?.requests?.[resource] !== undefined;
+  return amountOf(requested ? resources?.requests : resources?.limits, resource);
 }
 
 export function limitOf({ resources }: Pick<Container, 'resources'>, resource: Resource): number {
@@ -28,31 +28,31 @@ export function limitOf({ resources }: Pick<Container, 'resources'>, resource: R
 }
 
 /** The amount that the node must reserve for the pod. */
-export function podRequest(spec: Parts, resource: Resource): number {
+export function podRequest(spec: ResourceSpec, resource: Resource): number {
   const { resources, overhead } = spec;
-  const own = resources?.requests?.[resource] ?? resources?.limits?.[resource];
-  const asked =
-    own === undefined
-      ? largestMoment(spec, (container) => requestOf(container, resource))
+  const podLevel = resources?.requests?.[resource] ?? resources?.limits?.[resource];
+  const requested =
+    podLevel === undefined
+      ? peakAmount(spec, (container) => requestOf(container, resource))
       : requestOf({ resources }, resource);
-  return asked + amountOf(overhead, resource);
+  return requested + amountOf(overhead, resource);
 }
 
 /** The pod's effective limit. Undefined when one of its containers has no limit. */
-export function podLimit(spec: Parts, resource: Resource): number | undefined {
+export function podLimit(spec: ResourceSpec, resource: Resource): number | undefined {
   const { resources, overhead, containers = [], initContainers = [] } = spec;
   const added = amountOf(overhead, resource);
   if (resources?.limits?.[resource] !== undefined) return limitOf({ resources }, resource) + added;
   const all = [...containers, ...initContainers];
   if (all.some((container) => limitOf(container, resource) === 0)) return undefined;
-  return largestMoment(spec, (container) => limitOf(container, resource)) + added;
+  return peakAmount(spec, (container) => limitOf(container, resource)) + added;
 }
 
 export function isSidecar({ restartPolicy }: Pick<Container, 'restartPolicy'>): boolean {
   return restartPolicy === 'Always';
 }
 
-function largestMoment({ containers, initContainers }: Parts, of: (container: Container) => number): number {
+function peakAmount({ containers, initContainers }: ResourceSpec, of: (container: Container) => number): number {
   let sidecars = 0;
   let largest = 0;
   for (const container of initContainers ?? []) {

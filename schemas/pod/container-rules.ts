@@ -151,8 +151,8 @@ function checkHostPorts(
       );
     }
     if (!port.hostPort) return;
-    const claim = `${port.protocol}/${port.hostIP ?? ''}/${port.hostPort}`;
-    if (taken.has(claim)) findings.duplicate(`${at}.hostPort`, claim);
-    taken.add(claim);
+    const binding = `${port.protocol}/${port.hostIP ?? ''}/${port.hostPort}`;
+    if (taken.has(binding)) findings.duplicate(`${at}.hostPort`, binding);
+    taken.add(binding);
   });
 }

@@ -1,7 +1,7 @@
 // One container of a pod: image, command, environment, ports, resources, mounts.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { localObjectReference, optionalKey, quantities, WHOLE } from '../references.ts';
+import { localObjectReference, optionalKey, quantities, ATOMIC_MAP } from '../references.ts';
 import { choice, flag, int32, quantity, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import { lifecycle, probe } from './probe.ts';
@@ -15,7 +15,7 @@ export const fieldSelector = meta(
     { fieldPath: meta(text, 'Path of a field of the pod, as metadata.name.') },
     { apiVersion: meta(text, { description: 'Version the path is written for.', default: 'v1' }) },
   ),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 export const resourceFieldSelector = meta(
@@ -27,11 +27,11 @@ export const resourceFieldSelector = meta(
       divisor: meta(quantity, { description: 'Unit of the exposed value.', default: '0' }),
     },
   ),
-  WHOLE,
+  ATOMIC_MAP,
 );
 
 const keySelector = (name: string) =>
-  meta(struct(name, { key: meta(text, 'The key to select.') }, optionalKey), WHOLE);
+  meta(struct(name, { key: meta(text, 'The key to select.') }, optionalKey), ATOMIC_MAP);
 
 export const envVarSource = struct(
   'EnvVarSource',
@@ -43,7 +43,7 @@ export const envVarSource = struct(
     resourceFieldRef: meta(resourceFieldSelector, 'A resource of the container.'),
     fileKeyRef: meta(
       struct('FileKeySelector', { key: text, path: text, volumeName: text }, { optional: flag }),
-      WHOLE,
+      ATOMIC_MAP,
     ),
   },
 );

@@ -38,18 +38,18 @@ export function templateDefaults(spec: PodSpec): void {
 }
 
 /** The taints of unavailable nodes, which every pod tolerates for a limited time by default. */
-const BORNE_FOR_A_WHILE = ['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable'];
-const BORNE_SECONDS = 300;
+const DEFAULT_TOLERATED_TAINTS = ['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable'];
+const DEFAULT_TOLERATION_SECONDS = 300;
 
 /** Works like the DefaultTolerationSeconds admission plugin. */
 function fillTolerations(spec: PodSpec): void {
-  for (const key of BORNE_FOR_A_WHILE) {
-    const says = (spec.tolerations ?? []).some(
+  for (const key of DEFAULT_TOLERATED_TAINTS) {
+    const hasToleration = (spec.tolerations ?? []).some(
       (one) => (!one.key || one.key === key) && (!one.effect || one.effect === 'NoExecute'),
     );
-    if (says) continue;
-    const usual = { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: BORNE_SECONDS } as const;
-    spec.tolerations = [...(spec.tolerations ?? []), usual];
+    if (hasToleration) continue;
+    const toleration = { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: DEFAULT_TOLERATION_SECONDS } as const;
+    spec.tolerations = [...(spec.tolerations ?? []), toleration];
   }
 }
 

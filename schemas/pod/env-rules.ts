@@ -51,13 +51,13 @@ function checkVariable(variable: EnvVar, path: string, findings: Findings): void
     (ref) => ref !== undefined,
   );
   if (given.length === 0) {
-    const ways = '`fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`';
-    findings.invalid(at, '', `must specify one of: ${ways}`);
+    const sources = '`fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`';
+    findings.invalid(at, '', `must specify one of: ${sources}`);
   } else if (variable.value) {
     findings.invalid(at, '', 'may not be specified when `value` is not empty');
   } else if (given.length > 1) findings.invalid(at, '', ONE_ONLY);
   if (fieldRef?.fieldPath) checkFieldPath(fieldRef.fieldPath, `${at}.fieldRef`, findings);
-  if (resourceFieldRef) checkAmount(resourceFieldRef, `${at}.resourceFieldRef`, findings);
+  if (resourceFieldRef) checkResourceFieldRef(resourceFieldRef, `${at}.resourceFieldRef`, findings);
   checkKey(configMapKeyRef, `${at}.configMapKeyRef`, findings);
   checkKey(secretKeyRef, `${at}.secretKeyRef`, findings);
 }
@@ -74,13 +74,13 @@ function checkFieldPath(fieldPath: string, at: string, findings: Findings): void
   } else findings.invalid(at, map, 'does not support subscript');
 }
 
-interface Amount {
+interface ResourceFieldRef {
   readonly resource: string;
   readonly divisor?: string;
 }
 
 /** Validates a resourceFieldRef, of an environment variable or a downward API file. */
-export function checkAmount({ resource, divisor = '0' }: Amount, at: string, findings: Findings): void {
+export function checkResourceFieldRef({ resource, divisor = '0' }: ResourceFieldRef, at: string, findings: Findings): void {
   if (resource === '') return;
   const isHuge = /^(limits|requests)\.hugepages-/.test(resource);
   if (!RESOURCES.includes(resource) && !isHuge) {

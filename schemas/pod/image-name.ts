@@ -17,7 +17,7 @@ const REGISTRY = new RegExp(`^(?:${LABEL}(?:\\.${LABEL})*|\\[[a-fA-F0-9:]+\\])(?
 const TAG = /^\w[\w.-]{0,127}$/;
 const DIGEST = /^[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,}$/;
 const DIGEST_LENGTH: Readonly<Record<string, number>> = { sha256: 64, sha384: 96, sha512: 128 };
-const LONGEST_NAME = 255;
+const MAX_NAME_LENGTH = 255;
 const MALFORMED = 'invalid reference format';
 
 /** Returns the parts of the name, or the reason why it is invalid. */
@@ -37,8 +37,8 @@ export function parseImageName(name: string): ImageName | { readonly problem: st
   const tag = tagAt < 0 ? undefined : tagged.slice(tagAt + 1);
   if (more.length > 0 || !REGISTRY.test(registry) || !PATH.test(path)) return { problem: MALFORMED };
   if (tag !== undefined && !TAG.test(tag)) return { problem: MALFORMED };
-  if (path.length > LONGEST_NAME)
-    return { problem: `repository name must not be more than ${LONGEST_NAME} characters` };
+  if (path.length > MAX_NAME_LENGTH)
+    return { problem: `repository name must not be more than ${MAX_NAME_LENGTH} characters` };
   const problem = digest === undefined ? undefined : digestProblem(digest);
   return problem ? { problem } : { registry, repository: `${registry}/${path}`, tag, digest };
 }

@@ -1,5 +1,5 @@
 // The kind Pod.
-import { POD } from '../columns/core.ts';
+import { POD_COLUMNS } from '../columns/core.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
@@ -19,7 +19,7 @@ export const podKind: Kind<'pods'> = {
   shortNames: ['po'],
   namespaced: true,
   categories: ['all'],
-  columns: POD,
+  columns: POD_COLUMNS,
   status: 'writable',
   codec: meta(
     objectOf('Pod', 'v1', podSpec, podStatus),

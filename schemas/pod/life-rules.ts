@@ -9,13 +9,13 @@ export const BACK_OFF_ANNOTATIONS = {
   most: 'troupe.dev/restart-backoff-max-seconds',
 } as const;
 
-const LEAST_BACK_OFF_SECONDS = 0.1;
-const MOST_BACK_OFF_SECONDS = 86_400;
+const MIN_BACK_OFF_SECONDS = 0.1;
+const MAX_BACK_OFF_SECONDS = 86_400;
 const POLICIES = ['Always', 'OnFailure', 'Never'];
-const MOST_RULES = 20;
-const MOST_EXIT_CODES = 255;
+const MAX_RULES = 20;
+const MAX_EXIT_CODES = 255;
 
-export function checkLife({ metadata, spec }: Pod, findings: Findings): void {
+export function checkLifecycle({ metadata, spec }: Pod, findings: Findings): void {
   checkBackOff(metadata.annotations ?? {}, findings);
   const grace = spec!.terminationGracePeriodSeconds ?? 30;
   spec!.containers.forEach((container, i) => {
@@ -36,19 +36,19 @@ export function checkLife({ metadata, spec }: Pod, findings: Findings): void {
 /** Parses a back-off annotation. Undefined if it is absent or invalid. */
 export function backOffSeconds(text: string | undefined): number | undefined {
   const seconds = text === undefined || text.trim() === '' ? Number.NaN : Number(text);
-  return seconds >= LEAST_BACK_OFF_SECONDS && seconds <= MOST_BACK_OFF_SECONDS ? seconds : undefined;
+  return seconds >= MIN_BACK_OFF_SECONDS && seconds <= MAX_BACK_OFF_SECONDS ? seconds : undefined;
 }
 
 function checkBackOff(annotations: Readonly<Record<string, string>>, findings: Findings): void {
   for (const key of Object.values(BACK_OFF_ANNOTATIONS)) {
     const text = annotations[key];
     if (text === undefined || backOffSeconds(text) !== undefined) continue;
-    const detail = `must be a number of seconds between ${LEAST_BACK_OFF_SECONDS} and ${MOST_BACK_OFF_SECONDS}`;
+    const detail = `must be a number of seconds between ${MIN_BACK_OFF_SECONDS} and ${MAX_BACK_OFF_SECONDS}`;
     findings.invalid(`metadata.annotations[${key}]`, text, detail);
   }
   const { base, most } = BACK_OFF_ANNOTATIONS;
-  const [least, largest] = [backOffSeconds(annotations[base]), backOffSeconds(annotations[most])];
-  if (least !== undefined && largest !== undefined && largest < least) {
+  const [baseSeconds, maxSeconds] = [backOffSeconds(annotations[base]), backOffSeconds(annotations[most])];
+  if (baseSeconds !== undefined && maxSeconds !== undefined && maxSeconds < baseSeconds) {
     findings.invalid(`metadata.annotations[${most}]`, annotations[most], `must not be less than ${base}`);
   }
 }
@@ -62,14 +62,14 @@ function checkRules(container: Container, path: string, findings: Findings): voi
   if (container.restartPolicy === 'Always' && path.startsWith('spec.initContainers')) {
     findings.forbidden(`${path}.restartPolicyRules`, 'may not be set for sidecar containers');
   }
-  if (rules.length > MOST_RULES) findings.tooMany(`${path}.restartPolicyRules`, rules.length, MOST_RULES);
+  if (rules.length > MAX_RULES) findings.tooMany(`${path}.restartPolicyRules`, rules.length, MAX_RULES);
   rules.forEach(({ exitCodes }, i) => {
     const at = `${path}.restartPolicyRules[${i}].exitCodes`;
     if (!exitCodes) findings.required(at, 'must be specified');
     const values = exitCodes ? (exitCodes.values ?? []) : [0];
     if (values.length === 0)
       findings.invalid(`${at}.values`, values, 'at least 1 exit code must be specified');
-    if (values.length > MOST_EXIT_CODES) findings.tooMany(`${at}.values`, values.length, MOST_EXIT_CODES);
+    if (values.length > MAX_EXIT_CODES) findings.tooMany(`${at}.values`, values.length, MAX_EXIT_CODES);
   });
 }
 

@@ -7,7 +7,7 @@ interface Located {
 }
 
 /** True when the node matches any of the selector's terms. */
-export function isSelectedBy({ nodeSelectorTerms }: NodeSelector, node: Located): boolean {
+export function matchesNodeSelector({ nodeSelectorTerms }: NodeSelector, node: Located): boolean {
   return nodeSelectorTerms.some((term) => matchesTerm(term, node));
 }
 

@@ -1,7 +1,7 @@
 // The spec of a Pod: Kubernetes' v1 PodSpec, all fields.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { localObjectReference, quantities, WHOLE } from '../references.ts';
+import { localObjectReference, quantities, ATOMIC_MAP } from '../references.ts';
 import { choice, flag, int32, int64, text } from '../scalars.ts';
 import { list, map, struct } from '../shape.ts';
 import { affinity, toleration, topologySpreadConstraint } from './affinity.ts';
@@ -44,7 +44,7 @@ const claim = struct(
 
 const placementFields = {
   nodeName: meta(text, 'Node that the pod is bound to; set when it is scheduled.'),
-  nodeSelector: meta(map(text), { description: 'Labels the node must have.', ...WHOLE }),
+  nodeSelector: meta(map(text), { description: 'Labels the node must have.', ...ATOMIC_MAP }),
   affinity,
   tolerations: meta(list(toleration), { description: 'Node taints that the pod tolerates.', ...atomic }),
   topologySpreadConstraints: meta(list(topologySpreadConstraint), {

@@ -15,14 +15,14 @@ const TIMES = [
 type Action = LifecycleAction & Pick<Probe, 'grpc'>;
 
 /** `single`: the probe is a liveness or startup probe, whose successThreshold must be 1. */
-export function checkProbe(probe: Probe, path: string, single: boolean, findings: Findings): void {
+export function checkProbe(probe: Probe, path: string, isLivenessOrStartup: boolean, findings: Findings): void {
   checkAction(probe, path, findings);
   for (const field of TIMES) {
     const value = probe[field];
     if (value !== undefined && value < 0) findings.invalid(child(path, field), value, NOT_NEGATIVE);
   }
   const grace = probe.terminationGracePeriodSeconds;
-  if (grace !== undefined && !single) {
+  if (grace !== undefined && !isLivenessOrStartup) {
     // A readiness probe never terminates the container.
     findings.invalid(
       child(path, 'terminationGracePeriodSeconds'),
@@ -32,7 +32,7 @@ export function checkProbe(probe: Probe, path: string, single: boolean, findings
   } else if (grace !== undefined && grace <= 0) {
     findings.invalid(child(path, 'terminationGracePeriodSeconds'), grace, 'must be greater than 0');
   }
-  if (single && probe.successThreshold !== 1) {
+  if (isLivenessOrStartup && probe.successThreshold !== 1) {
     findings.invalid(child(path, 'successThreshold'), probe.successThreshold, 'must be 1');
   }
 }
@@ -40,22 +40,22 @@ export function checkProbe(probe: Probe, path: string, single: boolean, findings
 /** Checks that exactly one handler is set, and that it is valid. */
 export function checkAction(action: Action, path: string, findings: Findings): void {
   let count = 0;
-  for (const way of ['exec', 'httpGet', 'tcpSocket', 'grpc', 'sleep'] as const) {
-    if (action[way] === undefined) continue;
+  for (const handler of ['exec', 'httpGet', 'tcpSocket', 'grpc', 'sleep'] as const) {
+    if (action[handler] === undefined) continue;
     count += 1;
-    if (count > 1) findings.forbidden(child(path, way), 'may not specify more than 1 handler type');
-    else checkWay(action, way, child(path, way), findings);
+    if (count > 1) findings.forbidden(child(path, handler), 'may not specify more than 1 handler type');
+    else checkHandler(action, handler, child(path, handler), findings);
   }
   if (count === 0) findings.required(path, 'must specify a handler type');
 }
 
-function checkWay(action: Action, way: string, path: string, findings: Findings): void {
-  if (way === 'exec' && !action.exec?.command?.length) findings.required(child(path, 'command'));
-  if (way === 'httpGet') checkHttpGet(action.httpGet!, path, findings);
-  if (way === 'tcpSocket') checkPort(action.tcpSocket!.port, child(path, 'port'), findings);
-  if (way === 'grpc')
+function checkHandler(action: Action, handler: string, path: string, findings: Findings): void {
+  if (handler === 'exec' && !action.exec?.command?.length) findings.required(child(path, 'command'));
+  if (handler === 'httpGet') checkHttpGet(action.httpGet!, path, findings);
+  if (handler === 'tcpSocket') checkPort(action.tcpSocket!.port, child(path, 'port'), findings);
+  if (handler === 'grpc')
     findings.invalidEach(child(path, 'port'), action.grpc!.port, portNumberErrors(action.grpc!.port));
-  if (way === 'sleep' && action.sleep!.seconds < 0) {
+  if (handler === 'sleep' && action.sleep!.seconds < 0) {
     findings.invalid(child(path, 'seconds'), action.sleep!.seconds, NOT_NEGATIVE);
   }
 }

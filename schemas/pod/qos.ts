@@ -21,8 +21,8 @@ const RESOURCES = ['cpu', 'memory'] as const;
 export function qosClassOf(spec: PodSpec): QosClass {
   const own = spec.resources && [{ resources: spec.resources }];
   const all = own ?? containersOf(spec);
-  const asks = all.some((one) => RESOURCES.some((name) => requestOf(one, name) + limitOf(one, name) > 0));
-  if (!asks) return 'BestEffort';
+  const hasResources = all.some((one) => RESOURCES.some((name) => requestOf(one, name) + limitOf(one, name) > 0));
+  if (!hasResources) return 'BestEffort';
   const exact = all.every((one) =>
     RESOURCES.every((name) => limitOf(one, name) > 0 && requestOf(one, name) === limitOf(one, name)),
   );
@@ -40,15 +40,15 @@ export function oomScoreAdjustOf(spec: PodSpec, container: Container, memoryByte
   const qos = qosClassOf(spec);
   if (qos === 'Guaranteed') return GUARANTEED_ADJUST;
   if (qos === 'BestEffort') return BEST_EFFORT_ADJUST;
-  const adjust = burstable(requestOf(container, 'memory'), memoryBytes);
+  const adjust = burstableAdjust(requestOf(container, 'memory'), memoryBytes);
   if (!isSidecar(container)) return adjust;
   // A sidecar must not be killed before the containers that it serves.
-  const least = Math.min(...spec.containers.map((one) => requestOf(one, 'memory')));
-  return Math.min(adjust, burstable(least, memoryBytes));
+  const minRequest = Math.min(...spec.containers.map((one) => requestOf(one, 'memory')));
+  return Math.min(adjust, burstableAdjust(minRequest, memoryBytes));
 }
 
 /** A larger memory request gives a lower score, always between those of Guaranteed and BestEffort. */
-function burstable(requestBytes: number, memoryBytes: number): number {
+function burstableAdjust(requestBytes: number, memoryBytes: number): number {
   const adjust = BEST_EFFORT_ADJUST - Math.floor((1_000 * requestBytes) / Math.max(1, memoryBytes));
   return Math.min(Math.max(adjust, BEST_EFFORT_ADJUST + GUARANTEED_ADJUST), BEST_EFFORT_ADJUST - 1);
 }

@@ -7,7 +7,7 @@ import type { ResourceRequirements } from './container.ts';
 import type { PodSpec } from './pod-spec.ts';
 
 const STANDARD = ['cpu', 'memory', 'ephemeral-storage'];
-const WHOLE = 1_000_000_000n;
+const NANOS_PER_UNIT = 1_000_000_000n;
 const HUGE_PAGES = 'hugepages-';
 
 export function checkResources(resources: ResourceRequirements, path: string, findings: Findings): void {
@@ -17,14 +17,14 @@ export function checkResources(resources: ResourceRequirements, path: string, fi
   for (const [name, request] of Object.entries(requests)) {
     const limit = limits[name];
     if (limit === undefined) {
-      if (isFixed(name)) {
+      if (isNonOvercommittable(name)) {
         findings.required(child(path, 'limits'), 'Limit must be set for non overcommitable resources');
       }
       continue;
     }
     const order = compareQuantities(request, limit);
     const field = child(path, 'requests');
-    if (isFixed(name) && order !== 0) {
+    if (isNonOvercommittable(name) && order !== 0) {
       findings.invalid(field, request, `must be equal to ${name} limit of ${limit}`);
     } else if (order > 0) {
       findings.invalid(field, request, `must be less than or equal to ${name} limit of ${limit}`);
@@ -38,7 +38,7 @@ export function checkResources(resources: ResourceRequirements, path: string, fi
 }
 
 /** Validates pod-level resources, the overhead, and the resource claims of the containers. */
-export function checkPodAmounts(spec: PodSpec, findings: Findings): void {
+export function checkPodLevelResources(spec: PodSpec, findings: Findings): void {
   if (spec.resources !== undefined) checkPodResources(spec.resources, findings);
   if (spec.overhead !== undefined) checkResources({ limits: spec.overhead }, 'spec.overhead', findings);
   const claims = new Set((spec.resourceClaims ?? []).map(({ name }) => name));
@@ -65,19 +65,19 @@ function checkPodResources(resources: ResourceRequirements, findings: Findings):
 }
 
 function checkClaims(
-  asked: NonNullable<ResourceRequirements['claims']>,
+  references: NonNullable<ResourceRequirements['claims']>,
   path: string,
   claims: ReadonlySet<string>,
   findings: Findings,
 ): void {
   const seen = new Set<string>();
-  asked.forEach(({ name, request }, i) => {
+  references.forEach(({ name, request }, i) => {
     const at = `${path}[${i}]`;
-    const whole = request ? `${name}/${request}` : name;
+    const claimId = request ? `${name}/${request}` : name;
     if (name === '') findings.required(`${at}.name`);
     else if (!claims.has(name)) findings.notFound(`${at}.name`, name);
-    else if (seen.has(whole)) findings.duplicate(at, whole);
-    seen.add(whole);
+    else if (seen.has(claimId)) findings.duplicate(at, claimId);
+    seen.add(claimId);
   });
 }
 
@@ -95,7 +95,7 @@ function checkAmounts(amounts: Readonly<Record<string, string>>, path: string, f
     if (name.startsWith(HUGE_PAGES)) checkHugePages(name, amount, field, findings);
     const nanos = nanosOf(amount);
     if (nanos < 0n) findings.invalid(field, amount, NOT_NEGATIVE);
-    if (name.includes('/') && nanos % WHOLE !== 0n) findings.invalid(field, amount, 'must be an integer');
+    if (name.includes('/') && nanos % NANOS_PER_UNIT !== 0n) findings.invalid(field, amount, 'must be an integer');
   }
 }
 
@@ -108,6 +108,6 @@ function checkHugePages(name: string, amount: string, field: string, findings: F
 }
 
 /** Whether the resource cannot be overcommitted: huge pages and extended resources. */
-function isFixed(name: string): boolean {
+function isNonOvercommittable(name: string): boolean {
   return name.startsWith(HUGE_PAGES) || (name.includes('/') && !name.includes('kubernetes.io/'));
 }

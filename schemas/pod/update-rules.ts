@@ -1,5 +1,5 @@
 // Validates updates of a Pod's spec. Few fields are mutable, since its containers are already running.
-import { changesOf, listed } from '../changes.ts';
+import { describeChanges, withChangeList } from '../changes.ts';
 import type { Findings } from '../findings.ts';
 import type { Toleration } from './affinity.ts';
 import type { Container } from './container.ts';
@@ -13,23 +13,23 @@ const MAY_CHANGE =
 
 /** Reports the changes that Kubernetes rejects. */
 export function checkPodUpdate(before: Pod, after: Pod, findings: Findings): void {
-  const [was, is] = [before.spec!, after.spec!];
+  const [oldValue, newValue] = [before.spec!, after.spec!];
   for (const field of ['containers', 'initContainers'] as const) {
-    if ((was[field] ?? []).length !== (is[field] ?? []).length) {
+    if ((oldValue[field] ?? []).length !== (newValue[field] ?? []).length) {
       findings.forbidden(`spec.${field}`, 'pod updates may not add or remove containers');
       return;
     }
   }
-  checkDeadline(was.activeDeadlineSeconds, is.activeDeadlineSeconds, findings);
-  checkTolerations(was.tolerations ?? [], is.tolerations ?? [], findings);
-  for (const { name } of is.schedulingGates ?? []) {
-    if (!was.schedulingGates?.some((gate) => gate.name === name)) {
+  checkDeadline(oldValue.activeDeadlineSeconds, newValue.activeDeadlineSeconds, findings);
+  checkTolerations(oldValue.tolerations ?? [], newValue.tolerations ?? [], findings);
+  for (const { name } of newValue.schedulingGates ?? []) {
+    if (!oldValue.schedulingGates?.some((gate) => gate.name === name)) {
       const detail = `only deletion is allowed, but found new scheduling gate '${name}'`;
       findings.forbidden('spec.schedulingGates', detail);
     }
   }
-  const changes = changesOf(was, withoutAllowed(was, is), 'spec');
-  if (changes.length > 0) findings.forbidden('spec', listed(MAY_CHANGE, changes));
+  const changes = describeChanges(oldValue, withoutAllowed(oldValue, newValue), 'spec');
+  if (changes.length > 0) findings.forbidden('spec', withChangeList(MAY_CHANGE, changes));
 }
 
 /** Reports fields that may not be set when a pod is created. */
@@ -49,24 +49,24 @@ export function checkNewPod({ spec }: Pod, findings: Findings): void {
 export function checkEphemeralUpdate(before: Pod, after: Pod, findings: Findings): void {
   for (const old of before.spec!.ephemeralContainers ?? []) {
     const next = after.spec!.ephemeralContainers?.find(({ name }) => name === old.name);
-    if (changesOf(old, next, '').length === 0) continue;
+    if (describeChanges(old, next, '').length === 0) continue;
     const detail = `existing ephemeral containers "${old.name}" may not be ${next ? 'changed' : 'removed'}`;
     findings.forbidden('spec.ephemeralContainers', detail);
   }
 }
 
-function checkDeadline(was: number | undefined, is: number | undefined, findings: Findings): void {
+function checkDeadline(oldValue: number | undefined, newValue: number | undefined, findings: Findings): void {
   const path = 'spec.activeDeadlineSeconds';
-  if (was === undefined || was === is) return;
-  if (is === undefined) findings.invalid(path, is, 'must not update from a positive integer to nil value');
-  else if (is > was) findings.invalid(path, is, 'must be less than or equal to previous value');
+  if (oldValue === undefined || oldValue === newValue) return;
+  if (newValue === undefined) findings.invalid(path, newValue, 'must not update from a positive integer to nil value');
+  else if (newValue > oldValue) findings.invalid(path, newValue, 'must be less than or equal to previous value');
 }
 
-function checkTolerations(was: readonly Toleration[], is: readonly Toleration[], findings: Findings): void {
-  const kept = was.every((old) =>
-    is.some(
+function checkTolerations(oldValue: readonly Toleration[], newValue: readonly Toleration[], findings: Findings): void {
+  const kept = oldValue.every((old) =>
+    newValue.some(
       (next) =>
-        changesOf({ ...old, tolerationSeconds: 0 }, { ...next, tolerationSeconds: 0 }, '').length === 0,
+        describeChanges({ ...old, tolerationSeconds: 0 }, { ...next, tolerationSeconds: 0 }, '').length === 0,
     ),
   );
   if (!kept) {
@@ -78,22 +78,22 @@ function checkTolerations(was: readonly Toleration[], is: readonly Toleration[],
 }
 
 /** The new spec with every mutable field reset to its old value. */
-function withoutAllowed(was: PodSpec, is: PodSpec): PodSpec {
+function withoutAllowed(oldValue: PodSpec, newValue: PodSpec): PodSpec {
   const images = (next: Container[] | undefined, old: Container[] | undefined) =>
     next?.map((container, i) => ({ ...container, image: old?.[i]?.image }));
-  const graceAllowed = (was.terminationGracePeriodSeconds ?? 0) < 0 && is.terminationGracePeriodSeconds === 1;
-  const gated = (was.schedulingGates ?? []).length > 0;
+  const graceAllowed = (oldValue.terminationGracePeriodSeconds ?? 0) < 0 && newValue.terminationGracePeriodSeconds === 1;
+  const gated = (oldValue.schedulingGates ?? []).length > 0;
   return {
-    ...is,
-    containers: images(is.containers, was.containers)!,
-    initContainers: images(is.initContainers, was.initContainers),
-    activeDeadlineSeconds: was.activeDeadlineSeconds,
-    tolerations: was.tolerations,
-    schedulingGates: was.schedulingGates,
+    ...newValue,
+    containers: images(newValue.containers, oldValue.containers)!,
+    initContainers: images(newValue.initContainers, oldValue.initContainers),
+    activeDeadlineSeconds: oldValue.activeDeadlineSeconds,
+    tolerations: oldValue.tolerations,
+    schedulingGates: oldValue.schedulingGates,
     terminationGracePeriodSeconds: graceAllowed
-      ? was.terminationGracePeriodSeconds
-      : is.terminationGracePeriodSeconds,
+      ? oldValue.terminationGracePeriodSeconds
+      : newValue.terminationGracePeriodSeconds,
     // While a pod has scheduling gates, its node selector and affinity may still be narrowed.
-    ...(gated ? { nodeSelector: was.nodeSelector, affinity: was.affinity } : {}),
+    ...(gated ? { nodeSelector: oldValue.nodeSelector, affinity: oldValue.affinity } : {}),
   };
 }

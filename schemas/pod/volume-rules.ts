@@ -4,7 +4,7 @@ import { labelErrors, subdomainErrors } from '../names.ts';
 import { nanosOf } from '../quantity.ts';
 import { checkClaimSpec } from '../volume/claim.ts';
 import type { Container, VolumeMount } from './container.ts';
-import { checkAmount } from './env-rules.ts';
+import { checkResourceFieldRef } from './env-rules.ts';
 import type { PodSpec } from './pod-spec.ts';
 import { VOLUME_SOURCES, type Volume, type VolumeProjection } from './volume.ts';
 
@@ -107,7 +107,7 @@ function checkDownwardFiles(files: DownwardFiles, path: string, findings: Findin
       }
     } else if (resourceFieldRef) {
       if (!resourceFieldRef.containerName) findings.required(`${at}.resourceFieldRef.containerName`);
-      checkAmount(resourceFieldRef, `${at}.resourceFieldRef`, findings);
+      checkResourceFieldRef(resourceFieldRef, `${at}.resourceFieldRef`, findings);
     } else findings.required(at, 'one of fieldRef and resourceFieldRef is required');
   });
 }
@@ -135,12 +135,12 @@ export function checkMounts(
   volumes: ReadonlySet<string>,
   findings: Findings,
 ): void {
-  const places = new Set<string>();
+  const mountPaths = new Set<string>();
   container.volumeMounts?.forEach((mount, i) => {
     const at = `${path}.volumeMounts[${i}]`;
     if (mount.name !== '' && !volumes.has(mount.name)) findings.notFound(`${at}.name`, mount.name);
-    if (places.has(mount.mountPath)) findings.invalid(`${at}.mountPath`, mount.mountPath, 'must be unique');
-    places.add(mount.mountPath);
+    if (mountPaths.has(mount.mountPath)) findings.invalid(`${at}.mountPath`, mount.mountPath, 'must be unique');
+    mountPaths.add(mount.mountPath);
     if (mount.subPath && mount.subPathExpr) {
       findings.invalid(
         `${at}.subPathExpr`,

@@ -37,7 +37,7 @@ export type Messages = ReadonlyMap<string, Message>;
 
 const FIELD = /^([\w*]+)=(\d+)(?::(\w+))?(\[\]|\{\})?([!~])?$/;
 
-function parsed(table: string): Messages {
+function parseTable(table: string): Messages {
   const lines = table.trim().split(/\n+(?=\w)/);
   return new Map(
     lines.map((line) => {
@@ -55,7 +55,7 @@ function fieldOf(text: string): [number, Field] {
   return [Number(number), many ? { ...field, many: many === '[]' ? 'list' : 'map' } : field];
 }
 
-export const SHARED: Messages = parsed(META);
+export const SHARED: Messages = parseTable(META);
 
 export const TABLES: ReadonlyMap<string, string> = new Map([
   ['v1', CORE + VOLUMES],
@@ -84,7 +84,7 @@ export function messagesOf(apiVersion: string): Messages | undefined {
   if (table !== undefined && !groups.has(apiVersion)) {
     groups.set(
       apiVersion,
-      new Map([...(apiVersion === 'v1' ? SHARED : messagesOf('v1')!), ...parsed(table)]),
+      new Map([...(apiVersion === 'v1' ? SHARED : messagesOf('v1')!), ...parseTable(table)]),
     );
   }
   return groups.get(apiVersion);

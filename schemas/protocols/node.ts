@@ -41,7 +41,7 @@ const Counter = new t.Type<number>(
   t.identity,
 );
 
-/** `offer`: asks the node to reserve resources for a pod. The reservation lasts {@link PROMISE_MS}. */
+/** `offer`: asks the node to reserve resources for a pod. The reservation lasts {@link RESERVATION_MS}. */
 export const Offer = t.intersection(
   [
     t.type({
@@ -197,7 +197,7 @@ export const ReportAnswer = t.intersection(
 export type ReportAnswer = t.TypeOf<typeof ReportAnswer>;
 
 /** How long a node keeps a reservation that is not followed by `run`. */
-export const PROMISE_MS = 30_000;
+export const RESERVATION_MS = 30_000;
 
 /** The `data` of the `pulling` fact, which an agent publishes for each pod that waits for an image. */
 export const Pulling = t.intersection(

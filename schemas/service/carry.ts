@@ -4,35 +4,35 @@ import {
   hasAddress,
   hasHealthPort,
   hasNodePorts,
-  isFromOutside,
-  isGivenNodePorts,
+  isExternallyAccessible,
+  allocatesNodePorts,
   isHeadless,
 } from './defaults.ts';
 import type { Service } from './kind.ts';
 import type { ServicePort, ServiceSpec } from './spec.ts';
 
 /** Returns `wanted` with those adjustments, given that it replaces `before`. `wanted` may be unvalidated. */
-export function carryService(before: Service, wanted: Service): Service {
-  const was = before.spec ?? {};
+export function prepareServiceUpdate(before: Service, wanted: Service): Service {
+  const oldSpec = before.spec ?? {};
   const given = wanted.spec;
   if (typeof given !== 'object' || given === null) return wanted;
-  const is: ServiceSpec = { ...given, type: given.type || 'ClusterIP' };
-  keepGiven(was, is);
-  dropForeign(was, is);
-  return { ...wanted, spec: is };
+  const newSpec: ServiceSpec = { ...given, type: given.type || 'ClusterIP' };
+  keepAllocated(oldSpec, newSpec);
+  dropTypeDependentFields(oldSpec, newSpec);
+  return { ...wanted, spec: newSpec };
 }
 
-function keepGiven(was: ServiceSpec, is: ServiceSpec): void {
-  const keepsAddress = is.type !== 'ExternalName' && (hasAddress(was) || isHeadless(was));
-  if (keepsAddress && !is.clusterIP) {
-    is.clusterIP = was.clusterIP;
-    if (!is.clusterIPs?.length) is.clusterIPs = was.clusterIPs;
+function keepAllocated(oldSpec: ServiceSpec, newSpec: ServiceSpec): void {
+  const keepsAddress = newSpec.type !== 'ExternalName' && (hasAddress(oldSpec) || isHeadless(oldSpec));
+  if (keepsAddress && !newSpec.clusterIP) {
+    newSpec.clusterIP = oldSpec.clusterIP;
+    if (!newSpec.clusterIPs?.length) newSpec.clusterIPs = oldSpec.clusterIPs;
   }
-  if (keepsAddress && !is.ipFamilies?.length) is.ipFamilies = was.ipFamilies;
-  if (keepsAddress && !is.ipFamilyPolicy) is.ipFamilyPolicy = was.ipFamilyPolicy;
-  if (hasNodePorts(was) && isGivenNodePorts(is)) is.ports = withNodePorts(was.ports ?? [], is.ports);
-  if (hasHealthPort(was) && hasHealthPort(is) && !is.healthCheckNodePort) {
-    is.healthCheckNodePort = was.healthCheckNodePort;
+  if (keepsAddress && !newSpec.ipFamilies?.length) newSpec.ipFamilies = oldSpec.ipFamilies;
+  if (keepsAddress && !newSpec.ipFamilyPolicy) newSpec.ipFamilyPolicy = oldSpec.ipFamilyPolicy;
+  if (hasNodePorts(oldSpec) && allocatesNodePorts(newSpec)) newSpec.ports = withNodePorts(oldSpec.ports ?? [], newSpec.ports);
+  if (hasHealthPort(oldSpec) && hasHealthPort(newSpec) && !newSpec.healthCheckNodePort) {
+    newSpec.healthCheckNodePort = oldSpec.healthCheckNodePort;
   }
 }
 
@@ -44,17 +44,17 @@ function withNodePorts(
   if (!Array.isArray(ports)) return ports;
   const keyOf = ({ port, protocol }: ServicePort) => `${protocol || 'TCP'}/${port}`;
   const known = new Map(former.map((port) => [keyOf(port), port.nodePort]));
-  const said = new Set(ports.map((port) => port?.nodePort).filter(Boolean));
+  const explicit = new Set(ports.map((port) => port?.nodePort).filter(Boolean));
   return ports.map((port) => {
     if (typeof port !== 'object' || port === null || port.nodePort) return port;
     const nodePort = known.get(keyOf(port));
-    return nodePort && !said.has(nodePort) ? { ...port, nodePort } : port;
+    return nodePort && !explicit.has(nodePort) ? { ...port, nodePort } : port;
   });
 }
 
 /** Drops the fields that only the previous type supports, unless the update changed them. */
-function dropForeign(was: ServiceSpec, is: ServiceSpec): void {
-  if (is.type === 'ExternalName' && was.type !== 'ExternalName') {
+function dropTypeDependentFields(oldSpec: ServiceSpec, newSpec: ServiceSpec): void {
+  if (newSpec.type === 'ExternalName' && oldSpec.type !== 'ExternalName') {
     for (const field of [
       'clusterIP',
       'clusterIPs',
@@ -62,23 +62,23 @@ function dropForeign(was: ServiceSpec, is: ServiceSpec): void {
       'ipFamilyPolicy',
       'internalTrafficPolicy',
     ] as const) {
-      if (JSON.stringify(is[field]) === JSON.stringify(was[field])) delete is[field];
+      if (JSON.stringify(newSpec[field]) === JSON.stringify(oldSpec[field])) delete newSpec[field];
     }
   }
-  if (hasNodePorts(was) && !hasNodePorts(is)) {
-    const former = new Set((was.ports ?? []).map(({ nodePort }) => nodePort));
-    is.ports = is.ports?.map(({ nodePort, ...port }) =>
+  if (hasNodePorts(oldSpec) && !hasNodePorts(newSpec)) {
+    const former = new Set((oldSpec.ports ?? []).map(({ nodePort }) => nodePort));
+    newSpec.ports = newSpec.ports?.map(({ nodePort, ...port }) =>
       nodePort && !former.has(nodePort) ? { nodePort, ...port } : port,
     );
   }
-  if (hasHealthPort(was) && !hasHealthPort(is) && is.healthCheckNodePort === was.healthCheckNodePort) {
-    delete is.healthCheckNodePort;
+  if (hasHealthPort(oldSpec) && !hasHealthPort(newSpec) && newSpec.healthCheckNodePort === oldSpec.healthCheckNodePort) {
+    delete newSpec.healthCheckNodePort;
   }
-  if (isFromOutside(was) && !isFromOutside(is) && is.externalTrafficPolicy === was.externalTrafficPolicy) {
-    delete is.externalTrafficPolicy;
+  if (isExternallyAccessible(oldSpec) && !isExternallyAccessible(newSpec) && newSpec.externalTrafficPolicy === oldSpec.externalTrafficPolicy) {
+    delete newSpec.externalTrafficPolicy;
   }
-  if (was.type !== 'LoadBalancer' || is.type === 'LoadBalancer') return;
+  if (oldSpec.type !== 'LoadBalancer' || newSpec.type === 'LoadBalancer') return;
   for (const field of ['allocateLoadBalancerNodePorts', 'loadBalancerClass'] as const) {
-    if (is[field] === was[field]) delete is[field];
+    if (newSpec[field] === oldSpec[field]) delete newSpec[field];
   }
 }

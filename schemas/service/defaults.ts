@@ -22,13 +22,13 @@ export function serviceDefaults(service: Service): Service {
       port.targetPort = port.port;
     }
   }
-  if (isFromOutside(spec)) spec.externalTrafficPolicy ||= 'Cluster';
+  if (isExternallyAccessible(spec)) spec.externalTrafficPolicy ||= 'Cluster';
   if (spec.type === 'LoadBalancer') spec.allocateLoadBalancerNodePorts ??= true;
-  if (spec.type !== 'ExternalName') fillAddressed(spec);
+  if (spec.type !== 'ExternalName') fillClusterIpDefaults(spec);
   return service;
 }
 
-function fillAddressed(spec: ServiceSpec): void {
+function fillClusterIpDefaults(spec: ServiceSpec): void {
   spec.internalTrafficPolicy ||= 'Cluster';
   if (spec.clusterIP && !spec.clusterIPs?.length) spec.clusterIPs = [spec.clusterIP];
   if (!spec.ipFamilies?.length) {
@@ -38,7 +38,7 @@ function fillAddressed(spec: ServiceSpec): void {
 }
 
 /** True for a Service that can be reached from outside the cluster. */
-export function isFromOutside({ type, externalIPs = [] }: ServiceSpec): boolean {
+export function isExternallyAccessible({ type, externalIPs = [] }: ServiceSpec): boolean {
   if (type === 'NodePort' || type === 'LoadBalancer') return true;
   return type === 'ClusterIP' && externalIPs.length > 0;
 }
@@ -58,7 +58,7 @@ export function hasNodePorts({ type }: ServiceSpec): boolean {
 }
 
 /** Whether the cluster allocates the node ports that the Service does not specify. */
-export function isGivenNodePorts({ type, allocateLoadBalancerNodePorts }: ServiceSpec): boolean {
+export function allocatesNodePorts({ type, allocateLoadBalancerNodePorts }: ServiceSpec): boolean {
   return type === 'NodePort' || (type === 'LoadBalancer' && allocateLoadBalancerNodePorts !== false);
 }
 

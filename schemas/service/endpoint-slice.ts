@@ -3,7 +3,7 @@
 
 import type * as t from 'io-ts';
 import { isAddress, specialAddressErrors } from '../addresses.ts';
-import { ENDPOINT_SLICE } from '../columns/core.ts';
+import { ENDPOINT_SLICE_COLUMNS } from '../columns/core.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -19,9 +19,9 @@ export const SERVICE_NAME = 'kubernetes.io/service-name';
 /** The label that names the controller that manages the slice. */
 export const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 
-const MOST_ENDPOINTS = 1_000;
-const MOST_PORTS = 20_000;
-const MOST_ADDRESSES = 100;
+const MAX_ENDPOINTS = 1_000;
+const MAX_PORTS = 20_000;
+const MAX_ADDRESSES = 100;
 
 const conditions = struct(
   'EndpointConditions',
@@ -79,7 +79,7 @@ export interface EndpointSlice extends KubeObject {
  * Whether the endpoint is ready and not terminating. With `publishNotReadyAddresses`, a terminating pod is still
  * reported ready.
  */
-export function isStaying({ conditions = {} }: Pick<Endpoint, 'conditions'>): boolean {
+export function isReadyAndNotTerminating({ conditions = {} }: Pick<Endpoint, 'conditions'>): boolean {
   return conditions.ready !== false && conditions.terminating !== true;
 }
 
@@ -103,7 +103,7 @@ export const endpointSliceKind: Kind<'endpointslices'> = {
   shortNames: [],
   namespaced: true,
   categories: [],
-  columns: ENDPOINT_SLICE,
+  columns: ENDPOINT_SLICE_COLUMNS,
   status: 'none',
   codec: meta(endpointSlice, 'A subset of the endpoints of a Service.'),
   defaults: (object: EndpointSlice) => {
@@ -121,13 +121,13 @@ export const endpointSliceKind: Kind<'endpointslices'> = {
 };
 
 function checkSlice({ addressType, endpoints, ports = [] }: EndpointSlice, findings: Findings): void {
-  if (endpoints.length > MOST_ENDPOINTS) findings.tooMany('endpoints', endpoints.length, MOST_ENDPOINTS);
-  endpoints.slice(0, MOST_ENDPOINTS).forEach((one, i) => {
+  if (endpoints.length > MAX_ENDPOINTS) findings.tooMany('endpoints', endpoints.length, MAX_ENDPOINTS);
+  endpoints.slice(0, MAX_ENDPOINTS).forEach((one, i) => {
     checkEndpoint(one, addressType, `endpoints[${i}]`, findings);
   });
-  if (ports.length > MOST_PORTS) findings.tooMany('ports', ports.length, MOST_PORTS);
+  if (ports.length > MAX_PORTS) findings.tooMany('ports', ports.length, MAX_PORTS);
   const names = new Set<string>();
-  ports.slice(0, MOST_PORTS).forEach(({ name = '', port, appProtocol }, i) => {
+  ports.slice(0, MAX_PORTS).forEach(({ name = '', port, appProtocol }, i) => {
     const path = `ports[${i}]`;
     if (name !== '') findings.invalidEach(`${path}.name`, name, labelErrors(name));
     if (names.has(name)) findings.duplicate(`${path}.name`, name);
@@ -142,8 +142,8 @@ function checkSlice({ addressType, endpoints, ports = [] }: EndpointSlice, findi
 function checkEndpoint(one: Endpoint, type: string, path: string, findings: Findings): void {
   const { addresses, hostname, nodeName } = one;
   if (addresses.length === 0) findings.required(`${path}.addresses`, 'must contain at least 1 address');
-  if (addresses.length > MOST_ADDRESSES) {
-    findings.tooMany(`${path}.addresses`, addresses.length, MOST_ADDRESSES);
+  if (addresses.length > MAX_ADDRESSES) {
+    findings.tooMany(`${path}.addresses`, addresses.length, MAX_ADDRESSES);
     return;
   }
   addresses.forEach((address, i) => {

@@ -3,7 +3,7 @@
 
 import type * as t from 'io-ts';
 import { isAddress, NOT_ADDRESS, specialAddressErrors } from '../addresses.ts';
-import { ENDPOINTS } from '../columns/core.ts';
+import { ENDPOINTS_COLUMNS } from '../columns/core.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -77,7 +77,7 @@ export const endpointsKind: Kind<'endpoints'> = {
   shortNames: ['ep'],
   namespaced: true,
   categories: [],
-  columns: ENDPOINTS,
+  columns: ENDPOINTS_COLUMNS,
   status: 'none',
   codec: meta(endpoints, 'The endpoints of a Service. EndpointSlices hold the same data and scale further.'),
   defaults: (object: Endpoints) => {

@@ -7,12 +7,12 @@ import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { portNameErrors, portNumberErrors, serviceNameErrors, subdomainErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { typedLocalObjectReference, WHOLE } from '../references.ts';
+import { typedLocalObjectReference, ATOMIC_MAP } from '../references.ts';
 import { choice, int32, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import { protocol } from './spec.ts';
 
-const backendPort = meta(struct('ServiceBackendPort', {}, { name: text, number: int32 }), WHOLE);
+const backendPort = meta(struct('ServiceBackendPort', {}, { name: text, number: int32 }), ATOMIC_MAP);
 const backend = struct(
   'IngressBackend',
   {},

@@ -1,5 +1,5 @@
 // The Service kind, v1: a stable name and IP address for a set of pods.
-import { SERVICE } from '../columns/core.ts';
+import { SERVICE_COLUMNS } from '../columns/core.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { serviceNameErrors } from '../names.ts';
@@ -19,7 +19,7 @@ export const serviceKind: Kind<'services'> = {
   shortNames: ['svc'],
   namespaced: true,
   categories: ['all'],
-  columns: SERVICE,
+  columns: SERVICE_COLUMNS,
   status: 'writable',
   codec: meta(
     objectOf('Service', 'v1', serviceSpec, serviceStatus),

@@ -25,14 +25,14 @@ export function checkPorts({ type, ports = [] }: ServiceSpec, findings: Findings
   });
 }
 
-interface Naming {
+interface PortNameContext {
   readonly path: string;
   readonly isNeeded: boolean;
   readonly names: Set<string>;
   readonly findings: Findings;
 }
 
-function checkName(name: string, { path, isNeeded, names, findings }: Naming): void {
+function checkName(name: string, { path, isNeeded, names, findings }: PortNameContext): void {
   if (name === '') {
     if (isNeeded) findings.required(`${path}.name`);
     return;

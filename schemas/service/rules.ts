@@ -2,16 +2,16 @@
 import { isAddress, isNetwork, NOT_ADDRESS, NOT_NETWORK, specialAddressErrors } from '../addresses.ts';
 import type { Findings } from '../findings.ts';
 import { labelValueErrors, qualifiedNameErrors, subdomainErrors } from '../names.ts';
-import { HEADLESS, hasHealthPort, isFromOutside, isHeadless } from './defaults.ts';
+import { HEADLESS, hasHealthPort, isExternallyAccessible, isHeadless } from './defaults.ts';
 import type { Service } from './kind.ts';
 import { checkPorts } from './port-rules.ts';
 import type { ServiceSpec } from './spec.ts';
 import { checkSubject } from './subject.ts';
 
-const MOST_AFFINITY_SECONDS = 86_400;
+const MAX_AFFINITY_SECONDS = 86_400;
 const DISTRIBUTIONS = ['PreferClose', 'PreferSameZone', 'PreferSameNode'];
 const FOR_BALANCERS = "may only be used when `type` is 'LoadBalancer'";
-const NOT_FOR_NAMES = 'may not be set for ExternalName services';
+const NOT_FOR_EXTERNAL_NAME = 'may not be set for ExternalName services';
 
 export function checkService(service: Service, findings: Findings): void {
   const { spec = {} } = service;
@@ -40,9 +40,9 @@ function checkType(spec: ServiceSpec, findings: Findings): void {
     findings.invalid('spec.clusterIPs[0]', HEADLESS, `may not be set to 'None' for ${type} services`);
   }
   if (type !== 'ExternalName') return;
-  if (clusterIPs.length > 0 || spec.clusterIP) findings.forbidden('spec.clusterIPs', NOT_FOR_NAMES);
-  if (spec.ipFamilies?.length) findings.forbidden('spec.ipFamilies', NOT_FOR_NAMES);
-  if (spec.ipFamilyPolicy) findings.forbidden('spec.ipFamilyPolicy', NOT_FOR_NAMES);
+  if (clusterIPs.length > 0 || spec.clusterIP) findings.forbidden('spec.clusterIPs', NOT_FOR_EXTERNAL_NAME);
+  if (spec.ipFamilies?.length) findings.forbidden('spec.ipFamilies', NOT_FOR_EXTERNAL_NAME);
+  if (spec.ipFamilyPolicy) findings.forbidden('spec.ipFamilyPolicy', NOT_FOR_EXTERNAL_NAME);
   // A trailing dot marks a fully qualified name.
   const target = externalName.replace(/\.$/, '');
   if (target === '') findings.required('spec.externalName');
@@ -53,8 +53,8 @@ function checkAffinity({ sessionAffinity, sessionAffinityConfig }: ServiceSpec, 
   const path = 'spec.sessionAffinityConfig';
   if (sessionAffinity !== 'ClientIP') return;
   const seconds = sessionAffinityConfig?.clientIP?.timeoutSeconds ?? 0;
-  if (seconds >= 1 && seconds <= MOST_AFFINITY_SECONDS) return;
-  const range = `must be greater than 0 and less than ${MOST_AFFINITY_SECONDS}`;
+  if (seconds >= 1 && seconds <= MAX_AFFINITY_SECONDS) return;
+  const range = `must be greater than 0 and less than ${MAX_AFFINITY_SECONDS}`;
   findings.invalid(`${path}.clientIP.timeoutSeconds`, seconds, range);
 }
 
@@ -82,15 +82,15 @@ function checkAddresses(
   });
   if (clusterIPs.length > 2) findings.invalid(path, clusterIPs, 'may only hold up to 2 values');
   if (wrong.length > 0) return;
-  const newer = clusterIPs.filter((address) => address.includes(':'));
-  if (clusterIPs.length > 1 && (newer.length === 0 || newer.length === clusterIPs.length)) {
+  const ipv6Addresses = clusterIPs.filter((address) => address.includes(':'));
+  if (clusterIPs.length > 1 && (ipv6Addresses.length === 0 || ipv6Addresses.length === clusterIPs.length)) {
     findings.invalid(path, clusterIPs, 'may specify no more than one IP for each IP family');
   }
   clusterIPs.forEach((address, i) => {
     const expected = ipFamilies[i];
     if (expected === undefined || expected === (address.includes(':') ? 'IPv6' : 'IPv4')) return;
-    const article = `expected an ${expected} value as indicated by \`ipFamilies[${i}]\``;
-    findings.invalid(`${path}[${i}]`, address, article);
+    const detail = `expected an ${expected} value as indicated by \`ipFamilies[${i}]\``;
+    findings.invalid(`${path}[${i}]`, address, detail);
   });
 }
 
@@ -114,15 +114,15 @@ function checkBalancer(spec: ServiceSpec, findings: Findings): void {
 
 function checkPolicies(spec: ServiceSpec, findings: Findings): void {
   const { externalTrafficPolicy, healthCheckNodePort = 0, trafficDistribution } = spec;
-  if (externalTrafficPolicy && !isFromOutside(spec)) {
-    const only = 'may only be set for externally-accessible services';
-    findings.invalid('spec.externalTrafficPolicy', externalTrafficPolicy, only);
+  if (externalTrafficPolicy && !isExternallyAccessible(spec)) {
+    const detail = 'may only be set for externally-accessible services';
+    findings.invalid('spec.externalTrafficPolicy', externalTrafficPolicy, detail);
   }
   if (healthCheckNodePort < 0) {
     findings.invalid('spec.healthCheckNodePort', healthCheckNodePort, 'must be greater than or equal to 0');
   } else if (healthCheckNodePort > 0 && !hasHealthPort(spec)) {
-    const only = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'";
-    findings.invalid('spec.healthCheckNodePort', healthCheckNodePort, only);
+    const detail = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'";
+    findings.invalid('spec.healthCheckNodePort', healthCheckNodePort, detail);
   }
   if (trafficDistribution && !DISTRIBUTIONS.includes(trafficDistribution)) {
     findings.unsupported('spec.trafficDistribution', trafficDistribution, DISTRIBUTIONS);

@@ -1,7 +1,7 @@
 // The codecs of a Service's spec and status.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { WHOLE } from '../references.ts';
+import { ATOMIC_MAP } from '../references.ts';
 import { choice, flag, int32, int64, intOrString, text, time } from '../scalars.ts';
 import { list, map, struct } from '../shape.ts';
 
@@ -92,7 +92,7 @@ export const serviceSpec = struct(
     publishNotReadyAddresses: meta(flag, 'If true, also publishes pods that are not ready.'),
     selector: meta(map(text), {
       description: 'Selects the pods; without it, Endpoints are managed externally.',
-      ...WHOLE,
+      ...ATOMIC_MAP,
     }),
     sessionAffinity: meta(choice('None', 'ClientIP'), {
       description: 'ClientIP: connections from one address go to the same pod.',

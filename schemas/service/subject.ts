@@ -5,13 +5,13 @@ import type { Service } from './kind.ts';
 import type { ServicePort } from './spec.ts';
 
 export const SUBJECT_ANNOTATION = 'troupe.dev/nats';
-const ASKED = /^(http|nats)(?::(.+))?$/;
+const ANNOTATION_SYNTAX = /^(http|nats)(?::(.+))?$/;
 
-export type SubjectWay = 'http' | 'nats';
+export type SubjectProtocol = 'http' | 'nats';
 
 /** Undefined if the Service has no valid annotation. */
-export function subjectWay({ metadata }: Service): SubjectWay | undefined {
-  return ASKED.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '')?.[1] as SubjectWay | undefined;
+export function subjectProtocolOf({ metadata }: Service): SubjectProtocol | undefined {
+  return ANNOTATION_SYNTAX.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '')?.[1] as SubjectProtocol | undefined;
 }
 
 /**
@@ -19,18 +19,18 @@ export function subjectWay({ metadata }: Service): SubjectWay | undefined {
  * Service.
  */
 export function subjectPort({ metadata, spec }: Service): ServicePort | undefined {
-  const [, way, word] = ASKED.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '') ?? [];
-  if (way === undefined) return undefined;
+  const [, scheme, portName] = ANNOTATION_SYNTAX.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '') ?? [];
+  if (scheme === undefined) return undefined;
   const ports = (spec?.ports ?? []).filter(({ protocol = 'TCP' }) => protocol === 'TCP');
-  if (word === undefined) return ports.find(({ name }) => name === way) ?? ports[0];
-  return ports.find(({ name, port }) => name === word || String(port) === word);
+  if (portName === undefined) return ports.find(({ name }) => name === scheme) ?? ports[0];
+  return ports.find(({ name, port }) => name === portName || String(port) === portName);
 }
 
 export function checkSubject(service: Service, findings: Findings): void {
   const value = service.metadata.annotations?.[SUBJECT_ANNOTATION];
   if (value === undefined) return;
   const path = `metadata.annotations[${SUBJECT_ANNOTATION}]`;
-  if (!ASKED.test(value))
+  if (!ANNOTATION_SYNTAX.test(value))
     findings.invalid(
       path,
       value,

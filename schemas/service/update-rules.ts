@@ -4,27 +4,27 @@ import { hasHealthPort } from './defaults.ts';
 import type { Service } from './kind.ts';
 
 export function checkServiceUpdate(before: Service, after: Service, findings: Findings): void {
-  const [was, is] = [before.spec ?? {}, after.spec ?? {}];
-  if (was.type !== 'ExternalName' && is.type !== 'ExternalName') {
-    const [former, now] = [was.clusterIPs ?? [], is.clusterIPs ?? []];
+  const [oldSpec, newSpec] = [before.spec ?? {}, after.spec ?? {}];
+  if (oldSpec.type !== 'ExternalName' && newSpec.type !== 'ExternalName') {
+    const [former, now] = [oldSpec.clusterIPs ?? [], newSpec.clusterIPs ?? []];
     if (former.length > 0 && now.length === 0) {
       findings.invalid('spec.clusterIPs[0]', now, 'primary clusterIP can not be unset');
     } else if (former.length > 0 && former[0] !== now[0]) {
       findings.invalid('spec.clusterIPs[0]', now, 'may not change once set');
     }
-    const [first, family] = [was.ipFamilies?.[0], is.ipFamilies?.[0]];
+    const [first, family] = [oldSpec.ipFamilies?.[0], newSpec.ipFamilies?.[0]];
     if (first !== undefined && family !== first) {
-      findings.invalid('spec.ipFamilies[0]', is.ipFamilies, 'may not change once set');
+      findings.invalid('spec.ipFamilies[0]', newSpec.ipFamilies, 'may not change once set');
     }
   }
   if (
-    was.type === 'LoadBalancer' &&
-    is.type === 'LoadBalancer' &&
-    was.loadBalancerClass !== is.loadBalancerClass
+    oldSpec.type === 'LoadBalancer' &&
+    newSpec.type === 'LoadBalancer' &&
+    oldSpec.loadBalancerClass !== newSpec.loadBalancerClass
   ) {
-    findings.invalid('spec.loadBalancerClass', is.loadBalancerClass, 'may not change once set');
+    findings.invalid('spec.loadBalancerClass', newSpec.loadBalancerClass, 'may not change once set');
   }
-  if (hasHealthPort(was) && hasHealthPort(is) && was.healthCheckNodePort !== is.healthCheckNodePort) {
-    findings.invalid('spec.healthCheckNodePort', is.healthCheckNodePort, 'field is immutable');
+  if (hasHealthPort(oldSpec) && hasHealthPort(newSpec) && oldSpec.healthCheckNodePort !== newSpec.healthCheckNodePort) {
+    findings.invalid('spec.healthCheckNodePort', newSpec.healthCheckNodePort, 'field is immutable');
   }
 }

@@ -1,9 +1,9 @@
 // The kind PersistentVolumeClaim, v1: a request for a volume that outlives the pods that use it.
 
 import type * as t from 'io-ts';
-import { changesOf, listed } from '../changes.ts';
+import { describeChanges, withChangeList } from '../changes.ts';
 import { age, name } from '../columns/column.ts';
-import { CLAIM, VOLUME_MODE } from '../columns/volumes.ts';
+import { CLAIM_COLUMNS, VOLUME_MODE } from '../columns/volumes.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -48,7 +48,7 @@ export const claimKind: Kind<'persistentvolumeclaims'> = {
   shortNames: ['pvc'],
   namespaced: true,
   categories: [],
-  columns: [name, ...CLAIM, age, VOLUME_MODE],
+  columns: [name, ...CLAIM_COLUMNS, age, VOLUME_MODE],
   codec: meta(
     objectOf('PersistentVolumeClaim', 'v1', claimSpec, claimStatus),
     'A request for storage; pods mount the volume bound to it.',
@@ -73,16 +73,16 @@ function mirrorSource(spec: ClaimSpec): void {
 function checkSources({ dataSource, dataSourceRef }: ClaimSpec, path: string, findings: Findings): void {
   for (const [field, source] of Object.entries({ dataSource, dataSourceRef })) {
     if (!source || source.apiGroup || source.kind === 'PersistentVolumeClaim') continue;
-    const must = "must be 'PersistentVolumeClaim' when referencing the default apiGroup";
-    findings.invalid(`${path}.${field}`, source.kind, must);
+    const detail = "must be 'PersistentVolumeClaim' when referencing the default apiGroup";
+    findings.invalid(`${path}.${field}`, source.kind, detail);
   }
   if (!dataSource || !dataSourceRef) return;
   const isSame = (['apiGroup', 'kind', 'name'] as const).every(
     (field) => (dataSource[field] ?? '') === (dataSourceRef[field] ?? ''),
   );
   if (dataSourceRef.namespace) {
-    const not = 'may not be specified when dataSourceRef.namespace is specified';
-    findings.invalid(path, `${path}.dataSource`, not);
+    const detail = 'may not be specified when dataSourceRef.namespace is specified';
+    findings.invalid(path, `${path}.dataSource`, detail);
   } else if (!isSame) findings.invalid(path, `${path}.dataSource`, 'must match dataSourceRef');
 }
 
@@ -100,28 +100,28 @@ export function checkClaimSpec(spec: ClaimSpec, path: string, findings: Findings
 
 /** The spec is immutable, except that an unset volume name or class may be set once, and the size may grow. */
 function checkClaimUpdate(before: VolumeClaim, after: VolumeClaim, findings: Findings): void {
-  const [was, is] = [before.spec ?? {}, after.spec ?? {}];
-  const [former = '0', size = '0'] = [was, is].map(({ resources }) => resources?.requests?.storage);
+  const [oldSpec, newSpec] = [before.spec ?? {}, after.spec ?? {}];
+  const [former = '0', size = '0'] = [oldSpec, newSpec].map(({ resources }) => resources?.requests?.storage);
   const isBound = before.status?.phase === 'Bound';
-  const changes = changesOf(was, withoutAllowed(was, is, isBound ? former : size), 'spec');
+  const changes = describeChanges(oldSpec, withoutAllowed(oldSpec, newSpec, isBound ? former : size), 'spec');
   if (changes.length > 0) {
-    const but = 'except resources.requests and volumeAttributesClassName for bound claims';
-    findings.forbidden('spec', listed(`spec is immutable after creation ${but}`, changes));
+    const exceptions = 'except resources.requests and volumeAttributesClassName for bound claims';
+    findings.forbidden('spec', withChangeList(`spec is immutable after creation ${exceptions}`, changes));
   }
-  const has = before.status?.capacity?.storage ?? former;
-  if (compareQuantities(size, former) < 0 && compareQuantities(size, has) <= 0) {
+  const capacity = before.status?.capacity?.storage ?? former;
+  if (compareQuantities(size, former) < 0 && compareQuantities(size, capacity) <= 0) {
     findings.forbidden('spec.resources.requests.storage', 'field can not be less than status.capacity');
   }
 }
 
 /** The new spec with every mutable field reset to its old value. */
-function withoutAllowed(was: ClaimSpec, is: ClaimSpec, storage: string): ClaimSpec {
+function withoutAllowed(oldSpec: ClaimSpec, newSpec: ClaimSpec, storage: string): ClaimSpec {
   return {
-    ...is,
-    volumeName: was.volumeName || undefined,
-    ...(was.volumeName && { volumeName: is.volumeName }),
-    ...(was.storageClassName === undefined && { storageClassName: undefined }),
-    volumeAttributesClassName: was.volumeAttributesClassName,
-    resources: { ...is.resources, requests: { ...is.resources?.requests, storage } },
+    ...newSpec,
+    volumeName: oldSpec.volumeName || undefined,
+    ...(oldSpec.volumeName && { volumeName: newSpec.volumeName }),
+    ...(oldSpec.storageClassName === undefined && { storageClassName: undefined }),
+    volumeAttributesClassName: oldSpec.volumeAttributesClassName,
+    resources: { ...newSpec.resources, requests: { ...newSpec.resources?.requests, storage } },
   };
 }

@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { VOLUME, VOLUME_MODE } from '../columns/volumes.ts';
+import { VOLUME_COLUMNS, VOLUME_MODE } from '../columns/volumes.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
@@ -101,7 +101,7 @@ export const volumeKind: Kind<'persistentvolumes'> = {
   shortNames: ['pv'],
   namespaced: false,
   categories: [],
-  columns: [name, ...VOLUME, age, VOLUME_MODE],
+  columns: [name, ...VOLUME_COLUMNS, age, VOLUME_MODE],
   codec: meta(
     objectOf('PersistentVolume', 'v1', volumeSpec, volumeStatus),
     'Storage that outlives the pods that use it.',

@@ -1,6 +1,6 @@
 // The kind VolumeSnapshotClass, snapshot.storage.k8s.io/v1: how snapshots of a CSI driver's volumes are taken.
 import { age, name } from '../columns/column.ts';
-import { SNAPSHOT_CLASS } from '../columns/snapshots.ts';
+import { SNAPSHOT_CLASS_COLUMNS } from '../columns/snapshots.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
@@ -25,7 +25,7 @@ export const snapshotClassKind: Kind<'volumesnapshotclasses'> = {
   shortNames: ['vsclass', 'vsclasses'],
   namespaced: false,
   categories: [],
-  columns: [name, ...SNAPSHOT_CLASS, age],
+  columns: [name, ...SNAPSHOT_CLASS_COLUMNS, age],
   codec: meta(
     struct(
       'VolumeSnapshotClass',

@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { SNAPSHOT_CONTENT } from '../columns/snapshots.ts';
+import { SNAPSHOT_CONTENT_COLUMNS } from '../columns/snapshots.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -66,7 +66,7 @@ export const snapshotContentKind: Kind<'volumesnapshotcontents'> = {
   shortNames: ['vsc', 'vscs'],
   namespaced: false,
   categories: [],
-  columns: [name, ...SNAPSHOT_CONTENT, age],
+  columns: [name, ...SNAPSHOT_CONTENT_COLUMNS, age],
   codec: meta(
     objectOf('VolumeSnapshotContent', SNAPSHOT_API, contentSpec, contentStatus),
     'The snapshot in the storage system that backs a VolumeSnapshot.',
@@ -75,8 +75,8 @@ export const snapshotContentKind: Kind<'volumesnapshotcontents'> = {
     const { source: given, volumeSnapshotRef: ref, volumeSnapshotClassName } = spec!;
     checkOneSource(given, ['volumeHandle', 'snapshotHandle'], findings);
     if (!ref.name || !ref.namespace) {
-      const both = 'both spec.volumeSnapshotRef.name and spec.volumeSnapshotRef.namespace must be set';
-      findings.invalid('spec.volumeSnapshotRef', ref, both);
+      const detail = 'both spec.volumeSnapshotRef.name and spec.volumeSnapshotRef.namespace must be set';
+      findings.invalid('spec.volumeSnapshotRef', ref, detail);
     }
     checkClassName(volumeSnapshotClassName, findings);
   },
@@ -84,12 +84,12 @@ export const snapshotContentKind: Kind<'volumesnapshotcontents'> = {
 };
 
 function checkContentUpdate(before: SnapshotContent, after: SnapshotContent, findings: Findings): void {
-  const [was, is] = [before.spec!, after.spec!];
-  checkSameSource(was.source, is.source, findings);
-  const { sourceVolumeMode: mode } = was;
-  if (mode && !is.sourceVolumeMode) {
-    findings.invalid('spec', is, 'sourceVolumeMode is required once set');
-  } else if (mode && is.sourceVolumeMode !== mode) {
-    findings.invalid('spec.sourceVolumeMode', is.sourceVolumeMode, 'sourceVolumeMode is immutable');
+  const [oldSpec, newSpec] = [before.spec!, after.spec!];
+  checkSameSource(oldSpec.source, newSpec.source, findings);
+  const { sourceVolumeMode: mode } = oldSpec;
+  if (mode && !newSpec.sourceVolumeMode) {
+    findings.invalid('spec', newSpec, 'sourceVolumeMode is required once set');
+  } else if (mode && newSpec.sourceVolumeMode !== mode) {
+    findings.invalid('spec.sourceVolumeMode', newSpec.sourceVolumeMode, 'sourceVolumeMode is immutable');
   }
 }

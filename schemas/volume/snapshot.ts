@@ -3,7 +3,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { SNAPSHOT } from '../columns/snapshots.ts';
+import { SNAPSHOT_COLUMNS } from '../columns/snapshots.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -64,7 +64,7 @@ export const snapshotKind: Kind<'volumesnapshots'> = {
   shortNames: ['vs'],
   namespaced: true,
   categories: [],
-  columns: [name, ...SNAPSHOT, age],
+  columns: [name, ...SNAPSHOT_COLUMNS, age],
   codec: meta(
     objectOf('VolumeSnapshot', SNAPSHOT_API, snapshotSpec, snapshotStatus),
     'A request for a point-in-time copy of a volume.',

@@ -1,8 +1,8 @@
 // The StorageClass kind, storage.k8s.io/v1: a named class of storage and the provisioner that creates its volumes.
 
-import { changesOf } from '../changes.ts';
+import { describeChanges } from '../changes.ts';
 import { age } from '../columns/column.ts';
-import { CLASS } from '../columns/volumes.ts';
+import { STORAGE_CLASS_COLUMNS } from '../columns/volumes.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -75,7 +75,7 @@ export const storageClassKind: Kind<'storageclasses'> = {
   shortNames: ['sc'],
   namespaced: false,
   categories: [],
-  columns: [...CLASS, age],
+  columns: [...STORAGE_CLASS_COLUMNS, age],
   status: 'none',
   codec: meta(storageClass, 'A class of storage and its provisioner.'),
   defaults: (object: StorageClass) => {
@@ -107,7 +107,7 @@ function checkTopologies(terms: NonNullable<StorageClass['allowedTopologies']>, 
 
 function checkClassUpdate(before: StorageClass, after: StorageClass, findings: Findings): void {
   const isSame = (field: 'parameters' | 'provisioner' | 'reclaimPolicy' | 'volumeBindingMode') =>
-    changesOf(before[field], after[field], field).length === 0;
+    describeChanges(before[field], after[field], field).length === 0;
   if (!isSame('parameters')) findings.forbidden('parameters', 'updates to parameters are forbidden.');
   if (!isSame('provisioner')) findings.forbidden('provisioner', 'updates to provisioner are forbidden.');
   if (!isSame('reclaimPolicy'))
@@ -121,7 +121,7 @@ function checkClassUpdate(before: StorageClass, after: StorageClass, findings: F
  * The class for claims that specify none. Among several defaults the newest wins, as in Kubernetes, and a fallback
  * class ranks last.
  */
-export function defaultOf(classes: Iterable<StorageClass>): StorageClass | undefined {
+export function defaultStorageClassOf(classes: Iterable<StorageClass>): StorageClass | undefined {
   const rankOf = (one: StorageClass) =>
     `${isFallbackClass(one) ? 0 : 1} ${one.metadata.creationTimestamp} ${one.metadata.name}`;
   let newest: StorageClass | undefined;

@@ -1,5 +1,5 @@
 // Validates PersistentVolumes and their updates.
-import { changesOf, listed } from '../changes.ts';
+import { describeChanges, withChangeList } from '../changes.ts';
 import { child, type Findings } from '../findings.ts';
 import { subdomainErrors } from '../names.ts';
 import { checkNodeTerm } from '../pod/placement-rules.ts';
@@ -69,18 +69,18 @@ export function checkVolumeUpdate(
   sources: readonly string[],
   findings: Findings,
 ): void {
-  const [was, is] = [before.spec ?? {}, after.spec ?? {}];
+  const [oldSpec, newSpec] = [before.spec ?? {}, after.spec ?? {}];
   const inSources = (spec: Record<string, unknown>) =>
     Object.fromEntries(sources.map((name) => [name, spec[name]]));
-  const changes = changesOf(inSources(was), inSources(is), 'spec');
+  const changes = describeChanges(inSources(oldSpec), inSources(newSpec), 'spec');
   if (changes.length > 0) {
-    const sentence = 'spec.persistentvolumesource is immutable after creation';
-    findings.forbidden('spec.persistentvolumesource', listed(sentence, changes));
+    const message = 'spec.persistentvolumesource is immutable after creation';
+    findings.forbidden('spec.persistentvolumesource', withChangeList(message, changes));
   }
-  if (was.volumeMode !== is.volumeMode) {
-    findings.invalid('spec.volumeMode', is.volumeMode, 'field is immutable');
+  if (oldSpec.volumeMode !== newSpec.volumeMode) {
+    findings.invalid('spec.volumeMode', newSpec.volumeMode, 'field is immutable');
   }
-  if (was.nodeAffinity && changesOf(was.nodeAffinity, is.nodeAffinity, '').length > 0) {
-    findings.invalid('spec.nodeAffinity', is.nodeAffinity, 'field is immutable');
+  if (oldSpec.nodeAffinity && describeChanges(oldSpec.nodeAffinity, newSpec.nodeAffinity, '').length > 0) {
+    findings.invalid('spec.nodeAffinity', newSpec.nodeAffinity, 'field is immutable');
   }
 }

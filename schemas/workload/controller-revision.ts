@@ -1,9 +1,9 @@
 // The ControllerRevision kind, apps/v1: a past template of a DaemonSet or StatefulSet, kept for rollbacks.
 
 import type * as t from 'io-ts';
-import { changesOf } from '../changes.ts';
+import { describeChanges } from '../changes.ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
@@ -31,11 +31,11 @@ export const controllerRevisionKind: Kind<'controllerrevisions'> = {
   shortNames: [],
   namespaced: true,
   categories: [],
-  columns: [name, ...WORKLOADS.revision, age],
+  columns: [name, ...WORKLOAD_COLUMNS.revision, age],
   status: 'none',
   codec: meta(controllerRevision, 'A revision of the template of a DaemonSet or StatefulSet.'),
   updateRules: (before: ControllerRevision, after: ControllerRevision, findings) => {
-    if (changesOf(before.data, after.data, '').length > 0) {
+    if (describeChanges(before.data, after.data, '').length > 0) {
       findings.invalid('data', after.data, 'field is immutable');
     }
   },

@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -64,7 +64,7 @@ export const cronJobKind: Kind<'cronjobs'> = {
   shortNames: ['cj'],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOADS.cronJob, age, ...WORKLOADS.template],
+  columns: [name, ...WORKLOAD_COLUMNS.cronJob, age, ...WORKLOAD_COLUMNS.template],
   codec: meta(objectOf('CronJob', 'batch/v1', cronJobSpec, cronJobStatus), 'Runs Jobs on a schedule.'),
   defaults: fillCronJob,
   rules: checkCronJob,

@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -12,8 +12,8 @@ import { templateDefaults } from '../pod/defaults.ts';
 import { labelSelector } from '../references.ts';
 import { choice, int32, int64, intOrString, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkShare, checkWithinWhole } from '../share.ts';
-import { checkReplicated, checkSelectorStays, podTemplate } from './pod-template.ts';
+import { checkIntOrPercent, checkAtMost100Percent } from '../share.ts';
+import { checkReplicated, checkSelectorUnchanged, podTemplate } from './pod-template.ts';
 
 const rollingUpdate = struct(
   'RollingUpdateDaemonSet',
@@ -96,14 +96,14 @@ export const daemonSetKind: Kind<'daemonsets'> = {
   shortNames: ['ds'],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOADS.daemonSet, age, ...WORKLOADS.template],
+  columns: [name, ...WORKLOAD_COLUMNS.daemonSet, age, ...WORKLOAD_COLUMNS.template],
   codec: meta(
     objectOf('DaemonSet', 'apps/v1', daemonSetSpec, daemonSetStatus),
     'Runs one pod on every eligible node.',
   ),
   defaults: fillDaemonSet,
   rules: checkDaemonSet,
-  updateRules: checkSelectorStays,
+  updateRules: checkSelectorUnchanged,
 };
 
 function fillDaemonSet(set: DaemonSet): DaemonSet {
@@ -129,8 +129,8 @@ function checkDaemonSet({ spec = {} as DaemonSetSpec }: DaemonSet, findings: Fin
   const { maxSurge = 0, maxUnavailable = 1 } = updateStrategy.rollingUpdate ?? {};
   const path = 'spec.updateStrategy.rollingUpdate';
   for (const [field, share] of Object.entries({ maxUnavailable, maxSurge })) {
-    checkShare(share, `${path}.${field}`, findings);
-    checkWithinWhole(share, `${path}.${field}`, findings);
+    checkIntOrPercent(share, `${path}.${field}`, findings);
+    checkAtMost100Percent(share, `${path}.${field}`, findings);
   }
   const [hasSurge, hasUnavailable] = [maxSurge, maxUnavailable].map(
     (share) => Number.parseInt(String(share), 10) !== 0,

@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { REPLICAS } from '../kind.ts';
@@ -11,17 +11,17 @@ import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { choice, flag, int32, intOrString, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkShare, checkWithinWhole } from '../share.ts';
+import { checkIntOrPercent, checkAtMost100Percent } from '../share.ts';
 import {
   checkReplicated,
-  checkSelectorStays,
+  checkSelectorUnchanged,
   podTemplate,
   replicated,
   replicatedDefaults,
   replicatedStatus,
 } from './pod-template.ts';
 
-const SHARE = '25%';
+const DEFAULT_PERCENT = '25%';
 
 const rollingUpdate = struct(
   'RollingUpdateDeployment',
@@ -29,11 +29,11 @@ const rollingUpdate = struct(
   {
     maxSurge: meta(intOrString, {
       description: 'Maximum pods above `replicas`: a number, or a percentage rounded up.',
-      default: SHARE,
+      default: DEFAULT_PERCENT,
     }),
     maxUnavailable: meta(intOrString, {
       description: 'Maximum unavailable pods during an update: a number, or a percentage rounded down.',
-      default: SHARE,
+      default: DEFAULT_PERCENT,
     }),
   },
 );
@@ -98,7 +98,7 @@ export const deploymentKind: Kind<'deployments'> = {
   shortNames: ['deploy'],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOADS.deployment, age, ...WORKLOADS.template],
+  columns: [name, ...WORKLOAD_COLUMNS.deployment, age, ...WORKLOAD_COLUMNS.template],
   scale: REPLICAS,
   codec: meta(
     objectOf('Deployment', 'apps/v1', deploymentSpec, deploymentStatus),
@@ -106,7 +106,7 @@ export const deploymentKind: Kind<'deployments'> = {
   ),
   defaults: fillDeployment,
   rules: checkDeployment,
-  updateRules: checkSelectorStays,
+  updateRules: checkSelectorUnchanged,
 };
 
 function fillDeployment(deployment: Deployment): Deployment {
@@ -118,8 +118,8 @@ function fillDeployment(deployment: Deployment): Deployment {
   spec.strategy.type ||= 'RollingUpdate';
   if (spec.strategy.type === 'RollingUpdate') {
     spec.strategy.rollingUpdate ??= {};
-    spec.strategy.rollingUpdate.maxUnavailable ??= SHARE;
-    spec.strategy.rollingUpdate.maxSurge ??= SHARE;
+    spec.strategy.rollingUpdate.maxUnavailable ??= DEFAULT_PERCENT;
+    spec.strategy.rollingUpdate.maxSurge ??= DEFAULT_PERCENT;
   }
   return deployment;
 }
@@ -145,11 +145,11 @@ function checkStrategy({ strategy: { type, rollingUpdate } = {} }: DeploymentSpe
     }
     return;
   }
-  const { maxSurge = SHARE, maxUnavailable = SHARE } = rollingUpdate ?? {};
-  checkShare(maxUnavailable, `${path}.maxUnavailable`, findings);
-  checkShare(maxSurge, `${path}.maxSurge`, findings);
+  const { maxSurge = DEFAULT_PERCENT, maxUnavailable = DEFAULT_PERCENT } = rollingUpdate ?? {};
+  checkIntOrPercent(maxUnavailable, `${path}.maxUnavailable`, findings);
+  checkIntOrPercent(maxSurge, `${path}.maxSurge`, findings);
   if (Number.parseInt(String(maxUnavailable), 10) === 0 && Number.parseInt(String(maxSurge), 10) === 0) {
     findings.invalid(`${path}.maxUnavailable`, maxUnavailable, 'may not be 0 when `maxSurge` is 0');
   }
-  checkWithinWhole(maxUnavailable, `${path}.maxUnavailable`, findings);
+  checkAtMost100Percent(maxUnavailable, `${path}.maxUnavailable`, findings);
 }

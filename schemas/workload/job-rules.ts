@@ -6,9 +6,9 @@ import { templateDefaults } from '../pod/defaults.ts';
 import type { JobSpec, PodFailurePolicy } from './job-spec.ts';
 import { checkTemplate } from './pod-template.ts';
 
-const MOST_INDEXED = 100_000;
-const MOST_RULES = 20;
-const MOST_CODES = 255;
+const MAX_INDEXED_PARALLELISM = 100_000;
+const MAX_RULES = 20;
+const MAX_EXIT_CODES = 255;
 
 /** Sets the defaults in place. */
 export function fillJobSpec(spec: JobSpec): void {
@@ -41,8 +41,8 @@ export function checkJobSpec(spec: JobSpec, path: string, findings: Findings): v
     // A template with neither count gives a Job with one completion.
     if (completions === undefined && parallelism !== undefined)
       findings.required(`${path}.completions`, mode);
-    if (parallelism! > MOST_INDEXED) {
-      const detail = `must be less than or equal to ${MOST_INDEXED} ${mode}`;
+    if (parallelism! > MAX_INDEXED_PARALLELISM) {
+      const detail = `must be less than or equal to ${MAX_INDEXED_PARALLELISM} ${mode}`;
       findings.invalid(`${path}.parallelism`, parallelism, detail);
     }
   }
@@ -68,7 +68,7 @@ function checkFailurePolicy({ podFailurePolicy, template }: JobSpec, path: strin
   const { rules = [] } = podFailurePolicy ?? {};
   const { containers, initContainers = [] } = template.spec;
   const names = [...containers, ...initContainers].map(({ name }) => name);
-  if (rules.length > MOST_RULES) findings.tooMany(`${path}.rules`, rules.length, MOST_RULES);
+  if (rules.length > MAX_RULES) findings.tooMany(`${path}.rules`, rules.length, MAX_RULES);
   rules.forEach((rule, i) => {
     const { onExitCodes, onPodConditions = [] } = rule;
     const at = `${path}.rules[${i}]`;
@@ -95,7 +95,7 @@ function checkExitCodes(
     findings.invalid(`${path}.containerName`, containerName, detail);
   }
   if (values.length === 0) findings.invalid(`${path}.values`, values, 'at least one value is required');
-  if (values.length > MOST_CODES) findings.tooMany(`${path}.values`, values.length, MOST_CODES);
+  if (values.length > MAX_EXIT_CODES) findings.tooMany(`${path}.values`, values.length, MAX_EXIT_CODES);
   values.forEach((value, i) => {
     const at = `${path}.values[${i}]`;
     if (operator === 'In' && value === 0) findings.invalid(at, value, 'must not be 0 for the In operator');

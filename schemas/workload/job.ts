@@ -1,9 +1,9 @@
 // The Job kind, batch/v1, which runs pods to successful completion.
 
 import type * as t from 'io-ts';
-import { changesOf } from '../changes.ts';
+import { describeChanges } from '../changes.ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -53,7 +53,7 @@ export const jobKind: Kind<'jobs'> = {
   shortNames: [],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOADS.job, age, ...WORKLOADS.template],
+  columns: [name, ...WORKLOAD_COLUMNS.job, age, ...WORKLOAD_COLUMNS.template],
   codec: meta(
     objectOf('Job', 'batch/v1', jobSpec, jobStatus),
     'Runs pods until a given number of them succeed.',
@@ -74,7 +74,7 @@ export function labelsOfJob({ name, uid }: Pick<ObjectMeta, 'name' | 'uid'>): Re
 
 function checkJob({ metadata, spec = {} as JobSpec }: Job, findings: Findings): void {
   checkJobSpec(spec, 'spec', findings);
-  checkSelected(metadata, spec, findings);
+  checkJobSelector(metadata, spec, findings);
   if (spec.completionMode !== 'Indexed' || !spec.completions) return;
   const host = `${metadata.name}-${spec.completions - 1}`;
   if (labelErrors(host).length === 0) return;
@@ -85,7 +85,7 @@ function checkJob({ metadata, spec = {} as JobSpec }: Job, findings: Findings): 
 /**
  * Without `manualSelector`, the cluster generates the selector and labels, and the user may not set conflicting ones.
  */
-function checkSelected(metadata: ObjectMeta, spec: JobSpec, findings: Findings): void {
+function checkJobSelector(metadata: ObjectMeta, spec: JobSpec, findings: Findings): void {
   const { manualSelector, selector, template } = spec;
   const given = template.metadata?.labels ?? {};
   const own = labelsOfJob(metadata);
@@ -112,18 +112,18 @@ function checkSelected(metadata: ObjectMeta, spec: JobSpec, findings: Findings):
   }
 }
 
-const FIXED = ['selector', 'template', 'completionMode', 'podFailurePolicy'] as const;
+const IMMUTABLE_FIELDS = ['selector', 'template', 'completionMode', 'podFailurePolicy'] as const;
 
 /** An indexed Job's `completions` may change only if it stays equal to `parallelism`. */
 function checkJobUpdate({ spec: before }: Job, { spec: after }: Job, findings: Findings): void {
-  const isOther = (field: keyof JobSpec) => changesOf(before![field], after![field], '').length > 0;
-  if (isOther('completions')) {
+  const hasChanged = (field: keyof JobSpec) => describeChanges(before![field], after![field], '').length > 0;
+  if (hasChanged('completions')) {
     const { completions, completionMode, parallelism } = after!;
     const detail = 'can only be modified in tandem with spec.parallelism';
     if (completionMode !== 'Indexed') findings.invalid('spec.completions', completions, 'field is immutable');
     else if (completions !== parallelism) findings.invalid('spec.completions', completions, detail);
   }
-  for (const field of FIXED) {
-    if (isOther(field)) findings.invalid(`spec.${field}`, after![field], 'field is immutable');
+  for (const field of IMMUTABLE_FIELDS) {
+    if (hasChanged(field)) findings.invalid(`spec.${field}`, after![field], 'field is immutable');
   }
 }

@@ -1,7 +1,7 @@
 // The pod template and selector that workloads share, with Kubernetes' defaults and validation for workloads whose pods
 // run indefinitely.
 import type * as t from 'io-ts';
-import { changesOf } from '../changes.ts';
+import { describeChanges } from '../changes.ts';
 import { Findings } from '../findings.ts';
 import { meta } from '../meta.ts';
 import { checkAnnotations, checkLabels, NOT_NEGATIVE } from '../metadata-rules.ts';
@@ -71,7 +71,7 @@ export function checkReplicated(
     checkSelected(selector, template, findings);
   }
   checkTemplate(template, 'spec.template', findings);
-  checkLasting(template, kind, findings);
+  checkLongRunning(template, kind, findings);
 }
 
 function isEmpty({ matchLabels = {}, matchExpressions = [] }: LabelSelector): boolean {
@@ -87,7 +87,7 @@ function checkSelected(selector: LabelSelector, { metadata }: PodTemplate, findi
 }
 
 /** Long-running pods must always restart and may not have a deadline. */
-function checkLasting(
+function checkLongRunning(
   { spec: { restartPolicy, activeDeadlineSeconds } }: PodTemplate,
   kind: string,
   findings: Findings,
@@ -117,7 +117,7 @@ export function checkTemplate({ metadata = {}, spec }: PodTemplate, path: string
 }
 
 /** The selector is immutable, because it identifies the workload's pods. */
-export function checkSelectorStays(before: KubeObject, after: KubeObject, findings: Findings): void {
-  const [was, is] = [before, after].map(({ spec }) => (spec as Partial<Replicated> | undefined)?.selector);
-  if (changesOf(was, is, '').length > 0) findings.invalid('spec.selector', is, 'field is immutable');
+export function checkSelectorUnchanged(before: KubeObject, after: KubeObject, findings: Findings): void {
+  const [oldSelector, newSelector] = [before, after].map(({ spec }) => (spec as Partial<Replicated> | undefined)?.selector);
+  if (describeChanges(oldSelector, newSelector, '').length > 0) findings.invalid('spec.selector', newSelector, 'field is immutable');
 }

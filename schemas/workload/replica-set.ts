@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
 import { REPLICAS } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -11,7 +11,7 @@ import { choice, int32, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import {
   checkReplicated,
-  checkSelectorStays,
+  checkSelectorUnchanged,
   podTemplate,
   replicated,
   replicatedDefaults,
@@ -48,7 +48,7 @@ export const replicaSetKind: Kind<'replicasets'> = {
   shortNames: ['rs'],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOADS.replicaSet, age, ...WORKLOADS.template],
+  columns: [name, ...WORKLOAD_COLUMNS.replicaSet, age, ...WORKLOAD_COLUMNS.template],
   scale: REPLICAS,
   codec: meta(
     objectOf('ReplicaSet', 'apps/v1', replicaSetSpec, replicaSetStatus),
@@ -60,5 +60,5 @@ export const replicaSetKind: Kind<'replicasets'> = {
     return set;
   },
   rules: ({ spec }: ReplicaSet, findings) => checkReplicated(spec!, findings),
-  updateRules: checkSelectorStays,
+  updateRules: checkSelectorUnchanged,
 };

@@ -1,19 +1,19 @@
 // The kind ReplicationController, v1: a ReplicaSet whose selector is a plain, mutable map of labels.
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
 import { REPLICAS } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { WHOLE } from '../references.ts';
+import { ATOMIC_MAP } from '../references.ts';
 import { text } from '../scalars.ts';
 import { map, struct } from '../shape.ts';
 import { checkReplicated, podTemplate, replicated, replicatedDefaults } from './pod-template.ts';
 import { type ReplicaSetStatus, replicaSetStatus } from './replica-set.ts';
 
 const selector = meta(map(text), {
-  ...WHOLE,
+  ...ATOMIC_MAP,
   description: "Labels of the owned pods. Default: the template's.",
 });
 const controllerSpec = struct(
@@ -39,7 +39,7 @@ export const replicationControllerKind: Kind<'replicationcontrollers'> = {
   shortNames: ['rc'],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOADS.replicaSet, age, ...WORKLOADS.template],
+  columns: [name, ...WORKLOAD_COLUMNS.replicaSet, age, ...WORKLOAD_COLUMNS.template],
   scale: REPLICAS,
   codec: meta(
     objectOf('ReplicationController', 'v1', controllerSpec, controllerStatus),

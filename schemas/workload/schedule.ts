@@ -33,7 +33,7 @@ export function checkSchedule(schedule: string, path: string, findings: Findings
 function isCommonCron(schedule: string): boolean {
   const hasFiveFields = /^([\d*/,?-]+\s+){4}[\d*/,?-]+$/.test(schedule.trim().replace(NAMES, '0'));
   if (!hasFiveFields && !/^@\w+\s*$/.test(schedule)) return false;
-  return Cron.validate(readable(schedule), { mode: '5-part' }).valid;
+  return Cron.validate(forCroner(schedule), { mode: '5-part' }).valid;
 }
 
 export function isTimeZone(name: string): boolean {
@@ -69,13 +69,13 @@ export function lastTime(
 function read({ schedule, timeZone = 'UTC' }: Schedule): Cron | number {
   const parsed = parseSchedule(schedule);
   if ('everyMs' in parsed) return Math.max(parsed.everyMs, MIN_INTERVAL_MS);
-  return new Cron('pattern' in parsed ? parsed.pattern : readable(schedule), {
+  return new Cron('pattern' in parsed ? parsed.pattern : forCroner(schedule), {
     timezone: timeZone,
     mode: '5-part',
   });
 }
 
 /** Replaces `?` with `*`, because Croner reads `?` as the current time. */
-function readable(schedule: string): string {
+function forCroner(schedule: string): string {
   return schedule.replaceAll('?', '*');
 }

@@ -1,10 +1,10 @@
 // Kubernetes' defaults and validation for a StatefulSet.
 
-import { changesOf } from '../changes.ts';
+import { describeChanges } from '../changes.ts';
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { labelErrors } from '../names.ts';
-import { checkShare, checkWithinWhole } from '../share.ts';
+import { checkIntOrPercent, checkAtMost100Percent } from '../share.ts';
 import { checkClaimSpec } from '../volume/claim.ts';
 import { checkReplicated, type PodTemplate, replicatedDefaults } from './pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from './stateful-set.ts';
@@ -66,8 +66,8 @@ export function checkStatefulSet({ spec = {} as StatefulSetSpec }: StatefulSet, 
     findings.invalid(path, rollingUpdate, "only allowed for updateStrategy 'RollingUpdate'");
   }
   const { maxUnavailable = 1 } = rollingUpdate ?? {};
-  checkShare(maxUnavailable, `${path}.maxUnavailable`, findings);
-  checkWithinWhole(maxUnavailable, `${path}.maxUnavailable`, findings);
+  checkIntOrPercent(maxUnavailable, `${path}.maxUnavailable`, findings);
+  checkAtMost100Percent(maxUnavailable, `${path}.maxUnavailable`, findings);
   if (Number.parseInt(String(maxUnavailable), 10) === 0) {
     findings.invalid(`${path}.maxUnavailable`, maxUnavailable, 'cannot be 0');
   }
@@ -85,12 +85,12 @@ const MAY_CHANGE = [
 
 /** The fields that determine the names and claims of the pods are immutable. */
 export function checkStatefulUpdate(before: StatefulSet, after: StatefulSet, findings: Findings): void {
-  const [was, is] = [before, after].map(({ spec }) => {
+  const [oldFields, newFields] = [before, after].map(({ spec }) => {
     const rest: Record<string, unknown> = { ...spec };
     for (const field of MAY_CHANGE) delete rest[field];
     return rest;
   });
-  if (changesOf(was, is, '').length === 0) return;
+  if (describeChanges(oldFields, newFields, '').length === 0) return;
   const quoted = MAY_CHANGE.map((field) => `'${field}'`);
   const fields = `${quoted.slice(0, -1).join(', ')} and ${quoted.at(-1)}`;
   findings.forbidden('spec', `updates to statefulset spec for fields other than ${fields} are forbidden`);

@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
-import { WORKLOADS } from '../columns/workloads.ts';
+import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
 import { REPLICAS } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -121,7 +121,7 @@ export const statefulSetKind: Kind<'statefulsets'> = {
   shortNames: ['sts'],
   namespaced: true,
   categories: ['all'],
-  columns: [name, ...WORKLOADS.statefulSet, age, ...WORKLOADS.template.slice(0, 2)],
+  columns: [name, ...WORKLOAD_COLUMNS.statefulSet, age, ...WORKLOAD_COLUMNS.template.slice(0, 2)],
   scale: REPLICAS,
   codec: meta(
     objectOf('StatefulSet', 'apps/v1', statefulSetSpec, statefulSetStatus),

@@ -13,8 +13,8 @@ export function toYaml(object: unknown): string {
     aliasDuplicateObjects: false,
   });
   visit(document, {
-    Scalar(place, node) {
-      if (typeof node.value === 'string' && needsQuotes(node.value, place === 'key'))
+    Scalar(position, node) {
+      if (typeof node.value === 'string' && needsQuotes(node.value, position === 'key'))
         node.type = 'QUOTE_DOUBLE';
     },
   });

@@ -6,7 +6,7 @@ import { APT_OPTIONS } from '../decide.mjs';
 import { step } from '../progress.mjs';
 import { run, SetupProblem } from '../run.mjs';
 
-const NEWEST = 'linux-image-amd64';
+const METAPACKAGE = 'linux-image-amd64';
 const quiet = { quiet: true, env: { LC_ALL: 'C', DEBIAN_FRONTEND: 'noninteractive' } };
 /** Drivers for devices that an emulated machine does not have. */
 const UNUSED = [
@@ -40,30 +40,30 @@ export async function ensureKernel(root) {
 
 async function unpack(directory) {
   const done = step("bringing Debian's kernel");
-  const must = async (program, args) => {
+  const runOrThrow = async (program, args) => {
     const { code, output } = await run(program, args, { ...quiet, cwd: directory });
     if (code === 0) return output;
     done('failed');
     const [first] = output.split('\n').filter((line) => line.startsWith('E: '));
     throw new SetupProblem(`Debian's kernel cannot be had: ${first ?? `${program} ended with ${code}`}`);
   };
-  const image = await newestImage(must);
-  await must('apt-get', ['download', '-o', 'APT::Sandbox::User=root', ...APT_OPTIONS, image]);
+  const image = await newestImage(runOrThrow);
+  await runOrThrow('apt-get', ['download', '-o', 'APT::Sandbox::User=root', ...APT_OPTIONS, image]);
   const [file] = readdirSync(directory);
-  await must('dpkg-deb', ['-x', file, '.']);
+  await runOrThrow('dpkg-deb', ['-x', file, '.']);
   const [version] = readdirSync(join(directory, 'lib/modules'));
   for (const unused of [file, 'usr', ...UNUSED.map((name) => `lib/modules/${version}/kernel/${name}`)])
     rmSync(join(directory, unused), { recursive: true, force: true });
-  await must('/sbin/depmod', ['-b', directory, version]);
+  await runOrThrow('/sbin/depmod', ['-b', directory, version]);
   done();
 }
 
 /** Resolves the kernel metapackage to the package that contains the kernel image. */
-async function newestImage(must) {
-  const dependencies = ['apt-cache', ['depends', '--important', NEWEST]];
+async function newestImage(runOrThrow) {
+  const dependencies = ['apt-cache', ['depends', '--important', METAPACKAGE]];
   const found = async () => / (linux-image-\S+)$/m.exec((await run(...dependencies, quiet)).output)?.[1];
   // A machine that already has all its packages may never have fetched the package lists.
   return (
-    (await found()) ?? ((await must('apt-get', ['update', ...APT_OPTIONS])) && (await found())) ?? NEWEST
+    (await found()) ?? ((await runOrThrow('apt-get', ['update', ...APT_OPTIONS])) && (await found())) ?? METAPACKAGE
   );
 }

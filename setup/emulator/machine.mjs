@@ -26,8 +26,8 @@ export async function runInside(program, args, { kernel, shared, cwd, env = {}, 
   const { code, late } = await run('setpriv', command, { boundMs });
   const result = join(shared, 'code');
   if (existsSync(result)) return { code: Number(readFileSync(result, 'utf8')), late };
-  const said = existsSync(join(shared, 'console')) ? readFileSync(join(shared, 'console'), 'utf8') : '';
-  say(`the emulated machine ended early:\n${said.trim().split('\n').slice(-CONSOLE_LINES).join('\n')}`);
+  const consoleLog = existsSync(join(shared, 'console')) ? readFileSync(join(shared, 'console'), 'utf8') : '';
+  say(`the emulated machine ended early:\n${consoleLog.trim().split('\n').slice(-CONSOLE_LINES).join('\n')}`);
   return { code: code || 1, late };
 }
 

@@ -11,7 +11,7 @@ import { emulatedSpecs } from '../specs.mjs';
 import { ensureKernel } from './kernel.mjs';
 import { runInside } from './machine.mjs';
 
-const BOUND_MS = 10 * 60_000;
+const TIMEOUT_MS = 10 * 60_000;
 const root = join(import.meta.dirname, '../..');
 
 async function runProgram([program, ...args]) {
@@ -19,7 +19,7 @@ async function runProgram([program, ...args]) {
   const kernel = await ensureKernel(root);
   const shared = mkdtempSync(join(tmpdir(), 'troupe-shared-'));
   try {
-    return (await runInside(program, args, { kernel, shared, cwd: process.cwd(), boundMs: BOUND_MS })).code;
+    return (await runInside(program, args, { kernel, shared, cwd: process.cwd(), boundMs: TIMEOUT_MS })).code;
   } finally {
     rmSync(shared, { recursive: true, force: true });
   }

@@ -12,7 +12,7 @@ import { runInside } from './machine.mjs';
  * The timeout in seconds of guest time, which advances only while the guest runs. A spec that leaves a mount without
  * its server can block jest indefinitely.
  */
-const BOUND = ['-k', '10', '480'];
+const TIMEOUT_ARGS = ['-k', '10', '480'];
 
 /** Like `run`, for jest. The result counts are written to the file named by `env.TROUPE_SPEC_COUNTS`. */
 export async function runJestInside(program, args, options) {
@@ -34,7 +34,7 @@ export async function runJestInside(program, args, options) {
     ];
     await run(program, [jest, cached, ...none, ...specs], { cwd, quiet: true });
     const shared = dirname(env.TROUPE_SPEC_COUNTS);
-    return await runInside('timeout', [...BOUND, program, ...args, cached], { ...options, kernel, shared });
+    return await runInside('timeout', [...TIMEOUT_ARGS, program, ...args, cached], { ...options, kernel, shared });
   } finally {
     rmSync(cache, { recursive: true, force: true });
   }

@@ -79,13 +79,13 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
     const { files } = side;
     await files.makeDirectory('logs/web');
     await files.write('logs/web/0.log', bytes('one\n'));
-    const ending = new AbortController();
-    const changes = files.changes('logs/web/0.log', ending.signal)[Symbol.asyncIterator]();
+    const controller = new AbortController();
+    const changes = files.changes('logs/web/0.log', controller.signal)[Symbol.asyncIterator]();
     expect(await changes.next()).toEqual({ done: false, value: undefined });
     await side.append(files.absolute('logs/web/0.log'), 'two\n');
     expect(await changes.next()).toEqual({ done: false, value: undefined });
     expect(text(await files.read('logs/web/0.log'))).toBe('one\ntwo\n');
-    ending.abort();
+    controller.abort();
     for (let last = await changes.next(); !last.done; ) last = await changes.next();
   });
 
@@ -127,11 +127,11 @@ describeReal('files: real alone', () => {
   test("hides the temporary file of a killed process and removes it when the directory is opened", async () => {
     const { files } = side;
     await files.write('pods/a.json', bytes('a'));
-    const left = join(files.absolute('pods'), '~1-1');
-    await writeFile(left, 'half');
+    const staleFile = join(files.absolute('pods'), '~1-1');
+    await writeFile(staleFile, 'half');
     expect(await files.list('pods')).toEqual(['a.json']);
     const again = await openFiles(join(files.absolute('pods'), '..'));
-    await expect(stat(left)).rejects.toMatchObject({ code: 'ENOENT' });
+    await expect(stat(staleFile)).rejects.toMatchObject({ code: 'ENOENT' });
     expect(text(await again.read('pods/a.json'))).toBe('a');
   });
 

@@ -3,10 +3,10 @@
 import { decode, encode, HEADER, respondError } from '../../messaging/envelope.ts';
 import type { Bus, Message } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { Arrivals, codeOf, read, type TwinWorld, text, untilStatus, WORLDS } from './worlds.ts';
+import { Arrivals, codeOf, read, type ConformanceWorld, text, untilStatus, WORLDS } from './worlds.ts';
 
 describe.each(WORLDS)('bus in %s', (_name, open) => {
-  let world: TwinWorld;
+  let world: ConformanceWorld;
   let a: Bus;
   let b: Bus;
   let number = 0;
@@ -37,28 +37,28 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       });
     });
     await b.flush();
-    const answer = await a.request(`${topic}.x`, text('hello'), {
+    const response = await a.request(`${topic}.x`, text('hello'), {
       timeoutMs: 30_000,
       headers: { 'Troupe-Id': '7' },
     });
-    expect(read(answer.data)).toBe(`${topic}.x hello`);
-    expect(answer.headers).toEqual({ Seen: '7' });
+    expect(read(response.data)).toBe(`${topic}.x hello`);
+    expect(response.headers).toEqual({ Seen: '7' });
   });
 
   test.each(['$JS.API.STREAM.DELETE.KV_x', 'troupe.x.node.n1.stop', 'a.*', '>', 'a..b', 'x'.repeat(2_040)])(
     "does not reply to the unsafe reply subject %s",
     async (reply) => {
-      const heard = await listen(b, '>');
-      const asked = await listen(b, `${topic}.ask`);
+      const observer = await listen(b, '>');
+      const responder = await listen(b, `${topic}.ask`);
       a.publish(`${topic}.ask`, text('hello'), undefined, reply);
-      const [message] = await asked.arrivals.count(1);
+      const [message] = await responder.arrivals.count(1);
       expect(message!.reply).toBeUndefined();
       message!.respond(text('an answer'));
       // This would arrive after the reply, if one had been sent.
       b.publish(`${topic}.last`, text('last'));
-      const all = await heard.arrivals.until((some) => some.some((one) => read(one.data) === 'last'));
+      const all = await observer.arrivals.until((messages) => messages.some((one) => read(one.data) === 'last'));
       expect(all.filter((one) => read(one.data) === 'an answer')).toEqual([]);
-      for (const { subscription } of [heard, asked]) subscription.unsubscribe();
+      for (const { subscription } of [observer, responder]) subscription.unsubscribe();
       // Otherwise the server might still count the wildcard subscription in the next spec.
       await b.flush();
     },
@@ -90,9 +90,9 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
 
   test("delivers each message to one member of a queue group and to every plain subscriber", async () => {
     const members = [await listen(a, topic, 'g'), await listen(b, topic, 'g')];
-    const alone = await listen(b, topic);
+    const plain = await listen(b, topic);
     for (let index = 0; index < 100; index += 1) a.publish(topic, text(String(index)));
-    await alone.arrivals.count(100);
+    await plain.arrivals.count(100);
     await a.flush();
     const counts = members.map(({ arrivals }) => arrivals.all.length);
     expect(counts[0]! + counts[1]!).toBe(100);
@@ -128,17 +128,17 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
   });
 
   test("delivers pending messages to a draining subscription, but no later ones", async () => {
-    const heard = await listen(b, topic);
+    const observer = await listen(b, topic);
     for (let index = 0; index < 500; index += 1) a.publish(topic, text(String(index)));
     await a.flush();
-    await heard.subscription.drain();
-    expect(heard.arrivals.all.map((one) => read(one.data))).toEqual(
+    await observer.subscription.drain();
+    expect(observer.arrivals.all.map((one) => read(one.data))).toEqual(
       Array.from({ length: 500 }, (_, index) => String(index)),
     );
     // The subscription is removed, so a request fails immediately with no responders.
     expect(await codeOf(a.request(topic, text('late'), { timeoutMs: 30_000 }))).toBe('UNAVAILABLE');
-    await heard.subscription.drain();
-    expect(heard.arrivals.all.length).toBe(500);
+    await observer.subscription.drain();
+    expect(observer.arrivals.all.length).toBe(500);
   });
 
   test("delivers a payload at the size limit and rejects a larger one with TOO_LARGE", async () => {
@@ -181,7 +181,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
         message.respond(text(''), { [HEADER.end]: 'ok' });
       });
       const got: number[] = [];
-      for await (const answer of a.stream(topic, text(''), options)) got.push(Number(read(answer.data)));
+      for await (const response of a.stream(topic, text(''), options)) got.push(Number(read(response.data)));
       expect(got).toEqual(Array.from({ length: 100 }, (_, index) => index));
     });
 
@@ -193,7 +193,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       });
       const got: string[] = [];
       const all = async () => {
-        for await (const answer of a.stream(topic, text(''), options)) got.push(read(answer.data));
+        for await (const response of a.stream(topic, text(''), options)) got.push(read(response.data));
       };
       await expect(all()).rejects.toMatchObject({ code: 'NOT_FOUND', message: 'pods "x" not found' });
       expect(got).toEqual(['1']);
@@ -205,8 +205,8 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
         b.subscribe(`${message.reply}.cancel`, (cancel) => cancelled.add(cancel.subject.slice(-7)));
         void b.flush().then(() => message.respond(text('1')));
       });
-      for await (const answer of a.stream(topic, text(''), options)) {
-        expect(read(answer.data)).toBe('1');
+      for await (const response of a.stream(topic, text(''), options)) {
+        expect(read(response.data)).toBe('1');
         break;
       }
       expect(await cancelled.count(1)).toEqual(['.cancel']);
@@ -243,25 +243,25 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
 
     test("replies, balances load, and serves PING, INFO and STATS as in ADR-32", async () => {
       const name = `svc${number}`;
-      const answered = [0, 0];
+      const handled = [0, 0];
       const services = [a, b].map((bus, index) =>
         bus.serve(describeService(name), (message, endpoint) => {
-          answered[index]! += 1;
+          handled[index]! += 1;
           if (message.data.length === 0)
             respondError(message, new TroupeError('BAD_REQUEST', 'nothing to add'));
           else message.respond(encode({ endpoint, sum: decode(message.data) }));
         }),
       );
       const open = await Promise.all(services);
-      const ask = (data: Uint8Array) => a.request(`${name}.add.x`, data, { timeoutMs: 30_000 });
-      expect(decode((await ask(text('5'))).data)).toEqual({ endpoint: 'add', sum: 5 });
-      const failed = await ask(text(''));
+      const send = (data: Uint8Array) => a.request(`${name}.add.x`, data, { timeoutMs: 30_000 });
+      expect(decode((await send(text('5'))).data)).toEqual({ endpoint: 'add', sum: 5 });
+      const failed = await send(text(''));
       expect(failed.headers).toEqual({
         [HEADER.serviceError]: 'nothing to add',
         [HEADER.serviceErrorCode]: '400',
       });
-      await Promise.all(Array.from({ length: 100 }, () => ask(text('1'))));
-      expect(Math.min(...answered)).toBeGreaterThan(10);
+      await Promise.all(Array.from({ length: 100 }, () => send(text('1'))));
+      expect(Math.min(...handled)).toBeGreaterThan(10);
 
       const ping = decode((await a.request(`$SRV.PING.${name}`, text(''), { timeoutMs: 30_000 })).data);
       const { id } = ping as { id: string };
@@ -276,19 +276,19 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
           { name: 'add', subject: `${name}.add.*`, queue_group: 'q', metadata: { answer: 'json' } },
         ],
       });
-      const everybody = await Promise.all(
+      const statsReplies = await Promise.all(
         (await allIds(a, name)).map((one) =>
           a.request(`$SRV.STATS.${name}.${one}`, text(''), { timeoutMs: 30_000 }),
         ),
       );
-      const stats = everybody.map(({ data }) => (decode(data) as { endpoints: Stats[] }).endpoints[0]!);
+      const stats = statsReplies.map(({ data }) => (decode(data) as { endpoints: Stats[] }).endpoints[0]!);
       expect(stats.reduce((sum, { num_requests }) => sum + num_requests, 0)).toBe(102);
       expect(stats.reduce((sum, { num_errors }) => sum + num_errors, 0)).toBe(1);
       expect(stats.find(({ num_errors }) => num_errors === 1)!.last_error).toBe('nothing to add');
 
       for (const one of open) one.unsubscribe();
       await Promise.all([a.flush(), b.flush()]);
-      expect(await codeOf(ask(text('5')))).toBe('UNAVAILABLE');
+      expect(await codeOf(send(text('5')))).toBe('UNAVAILABLE');
     });
   });
 
@@ -296,13 +296,13 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     const { arrivals } = await listen(b, topic);
     const seen: string[] = [];
     const stop = a.onStatus((status) => seen.push(status));
-    const underWay = codeOf(a.request(topic, text('1'), { timeoutMs: 60_000 }));
+    const inFlight = codeOf(a.request(topic, text('1'), { timeoutMs: 60_000 }));
     const stream = a.stream(topic, text('2'), { idleMs: 60_000 })[Symbol.asyncIterator]();
     const streamed = codeOf(stream.next());
     await arrivals.count(2);
     await world.serverDown();
     await untilStatus(a, 'disconnected');
-    expect(await underWay).toBe('TIMEOUT');
+    expect(await inFlight).toBe('TIMEOUT');
     expect(await streamed).toBe('TIMEOUT');
     expect(await codeOf(a.request(topic, text(''), { timeoutMs: 60_000 }))).toBe('UNAVAILABLE');
     expect(await codeOf(a.flush())).toBe('UNAVAILABLE');
@@ -323,17 +323,17 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     const { arrivals } = await listen(bus, topic);
     const seen: string[] = [];
     bus.onStatus((status) => seen.push(status));
-    const underWay = codeOf(bus.request(`${topic}`, text(''), { timeoutMs: 60_000 }));
+    const inFlight = codeOf(bus.request(`${topic}`, text(''), { timeoutMs: 60_000 }));
     await bus.close();
     await bus.close();
-    expect(await underWay).toBe('TIMEOUT');
+    expect(await inFlight).toBe('TIMEOUT');
     expect(bus.status).toBe('closed');
     expect(seen).toEqual(['closed']);
     expect(await codeOf(bus.request(topic, text(''), { timeoutMs: 500 }))).toBe('UNAVAILABLE');
     // The server may notice the close late. A request then times out, and the next finds no responders.
-    const ask = () => codeOf(a.request(topic, text(''), { timeoutMs: 500 }));
-    let code = await ask();
-    for (let again = 0; code === 'TIMEOUT' && again < 5; again += 1) code = await ask();
+    const send = () => codeOf(a.request(topic, text(''), { timeoutMs: 500 }));
+    let code = await send();
+    for (let again = 0; code === 'TIMEOUT' && again < 5; again += 1) code = await send();
     expect(code).toBe('UNAVAILABLE');
     expect(arrivals.all.length).toBeLessThanOrEqual(1);
   });
@@ -348,8 +348,8 @@ interface Stats {
 /** Returns the IDs of both instances of a service. */
 async function allIds(bus: Bus, name: string): Promise<string[]> {
   const ids = new Set<string>();
-  for await (const answer of bus.stream(`$SRV.PING.${name}`, text(''), { idleMs: 2_000 })) {
-    ids.add((decode(answer.data) as { id: string }).id);
+  for await (const response of bus.stream(`$SRV.PING.${name}`, text(''), { idleMs: 2_000 })) {
+    ids.add((decode(response.data) as { id: string }).id);
     if (ids.size === 2) break;
   }
   return [...ids];

@@ -3,11 +3,11 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { MemoryCgroups } from '../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
-import type { CgroupBounds } from '../../actors/node/ports/machine.ts';
+import type { CgroupLimits } from '../../actors/node/ports/machine.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 const GROUP = `/troupe-spec-${process.pid}`;
-const free: CgroupBounds = {
+const unlimited: CgroupLimits = {
   cpuShares: 2,
   cpuQuotaMicros: undefined,
   memoryBytes: undefined,
@@ -27,13 +27,13 @@ describe.each(
   test("keeps the latest limits until the cgroup or its parent is removed", async () => {
     const group = `${GROUP}/pod1`;
     expect(await cgroups.boundsOf(group)).toBeUndefined();
-    await cgroups.bound(group, free);
-    expect(await cgroups.boundsOf(group)).toEqual(free);
+    await cgroups.bound(group, unlimited);
+    expect(await cgroups.boundsOf(group)).toEqual(unlimited);
     const bounds = { cpuShares: 204, cpuQuotaMicros: 50_000, memoryBytes: 64 * 2 ** 20, processes: 100 };
     await cgroups.bound(group, bounds);
     expect(await cgroups.boundsOf(group)).toEqual(bounds);
-    await cgroups.bound(group, free);
-    expect(await cgroups.boundsOf(group)).toEqual(free);
+    await cgroups.bound(group, unlimited);
+    expect(await cgroups.boundsOf(group)).toEqual(unlimited);
     expect(await cgroups.processesOf(group)).toBe(0);
     await cgroups.remove(GROUP);
     expect(await cgroups.boundsOf(group)).toBeUndefined();
@@ -43,7 +43,7 @@ describe.each(
 
   test("refuses to limit or remove the root cgroup", async () => {
     for (const group of ['/', '/..', 'a/../..']) {
-      await expect(cgroups.bound(group, free)).rejects.toThrow('root control group');
+      await expect(cgroups.bound(group, unlimited)).rejects.toThrow('root control group');
       await expect(cgroups.remove(group)).rejects.toThrow('root control group');
     }
   });
@@ -65,7 +65,7 @@ describeReal('the real side', () => {
         await put(`troupe/pod1/${name}`);
       const cgroups = podCgroups(root);
       await cgroups.bound('/troupe/pod1', {
-        ...free,
+        ...unlimited,
         cpuShares: 1_024,
         cpuQuotaMicros: 50_000,
         memoryBytes: 1_024,
@@ -76,7 +76,7 @@ describeReal('the real side', () => {
       expect(await text('troupe/pod1/memory.max')).toBe('1024');
       expect(await text('troupe/pod1/pids.max')).toBe('max');
       await writeFile(path.join(root, 'cgroup.controllers'), 'cpu memory\n');
-      await expect(cgroups.bound('/troupe/pod1', { ...free, processes: 5 })).rejects.toMatchObject({
+      await expect(cgroups.bound('/troupe/pod1', { ...unlimited, processes: 5 })).rejects.toMatchObject({
         code: 'SETUP',
         message: 'this machine has no pids cgroup controller',
       });

@@ -34,8 +34,8 @@ const sides: Record<string, () => Promise<Side>> = {
   },
   'this machine': async () => {
     const mountpoint = await mkdtemp(join(tmpdir(), 'troupe-disk-'));
-    const made = await runProgram('mount', ['-t', 'tmpfs', '-o', `size=${CAPACITY}`, 'tmpfs', mountpoint]);
-    if (made.exitCode !== 0) throw new Error(made.stderr);
+    const mounted = await runProgram('mount', ['-t', 'tmpfs', '-o', `size=${CAPACITY}`, 'tmpfs', mountpoint]);
+    if (mounted.exitCode !== 0) throw new Error(mounted.stderr);
     return {
       disk: realDisk,
       mountpoint,
@@ -45,8 +45,8 @@ const sides: Record<string, () => Promise<Side>> = {
         });
       },
       close: async () => {
-        const gone = await runProgram('umount', [mountpoint]);
-        expect(gone).toMatchObject({ exitCode: 0 });
+        const unmounted = await runProgram('umount', [mountpoint]);
+        expect(unmounted).toMatchObject({ exitCode: 0 });
         await rm(mountpoint, { recursive: true });
       },
     };

@@ -1,10 +1,10 @@
 // Conformance spec for the HeldAddresses adapters, which announce load balancer IPs. The real one runs in private
 // network namespaces with real sockets, so it needs root and does not change the machine.
-import { HELD_SECONDS, MemoryHeldAddresses } from '../../actors/node/drivers/network/held-addresses.ts';
-import { deviceOf } from '../../actors/node/drivers/network/ipvs/device.ts';
+import { ADDRESS_LIFETIME_SECONDS, MemoryHeldAddresses } from '../../actors/node/drivers/network/held-addresses.ts';
+import { ipvsDeviceName } from '../../actors/node/drivers/network/ipvs/device.ts';
 import { RealHeldAddresses } from '../../actors/node/drivers/network/real-held-addresses.ts';
 import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
-import { ADDRESS, BRIDGE, type KernelWorld, kernelWorld, OWN, PORT } from '../support/packet-world.ts';
+import { ADDRESS, BRIDGE, type NetnsPacketWorld, netnsPacketWorld, OWN_POD_CIDR, PORT } from '../support/packet-world.ts';
 import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';
 import { describeReal, RUNS_REAL, selectSides } from '../support/sides.ts';
@@ -13,10 +13,10 @@ import { describeReal, RUNS_REAL, selectSides } from '../support/sides.ts';
 jest.setTimeout(60_000);
 
 const [ONE, OTHER] = ['192.0.2.50', '192.0.2.51'];
-let world: KernelWorld;
+let world: NetnsPacketWorld;
 
 beforeAll(async () => {
-  if (RUNS_REAL) world = await kernelWorld();
+  if (RUNS_REAL) world = await netnsPacketWorld();
 });
 afterAll(() => world?.close());
 
@@ -24,30 +24,30 @@ const real = (bridge = BRIDGE, address: string = ADDRESS.node, run = world.run) 
   new RealHeldAddresses({ bridge, cluster: 'dev', address, run });
 
 /** Whether packets reach the machine, which rejects them even on a port where a local server listens. */
-async function answers(to: string): Promise<boolean> {
+async function isReachable(to: string): Promise<boolean> {
   const [answer] = await world.ask({ from: 'outside', to, port: PORT, isHopeless: true });
   return answer === 'refused';
 }
 
 /** Retries, because a busy machine can exceed the short timeout of a request that is expected to fail. */
-const untilAnswers = (to: string) =>
-  until(`${to} is answered for`, async () => (await answers(to)) || undefined);
+const untilReachable = (to: string) =>
+  until(`${to} is answered for`, async () => (await isReachable(to)) || undefined);
 
 describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) => {
   test("announces exactly the requested addresses", async () => {
     const memory = new MemoryHeldAddresses();
     const held = name === 'memory' ? memory : real();
-    const answering = async () => {
+    const announced = async () => {
       const all = [ONE!, OTHER!];
       if (name === 'memory') return all.filter((ip) => memory.held.includes(ip));
-      const found = await Promise.all(all.map(answers));
+      const found = await Promise.all(all.map(isReachable));
       return all.filter((_, index) => found[index]);
     };
-    for (const wanted of [[ONE!, OTHER!], [OTHER!], []]) {
-      await held.keep(wanted);
+    for (const desired of [[ONE!, OTHER!], [OTHER!], []]) {
+      await held.keep(desired);
       await until(
-        `it answers for [${wanted}]`,
-        async () => `${await answering()}` === `${wanted}` || undefined,
+        `it answers for [${desired}]`,
+        async () => `${await announced()}` === `${desired}` || undefined,
       );
     }
   });
@@ -61,19 +61,19 @@ test.each(selectSides(['memory', 'kernel']))(
     const refuseRules: typeof world.run = async (program, ...more) =>
       program === 'nft' ? { exitCode: 1, stdout: '', stderr: 'refused' } : world.run(program, ...more);
     const held = isMemory ? memory : real();
-    const unable = isMemory ? memory : real(BRIDGE, ADDRESS.node, refuseRules);
-    const bears = async (ip: string) => {
+    const failing = isMemory ? memory : real(BRIDGE, ADDRESS.node, refuseRules);
+    const hasAddress = async (ip: string) => {
       if (isMemory) return memory.held.includes(ip);
       return (await world.run('ip', ['-4', 'address'])).stdout.includes(`${ip}/32`);
     };
     await held.keep([ONE!]);
     await held.check();
-    expect(await bears(ONE!)).toBe(true);
-    memory.trouble = 'refused';
-    await expect(unable.check()).rejects.toMatchObject({ code: 'SETUP' });
-    await expect(unable.keep([OTHER!])).rejects.toMatchObject({ code: 'SETUP' });
-    expect([await bears(ONE!), await bears(OTHER!)]).toEqual([false, false]);
-    memory.trouble = undefined;
+    expect(await hasAddress(ONE!)).toBe(true);
+    memory.failure = 'refused';
+    await expect(failing.check()).rejects.toMatchObject({ code: 'SETUP' });
+    await expect(failing.keep([OTHER!])).rejects.toMatchObject({ code: 'SETUP' });
+    expect([await hasAddress(ONE!), await hasAddress(OTHER!)]).toEqual([false, false]);
+    memory.failure = undefined;
     await held.keep([]);
   },
 );
@@ -84,10 +84,10 @@ describeReal('the real side', () => {
     const before = await rules();
     await real().check();
     expect(await rules()).toBe(before);
-    const away = real(BRIDGE, '203.0.113.9');
-    await expect(away.check()).rejects.toThrow("no network interface has this machine's address");
-    await expect(away.keep([ONE!])).rejects.toThrow("no network interface has this machine's address");
-    await away.keep([]);
+    const withoutUplink = real(BRIDGE, '203.0.113.9');
+    await expect(withoutUplink.check()).rejects.toThrow("no network interface has this machine's address");
+    await expect(withoutUplink.keep([ONE!])).rejects.toThrow("no network interface has this machine's address");
+    await withoutUplink.keep([]);
   });
 
   test("exposes the Service but not the servers of the machine on the address, over TCP and UDP", async () => {
@@ -95,7 +95,7 @@ describeReal('the real side', () => {
     const routes = (['tcp', 'udp'] as const).map((protocol) =>
       portRoute('web', { protocol, targets, balancerIPs: [ONE!], nodePort: 30_080 }),
     );
-    await world.rules.keep(OWN, routesById(routes));
+    await world.rules.keep(OWN_POD_CIDR, routesById(routes));
     await real().keep([ONE!]);
     for (const protocol of ['tcp', 'udp'] as const) {
       const at = (to: string, port: number) => world.ask({ from: 'outside', to, port, protocol });
@@ -108,15 +108,15 @@ describeReal('the real side', () => {
   });
 
   test("announces an address that is also on the IPVS dummy interface", async () => {
-    const device = deviceOf(BRIDGE);
+    const device = ipvsDeviceName(BRIDGE);
     // An address that is in no neighbour's ARP cache.
     const third = '192.0.2.52';
     await world.run('ip', ['link', 'add', device, 'type', 'bridge']);
     await world.run('ip', ['address', 'add', `${third}/32`, 'dev', device]);
     await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '1\n');
-    expect(await answers(third)).toBe(false);
+    expect(await isReachable(third)).toBe(false);
     await real().keep([third]);
-    await untilAnswers(third);
+    await untilReachable(third);
     await real().keep([]);
     await world.run('ip', ['link', 'delete', device]);
     await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '0\n');
@@ -130,27 +130,27 @@ describeReal('the real side', () => {
     await until('it is known anew', async () =>
       (await neighbour('show', ONE!)).stdout.includes('02:00:00:00:00:01') ? undefined : true,
     );
-    await untilAnswers(ONE!);
+    await untilReachable(ONE!);
     await real().keep([]);
   });
 
   test("lets the kernel expire an address that is not renewed", async () => {
-    const leftSeconds = async () => {
+    const remainingSeconds = async () => {
       const { stdout } = await world.run('ip', ['-j', '-4', 'address', 'show', 'dev', 'up0']);
       return JSON.parse(stdout)[0].addr_info.find((one: any) => one.local === ONE)?.valid_life_time;
     };
     await real().keep([ONE!]);
-    expect(await leftSeconds()).toBeLessThanOrEqual(HELD_SECONDS);
+    expect(await remainingSeconds()).toBeLessThanOrEqual(ADDRESS_LIFETIME_SECONDS);
     // Shorten the lifetime to simulate elapsed time.
-    const how = `metric ${routeMetric(BRIDGE)} valid_lft 2 preferred_lft 2`;
-    const shorten = () => world.run('ip', `address change ${ONE}/32 dev up0 ${how}`.split(' '));
+    const flags = `metric ${routeMetric(BRIDGE)} valid_lft 2 preferred_lft 2`;
+    const shorten = () => world.run('ip', `address change ${ONE}/32 dev up0 ${flags}`.split(' '));
     await shorten();
     await real().keep([ONE!]);
-    expect(await leftSeconds()).toBeGreaterThan(2);
+    expect(await remainingSeconds()).toBeGreaterThan(2);
     await shorten();
-    await until('it is gone', async () => ((await leftSeconds()) === undefined ? true : undefined));
+    await until('it is gone', async () => ((await remainingSeconds()) === undefined ? true : undefined));
     await real().keep([ONE!]);
-    await untilAnswers(ONE!);
+    await untilReachable(ONE!);
     await real().keep([]);
   });
 
@@ -168,6 +168,6 @@ describeReal('the real side', () => {
     await real().keep([]);
     expect(await addresses()).toBe(before);
     await other.keep([]);
-    expect(await answers(ONE!)).toBe(false);
+    expect(await isReachable(ONE!)).toBe(false);
   });
 });

@@ -4,13 +4,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Masquerade } from '../../actors/node/drivers/network/masquerade.ts';
-import { tableOf } from '../../actors/node/drivers/network/nftables/frame.ts';
+import { serviceTableName } from '../../actors/node/drivers/network/nftables/frame.ts';
 import { RealPacketRules, removePacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
 import { NodeRules } from '../../actors/node/drivers/network/node-rules.ts';
 import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
 import {
   all,
-  counted,
+  countByResponder,
   describePacketRules,
   IP,
   NODE_PORT,
@@ -21,10 +21,10 @@ import {
 import {
   ADDRESS,
   BRIDGE,
-  type KernelWorld,
-  kernelWorld,
+  type NetnsPacketWorld,
+  netnsPacketWorld,
   memoryWorld,
-  OWN,
+  OWN_POD_CIDR,
   PORT,
 } from '../support/packet-world.ts';
 import { describeReal, RUNS_MEMORY, RUNS_REAL } from '../support/sides.ts';
@@ -33,7 +33,7 @@ import { describeReal, RUNS_MEMORY, RUNS_REAL } from '../support/sides.ts';
 jest.setTimeout(60_000);
 
 if (RUNS_MEMORY) describePacketRules('memory', async () => memoryWorld());
-if (RUNS_REAL) describePacketRules('nftables', kernelWorld);
+if (RUNS_REAL) describePacketRules('nftables', netnsPacketWorld);
 
 describeReal('in the kernel', () => {
   const many = (count: number, targets = all): ReturnType<typeof routesOf> =>
@@ -47,12 +47,12 @@ describeReal('in the kernel', () => {
         }),
       ),
     );
-  let world: KernelWorld;
+  let world: NetnsPacketWorld;
   const open = (bridge = BRIDGE) => new RealPacketRules({ bridge, run: world.run });
   const tables = async () => (await world.run('nft', ['list', 'ruleset'])).stdout;
 
   beforeAll(async () => {
-    world = await kernelWorld();
+    world = await netnsPacketWorld();
   });
 
   afterAll(() => world.close());
@@ -63,7 +63,7 @@ describeReal('in the kernel', () => {
   });
 
   test("writes nothing after an agent restart with unchanged routes, and preserves session affinity", async () => {
-    const kept = routesOf(
+    const installedRoutes = routesOf(
       route({ affinitySeconds: 600, nodePort: NODE_PORT, isOutsideLocal: true, externalIPs: ['10.96.7.1'] }),
       route({ protocol: 'udp', targets: [], nodePort: NODE_PORT }),
       route({
@@ -74,29 +74,29 @@ describeReal('in the kernel', () => {
         isRestricted: true,
       }),
     );
-    await open().keep(OWN, kept);
-    const asked = { from: 'p1', to: IP, port: 80, times: 5 } as const;
-    const before = counted(await world.ask(asked));
+    await open().keep(OWN_POD_CIDR, installedRoutes);
+    const request = { from: 'p1', to: IP, port: 80, times: 5 } as const;
+    const before = countByResponder(await world.ask(request));
     world.written.length = 0;
     const next = open();
-    await next.keep(OWN, new Map(kept));
+    await next.keep(OWN_POD_CIDR, new Map(installedRoutes));
     expect(world.written).toEqual([]);
     expect(await next.isIntact()).toBe(true);
-    expect(counted(await world.ask(asked))).toEqual(before);
+    expect(countByResponder(await world.ask(request))).toEqual(before);
   });
 
   test("rejects an ongoing UDP flow to a Service that was deleted while the agent was down", async () => {
-    const asked = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'alone' } as const;
-    await open().keep(OWN, routesOf(route(), route({ protocol: 'udp', targets: [target('p1')] })));
-    expect(counted(await world.ask(asked))).toEqual({ p1: 1 });
-    await open().keep(OWN, routesOf(route()));
-    expect(await world.ask(asked)).toEqual(['refused']);
+    const request = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'alone' } as const;
+    await open().keep(OWN_POD_CIDR, routesOf(route(), route({ protocol: 'udp', targets: [target('p1')] })));
+    expect(countByResponder(await world.ask(request))).toEqual({ p1: 1 });
+    await open().keep(OWN_POD_CIDR, routesOf(route()));
+    expect(await world.ask(request)).toEqual(['refused']);
   });
 
   test("writes only the differences from the rules of the previous agent", async () => {
-    await open().keep(OWN, many(3));
+    await open().keep(OWN_POD_CIDR, many(3));
     world.written.length = 0;
-    await open().keep(OWN, new Map([...many(3), ...many(1, [target('p2')])]));
+    await open().keep(OWN_POD_CIDR, new Map([...many(3), ...many(1, [target('p2')])]));
     expect(world.written).toHaveLength(1);
     expect(world.written[0]).toMatch(
       /^flush chain ip \S+ svc\/default\/s0\/tcp\/80(\nadd rule ip \S+ svc\/default\/s0\/tcp\/80 [^\n]+){3}\n$/,
@@ -109,36 +109,36 @@ describeReal('in the kernel', () => {
     const rules = open();
     const id = 'default/s999/tcp/80';
     const routes = new Map(many(1_000, ten));
-    await rules.keep(OWN, routes);
+    await rules.keep(OWN_POD_CIDR, routes);
     world.written.length = 0;
-    await rules.keep(OWN, new Map([...routes, [id, { ...routes.get(id)!, targets: [target('p2')] }]]));
+    await rules.keep(OWN_POD_CIDR, new Map([...routes, [id, { ...routes.get(id)!, targets: [target('p2')] }]]));
     expect(world.written).toHaveLength(1);
     expect(new Set(world.written[0]!.match(/svc\/\S+/g))).toEqual(new Set([`svc/${id}`]));
     const answers = await world.ask({ from: 'p1', to: routes.get(id)!.clusterIP!, port: 80, times: 5 });
-    expect(counted(answers)).toEqual({ p2: 5 });
+    expect(countByResponder(answers)).toEqual({ p2: 5 });
     expect(await rules.isIntact()).toBe(true);
   });
 
   test.each([
-    ['a rule is gone', ['flush', 'chain', 'ip', tableOf(BRIDGE), 'svc/default/s1/tcp/80']],
+    ['a rule is gone', ['flush', 'chain', 'ip', serviceTableName(BRIDGE), 'svc/default/s1/tcp/80']],
     [
       'an element is gone',
-      ['delete', 'element', 'ip', tableOf(BRIDGE), 'service-ips', '{ 10.96.0.2 . tcp . 80 }'],
+      ['delete', 'element', 'ip', serviceTableName(BRIDGE), 'service-ips', '{ 10.96.0.2 . tcp . 80 }'],
     ],
     [
       'an element leads elsewhere',
-      ['add', 'element', 'ip', tableOf(BRIDGE), 'node-ports', '{ tcp . 9 : goto refuse }'],
+      ['add', 'element', 'ip', serviceTableName(BRIDGE), 'node-ports', '{ tcp . 9 : goto refuse }'],
     ],
-    ['a rule more', ['insert', 'rule', 'ip', tableOf(BRIDGE), 'svc/default/s1/tcp/80', 'drop']],
-    ['a hook is empty', ['flush', 'chain', 'ip', tableOf(BRIDGE), 'lead-incoming']],
-    ['the table is gone', ['delete', 'table', 'ip', tableOf(BRIDGE)]],
-  ])("detects and repairs drift when %s", async (_what, harm) => {
+    ['a rule more', ['insert', 'rule', 'ip', serviceTableName(BRIDGE), 'svc/default/s1/tcp/80', 'drop']],
+    ['a hook is empty', ['flush', 'chain', 'ip', serviceTableName(BRIDGE), 'lead-incoming']],
+    ['the table is gone', ['delete', 'table', 'ip', serviceTableName(BRIDGE)]],
+  ])("detects and repairs drift when %s", async (_what, drift) => {
     const rules = open();
-    await rules.keep(OWN, many(3));
+    await rules.keep(OWN_POD_CIDR, many(3));
     const before = await tables();
-    expect(await world.run('nft', harm)).toMatchObject({ exitCode: 0 });
+    expect(await world.run('nft', drift)).toMatchObject({ exitCode: 0 });
     expect(await rules.isIntact()).toBe(false);
-    await rules.keep(OWN, many(3));
+    await rules.keep(OWN_POD_CIDR, many(3));
     expect(await rules.isIntact()).toBe(true);
     expect((await tables()).split('\n').sort()).toEqual(before.split('\n').sort());
   });
@@ -146,22 +146,22 @@ describeReal('in the kernel', () => {
   test("masquerades outgoing pod traffic, and restores the rule after the ruleset is flushed", async () => {
     const rules = new NodeRules(open(), new Masquerade(BRIDGE, world.run));
     const outside = { from: 'p1', to: ADDRESS.outside, port: PORT } as const;
-    await rules.keep(OWN, many(1));
-    for (const harm of [
+    await rules.keep(OWN_POD_CIDR, many(1));
+    for (const drift of [
       ['flush', 'ruleset'],
       ['delete', 'table', 'ip', BRIDGE],
     ]) {
       expect(await rules.isIntact()).toBe(true);
       expect(await world.ask(outside)).toEqual([{ by: 'outside', kept: false }]);
-      await world.run('nft', harm);
+      await world.run('nft', drift);
       expect(await world.ask(outside)).toEqual([{ by: 'outside', kept: true }]);
       expect(await rules.isIntact()).toBe(false);
-      await rules.keep(OWN, many(1));
+      await rules.keep(OWN_POD_CIDR, many(1));
     }
     // The routes change before the flush is detected.
     await world.flush();
-    await expect(rules.keep(OWN, many(2))).rejects.toMatchObject({ code: 'SETUP' });
-    await rules.keep(OWN, many(2));
+    await expect(rules.keep(OWN_POD_CIDR, many(2))).rejects.toMatchObject({ code: 'SETUP' });
+    await rules.keep(OWN_POD_CIDR, many(2));
     expect(await world.ask(outside)).toEqual([{ by: 'outside', kept: false }]);
   });
 
@@ -174,17 +174,17 @@ describeReal('in the kernel', () => {
         return world.run(program, args, text);
       },
     });
-    await rules.keep(OWN, many(2));
+    await rules.keep(OWN_POD_CIDR, many(2));
     const before = await tables();
     failing.push('add rule ip nowhere nothing accept', 'add rule ip nowhere nothing accept', 'rubbish');
     for (let attempt = 0; attempt < 3; attempt += 1) {
-      await expect(rules.keep(OWN, many(4))).rejects.toMatchObject({
+      await expect(rules.keep(OWN_POD_CIDR, many(4))).rejects.toMatchObject({
         code: 'SETUP',
         message: expect.stringMatching(/^nftables rejected the Service rules: \S/),
       });
       expect(await tables()).toBe(before);
     }
-    await rules.keep(OWN, many(4));
+    await rules.keep(OWN_POD_CIDR, many(4));
     expect(await rules.isIntact()).toBe(true);
     expect(await tables()).toContain('s3');
   });
@@ -194,18 +194,18 @@ describeReal('in the kernel', () => {
     ['it hands them over', (input?: string) => [input?.slice(0, 65_536)]],
     ['nft reads them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.02']],
     ['nft writes them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.2']],
-  ])("leaves either the old or the new rules if the agent dies while %s", async (_when, dying) => {
-    await open().keep(OWN, many(3));
+  ])("leaves either the old or the new rules if the agent dies while %s", async (_when, crash) => {
+    await open().keep(OWN_POD_CIDR, many(3));
     const directory = await mkdtemp(join(tmpdir(), 'troupe-rules-'));
     const run: Run = (program, args, input) => {
-      const [handed, ...before] = dying(input);
+      const [piped, ...before] = crash(input);
       const [first, ...rest] = args[0] === '-f' ? [...before, program, ...args] : [program, ...args];
-      return world.run(first!, rest as string[], handed);
+      return world.run(first!, rest as string[], piped);
     };
-    await new RealPacketRules({ bridge: BRIDGE, directory, run }).keep(OWN, many(2_000)).catch(() => {});
+    await new RealPacketRules({ bridge: BRIDGE, directory, run }).keep(OWN_POD_CIDR, many(2_000)).catch(() => {});
     expect([3, 2_000]).toContain((await tables()).match(/chain svc/g)?.length);
     const next = open();
-    await next.keep(OWN, many(4));
+    await next.keep(OWN_POD_CIDR, many(4));
     expect(await next.isIntact()).toBe(true);
     await rm(directory, { recursive: true });
   });
@@ -216,8 +216,8 @@ describeReal('in the kernel', () => {
     await other.keep('10.244.9.0/24', many(2));
     const before = await tables();
     const rules = open();
-    await rules.keep(OWN, many(3));
-    await rules.keep(OWN, many(1));
+    await rules.keep(OWN_POD_CIDR, many(3));
+    await rules.keep(OWN_POD_CIDR, many(1));
     expect(await other.isIntact()).toBe(true);
     for (let times = 0; times < 2; times += 1) await removePacketRules(BRIDGE, world.run);
     expect(await tables()).toBe(before);
@@ -229,9 +229,9 @@ describeReal('in the kernel', () => {
       run: async (program, args, input) =>
         program === 'conntrack' ? { exitCode: 127, stdout: '', stderr: '' } : world.run(program, args, input),
     });
-    expect(await rules.keep(OWN, many(1))).toEqual([]);
-    const said = await rules.keep(OWN, routesOf(route({ protocol: 'udp' })));
-    expect(said).toEqual([expect.stringMatching(/^conntrack is not installed: /)]);
+    expect(await rules.keep(OWN_POD_CIDR, many(1))).toEqual([]);
+    const warnings = await rules.keep(OWN_POD_CIDR, routesOf(route({ protocol: 'udp' })));
+    expect(warnings).toEqual([expect.stringMatching(/^conntrack is not installed: /)]);
     expect(await world.ask({ from: 'p2', to: IP, port: 80, protocol: 'udp' })).toHaveLength(1);
   });
 });

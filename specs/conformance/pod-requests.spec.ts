@@ -44,8 +44,8 @@ async function real(): Promise<RequestsWorld> {
   const open = new Set<Socket>();
   const http = createServer((request: IncomingMessage, response: ServerResponse) => {
     let body = '';
-    request.on('data', (piece) => {
-      body += piece;
+    request.on('data', (chunk) => {
+      body += chunk;
     });
     request.on('end', () => {
       const { method = '', url = '', headers } = request;
@@ -119,14 +119,14 @@ describe.each(
     ['simulated', simulated],
     ['real', real],
   ] as const),
-)("pod requests: %s", (_name, make) => {
+)("pod requests: %s", (_name, createWorld) => {
   let world: RequestsWorld;
   beforeAll(async () => {
-    world = await make();
+    world = await createWorld();
   });
   afterAll(() => world.remove());
 
-  const ask = async (path: string, more: object = {}) => {
+  const send = async (path: string, more: object = {}) => {
     const { status, headers, body } = await world.requests.request({
       host: '127.0.0.1',
       port: world.ports.http,
@@ -143,8 +143,8 @@ describe.each(
 
   test("sends the method, path, headers and body, and returns the status, headers and body", async () => {
     const more = { method: 'PUT', headers: { 'x-given': 'yes' }, body: bytes('hello') };
-    expect(await ask('/echo?a=1', more)).toEqual([200, 'text/plain', 'PUT /echo?a=1 yes hello']);
-    expect(await ask('/missing')).toEqual([404, 'text/plain', 'no such page']);
+    expect(await send('/echo?a=1', more)).toEqual([200, 'text/plain', 'PUT /echo?a=1 yes hello']);
+    expect(await send('/missing')).toEqual([404, 'text/plain', 'no such page']);
   });
 
   test("sends a request to a pod that runs a NATS server and returns the reply", async () => {
@@ -172,28 +172,28 @@ describe.each(
   });
 
   test("fails with TOO_LARGE if the response exceeds the limit", async () => {
-    expect((await ask('/long', { mostBytes: LONG.length }))[2]).toBe(LONG);
-    await expect(ask('/long', { mostBytes: LONG.length - 1 })).rejects.toMatchObject({
+    expect((await send('/long', { mostBytes: LONG.length }))[2]).toBe(LONG);
+    await expect(send('/long', { mostBytes: LONG.length - 1 })).rejects.toMatchObject({
       code: 'TOO_LARGE',
       message: `the response from the pod at 127.0.0.1:${world.ports.http} exceeds ${LONG.length - 1} bytes`,
     });
   });
 
   test("reports a timeout, a refused connection and a closed connection", async () => {
-    await expect(ask('/slow', { timeoutMs: 50 })).rejects.toMatchObject({
+    await expect(send('/slow', { timeoutMs: 50 })).rejects.toMatchObject({
       code: 'TIMEOUT',
       message: `the pod at 127.0.0.1:${world.ports.http} did not respond within 50 ms`,
     });
     const { closed, rude } = world.ports;
-    await expect(ask('/', { port: closed })).rejects.toMatchObject({
+    await expect(send('/', { port: closed })).rejects.toMatchObject({
       code: 'UNAVAILABLE',
       message: `the request to the pod at 127.0.0.1:${closed} failed: ECONNREFUSED`,
     });
-    await expect(ask('/', { port: rude })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    await expect(send('/', { port: rude })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
   test("leaves no connection open", async () => {
-    await ask('/echo');
+    await send('/echo');
     const until = clock.monotonic() + 30_000;
     while (world.open() > 0 && clock.monotonic() < until) await clock.sleep(10);
     expect(world.open()).toBe(0);

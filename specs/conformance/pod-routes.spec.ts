@@ -12,12 +12,12 @@ jest.setTimeout(60_000);
 
 const OWN = '10.244.0.0/24';
 const ADDRESS = '192.0.2.1';
-const near = (third: number, last: number): PodRoute => ({
+const directRoute = (third: number, last: number): PodRoute => ({
   podCIDR: `10.244.${third}.0/24`,
   via: `192.0.2.${last}`,
   how: 'direct',
 });
-const far = (third: number, last: number): PodRoute => ({
+const vxlanRoute = (third: number, last: number): PodRoute => ({
   podCIDR: `10.244.${third}.0/24`,
   via: `198.51.100.${last}`,
   how: 'vxlan',
@@ -26,7 +26,7 @@ const far = (third: number, last: number): PodRoute => ({
 interface Side {
   readonly routes: PodRoutes;
   /** Adds a route to this CIDR as another program would. */
-  lead(range: string): Promise<void>;
+  addForeignRoute(range: string): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -59,17 +59,17 @@ async function namespace() {
 const sides: Record<string, () => Promise<Side>> = {
   memory: async () => {
     const routes = new MemoryPodRoutes(['192.0.2.0/24']);
-    const lead = async (range: string) => {
+    const addForeignRoute = async (range: string) => {
       routes.others = [...routes.others, range];
     };
-    return { routes, lead, close: async () => {} };
+    return { routes, addForeignRoute, close: async () => {} };
   },
   'the kernel': async () => {
     const { run, ip, close } = await namespace();
     const routes = new RealPodRoutes({ cluster: 'dev', bridge: 'troupe0123456ab', address: ADDRESS, run });
     return {
       routes,
-      lead: async (range) => void (await ip('route', 'add', range, 'via', '192.0.2.77')),
+      addForeignRoute: async (range) => void (await ip('route', 'add', range, 'via', '192.0.2.77')),
       close: async () => {
         await close();
       },
@@ -93,32 +93,32 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
 
   test("replaces the installed direct and VXLAN routes", async () => {
     const { routes } = side;
-    await routes.keep(OWN, [near(1, 2), far(2, 3), far(3, 4)]);
-    expect(await routes.list()).toEqual([near(1, 2), far(2, 3), far(3, 4)]);
-    await routes.keep(OWN, [far(3, 4), near(1, 9)]);
-    expect(await routes.list()).toEqual([near(1, 9), far(3, 4)]);
-    await routes.keep(OWN, [near(3, 4)]);
-    expect(await routes.list()).toEqual([near(3, 4)]);
-    await routes.keep(OWN, [far(3, 4)]);
-    expect(await routes.list()).toEqual([far(3, 4)]);
+    await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3), vxlanRoute(3, 4)]);
+    expect(await routes.list()).toEqual([directRoute(1, 2), vxlanRoute(2, 3), vxlanRoute(3, 4)]);
+    await routes.keep(OWN, [vxlanRoute(3, 4), directRoute(1, 9)]);
+    expect(await routes.list()).toEqual([directRoute(1, 9), vxlanRoute(3, 4)]);
+    await routes.keep(OWN, [directRoute(3, 4)]);
+    expect(await routes.list()).toEqual([directRoute(3, 4)]);
+    await routes.keep(OWN, [vxlanRoute(3, 4)]);
+    expect(await routes.list()).toEqual([vxlanRoute(3, 4)]);
     await routes.keep(OWN, []);
     expect(await routes.list()).toEqual([]);
   });
 
   test("updates a VXLAN route when the address of its peer changes", async () => {
     const { routes } = side;
-    await routes.keep(OWN, [far(2, 3), far(3, 4)]);
-    await routes.keep(OWN, [far(2, 4), far(3, 3)]);
-    expect(await routes.list()).toEqual([far(2, 4), far(3, 3)]);
+    await routes.keep(OWN, [vxlanRoute(2, 3), vxlanRoute(3, 4)]);
+    await routes.keep(OWN, [vxlanRoute(2, 4), vxlanRoute(3, 3)]);
+    expect(await routes.list()).toEqual([vxlanRoute(2, 4), vxlanRoute(3, 3)]);
   });
 
   test("reports foreign routes that take precedence and ignores those to other CIDRs", async () => {
-    const { routes, lead } = side;
-    await routes.keep(OWN, [near(1, 2), far(2, 3), near(3, 4)]);
+    const { routes, addForeignRoute } = side;
+    await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3), directRoute(3, 4)]);
     const ranges = [1, 2, 3].map((third) => `10.244.${third}.0/24`);
     expect(await routes.foreign(ranges)).toEqual([]);
     for (const range of ['10.244.1.0/24', '10.244.2.128/25', '10.244.9.0/24', '10.0.0.0/8'])
-      await lead(range);
+      await addForeignRoute(range);
     expect((await routes.foreign(ranges)).map((route) => route.split(' ')[0])).toEqual([
       '10.244.1.0/24',
       '10.244.2.128/25',
@@ -127,9 +127,9 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
 
   test("rejects a route with an unreachable gateway and installs the others", async () => {
     const { routes } = side;
-    const wrong: PodRoute = { podCIDR: '10.244.7.0/24', via: '203.0.113.7', how: 'direct' };
-    await expect(routes.keep(OWN, [near(1, 2), wrong, near(2, 3)])).rejects.toMatchObject({ code: 'SETUP' });
-    expect(await routes.list()).toEqual([near(1, 2), near(2, 3)]);
+    const unreachable: PodRoute = { podCIDR: '10.244.7.0/24', via: '203.0.113.7', how: 'direct' };
+    await expect(routes.keep(OWN, [directRoute(1, 2), unreachable, directRoute(2, 3)])).rejects.toMatchObject({ code: 'SETUP' });
+    expect(await routes.list()).toEqual([directRoute(1, 2), directRoute(2, 3)]);
   });
 });
 
@@ -149,11 +149,11 @@ describeReal('in the kernel', () => {
 
   test("writes only the differences", async () => {
     const routes = open();
-    await routes.keep(OWN, [near(1, 2), far(2, 3)]);
+    await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3)]);
     space.written.length = 0;
-    await open().keep(OWN, [near(1, 2), far(2, 3)]);
+    await open().keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3)]);
     expect(space.written).toEqual([]);
-    await routes.keep(OWN, [near(1, 2), near(4, 5), far(2, 3)]);
+    await routes.keep(OWN, [directRoute(1, 2), directRoute(4, 5), vxlanRoute(2, 3)]);
     expect(space.written).toEqual([
       expect.stringMatching(/^route replace 10\.244\.4\.0\/24 via 192\.0\.2\.5 proto 84 metric \d+$/),
     ]);
@@ -161,7 +161,7 @@ describeReal('in the kernel', () => {
 
   test("reports a foreign route with a lower metric or a longer prefix, in the format of ip route", async () => {
     const routes = open();
-    await routes.keep(OWN, [near(1, 2), near(2, 3)]);
+    await routes.keep(OWN, [directRoute(1, 2), directRoute(2, 3)]);
     await space.ip('route', 'add', '10.244.1.0/24', 'via', '192.0.2.77', 'metric', '4000000000');
     expect(await routes.foreign(['10.244.1.0/24', '10.244.2.0/24'])).toEqual([]);
     await space.ip('address', 'add', '10.244.1.9/24', 'dev', 'far0');
@@ -174,25 +174,25 @@ describeReal('in the kernel', () => {
 
   test("reports no conflict between two nodes on one machine", async () => {
     const nodes = [open(), open({ bridge: 'troupe999999999' })];
-    for (const routes of nodes) await routes.keep(OWN, [near(1, 2), near(2, 3)]);
+    for (const routes of nodes) await routes.keep(OWN, [directRoute(1, 2), directRoute(2, 3)]);
     for (const routes of nodes) expect(await routes.foreign(['10.244.1.0/24', '10.244.2.0/24'])).toEqual([]);
   });
 
   test("restores deleted routes, neighbour entries, addresses and devices", async () => {
     const routes = open();
-    const wanted = [near(1, 2), far(2, 3)];
+    const desired = [directRoute(1, 2), vxlanRoute(2, 3)];
     const device = vxlanDevice(bridge);
-    await routes.keep(OWN, wanted);
-    for (const harm of [
+    await routes.keep(OWN, desired);
+    for (const drift of [
       ['route', 'flush', 'proto', '84'],
       ['neigh', 'flush', 'dev', device, 'nud', 'permanent'],
       ['address', 'flush', 'dev', device],
       ['link', 'set', device, 'down'],
       ['link', 'delete', device],
     ]) {
-      await space.ip(...harm);
-      await routes.keep(OWN, wanted);
-      expect(await routes.list()).toEqual(wanted);
+      await space.ip(...drift);
+      await routes.keep(OWN, desired);
+      expect(await routes.list()).toEqual(desired);
     }
     expect(await space.ip('-4', '-br', 'address', 'show', 'dev', device)).toContain('10.244.0.0/32');
   });
@@ -201,34 +201,34 @@ describeReal('in the kernel', () => {
     await space.ip('route', 'add', '10.244.1.0/24', 'via', '192.0.2.77');
     await space.ip('route', 'add', '10.99.0.0/16', 'via', '192.0.2.77', 'proto', '84', 'metric', '70');
     const other = open({ bridge: 'troupe999999999', cluster: 'other' });
-    await other.keep('10.244.9.0/24', [near(5, 6), far(6, 7)]);
+    await other.keep('10.244.9.0/24', [directRoute(5, 6), vxlanRoute(6, 7)]);
     const before = await space.ip('-4', 'route', 'show', 'table', 'all');
     const routes = open();
-    await routes.keep(OWN, [near(1, 2), far(2, 3)]);
+    await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3)]);
     await routes.keep(OWN, []);
-    await routes.keep(OWN, [near(1, 2), far(2, 3)]);
+    await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3)]);
     await routes.remove();
     await routes.remove();
     expect(await space.ip('-4', 'route', 'show', 'table', 'all')).toBe(before);
-    expect(await other.list()).toEqual([near(5, 6), far(6, 7)]);
+    expect(await other.list()).toEqual([directRoute(5, 6), vxlanRoute(6, 7)]);
   });
 
   test("creates the VXLAN device with the cluster VNI, a reduced MTU and no learning, and removes it when unused", async () => {
     const routes = open();
     const device = vxlanDevice(bridge);
-    await routes.keep(OWN, [far(2, 3)]);
+    await routes.keep(OWN, [vxlanRoute(2, 3)]);
     const [link] = JSON.parse(await space.ip('-j', '-d', 'link', 'show', 'dev', device));
     expect(link).toMatchObject({
       mtu: 1450,
       address: vxlanMac(ADDRESS),
       linkinfo: { info_data: { id: vxlanIdentifier('dev'), local: ADDRESS, port: 4789, learning: false } },
     });
-    await routes.keep(OWN, [near(1, 2)]);
+    await routes.keep(OWN, [directRoute(1, 2)]);
     expect(await space.ip('-br', 'link')).not.toContain(device);
     // A device with different settings is recreated.
     await space.ip('link', 'add', device, 'type', 'vxlan', 'id', '5', 'dstport', '4789', 'nolearning');
-    await routes.keep(OWN, [far(2, 3)]);
-    expect(await routes.list()).toEqual([far(2, 3)]);
+    await routes.keep(OWN, [vxlanRoute(2, 3)]);
+    expect(await routes.list()).toEqual([vxlanRoute(2, 3)]);
     expect(await space.ip('-d', 'link', 'show', 'dev', device)).toContain(`id ${vxlanIdentifier('dev')} `);
   });
 });

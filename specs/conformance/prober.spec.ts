@@ -1,5 +1,5 @@
 // Conformance spec for the Prober adapters: responses, failure messages and connection cleanup.
-import { LONGEST_BODY_BYTES } from '../../actors/node/ports/prober.ts';
+import { MAX_PROBE_BODY_BYTES } from '../../actors/node/ports/prober.ts';
 import { type ProberWorld, realWorld, simulatedWorld } from '../support/prober-worlds.ts';
 import { selectSides } from '../support/sides.ts';
 
@@ -8,10 +8,10 @@ describe.each(
     ['simulated', simulatedWorld],
     ['real', realWorld],
   ] as const),
-)("prober: %s", (name, make) => {
+)("prober: %s", (name, createWorld) => {
   let world: ProberWorld;
   beforeAll(async () => {
-    world = await make();
+    world = await createWorld();
   });
   afterAll(() => world.remove());
 
@@ -32,8 +32,8 @@ describe.each(
   });
 
   test("HTTP: sends the query string and headers", async () => {
-    const answer = await http('/echo?a=1', { headers: [{ name: 'X-Given', value: 'yes' }] });
-    expect(answer).toEqual({ status: 200, body: '/echo?a=1 yes' });
+    const response = await http('/echo?a=1', { headers: [{ name: 'X-Given', value: 'yes' }] });
+    expect(response).toEqual({ status: 200, body: '/echo?a=1 yes' });
   });
 
   test("HTTPS: does not verify the certificate", async () => {
@@ -51,8 +51,8 @@ describe.each(
   });
 
   test("HTTP: truncates a long body at the limit", async () => {
-    const answer = (await http('/long')) as { body: string };
-    expect(answer.body.length).toBe(LONGEST_BODY_BYTES);
+    const response = (await http('/long')) as { body: string };
+    expect(response.body.length).toBe(MAX_PROBE_BODY_BYTES);
   });
 
   test("HTTP: reports a timeout and a refused connection", async () => {
@@ -85,8 +85,8 @@ describe.each(
   test("gRPC: reports a connection failure for a server that does not speak gRPC", async () => {
     const { ports, prober } = world;
     for (const port of [ports.http, ports.rude]) {
-      const answer = await prober.grpc({ ...at(port), service: '' });
-      expect(answer).toEqual({ failure: expect.stringMatching(/^error: failed to connect service at /) });
+      const response = await prober.grpc({ ...at(port), service: '' });
+      expect(response).toEqual({ failure: expect.stringMatching(/^error: failed to connect service at /) });
     }
   });
 
@@ -106,7 +106,7 @@ describe.each(
     for (let n = 0; n < 50; n += 1)
       await Promise.all([http('/status/200'), world.prober.tcp(at(world.ports.http))]);
     const until = performance.now() + 30_000;
-    while (world.connections() > 0 && performance.now() < until) await new Promise((go) => setImmediate(go));
+    while (world.connections() > 0 && performance.now() < until) await new Promise((resolve) => setImmediate(resolve));
     expect([name, world.connections()]).toEqual([name, 0]);
   });
 });

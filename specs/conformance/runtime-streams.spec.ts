@@ -9,9 +9,9 @@ import { PROGRAMS, type RuntimeWorld, realWorld, simulatedWorld } from '../suppo
 import { selectSides } from '../support/sides.ts';
 
 async function all(source: AsyncIterable<Uint8Array>): Promise<Buffer> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of source) pieces.push(piece);
-  return Buffer.concat(pieces);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of source) chunks.push(chunk);
+  return Buffer.concat(chunks);
 }
 
 const text = async (source: AsyncIterable<Uint8Array>) => (await all(source)).toString();
@@ -19,15 +19,15 @@ const text = async (source: AsyncIterable<Uint8Array>) => (await all(source)).to
 /** Reads until the output matches `pattern`. */
 async function until(source: AsyncIterable<Uint8Array>, pattern: RegExp): Promise<string> {
   let read = '';
-  for await (const piece of source) {
-    read += Buffer.from(piece).toString();
+  for await (const chunk of source) {
+    read += Buffer.from(chunk).toString();
     if (pattern.test(read)) return read;
   }
   throw new Error(`${pattern} did not come, but ${JSON.stringify(read)}`);
 }
 
 /** Exits with 0 while `sleep 1234` is running. The pattern does not match this command itself. */
-const LOOK = ['sh', '-c', 'cat /proc/[0-9]*/cmdline | tr "\\0" " " | grep -q "[s]leep 1234"'];
+const FIND_SLEEP = ['sh', '-c', 'cat /proc/[0-9]*/cmdline | tr "\\0" " " | grep -q "[s]leep 1234"'];
 
 describe.each(
   selectSides([
@@ -51,11 +51,11 @@ describe.each(
 
   async function start(name: string, command: readonly string[], more: Partial<ContainerConfig> = {}) {
     const pod = config(name);
-    const made = await world.runtime.runPodSandbox(pod);
+    const sandboxId = await world.runtime.runPodSandbox(pod);
     const container = { name: 'main', attempt: 0, image, command, ...more };
-    const started = await world.runtime.createContainer(made, container, pod);
+    const started = await world.runtime.createContainer(sandboxId, container, pod);
     await world.runtime.startContainer(started);
-    return { sandbox: made, id: started };
+    return { sandbox: sandboxId, id: started };
   }
 
   const exec = (command: readonly string[], more = {}) =>
@@ -96,27 +96,27 @@ describe.each(
   });
 
   test("exec transfers 3 MiB intact in both directions", async () => {
-    const much = Buffer.alloc(3 * 1024 * 1024 + 1, 'abcdefg');
+    const payload = Buffer.alloc(3 * 1024 * 1024 + 1, 'abcdefg');
     const process = await exec(['cat']);
     const output = all(process.stdout);
-    await process.write(much);
+    await process.write(payload);
     await process.endInput();
-    expect((await output).equals(much)).toBe(true);
+    expect((await output).equals(payload)).toBe(true);
     expect(await process.exited).toBe(0);
   });
 
   test("exec blocks the writer while the output is unread, and loses no data", async () => {
-    const much = Buffer.alloc(32 * 1024 * 1024, 'x');
+    const payload = Buffer.alloc(32 * 1024 * 1024, 'x');
     const process = await exec(['cat']);
     let isWritten = false;
     const writing = (async () => {
-      for (let at = 0; at < much.length; at += 65_536) await process.write(much.subarray(at, at + 65_536));
+      for (let at = 0; at < payload.length; at += 65_536) await process.write(payload.subarray(at, at + 65_536));
       isWritten = true;
       await process.endInput();
     })();
     await world.clock.sleep(300);
     expect(isWritten).toBe(false);
-    expect((await all(process.stdout)).length).toBe(much.length);
+    expect((await all(process.stdout)).length).toBe(payload.length);
     await writing;
   });
 
@@ -147,19 +147,19 @@ describe.each(
     ['with a terminal', { tty: true, stderr: false }, ['sh', '-c', 'trap "" HUP; sleep 1234']],
   ])("terminates an exec command when its streams are closed: %s", async (_what, more, command) => {
     const process = await exec(command, more);
-    await gone(0);
+    await untilSearchExits(0);
     process.close();
     await expect(process.exited).rejects.toMatchObject({ code: 'RUNTIME' });
-    await gone(1);
+    await untilSearchExits(1);
   });
 
   /** Polls in the container until the command is running (0) or has exited (1). */
-  async function gone(wanted: 0 | 1): Promise<void> {
+  async function untilSearchExits(expected: 0 | 1): Promise<void> {
     const end = world.clock.monotonic() + 30_000;
     for (;;) {
-      const { exitCode } = await world.runtime.execSync(id, LOOK, 10);
-      if (exitCode === wanted) return;
-      if (world.clock.monotonic() > end) throw new Error(`the command: expected ${wanted}, not ${exitCode}`);
+      const { exitCode } = await world.runtime.execSync(id, FIND_SLEEP, 10);
+      if (exitCode === expected) return;
+      if (world.clock.monotonic() > end) throw new Error(`the command: expected ${expected}, not ${exitCode}`);
       await world.clock.sleep(50);
     }
   }

@@ -9,9 +9,9 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { PROGRAMS, type RuntimeWorld, realWorld, simulatedWorld } from '../support/runtime-worlds.ts';
 import { selectSides } from '../support/sides.ts';
 
-const BOUND_MS = 20_000;
+const WAIT_TIMEOUT_MS = 20_000;
 // The waits must time out before Jest does. Restarting containerd takes seconds on a busy machine.
-jest.setTimeout(4 * BOUND_MS);
+jest.setTimeout(4 * WAIT_TIMEOUT_MS);
 
 describe.each(
   selectSides([
@@ -35,7 +35,7 @@ describe.each(
         for (const wake of listeners) wake();
       }
     })();
-    await seen((event) => event.type === 'resync');
+    await waitForEvent((event) => event.type === 'resync');
     image = await world.runtime.pullImage('busybox');
   }, 60_000);
 
@@ -45,24 +45,24 @@ describe.each(
   }, 60_000);
 
   /** Resolves to the first matching event at or after index `from`. */
-  function seen(fits: (event: RuntimeEvent) => boolean, from = 0): Promise<RuntimeEvent> {
+  function waitForEvent(matches: (event: RuntimeEvent) => boolean, from = 0): Promise<RuntimeEvent> {
     return new Promise((resolve, reject) => {
-      const look = () => {
-        const found = events.slice(from).find(fits);
+      const check = () => {
+        const found = events.slice(from).find(matches);
         if (found === undefined) return;
         timer.cancel();
-        listeners = listeners.filter((each) => each !== look);
+        listeners = listeners.filter((each) => each !== check);
         resolve(found);
       };
-      const timer = world.clock.after(BOUND_MS, () =>
-        reject(new Error(`no such event within ${BOUND_MS} ms; seen: ${JSON.stringify(events.slice(from))}`)),
+      const timer = world.clock.after(WAIT_TIMEOUT_MS, () =>
+        reject(new Error(`no such event within ${WAIT_TIMEOUT_MS} ms; seen: ${JSON.stringify(events.slice(from))}`)),
       );
-      listeners.push(look);
-      look();
+      listeners.push(check);
+      check();
     });
   }
 
-  const exitOf = (id: string) => seen((event) => event.type === 'exited' && event.id === id);
+  const exitOf = (id: string) => waitForEvent((event) => event.type === 'exited' && event.id === id);
 
   function pod(change: Partial<SandboxConfig> = {}): SandboxConfig {
     pods += 1;
@@ -166,7 +166,7 @@ describe.each(
       pid: undefined,
     });
     await world.runtime.startContainer(id);
-    await seen((event) => event.type === 'started' && event.id === id);
+    await waitForEvent((event) => event.type === 'started' && event.id === id);
     const running = await world.runtime.containerStatus(id);
     expect(running).toMatchObject({ state: 'running', reason: '', finishedAt: 0 });
     expect(running.pid).toBeGreaterThan(0);
@@ -197,14 +197,14 @@ describe.each(
   ] as const)("a %s program exits with code %d and reason %s", async (program, exitCode, reason) => {
     const { id, sandbox } = await run(program);
     expect(await exitOf(id)).toMatchObject({ exitCode });
-    const status = await ended(id);
+    const status = await waitUntilExited(id);
     expect(status).toMatchObject({ exitCode, reason });
     await world.runtime.removePodSandbox(sandbox);
   });
 
   /** Polls for the exited state, which can lag the event by a few milliseconds. */
-  async function ended(id: string) {
-    const end = world.clock.monotonic() + BOUND_MS;
+  async function waitUntilExited(id: string) {
+    const end = world.clock.monotonic() + WAIT_TIMEOUT_MS;
     for (;;) {
       const status = await world.runtime.containerStatus(id);
       if (status.state === 'exited') return status;
@@ -216,8 +216,8 @@ describe.each(
   test("reports OOMKilled for a container that exceeds its memory limit", async () => {
     const { id, sandbox } = await run('greedy', { resources: { memoryLimitBytes: 16 * 1024 * 1024 } });
     expect(await exitOf(id)).toMatchObject({ exitCode: 137 });
-    expect(await ended(id)).toMatchObject({ exitCode: 137, reason: 'OOMKilled' });
-    expect(await seen((event) => event.type === 'oom' && event.id === id)).toMatchObject({ id });
+    expect(await waitUntilExited(id)).toMatchObject({ exitCode: 137, reason: 'OOMKilled' });
+    expect(await waitForEvent((event) => event.type === 'oom' && event.id === id)).toMatchObject({ id });
     await world.runtime.removePodSandbox(sandbox);
   });
 
@@ -229,7 +229,7 @@ describe.each(
     expect(error.code).toBe('RUNTIME');
     expect(error.details).toMatchObject({ kind: 'startError', call: 'StartContainer', grpcCode: 2 });
     expect(error.message).toContain('/no/such/program');
-    const status = await ended(id);
+    const status = await waitUntilExited(id);
     expect(status).toMatchObject({ exitCode: 128, reason: 'StartError' });
     expect(status.message).toContain('/no/such/program');
 
@@ -270,15 +270,15 @@ describe.each(
     await world.runtime.stopContainer(id, 1);
     const tookMs = world.clock.monotonic() - before;
     expect(tookMs).toBeGreaterThanOrEqual(990);
-    expect(tookMs).toBeLessThan(BOUND_MS);
-    expect(await ended(id)).toMatchObject({ exitCode: 137, reason: 'Error' });
+    expect(tookMs).toBeLessThan(WAIT_TIMEOUT_MS);
+    expect(await waitUntilExited(id)).toMatchObject({ exitCode: 137, reason: 'Error' });
     await world.runtime.removePodSandbox(sandbox);
   });
 
   test("kills a container immediately if the grace period is 0", async () => {
     const { id, sandbox } = await run('obedient');
     await world.runtime.stopContainer(id, 0);
-    expect(await ended(id)).toMatchObject({ exitCode: 137 });
+    expect(await waitUntilExited(id)).toMatchObject({ exitCode: 137 });
     await world.runtime.removePodSandbox(sandbox);
   });
 
@@ -291,7 +291,7 @@ describe.each(
     );
     await world.runtime.stopPodSandbox(sandbox);
     expect(await kindOf(world.runtime.startContainer(unstarted))).toBe('other');
-    expect(await ended(id)).toMatchObject({ exitCode: 137 });
+    expect(await waitUntilExited(id)).toMatchObject({ exitCode: 137 });
     const next = world.runtime.createContainer(sandbox, container('sleeping', { attempt: 1 }), config);
     expect(await kindOf(next)).toBe('notFound');
     await world.runtime.removePodSandbox(sandbox);
@@ -345,8 +345,8 @@ describe.each(
     expect((await world.runtime.podSandboxStatus(second)).attempt).toBe(1);
     await world.runtime.removePodSandbox(second);
     await world.runtime.removePodSandbox(sandbox);
-    const anew = await world.runtime.runPodSandbox(config);
-    await world.runtime.removePodSandbox(anew);
+    const recreated = await world.runtime.runPodSandbox(config);
+    await world.runtime.removePodSandbox(recreated);
   });
 
   test("filters lists by label, state, sandbox and ID", async () => {
@@ -397,9 +397,9 @@ describe.each(
   });
 
   test("is unavailable while killed, then emits resync and reports surviving containers and exit codes", async () => {
-    const lasting = await run('sleeping');
-    const passing = await run('brief');
-    const before = await world.runtime.containerStatus(lasting.id);
+    const longRunning = await run('sleeping');
+    const shortLived = await run('brief');
+    const before = await world.runtime.containerStatus(longRunning.id);
     await world.kill();
     const from = events.length;
     const error = await failure(world.runtime.listContainers());
@@ -407,21 +407,21 @@ describe.each(
     await world.clock.sleep(1_800);
 
     await world.revive();
-    await seen((event) => event.type === 'resync', from);
-    expect(await reached(() => world.runtime.containerStatus(lasting.id))).toMatchObject({
+    await waitForEvent((event) => event.type === 'resync', from);
+    expect(await retryWhileUnavailable(() => world.runtime.containerStatus(longRunning.id))).toMatchObject({
       state: 'running',
       pid: before.pid,
       startedAt: before.startedAt,
     });
-    expect(await ended(passing.id)).toMatchObject({ exitCode: 0, reason: 'Completed' });
+    expect(await waitUntilExited(shortLived.id)).toMatchObject({ exitCode: 0, reason: 'Completed' });
     const later = await run('failing');
     expect(await exitOf(later.id)).toMatchObject({ exitCode: 3 });
-    for (const { sandbox } of [lasting, passing, later]) await world.runtime.removePodSandbox(sandbox);
+    for (const { sandbox } of [longRunning, shortLived, later]) await world.runtime.removePodSandbox(sandbox);
   });
 
   /** Retries while unavailable, because the connection can recover later than the runtime. */
-  async function reached<T>(call: () => Promise<T>): Promise<T> {
-    const end = world.clock.monotonic() + BOUND_MS;
+  async function retryWhileUnavailable<T>(call: () => Promise<T>): Promise<T> {
+    const end = world.clock.monotonic() + WAIT_TIMEOUT_MS;
     for (;;) {
       try {
         return await call();

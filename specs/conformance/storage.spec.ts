@@ -7,7 +7,7 @@ import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
-import { freeDevices } from '../../actors/node/drivers/storage/real-images.ts';
+import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { LOCAL_PATH, LOOP, type MachineVolume, type Storage } from '../../actors/node/ports/storage.ts';
@@ -26,9 +26,9 @@ interface Side {
   /** Writes a file as a container would. */
   write(path: string, text: string): Promise<void>;
   /** Describes a path: `directory 2777 7` with its mode and group, or `device`. */
-  look(path: string): Promise<string | undefined>;
+  describePath(path: string): Promise<string | undefined>;
   /** Lists the mounts and loop devices that are in use. */
-  taken(): Promise<readonly string[]>;
+  resourcesInUse(): Promise<readonly string[]>;
   close(): Promise<void>;
 }
 
@@ -41,12 +41,12 @@ const sides: Record<string, () => Promise<Side>> = {
       volumes,
       read: async (path) => volumes.read(all, path),
       write: async (path, text) => volumes.write(all, path, text),
-      async look(path) {
+      async describePath(path) {
         const node = volumes.tree.at(path);
         if (node?.kind === 'directory') return `directory ${node.mode.toString(8)} ${node.group}`;
         return node && 'device';
       },
-      taken: async () => volumes.tree.mountPoints(),
+      resourcesInUse: async () => volumes.tree.mountPoints(),
       close: async () => {},
     };
   },
@@ -54,7 +54,7 @@ const sides: Record<string, () => Promise<Side>> = {
     const root = await mkdtemp(join(tmpdir(), 'troupe-storage-'));
     const volumes = await openVolumes(join(root, 'volumes'));
     const before = await mountsBelow(root);
-    const taken = async () => {
+    const resourcesInUse = async () => {
       const mounts = (await mountsBelow(root)).filter((point) => !before.includes(point));
       return [...mounts, ...(await loopsBelow(root))];
     };
@@ -70,15 +70,15 @@ const sides: Record<string, () => Promise<Side>> = {
       volumes,
       read: (path) => readFile(path, 'utf8').catch(() => undefined),
       write: (path, text) => writeFile(path, text),
-      async look(path) {
+      async describePath(path) {
         const found = await stat(path).catch(() => undefined);
         if (!found?.isDirectory()) return found?.isBlockDevice() ? 'device' : undefined;
         return `directory ${(found.mode & 0o7777).toString(8)} ${found.gid}`;
       },
-      taken,
+      resourcesInUse,
       async close() {
         storage.close();
-        expect(await taken()).toEqual([]);
+        expect(await resourcesInUse()).toEqual([]);
         await removeVolumes(join(root, 'volumes'));
         await rm(root, { recursive: true });
       },
@@ -102,7 +102,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
   });
   afterEach(() => side.close());
 
-  const order = (provisioner: string, more: object = {}) => ({
+  const request = (provisioner: string, more: object = {}) => ({
     name: 'pvc-1',
     provisioner,
     parameters: {},
@@ -112,19 +112,19 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     ...more,
   });
 
-  async function made(provisioner: string, more: object = {}): Promise<MachineVolume> {
-    const answer = await side.storage.provision(order(provisioner, more));
-    if (!answer.done) throw new Error('a built-in provisioner answers when it is done');
-    expect(answer).toMatchObject({ capacityBytes: 8 * MIB, isOnNode: true });
-    return volumeOf('pvc-1', answer.source, { isBlock: 'volumeMode' in more });
+  async function provision(provisioner: string, more: object = {}): Promise<MachineVolume> {
+    const result = await side.storage.provision(request(provisioner, more));
+    if (!result.done) throw new Error('a built-in provisioner answers when it is done');
+    expect(result).toMatchObject({ capacityBytes: 8 * MIB, isOnNode: true });
+    return volumeOf('pvc-1', result.source, { isBlock: 'volumeMode' in more });
   }
 
   test.each([LOCAL_PATH, LOOP])(
     "%s: keeps data from one pod to the next until the volume is deleted",
     async (kind) => {
       const { storage, volumes } = side;
-      const volume = await made(kind);
-      expect(await made(kind)).toEqual(volume);
+      const volume = await provision(kind);
+      expect(await provision(kind)).toEqual(volume);
       for (const [path, text] of [
         ['claims/a/data', undefined],
         ['claims/b/data', 'kept'],
@@ -142,7 +142,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
         expect(await side.read(file)).toBeUndefined();
         expect(await volumes.list('claims')).toEqual([]);
         for (let twice = 0; twice < 2; twice += 1) await storage.unstage(volume);
-        expect(await side.taken()).toEqual([]);
+        expect(await side.resourcesInUse()).toEqual([]);
       }
       const removed = { name: 'pvc-1', provisioner: kind, source: volume.source };
       for (let twice = 0; twice < 2; twice += 1) await storage.unprovision(removed);
@@ -152,7 +152,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
 
   test("shares a staged volume between two pods, and keeps it for one when the other unpublishes", async () => {
     const { storage, volumes } = side;
-    const volume = await made(LOOP);
+    const volume = await provision(LOOP);
     await storage.stage(volume);
     for (const path of ['claims/a/data', 'claims/b/data']) {
       await storage.publish(volume, path, { isReadOnly: false });
@@ -168,7 +168,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
 
   test("limits an image to its requested size until it is expanded", async () => {
     const { storage, volumes } = side;
-    const volume = await made(LOOP);
+    const volume = await provision(LOOP);
     const use = async (work: (directory: string) => Promise<void>) => {
       await storage.stage(volume);
       await storage.publish(volume, 'claims/a/data', { isReadOnly: false });
@@ -188,12 +188,12 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
 
   test("publishes a block volume as a raw device", async () => {
     const { storage, volumes } = side;
-    const volume = await made(LOOP, { volumeMode: 'Block' });
+    const volume = await provision(LOOP, { volumeMode: 'Block' });
     await storage.stage(volume);
     for (let twice = 0; twice < 2; twice += 1) {
       await storage.publish(volume, 'claims/a/disk', { isReadOnly: false });
     }
-    expect(await side.look(volumes.absolute('claims/a/disk'))).toBe('device');
+    expect(await side.describePath(volumes.absolute('claims/a/disk'))).toBe('device');
     expect(await storage.usedBytes(volume, 'claims/a/disk')).toBeUndefined();
     await storage.unpublish(volume, 'claims/a/disk');
     await storage.unstage(volume);
@@ -201,10 +201,10 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
 
   test("applies the fsGroup of the pod to the volume", async () => {
     const { storage, volumes } = side;
-    const volume = await made(LOCAL_PATH);
+    const volume = await provision(LOCAL_PATH);
     await storage.stage(volume);
     await storage.publish(volume, 'claims/a/data', { isReadOnly: false, group: 2000 });
-    expect(await side.look(volumes.absolute('claims/a/data'))).toBe('directory 2777 2000');
+    expect(await side.describePath(volumes.absolute('claims/a/data'))).toBe('directory 2777 2000');
     await storage.unpublish(volume, 'claims/a/data');
     await storage.unstage(volume);
   });
@@ -239,8 +239,8 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     [LOOP, { parameters: { colour: 'red' } }, 'parameters.colour: troupe.dev/loop has no such parameter'],
     [LOOP, { sizeBytes: 0 }, 'sizeBytes: must be greater than zero'],
   ])("%s rejects the request %j", async (kind, more, message) => {
-    await expect(side.storage.provision(order(kind, more))).rejects.toThrow(message);
-    expect(await side.taken()).toEqual([]);
+    await expect(side.storage.provision(request(kind, more))).rejects.toThrow(message);
+    expect(await side.resourcesInUse()).toEqual([]);
   });
 
   test("creates a missing hostPath without a type, and checks an explicit type", async () => {
@@ -275,10 +275,10 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
   });
 
   test("reports a missing local path and rejects invalid volume names", async () => {
-    const gone = volumeOf('pv-1', { local: { path: '/no/such/place' } });
-    await expect(side.storage.stage(gone)).rejects.toThrow('path "/no/such/place" does not exist');
+    const missing = volumeOf('pv-1', { local: { path: '/no/such/place' } });
+    await expect(side.storage.stage(missing)).rejects.toThrow('path "/no/such/place" does not exist');
     for (const path of ['../out', '/etc']) {
-      await expect(side.storage.provision(order(LOOP, { name: path }))).rejects.toThrow(/is not a path/);
+      await expect(side.storage.provision(request(LOOP, { name: path }))).rejects.toThrow(/is not a path/);
     }
   });
 });
@@ -301,7 +301,7 @@ describeReal('on the machine', () => {
   });
 
   /** Replaces NFS mounts with this script, regardless of the machine's NFS support. */
-  async function answerNfs(script: string): Promise<void> {
+  async function stubNfsMount(script: string): Promise<void> {
     const text = `#!/bin/sh\nPATH=${PATH}\nif [ "$2" = nfs ]; then ${script}; fi\nexec mount "$@"\n`;
     await writeFile(join(programs, 'mount'), text, { mode: 0o755 });
     process.env.PATH = `${programs}:${PATH}`;
@@ -314,8 +314,8 @@ describeReal('on the machine', () => {
 
   test("mounts an NFS export once for all pods, with its mount options", async () => {
     const { storage, volumes } = side;
-    const asked = join(programs, 'asked');
-    await answerNfs(`echo "$@" >> ${asked}; exec mount --bind ${programs} "$6"`);
+    const callLog = join(programs, 'asked');
+    await stubNfsMount(`echo "$@" >> ${callLog}; exec mount --bind ${programs} "$6"`);
     for (let twice = 0; twice < 2; twice += 1) await storage.stage(exported);
     const paths = ['claims/a/data', 'claims/b/data'];
     for (const path of paths) await storage.publish(exported, path, { isReadOnly: false });
@@ -324,7 +324,7 @@ describeReal('on the machine', () => {
     for (const path of paths) await storage.unpublish(exported, path);
     await storage.unstage(exported);
     const staged = volumes.absolute('staged/shared');
-    expect(await side.read(asked)).toBe(`-t nfs -o vers=4.2,soft 192.0.2.1:/srv ${staged}\n`);
+    expect(await side.read(callLog)).toBe(`-t nfs -o vers=4.2,soft 192.0.2.1:/srv ${staged}\n`);
   });
 
   test("applies mount options to a local directory and rejects them for a hostPath", async () => {
@@ -355,24 +355,24 @@ describeReal('on the machine', () => {
   };
 
   /** Installs stub programs that log their arguments and succeed. */
-  async function standIn(names: readonly string[], asked: string): Promise<void> {
+  async function stubPrograms(names: readonly string[], callLog: string): Promise<void> {
     for (const name of names) {
-      await writeFile(join(programs, name), `#!/bin/sh\necho ${name} "$@" >> ${asked}\n`, { mode: 0o755 });
+      await writeFile(join(programs, name), `#!/bin/sh\necho ${name} "$@" >> ${callLog}\n`, { mode: 0o755 });
     }
     process.env.PATH = `${programs}:${PATH}`;
   }
 
   test("sets a project quota on a local-path volume if the file system supports it", async () => {
-    const asked = join(programs, 'asked');
-    await standIn(['setquota', 'chattr'], asked);
-    const counting = '#!/bin/sh\necho "rw,relatime,prjquota /a disk"\n';
-    await writeFile(join(programs, 'findmnt'), counting, { mode: 0o755 });
-    const answer = await side.storage.provision(localPath);
-    const source = answer.done ? answer.source : {};
+    const callLog = join(programs, 'asked');
+    await stubPrograms(['setquota', 'chattr'], callLog);
+    const findmntStub = '#!/bin/sh\necho "rw,relatime,prjquota /a disk"\n';
+    await writeFile(join(programs, 'findmnt'), findmntStub, { mode: 0o755 });
+    const result = await side.storage.provision(localPath);
+    const source = result.done ? result.source : {};
     const path = source.local!.path as string;
     await side.storage.expand({ name: 'pvc-1', provisioner: LOCAL_PATH, source, sizeBytes: 32 * MIB });
     const { ino } = await stat(path);
-    expect(await side.read(asked)).toBe(
+    expect(await side.read(callLog)).toBe(
       [8_192, 32_768]
         .map((size) => `setquota -P ${ino} 0 ${size} 0 0 /a disk\nchattr -p ${ino} +P ${path}\n`)
         .join(''),
@@ -381,51 +381,51 @@ describeReal('on the machine', () => {
 
   test("expands an XFS volume while a pod uses it, on any kernel", async () => {
     const { storage, volumes } = side;
-    const wanted = { ...localPath, provisioner: LOOP, parameters: { 'csi.storage.k8s.io/fstype': 'xfs' } };
-    await expect(storage.provision({ ...wanted, sizeBytes: 100 * MIB })).rejects.toThrow(
+    const xfsRequest = { ...localPath, provisioner: LOOP, parameters: { 'csi.storage.k8s.io/fstype': 'xfs' } };
+    await expect(storage.provision({ ...xfsRequest, sizeBytes: 100 * MIB })).rejects.toThrow(
       'mkfs.xfs failed: Filesystem must be larger than 300MB.',
     );
-    const answer = await storage.provision({ ...wanted, sizeBytes: 320 * MIB });
-    const { source } = answer as { source: VolumeSource };
+    const result = await storage.provision({ ...xfsRequest, sizeBytes: 320 * MIB });
+    const { source } = result as { source: VolumeSource };
     expect(await readdir(dirname(source.local!.path as string))).toEqual(['pvc-1']);
     const volume = volumeOf('pvc-1', source);
-    const roomAt = async (path: string) => {
+    const capacityMibAt = async (path: string) => {
       const { blocks, bsize } = await statfs(volumes.absolute(path));
       return (blocks * bsize) / MIB;
     };
     await storage.stage(volume);
     await storage.publish(volume, 'claims/a/data', { isReadOnly: false });
-    expect(await roomAt('claims/a/data')).toBeLessThan(320);
+    expect(await capacityMibAt('claims/a/data')).toBeLessThan(320);
     const named = { name: 'pvc-1', provisioner: LOOP, source };
     const grown = await storage.expand({ ...named, sizeBytes: 640 * MIB });
     expect(grown).toEqual({ done: true, capacityBytes: 640 * MIB });
-    expect(await roomAt('claims/a/data')).toBeGreaterThan(500);
+    expect(await capacityMibAt('claims/a/data')).toBeGreaterThan(500);
     await storage.unpublish(volume, 'claims/a/data');
     await storage.unstage(volume);
     // XFS cannot grow while unmounted, so it grows at the next mount.
     await storage.expand({ ...named, sizeBytes: 960 * MIB });
     await storage.stage(volume);
-    expect(await roomAt('staged/pvc-1')).toBeGreaterThan(800);
+    expect(await capacityMibAt('staged/pvc-1')).toBeGreaterThan(800);
     await storage.unstage(volume);
   });
 
   test("detaches leaked loop devices, including those of deleted images", async () => {
     const { storage, volumes } = side;
-    const order = { name: 'pvc-1', provisioner: LOOP, parameters: {}, sizeBytes: MIB, accessModes: [] };
-    const answer = await storage.provision({ ...order, volumeMode: 'Block' });
-    const volume = volumeOf('pvc-1', answer.done ? answer.source : {}, { isBlock: true });
+    const request = { name: 'pvc-1', provisioner: LOOP, parameters: {}, sizeBytes: MIB, accessModes: [] };
+    const result = await storage.provision({ ...request, volumeMode: 'Block' });
+    const volume = volumeOf('pvc-1', result.done ? result.source : {}, { isBlock: true });
     await storage.stage(volume);
     await storage.publish(volume, 'claims/a/disk', { isReadOnly: false });
     const image = volume.source.local!.path as string;
     await rm(image);
     await volumes.remove('claims');
-    expect(await side.taken()).toHaveLength(1);
-    await freeDevices(join(image, '../..'));
-    expect(await side.taken()).toEqual([]);
+    expect(await side.resourcesInUse()).toHaveLength(1);
+    await detachLoopDevicesBelow(join(image, '../..'));
+    expect(await side.resourcesInUse()).toEqual([]);
   });
 
   /** Creates a loop device that stands in for a physical disk. */
-  async function diskOf(sizeBytes: number): Promise<string> {
+  async function createDisk(sizeBytes: number): Promise<string> {
     const file = join(programs, 'disk');
     await writeFile(file, '');
     await truncate(file, sizeBytes);
@@ -439,7 +439,7 @@ describeReal('on the machine', () => {
 
   test.each([[{}], [{ fsType: 'xfs' }]])("formats a blank disk only once: %j", async (more) => {
     const { storage, volumes } = side;
-    const volume = onDisk(await diskOf(320 * MIB), more);
+    const volume = onDisk(await createDisk(320 * MIB), more);
     for (const text of [undefined, 'kept']) {
       for (let twice = 0; twice < 2; twice += 1) await storage.stage(volume);
       const file = join(volumes.absolute('staged/disk'), 'file');
@@ -456,7 +456,7 @@ describeReal('on the machine', () => {
   test.each([0, 1 * MIB + 5_000, 63 * MIB + 9])(
     "does not format a disk with data at byte %d",
     async (at) => {
-      const path = await diskOf(64 * MIB);
+      const path = await createDisk(64 * MIB);
       const file = await open(path, 'r+');
       await file.write('precious', at);
       await file.sync();
@@ -470,7 +470,7 @@ describeReal('on the machine', () => {
   );
 
   test("does not format a blank disk that is read-only or that blkid fails to probe", async () => {
-    const path = await diskOf(64 * MIB);
+    const path = await createDisk(64 * MIB);
     await expect(side.storage.stage(onDisk(path, {}, ['ro']))).rejects.toThrow(
       `cannot mount unformatted disk ${path} as we are manipulating it in read-only mode`,
     );
@@ -483,7 +483,7 @@ describeReal('on the machine', () => {
   });
 
   test("reports a missing NFS client", async () => {
-    await answerNfs('echo "mount.nfs: No such device" >&2; exit 32');
+    await stubNfsMount('echo "mount.nfs: No such device" >&2; exit 32');
     await expect(side.storage.stage(exported)).rejects.toThrow(
       'mount failed: mount.nfs: No such device; this machine has no NFS client: it needs nfs-common and kernel NFS support',
     );

@@ -1,9 +1,9 @@
 // Conformance spec for watches on the NATS and in-memory Store adapters.
 import type { Bucket, Bus, Store } from '../../messaging/ports.ts';
-import { codeOf, observe, type TwinWorld, text, untilStatus, WORLDS } from './worlds.ts';
+import { codeOf, observe, type ConformanceWorld, text, untilStatus, WORLDS } from './worlds.ts';
 
 describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
-  let world: TwinWorld;
+  let world: ConformanceWorld;
   let a: Store;
   let b: Store;
   let bus: Bus;

@@ -1,10 +1,10 @@
 // Conformance spec for the NATS and in-memory Store adapters.
-import { MAX_MARKER_BYTES, NEVER } from '../../messaging/buckets.ts';
+import { MAX_MARKER_BYTES, NO_ENTRY } from '../../messaging/buckets.ts';
 import type { Bucket, Store } from '../../messaging/ports.ts';
-import { clock, codeOf, read, type TwinWorld, text, WORLDS } from './worlds.ts';
+import { clock, codeOf, read, type ConformanceWorld, text, WORLDS } from './worlds.ts';
 
 describe.each(WORLDS)('store in %s', (worldName, open) => {
-  let world: TwinWorld;
+  let world: ConformanceWorld;
   let a: Store;
   let b: Store;
   let number = 0;
@@ -41,7 +41,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
 
     test('a tombstone carries a value of up to 60 KiB, also for a key that never existed', async () => {
       const value = text(`{"a": "${'x'.repeat(MAX_MARKER_BYTES - 9)}"}`);
-      const revision = await bucket.delete('a', NEVER, undefined, value);
+      const revision = await bucket.delete('a', NO_ENTRY, undefined, value);
       const marker = { operation: 'delete', revision, value: new Uint8Array(value) };
       expect(await other.get('a')).toMatchObject(marker);
       for await (const event of other.watch({ fromRevision: revision })) {
@@ -67,7 +67,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await bucket.usage()).toMatchObject({ entries: 2, keys: 1 });
       for (const stale of [2, 3])
         expect(await codeOf(other.update('k1', text('x'), stale))).toBe('STALE_REVISION');
-      expect(await other.update('k1', text('new'), NEVER)).toBe(5);
+      expect(await other.update('k1', text('new'), NO_ENTRY)).toBe(5);
     });
   });
 
@@ -124,10 +124,10 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     });
 
     test("distinguish a deleted key from one that never existed", async () => {
-      expect(await bucket.update('k', text('one'), NEVER)).toBe(1);
-      expect(await codeOf(other.update('k', text('bad'), NEVER))).toBe('STALE_REVISION');
+      expect(await bucket.update('k', text('one'), NO_ENTRY)).toBe(1);
+      expect(await codeOf(other.update('k', text('bad'), NO_ENTRY))).toBe('STALE_REVISION');
       await bucket.delete('k', 1);
-      expect(await codeOf(other.update('k', text('bad'), NEVER))).toBe('STALE_REVISION');
+      expect(await codeOf(other.update('k', text('bad'), NO_ENTRY))).toBe('STALE_REVISION');
       expect(await other.update('k', text('again'), 2)).toBe(3);
     });
 
@@ -183,8 +183,8 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     test("expire after the maximum age", async () => {
       const short = await a.bucket(`age${number}`, { maxAgeMs: 300 });
       await short.update('k', text('x'), 0);
-      const until = clock.monotonic() + 10_000;
-      while ((await short.get('k')) && clock.monotonic() < until) await clock.sleep(50);
+      const deadline = clock.monotonic() + 10_000;
+      while ((await short.get('k')) && clock.monotonic() < deadline) await clock.sleep(50);
       expect(await short.get('k')).toBeUndefined();
       expect(await short.update('k', text('y'), 0)).toBe(2);
     });

@@ -8,19 +8,19 @@ import {
   type StreamLimits,
 } from '../../messaging/stream/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { Arrivals, clock, codeOf, read, type TwinWorld, text, WORLDS } from './worlds.ts';
+import { Arrivals, clock, codeOf, read, type ConformanceWorld, text, WORLDS } from './worlds.ts';
 
 const CHANNELS = { incoming: ['out', 'err'], outgoing: ['in'] };
 const LIMITS: Partial<StreamLimits> = { windowBytes: 1_000, pieceBytes: 100 };
 
 async function all(source: AsyncIterable<Uint8Array>): Promise<string> {
-  let whole = '';
-  for await (const piece of source) whole += read(piece);
-  return whole;
+  let received = '';
+  for await (const chunk of source) received += read(chunk);
+  return received;
 }
 
 describe.each(WORLDS)('streams in %s', (_name, open) => {
-  let world: TwinWorld;
+  let world: ConformanceWorld;
   let client: Bus;
   let node: Bus;
   let number = 0;
@@ -37,14 +37,14 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     topic = `streams.${number}`;
   });
 
-  let meetings = 0;
-  const newMeeting = () => {
-    meetings += 1;
-    return { node: 'n1', token: `token${meetings}`.padEnd(12, '0') };
+  let tokenCount = 0;
+  const newRendezvous = () => {
+    tokenCount += 1;
+    return { node: 'n1', token: `token${tokenCount}`.padEnd(12, '0') };
   };
 
   /** Opens a stream and returns both ends. `onOpen` decides whether the node accepts it; by default it does. */
-  async function pair(limits = LIMITS, answer = (end: ByteStream) => end.accept()) {
+  async function pair(limits = LIMITS, onOpen = (end: ByteStream) => end.accept()) {
     const accepted = new Promise<ByteStream>((resolve) => {
       node.subscribe(topic, (message) => {
         const end = acceptStream(message, {
@@ -54,10 +54,10 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
           peer: 'the client',
           incoming: CHANNELS.outgoing,
           outgoing: CHANNELS.incoming,
-          meeting: newMeeting(),
+          meeting: newRendezvous(),
         })!;
         resolve(end);
-        answer(end);
+        onOpen(end);
       });
     });
     await node.flush();
@@ -74,48 +74,48 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
   }
 
   test("transfers bytes both ways, closes channels independently, and delivers the result last", async () => {
-    const { near, far } = await pair();
-    const echoed = all(far.read('in'));
-    const out = all(near.read('out'));
-    const err = all(near.read('err'));
-    await near.write('in', text('one '));
-    await near.write('in', text('two'));
-    await near.closeChannel('in');
+    const { near: clientEnd, far: nodeEnd } = await pair();
+    const echoed = all(nodeEnd.read('in'));
+    const out = all(clientEnd.read('out'));
+    const err = all(clientEnd.read('err'));
+    await clientEnd.write('in', text('one '));
+    await clientEnd.write('in', text('two'));
+    await clientEnd.closeChannel('in');
     expect(await echoed).toBe('one two');
-    await far.write('err', text('still heard'));
-    await far.closeChannel('err');
+    await nodeEnd.write('err', text('still heard'));
+    await nodeEnd.closeChannel('err');
     expect(await err).toBe('still heard');
-    await far.write('out', text(await echoed));
-    await far.end({ exitCode: 7 });
-    expect([await out, await near.done]).toEqual(['one two', { exitCode: 7 }]);
+    await nodeEnd.write('out', text(await echoed));
+    await nodeEnd.end({ exitCode: 7 });
+    expect([await out, await clientEnd.done]).toEqual(['one two', { exitCode: 7 }]);
   });
 
   test("splits large writes and delivers them intact", async () => {
-    const { near, far } = await pair({ windowBytes: 64 * 1024, pieceBytes: 16 * 1024 });
+    const { near: clientEnd, far: nodeEnd } = await pair({ windowBytes: 64 * 1024, pieceBytes: 16 * 1024 });
     const sent = Buffer.alloc(1_000_003, 'abcdefghijklm');
-    const out = all(near.read('out'));
-    await far.write('out', sent);
-    await far.end();
+    const out = all(clientEnd.read('out'));
+    await nodeEnd.write('out', sent);
+    await nodeEnd.end();
     expect((await out) === sent.toString()).toBe(true);
   });
 
   test("blocks the sender at the window if a channel is unread, without blocking other channels", async () => {
-    const { near, far } = await pair();
+    const { near: clientEnd, far: nodeEnd } = await pair();
     const written = new Arrivals<number>();
     const writing = (async () => {
       for (let round = 0; round < 30; round += 1) {
-        await far.write('out', text('x'.repeat(100)));
+        await nodeEnd.write('out', text('x'.repeat(100)));
         written.add(round);
       }
     })();
     await written.count(10);
-    await far.write('err', text('passes'));
-    await far.closeChannel('err');
-    expect(await all(near.read('err'))).toBe('passes');
+    await nodeEnd.write('err', text('passes'));
+    await nodeEnd.closeChannel('err');
+    expect(await all(clientEnd.read('err'))).toBe('passes');
     expect(written.all.length).toBe(10);
-    const out = all(near.read('out'));
+    const out = all(clientEnd.read('out'));
     await writing;
-    await far.end();
+    await nodeEnd.end();
     expect((await out).length).toBe(3_000);
   });
 
@@ -139,33 +139,33 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
   });
 
   test("delivers the data sent before a failure, then the error", async () => {
-    const { near, far } = await pair();
-    await far.write('out', text('last words'));
-    far.fail(new TroupeError('NOT_FOUND', 'the pod was deleted'));
-    const pieces: string[] = [];
+    const { near: clientEnd, far: nodeEnd } = await pair();
+    await nodeEnd.write('out', text('last words'));
+    nodeEnd.fail(new TroupeError('NOT_FOUND', 'the pod was deleted'));
+    const chunks: string[] = [];
     const reading = (async () => {
-      for await (const piece of near.read('out')) pieces.push(read(piece));
+      for await (const chunk of clientEnd.read('out')) chunks.push(read(chunk));
     })();
     await expect(reading).rejects.toMatchObject({ message: 'the pod was deleted' });
-    await expect(near.done).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    await expect(near.write('in', text('x'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    expect(pieces).toEqual(['last words']);
+    await expect(clientEnd.done).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(clientEnd.write('in', text('x'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(chunks).toEqual(['last words']);
   });
 
   test("notifies the peer when one side leaves", async () => {
-    const { near, far } = await pair();
-    near.leave();
-    expect(await far.done).toBeUndefined();
-    expect(far.signal.aborted).toBe(true);
-    await far.write('out', text('nobody reads this'));
+    const { near: clientEnd, far: nodeEnd } = await pair();
+    clientEnd.cancel();
+    expect(await nodeEnd.done).toBeUndefined();
+    expect(nodeEnd.signal.aborted).toBe(true);
+    await nodeEnd.write('out', text('nobody reads this'));
   });
 
   test("breaks the stream on both sides when a peer stops sending keep-alives", async () => {
     const limits = { keepAliveMs: 40, silenceMs: 200 };
-    const { near, far } = await pair(limits);
+    const { near: clientEnd, far: nodeEnd } = await pair(limits);
     await clock.sleep(400);
-    expect([near.signal.aborted, far.signal.aborted]).toEqual([false, false]);
-    const deaf = new Promise<ByteStream>((resolve) => {
+    expect([clientEnd.signal.aborted, nodeEnd.signal.aborted]).toEqual([false, false]);
+    const silentEnd = new Promise<ByteStream>((resolve) => {
       node.subscribe(`${topic}.deaf`, (message) => {
         const end = acceptStream({ ...message, reply: message.reply, headers: message.headers } as Message, {
           bus: node,
@@ -181,7 +181,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     });
     await node.flush();
     const subject = `${topic}.deaf`;
-    const left = await openStream({
+    const abandoned = await openStream({
       bus: client,
       clock,
       subject,
@@ -190,20 +190,20 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
       limits,
       ...CHANNELS,
     });
-    await expect(left.done).rejects.toMatchObject({
+    await expect(abandoned.done).rejects.toMatchObject({
       code: 'STREAM_BROKEN',
       message: expect.stringMatching(/^the node stopped responding: no message for \d+ ms$/),
     });
-    await expect((await deaf).done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
-    near.leave();
-    await far.done;
+    await expect((await silentEnd).done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
+    clientEnd.cancel();
+    await nodeEnd.done;
   });
 
   test("breaks both ends immediately when the server connection is lost", async () => {
-    const { near, far } = await pair();
+    const { near: clientEnd, far: nodeEnd } = await pair();
     await world.serverDown();
-    await expect(near.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
-    await expect(far.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
+    await expect(clientEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
+    await expect(nodeEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
     await world.serverUp();
   });
 });

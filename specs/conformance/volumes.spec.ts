@@ -178,9 +178,9 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
   test("binds a subPath, creates it if missing, and follows symlinks inside the volume", async () => {
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     const at = volumes.absolute('pods/u/v');
-    const made = await volumes.bind(at, 'new/deep', 'pods/u/parts/0');
-    expect(made).toBe(volumes.absolute('pods/u/parts/0'));
-    await side.write(join(made, 'f'), 'through the part');
+    const bound = await volumes.bind(at, 'new/deep', 'pods/u/parts/0');
+    expect(bound).toBe(volumes.absolute('pods/u/parts/0'));
+    await side.write(join(bound, 'f'), 'through the part');
     expect(await side.read(join(at, 'new/deep/f'))).toBe('through the part');
     expect(await side.mode(join(at, 'new'))).toBe('777 0');
     await side.link(join(at, 'new/back'), '../new/deep');
@@ -188,8 +188,8 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(linked, 'f'))).toBe('through the part');
     const file = await volumes.bind(at, 'new/back/f', 'pods/u/parts/2');
     expect(await side.read(file)).toBe('through the part');
-    expect(await volumes.bind(at, 'new', 'pods/u/parts/0')).toBe(made);
-    expect(await side.read(join(made, 'deep/f'))).toBe('through the part');
+    expect(await volumes.bind(at, 'new', 'pods/u/parts/0')).toBe(bound);
+    expect(await side.read(join(bound, 'deep/f'))).toBe('through the part');
     await volumes.remove('pods/u/parts');
     expect(await side.read(join(at, 'new/deep/f'))).toBe('through the part');
   });
@@ -364,10 +364,10 @@ describeReal('on the machine', () => {
     const at = volumes.absolute('pods/u/c');
     const both = (value: string) => volumes.publish('pods/u/c', payload({ a: value, b: value }));
     await both('0');
-    let isOver = false;
+    let isDone = false;
     const seen = new Set<string>();
     const reader = (async () => {
-      while (!isOver) {
+      while (!isDone) {
         const tree = await readlink(join(at, '..data'));
         const [a, b] = await Promise.all(
           ['a', 'b'].map((file) => readFile(join(at, tree, file), 'utf8').catch(() => 'gone')),
@@ -378,7 +378,7 @@ describeReal('on the machine', () => {
       }
     })();
     for (let round = 1; round <= 40; round += 1) await both(String(round).repeat(10_000));
-    isOver = true;
+    isDone = true;
     await reader;
     expect(seen.size).toBeGreaterThan(1);
   });
@@ -389,9 +389,9 @@ describeReal('on the machine', () => {
     await mkdir(join(root, 'outside'));
     await writeFile(join(root, 'outside/secret'), 'hands off');
     const at = join(volumes.absolute('pods/u/v'), 'd');
-    let isOver = false;
+    let isDone = false;
     const swapper = (async () => {
-      while (!isOver) {
+      while (!isDone) {
         await rm(at, { recursive: true, force: true });
         await mkdir(at).catch(() => {});
         await rm(at, { recursive: true, force: true });
@@ -399,20 +399,20 @@ describeReal('on the machine', () => {
       }
     })();
     const outcomes = { inside: 0, refused: 0 };
-    const why = /not within the volume|ENOENT|ELOOP|No such file|changed while/;
+    const expectedError = /not within the volume|ENOENT|ELOOP|No such file|changed while/;
     try {
       for (let round = 0; round < 60; round += 1) {
-        const place = volumes.bind(volumes.absolute('pods/u/v'), 'd', `pods/u/parts/${round}`);
-        const found = await place.then(
+        const binding = volumes.bind(volumes.absolute('pods/u/v'), 'd', `pods/u/parts/${round}`);
+        const found = await binding.then(
           (at) => readdir(at),
           (error: Error) => error.message,
         );
-        if (typeof found === 'string') expect(found).toMatch(why);
+        if (typeof found === 'string') expect(found).toMatch(expectedError);
         else expect(found).toEqual([]);
         outcomes[typeof found === 'string' ? 'refused' : 'inside'] += 1;
       }
     } finally {
-      isOver = true;
+      isDone = true;
       await swapper;
     }
     expect(outcomes.inside + outcomes.refused).toBe(60);
@@ -428,11 +428,11 @@ describeReal('on the machine', () => {
       await new Promise((resolve) => runtime.stdout.once('data', resolve));
       const hidden = await openVolumes(join(root, 'v'), socket);
       await hidden.makeDirectory('pods/u/d', { mode: 0o777 });
-      const why = /cannot see mounts under/;
-      await expect(hidden.mountMemory('pods/u/m', { mode: 0o777 })).rejects.toThrow(why);
-      await expect(hidden.makeDirectory(`${IN_MEMORY}/u/s`, { mode: 0o777 })).rejects.toThrow(why);
-      await expect(hidden.bind(hidden.absolute('pods/u/d'), 'x', 'pods/u/parts/0')).rejects.toThrow(why);
-      expect(() => hidden.mountPoint('claims/u/d')).toThrow(why);
+      const expectedError = /cannot see mounts under/;
+      await expect(hidden.mountMemory('pods/u/m', { mode: 0o777 })).rejects.toThrow(expectedError);
+      await expect(hidden.makeDirectory(`${IN_MEMORY}/u/s`, { mode: 0o777 })).rejects.toThrow(expectedError);
+      await expect(hidden.bind(hidden.absolute('pods/u/d'), 'x', 'pods/u/parts/0')).rejects.toThrow(expectedError);
+      expect(() => hidden.mountPoint('claims/u/d')).toThrow(expectedError);
     } finally {
       runtime.kill('SIGKILL');
       await ended;

@@ -14,20 +14,20 @@ import { selectSides } from '../support/sides.ts';
 export const clock = systemClock();
 
 /** An environment with several clients and a server that can be stopped. */
-export interface TwinWorld {
+export interface ConformanceWorld {
   client(name: string): Promise<{ bus: Bus; store: Store }>;
   serverDown(): Promise<void>;
   serverUp(): Promise<void>;
   close(): Promise<void>;
 }
 
-export const WORLDS: readonly (readonly [string, () => Promise<TwinWorld>])[] = selectSides([
+export const WORLDS: readonly (readonly [string, () => Promise<ConformanceWorld>])[] = selectSides([
   ['memory', openMemory],
   ['nats', () => openNats()],
   ['newer nats', () => openNats(newerServer)],
 ]);
 
-async function openMemory(): Promise<TwinWorld> {
+async function openMemory(): Promise<ConformanceWorld> {
   const network: MemoryNetwork = memoryNetwork({ clock, random: seededRandom('conformance') });
   const open: { close(): Promise<void> }[] = [];
   return {
@@ -50,7 +50,7 @@ async function openMemory(): Promise<TwinWorld> {
   };
 }
 
-async function openNats(environment?: NodeJS.ProcessEnv): Promise<TwinWorld> {
+async function openNats(environment?: NodeJS.ProcessEnv): Promise<ConformanceWorld> {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-conformance-'));
   const server = await startNatsServer({ directory, environment });
   const open: { close(): Promise<void> }[] = [];
@@ -96,18 +96,18 @@ export class Arrivals<T> {
     this.#wake?.();
   }
 
-  async until(holds: (all: readonly T[]) => boolean, withinMs = 45_000): Promise<readonly T[]> {
+  async until(condition: (all: readonly T[]) => boolean, timeoutMs = 45_000): Promise<readonly T[]> {
     const end = new AbortController();
-    const late = clock.sleep(withinMs, end.signal).then(() => 'late' as const);
+    const timeout = clock.sleep(timeoutMs, end.signal).then(() => 'late' as const);
     try {
-      while (!holds(this.all)) {
+      while (!condition(this.all)) {
         if (this.#ended !== undefined) throw this.#ended;
         const woken = new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
-        if ((await Promise.race([woken, late])) === 'late') {
+        if ((await Promise.race([woken, timeout])) === 'late') {
           throw new Error(
-            `waited ${withinMs} ms in vain; arrived: ${JSON.stringify(this.all).slice(0, 2_000)}`,
+            `waited ${timeoutMs} ms in vain; arrived: ${JSON.stringify(this.all).slice(0, 2_000)}`,
           );
         }
       }

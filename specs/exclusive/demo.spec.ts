@@ -4,38 +4,38 @@ import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import { leftovers, troupe, until } from '../support/real-cluster.ts';
 
-const ours = () => readdirSync('/tmp').filter((name) => name.startsWith('troupe-demo-'));
+const demoDirectories = () => readdirSync('/tmp').filter((name) => name.startsWith('troupe-demo-'));
 
 test("the demo prints facts, the page, the pod table and the messages, and leaves the machine unchanged", async () => {
-  const before = ours();
+  const before = demoDirectories();
   const { code, stdout, stderr } = await troupe(['demo']);
   expect({ code, said: code === 0 ? '' : stdout + stderr }).toEqual({ code: 0, said: '' });
   const lines = stdout.split('\n');
-  const told = (pattern: RegExp) => lines.filter((line) => pattern.test(line)).length;
-  expect(told(/^\s+[\d.]+ s {2}pod default\/nginx-pod scheduled \(node=/)).toBe(1);
-  expect(told(/^http:\/\/10\.244\.\d+\.\d+\/ answers 200, "Welcome to nginx!" from nginx/)).toBe(1);
-  expect(told(/^NAME {6,}READY {3}STATUS {4}RESTARTS {3}AGE {3}IP {5,}NODE/)).toBe(1);
-  expect(told(/^nginx-pod {3}1\/1 {5}Running {3}0 .*10\.244\.\d+\.\d+/)).toBe(1);
-  expect(told(/you +→ the API +apply pods\.default\.nginx-pod/)).toBe(1);
-  expect(told(/pod nginx-pod → node .* run: nginx/)).toBe(1);
-  expect(told(/node .* → pod nginx-pod +it is Running, 10\.244\./)).toBeGreaterThanOrEqual(1);
+  const countLines = (pattern: RegExp) => lines.filter((line) => pattern.test(line)).length;
+  expect(countLines(/^\s+[\d.]+ s {2}pod default\/nginx-pod scheduled \(node=/)).toBe(1);
+  expect(countLines(/^http:\/\/10\.244\.\d+\.\d+\/ answers 200, "Welcome to nginx!" from nginx/)).toBe(1);
+  expect(countLines(/^NAME {6,}READY {3}STATUS {4}RESTARTS {3}AGE {3}IP {5,}NODE/)).toBe(1);
+  expect(countLines(/^nginx-pod {3}1\/1 {5}Running {3}0 .*10\.244\.\d+\.\d+/)).toBe(1);
+  expect(countLines(/you +→ the API +apply pods\.default\.nginx-pod/)).toBe(1);
+  expect(countLines(/pod nginx-pod → node .* run: nginx/)).toBe(1);
+  expect(countLines(/node .* → pod nginx-pod +it is Running, 10\.244\./)).toBeGreaterThanOrEqual(1);
   expect(lines.at(-2)).toMatch(/^the machine is unchanged: /);
   const directory = /a cluster is up: .* in (\S+)$/m.exec(stdout)![1]!;
   expect(await leftovers(directory)).toEqual([]);
-  expect(ours()).toEqual(before);
+  expect(demoDirectories()).toEqual(before);
 }, 180_000);
 
 test("Ctrl-C during the demo cleans up everything", async () => {
-  const before = ours();
+  const before = demoDirectories();
   let interrupt: (signal: NodeJS.Signals) => void = () => {};
-  const ended = troupe(['demo'], (kill) => {
+  const exited = troupe(['demo'], (kill) => {
     interrupt = kill;
   });
-  const name = await until('the demo has a directory', () => ours().find((one) => !before.includes(one)));
+  const name = await until('the demo has a directory', () => demoDirectories().find((one) => !before.includes(one)));
   const directory = path.join('/tmp', name);
   await until('the node has begun', () => (readdirSync(directory).includes('node.log') ? true : undefined));
   interrupt('SIGINT');
-  const { code, stdout } = await ended;
+  const { code, stdout } = await exited;
   expect(code).not.toBe(0);
   expect(stdout).toContain('cleanup is complete\n');
   expect(await leftovers(directory)).toEqual([]);

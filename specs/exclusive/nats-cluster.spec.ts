@@ -12,20 +12,20 @@ import type { Durability } from '../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock, observe, text } from '../conformance/worlds.ts';
-import { cutOff } from '../support/cut.ts';
+import { partitionProcess } from '../support/cut.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { steadyReader } from '../support/steady-reader.ts';
-import { expectGapless, expectStored, repeated, steadyWriter } from '../support/steady-writer.ts';
+import { expectGapless, expectStored, retryUntilClustered, steadyWriter } from '../support/steady-writer.ts';
 
 const CLUSTER = 'spec';
-const STRUCK_MS = 500;
+const FAULT_SETTLE_MS = 500;
 
 /** Enough keys that no value drops out of the history while a watch is disconnected. */
 const KEYS = 200;
 /** Timeout that only guards against hangs. It is generous enough for a busy machine. */
 const HANG_MS = 40_000;
 /** A server whose request to delete a consumer failed retries after 30 to 60 s. The delay is compiled in. */
-const REMOVED_MS = 90_000;
+const CONSUMER_REMOVAL_MS = 90_000;
 
 let directory: string;
 let cluster: NatsCluster;
@@ -55,7 +55,7 @@ async function connect(name: string, system: Login = cluster.system): Promise<Na
   return world;
 }
 
-interface Info {
+interface StreamInfo {
   readonly config: { readonly num_replicas: number };
   readonly state: { readonly consumer_count: number };
   readonly cluster: {
@@ -64,11 +64,11 @@ interface Info {
   };
 }
 
-async function infoOf(world: NatsWorld, stream: string): Promise<Info | undefined> {
+async function streamInfo(world: NatsWorld, stream: string): Promise<StreamInfo | undefined> {
   try {
     const { data } = await world.bus.request(`$JS.API.STREAM.INFO.${stream}`, text(''), { timeoutMs: 500 });
-    const info = JSON.parse(new TextDecoder().decode(data)) as Partial<Info>;
-    return info.config ? (info as Info) : undefined;
+    const info = JSON.parse(new TextDecoder().decode(data)) as Partial<StreamInfo>;
+    return info.config ? (info as StreamInfo) : undefined;
   } catch (error) {
     if (hasCode(error, 'TIMEOUT', 'UNAVAILABLE')) return undefined;
     throw error;
@@ -78,7 +78,7 @@ async function infoOf(world: NatsWorld, stream: string): Promise<Info | undefine
 /** Returns the leader of the bucket's stream. */
 async function leaderOf(world: NatsWorld, bucket: string): Promise<NatsServer> {
   for (const until = clock.monotonic() + HANG_MS; ; ) {
-    const name = (await infoOf(world, `KV_${bucket}`))?.cluster.leader;
+    const name = (await streamInfo(world, `KV_${bucket}`))?.cluster.leader;
     if (name) return cluster.servers[Number(name.split('-').at(-1)) - 1]!;
     if (clock.monotonic() > until) throw new Error(`no leader of ${bucket}`);
     await clock.sleep(50);
@@ -110,7 +110,7 @@ test("a new bucket has a replica on each server, and an existing bucket keeps it
     ['volatile', 3],
     ['single', 1],
   ] as const) {
-    expect([name, (await infoOf(world, `KV_${name}`))?.config.num_replicas]).toEqual([name, replicas]);
+    expect([name, (await streamInfo(world, `KV_${name}`))?.config.num_replicas]).toEqual([name, replicas]);
   }
   await world.store.bucket('single');
   await expect(world.store.bucket('single', { replicas: 3 })).rejects.toMatchObject({
@@ -127,10 +127,10 @@ test("a new bucket has a replica on each server, and an existing bucket keeps it
 test("durability() reports the servers' versions, sync settings and replicas, and any offline server", async () => {
   const world = await connect('durability');
   await world.store.bucket('told');
-  const whole = await toldUntil(world, ({ away, servers }) => away.length === 0 && servers.length === 3);
+  const healthy = await untilDurability(world, ({ away, servers }) => away.length === 0 && servers.length === 3);
   const { version: serverVersion } = cluster.servers[0]!;
-  expect(whole).toMatchObject({ replicas: 3, syncAlways: false });
-  expect(whole.servers).toEqual(
+  expect(healthy).toMatchObject({ replicas: 3, syncAlways: false });
+  expect(healthy.servers).toEqual(
     [1, 2, 3].map((number) => ({
       name: `troupe-${number}`,
       version: serverVersion,
@@ -138,10 +138,10 @@ test("durability() reports the servers' versions, sync settings and replicas, an
       ...(serverVersion.startsWith('2.9.') ? {} : { syncEveryMs: 120_000 }),
     })),
   );
-  expect(whole.buckets).toContainEqual({ name: 'told', replicas: 3, storage: 'file' });
-  expect(whole.warnings).not.toContainEqual(expect.stringContaining('one server only'));
+  expect(healthy.buckets).toContainEqual({ name: 'told', replicas: 3, storage: 'file' });
+  expect(healthy.warnings).not.toContainEqual(expect.stringContaining('one server only'));
   if (serverVersion.startsWith('2.9.')) {
-    expect(whole.warnings).toEqual([
+    expect(healthy.warnings).toEqual([
       `nats-server ${serverVersion} should not be clustered: replicas can diverge before 2.11.`,
       `Writes reach the disk up to 2 minutes late: a power cut loses them. nats-server ${serverVersion} cannot sync every write.`,
     ]);
@@ -150,14 +150,14 @@ test("durability() reports the servers' versions, sync settings and replicas, an
   const other = cluster.servers.find((one) => one !== leader)!;
   const name = `troupe-${cluster.servers.indexOf(other) + 1}`;
   await other.kill();
-  const less = await toldUntil(world, ({ away }) => away.length > 0);
-  expect(less.away).toEqual([name]);
-  expect(less.servers.map((server) => server.name)).not.toContain(name);
-  expect(less.warnings).toContain(
+  const degraded = await untilDurability(world, ({ away }) => away.length > 0);
+  expect(degraded.away).toEqual([name]);
+  expect(degraded.servers.map((server) => server.name)).not.toContain(name);
+  expect(degraded.warnings).toContain(
     `NATS server "${name}" is offline or lagging: writes have one replica fewer.`,
   );
   await other.restart();
-  await toldUntil(world, ({ away }) => away.length === 0);
+  await untilDurability(world, ({ away }) => away.length === 0);
 }, 90_000);
 
 test.each([
@@ -168,7 +168,7 @@ test.each([
   async (_which, system) => {
     const world = await connect('no-system', system());
     await world.store.bucket('told');
-    const { warnings, servers } = await toldUntil(world, ({ away }) => away.length === 0);
+    const { warnings, servers } = await untilDurability(world, ({ away }) => away.length === 0);
     expect(servers.map(({ name }) => name)).toEqual(['troupe-1', 'troupe-2', 'troupe-3']);
     expect(warnings).toContainEqual(
       expect.stringMatching(/^The given system user has no system account access/),
@@ -177,11 +177,11 @@ test.each([
   60_000,
 );
 
-async function toldUntil(world: NatsWorld, holds: (told: Durability) => boolean): Promise<Durability> {
+async function untilDurability(world: NatsWorld, predicate: (durability: Durability) => boolean): Promise<Durability> {
   for (const until = clock.monotonic() + HANG_MS; ; await clock.sleep(200)) {
     try {
-      const told = await world.store.durability();
-      if (holds(told) || clock.monotonic() > until) return told;
+      const durability = await world.store.durability();
+      if (predicate(durability) || clock.monotonic() > until) return durability;
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || clock.monotonic() > until) throw error;
     }
@@ -197,23 +197,23 @@ test.each([
   async (name, storage, denies) => {
     const world = await connect('quorum');
     const until = clock.monotonic() + HANG_MS;
-    await repeated(() => world.store.bucket(name, { storage }), until);
-    const config = { ...(await infoOf(world, `KV_${name}`))!.config, deny_delete: denies };
+    await retryUntilClustered(() => world.store.bucket(name, { storage }), until);
+    const config = { ...(await streamInfo(world, `KV_${name}`))!.config, deny_delete: denies };
     await world.bus.request(`$JS.API.STREAM.UPDATE.KV_${name}`, text(JSON.stringify(config)), {
       timeoutMs: HANG_MS,
     });
     const leader = await leaderOf(world, name);
     const ports = { clock, random: systemRandom(), trace: silentTrace };
-    const near = await connectNats({ servers: leader.url, ...cluster.credentials, name: 'near', ...ports });
-    open.push(near);
-    const bucket = await near.store.bucket(name);
+    const leaderConnection = await connectNats({ servers: leader.url, ...cluster.credentials, name: 'near', ...ports });
+    open.push(leaderConnection);
+    const bucket = await leaderConnection.store.bucket(name);
     for (const value of ['1', '2']) await bucket.put('k', text(value));
     expect(await Promise.all(Array.from({ length: 200 }, () => bucket.lastRevision()))).toEqual(
       Array(200).fill(2),
     );
     expect(await bucket.history('k')).toHaveLength(2);
     const repairs = await Promise.all(
-      cluster.servers.filter((one) => one !== leader).map((one) => strike(one, 'paused')),
+      cluster.servers.filter((one) => one !== leader).map((one) => injectFault(one, 'paused')),
     );
     try {
       const reads = [bucket.get('k'), bucket.get('k', { confirmed: true }), bucket.lastRevision()];
@@ -222,23 +222,23 @@ test.each([
     } finally {
       for (const repair of repairs) await repair();
     }
-    expect(await repeated(() => bucket.lastRevision(), clock.monotonic() + HANG_MS)).toBe(2);
+    expect(await retryUntilClustered(() => bucket.lastRevision(), clock.monotonic() + HANG_MS)).toBe(2);
   },
   120_000,
 );
 
-const HOW = ['killed -9', 'paused', 'cut off'] as const;
-const FATES = (['another server', 'the leader'] as const).flatMap((which) =>
-  HOW.map((how) => [which, how] as const),
+const FAULTS = ['killed -9', 'paused', 'cut off'] as const;
+const FAULT_CASES = (['another server', 'the leader'] as const).flatMap((which) =>
+  FAULTS.map((how) => [which, how] as const),
 );
 
 /** Injects a fault into a server. Resolves to a function that heals it. */
-async function strike(server: NatsServer, how: (typeof HOW)[number]): Promise<() => Promise<void>> {
+async function injectFault(server: NatsServer, how: (typeof FAULTS)[number]): Promise<() => Promise<void>> {
   if (how === 'killed -9') {
     await server.kill();
     return () => server.restart();
   }
-  if (how === 'cut off') return cutOff(server.pid, routePorts(server));
+  if (how === 'cut off') return partitionProcess(server.pid, routePorts(server));
   process.kill(server.pid, 'SIGSTOP');
   return async () => void process.kill(server.pid, 'SIGCONT');
 }
@@ -254,13 +254,13 @@ function routePorts(server: NatsServer): number[] {
 /** Waits until all replicas of both streams are current and the streams have the same leader. */
 async function sameLeader(world: NatsWorld, one: string, other: string): Promise<NatsServer> {
   for (const until = clock.monotonic() + HANG_MS; ; await clock.sleep(50)) {
-    const [left, right] = await Promise.all([infoOf(world, `KV_${one}`), infoOf(world, `KV_${other}`)]);
-    const isWhole = [left, right].every(
+    const [left, right] = await Promise.all([streamInfo(world, `KV_${one}`), streamInfo(world, `KV_${other}`)]);
+    const isReplicated = [left, right].every(
       (info) => info?.cluster.replicas?.filter(({ current, offline }) => current && !offline).length === 2,
     );
-    if (isWhole && left?.cluster.leader === right?.cluster.leader) return leaderOf(world, one);
+    if (isReplicated && left?.cluster.leader === right?.cluster.leader) return leaderOf(world, one);
     if (clock.monotonic() > until) throw new Error(`${one} and ${other} are not led by the same server`);
-    if (!isWhole || !right?.cluster.leader) continue;
+    if (!isReplicated || !right?.cluster.leader) continue;
     const subject = `$JS.API.STREAM.LEADER.STEPDOWN.KV_${other}`;
     await world.bus.request(subject, text(''), { timeoutMs: 2_000 }).catch(() => {});
   }
@@ -272,22 +272,22 @@ const HOSTS = ['h1', 'h2', 'h3'];
 async function startHostOn(name: string, until: number): Promise<void> {
   const nats = await connect(name);
   const world = { ...nats, clock, random: systemRandom(), trace: silentTrace };
-  const host = await repeated(() => startHost({ world, cluster: CLUSTER, name }), until);
+  const host = await retryUntilClustered(() => startHost({ world, cluster: CLUSTER, name }), until);
   open.push({ close: () => host.stop() });
 }
 
-test.each(FATES)(
+test.each(FAULT_CASES)(
   "%s %s: writes, reads and watches continue without data loss",
   async (which, how) => {
-    const name = nameOf(which, how);
+    const name = bucketNameOf(which, how);
     const isLeader = which === 'the leader';
-    const [world, aside] = await Promise.all([connect('writer'), connect('aside')]);
+    const [world, secondWorld] = await Promise.all([connect('writer'), connect('aside')]);
     // The server that the previous test disrupted may still be recovering.
     const until = clock.monotonic() + HANG_MS;
-    const bucket = await repeated(() => world.store.bucket(name), until);
+    const bucket = await retryUntilClustered(() => world.store.bucket(name), until);
     const ports = { clock, random: systemRandom(), trace: silentTrace };
     await Promise.all(HOSTS.map((host) => startHostOn(host, until)));
-    const client = clientOf({ ...aside, ...ports, cluster: CLUSTER });
+    const client = clientOf({ ...secondWorld, ...ports, cluster: CLUSTER });
     open.push(client);
     const watch = observe(bucket, { fromRevision: 1 });
     const writing = steadyWriter(bucket, { names: ['k'], keys: KEYS, pauseMs: 10, hangMs: HANG_MS });
@@ -297,13 +297,13 @@ test.each(FATES)(
       { close: () => writing.stop() },
       { close: () => reading.stop() },
     );
-    const leader = await sameLeader(aside, `troupe_${CLUSTER}`, name);
+    const leader = await sameLeader(secondWorld, `troupe_${CLUSTER}`, name);
     const target = isLeader ? leader : cluster.servers.find((one) => one !== leader)!;
     await Promise.all([writing.more(5), reading.more()]);
-    const repair = await strike(target, how);
+    const repair = await injectFault(target, how);
     try {
       // A write that was in flight when the fault began proves nothing, so let it finish.
-      await clock.sleep(STRUCK_MS);
+      await clock.sleep(FAULT_SETTLE_MS);
       await writing.more(10);
       await reading.more();
       // The watch delivers new writes while the server is still unavailable.
@@ -324,23 +324,23 @@ test.each(FATES)(
 test("the watches leave no consumers behind", async () => {
   const world = await connect('consumers');
   const left = async () => {
-    const infos = FATES.map(async ([which, how]) => [
+    const infos = FAULT_CASES.map(async ([which, how]) => [
       which,
       how,
-      await consumersOf(world, nameOf(which, how)),
+      await consumersOf(world, bucketNameOf(which, how)),
     ]);
     return (await Promise.all(infos)).filter(([, , consumers]) => consumers !== 0);
   };
   let found = await left();
-  for (const until = clock.monotonic() + REMOVED_MS; found.length > 0 && clock.monotonic() < until; ) {
+  for (const until = clock.monotonic() + CONSUMER_REMOVAL_MS; found.length > 0 && clock.monotonic() < until; ) {
     await clock.sleep(200);
     found = await left();
   }
   expect(found).toEqual([]);
 }, 120_000);
 
-const nameOf = (which: string, how: string) => `${which} ${how}`.replace(/\W+/g, '_');
+const bucketNameOf = (which: string, how: string) => `${which} ${how}`.replace(/\W+/g, '_');
 
 async function consumersOf(world: NatsWorld, bucket: string): Promise<number | undefined> {
-  return (await infoOf(world, `KV_${bucket}`))?.state.consumer_count;
+  return (await streamInfo(world, `KV_${bucket}`))?.state.consumer_count;
 }

@@ -10,22 +10,22 @@ import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { compareVersions } from '../../messaging/nats/index.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';
-import { Agreement } from '../support/agreement.ts';
+import { ConvergenceCheck } from '../support/agreement.ts';
 import { Churn } from '../support/churn.ts';
 import { type SpecLab, startLab } from '../support/lab.ts';
 import { newerServer } from '../support/newer-server.ts';
-import { healAll, storiesOf } from '../support/stories.ts';
+import { healAll, faultScenarios } from '../support/stories.ts';
 
-const RACKS = ['--nodes', '3', '--hosts', '3', '--nats', '3'];
+const MACHINE_FLAGS = ['--nodes', '3', '--hosts', '3', '--nats', '3'];
 /** A short grace period detects a lost node quickly. Each node has capacity for all pods. */
-const NODES = ['--node-monitor-grace-period', '5s', '--cpu', '8', '--memory', '8Gi'];
-const RESIDENTS = 6;
+const NODE_FLAGS = ['--node-monitor-grace-period', '5s', '--cpu', '8', '--memory', '8Gi'];
+const LONG_LIVED_PODS = 6;
 const USERS = 2;
-const isWhole = process.env.STORIES === 'all';
+const runsAll = process.env.STORIES === 'all';
 /** Requests to acknowledge during each scenario: enough to reach actors on every host. */
-const MEANWHILE = 100;
+const REQUESTS_PER_SCENARIO = 100;
 /** Unanswered attempts after which the cluster counts as unavailable. */
-const UNANSWERED = 4;
+const UNANSWERED_ATTEMPTS = 4;
 /**
  * Timeout that only guards against hangs. It is longer than any scenario, and than the servers need to form a cluster.
  */
@@ -36,17 +36,17 @@ const servers = compareVersions(version, '2.11.0') >= 0;
 
 let lab: SpecLab;
 let client: Client;
-let agreement: Agreement;
+let agreement: ConvergenceCheck;
 let churn: Churn;
 let unanswered = 0;
 /**
  * The scenario after which the cluster did not converge. Later scenarios fail at once, since they would start from a
  * broken cluster.
  */
-let unsettled: string | undefined;
+let failedScenario: string | undefined;
 
 beforeAll(async () => {
-  lab = await startLab(...RACKS, ...NODES);
+  lab = await startLab(...MACHINE_FLAGS, ...NODE_FLAGS);
   client = clientOf({
     bus: lab.nats.bus,
     clock,
@@ -57,10 +57,10 @@ beforeAll(async () => {
       unanswered += 1;
     },
   });
-  agreement = new Agreement(lab);
+  agreement = new ConvergenceCheck(lab);
   churn = new Churn(client, { users: USERS, hangMs: HANG_MS });
-  await Promise.all(Array.from({ length: RESIDENTS }, (_, index) => churn.make(`resident-${index + 1}`)));
-  await agreement.untilSettled(churn.living, HANG_MS);
+  await Promise.all(Array.from({ length: LONG_LIVED_PODS }, (_, index) => churn.createPod(`resident-${index + 1}`)));
+  await agreement.untilSettled(churn.expectedPods, HANG_MS);
 }, 3 * HANG_MS);
 
 afterAll(async () => {
@@ -69,22 +69,22 @@ afterAll(async () => {
   expect(await lab?.remove()).toEqual([]);
 }, HANG_MS);
 
-test.each(storiesOf({ servers, isWhole }))(
+test.each(faultScenarios({ servers, isWhole: runsAll }))(
   "$name: the cluster converges",
-  async ({ name, strike, stopsAll }) => {
-    if (unsettled !== undefined) throw new Error(`not tried, since not all settled after "${unsettled}"`);
-    unsettled = name;
-    churn.begin();
+  async ({ name, inject: strike, stopsAll }) => {
+    if (failedScenario !== undefined) throw new Error(`not tried, since not all settled after "${failedScenario}"`);
+    failedScenario = name;
+    churn.start();
     try {
       await strike(lab.plan);
       if (stopsAll) await untilUnanswered();
-      else await churn.more(MEANWHILE);
+      else await churn.awaitAcknowledged(REQUESTS_PER_SCENARIO);
     } finally {
       await healAll(lab.plan);
-      await churn.rest();
+      await churn.stop();
     }
-    await agreement.untilSettled(churn.living, HANG_MS);
-    unsettled = undefined;
+    await agreement.untilSettled(churn.expectedPods, HANG_MS);
+    failedScenario = undefined;
   },
   4 * HANG_MS,
 );
@@ -92,14 +92,14 @@ test.each(storiesOf({ servers, isWhole }))(
 test(
   "after more than a hundred pods were created and deleted, every node reaches each remaining pod by its IP",
   async () => {
-    await agreement.untilReached(churn.living, HANG_MS);
+    await agreement.untilReachable(churn.expectedPods, HANG_MS);
     expect(churn.acknowledged).toBeGreaterThan(800);
   },
   2 * HANG_MS,
 );
 
 async function untilUnanswered(): Promise<void> {
-  const wanted = unanswered + UNANSWERED;
+  const wanted = unanswered + UNANSWERED_ATTEMPTS;
   for (const until = clock.monotonic() + HANG_MS; unanswered < wanted; await clock.sleep(20)) {
     if (clock.monotonic() > until) throw new Error('requests are still answered');
   }

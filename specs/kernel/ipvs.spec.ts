@@ -4,12 +4,12 @@ import { RealFirewall } from '../../actors/node/drivers/firewall/real.ts';
 import { IpvsKernel } from '../../actors/node/drivers/network/ipvs/kernel.ts';
 import { IpvsPacketRules } from '../../actors/node/drivers/network/ipvs/real-rules.ts';
 import { removePacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
-import { packetRules } from '../../actors/node/drivers/network/packet-rules.ts';
+import { selectPacketRules } from '../../actors/node/drivers/network/packet-rules.ts';
 import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
 import { spansOf } from '../../actors/service/network-policy/spans.ts';
 import {
   all,
-  counted,
+  countByResponder,
   describePacketRules,
   IP,
   NODE_PORT,
@@ -17,16 +17,16 @@ import {
   routesOf,
   target,
 } from '../support/packet-rules.ts';
-import { ADDRESS, BRIDGE, ipvsWorld, type KernelWorld, kernelWorld, OWN } from '../support/packet-world.ts';
+import { ADDRESS, BRIDGE, ipvsWorld, type NetnsPacketWorld, netnsPacketWorld, OWN_POD_CIDR } from '../support/packet-world.ts';
 
 // Under emulation, each program takes about 0.1 s.
 jest.setTimeout(120_000);
 
 // Shared by all specs, because its processes take ten seconds to start.
-let world: KernelWorld;
+let world: NetnsPacketWorld;
 
 beforeAll(async () => {
-  world = await kernelWorld();
+  world = await netnsPacketWorld();
 });
 
 afterAll(() => world.close());
@@ -35,7 +35,7 @@ describePacketRules('ip_vs', async () => ipvsWorld(world));
 
 const DEVICE = 'trou0123456abvs';
 const OTHER = 'troupe999999999';
-const SWITCHES = [
+const SYSCTLS = [
   'vs/conntrack',
   'vs/expire_nodest_conn',
   'vs/expire_quiescent_template',
@@ -48,35 +48,35 @@ describe("a node in IPVS proxy mode", () => {
     route({ protocol: 'udp', targets: [target('p2')] }),
   );
   const open = (run?: Run) => new IpvsPacketRules({ bridge: BRIDGE, scheduler: 'rr', run: run ?? world.run });
-  const answers = async () =>
-    Object.keys(counted(await world.ask({ from: 'p1', to: IP, port: 80, times: 6 }))).sort();
-  const leave = async () => {
+  const respondingPods = async () =>
+    Object.keys(countByResponder(await world.ask({ from: 'p1', to: IP, port: 80, times: 6 }))).sort();
+  const removeRules = async () => {
     await new IpvsKernel(BRIDGE, world.run).remove();
     await removePacketRules(BRIDGE, world.run);
   };
-  const switches = async () =>
+  const sysctls = async () =>
     (
       await world.run(
         'cat',
-        SWITCHES.map((name) => `/proc/sys/net/ipv4/${name}`),
+        SYSCTLS.map((name) => `/proc/sys/net/ipv4/${name}`),
       )
     ).stdout;
   /** Captures all the machine state that a node can change. */
-  const machine = async () => {
-    const said = async (program: string, ...args: string[]) => (await world.run(program, args)).stdout;
+  const machineState = async () => {
+    const output = async (program: string, ...args: string[]) => (await world.run(program, args)).stdout;
     return {
-      virtuals: await said('ipvsadm', '-S', '-n'),
-      tables: await said('nft', 'list', 'ruleset'),
-      links: (await said('ip', '-o', 'link')).replace(/(link-netnsid|qlen) \d+/g, ''),
-      timeouts: await said('ipvsadm', '-L', '--timeout'),
-      switches: await switches(),
+      virtuals: await output('ipvsadm', '-S', '-n'),
+      tables: await output('nft', 'list', 'ruleset'),
+      links: (await output('ip', '-o', 'link')).replace(/(link-netnsid|qlen) \d+/g, ''),
+      timeouts: await output('ipvsadm', '-L', '--timeout'),
+      switches: await sysctls(),
     };
   };
 
-  beforeEach(leave);
+  beforeEach(removeRules);
 
   test('applies NetworkPolicies to the client and the backend', async () => {
-    await open().keep(OWN, routesOf(route({ targets: [target('p2')] })));
+    await open().keep(OWN_POD_CIDR, routesOf(route({ targets: [target('p2')] })));
     const firewall = new RealFirewall(BRIDGE, world.run);
     const addressSets = [spansOf(ADDRESS.p1), spansOf(ADDRESS.p2)];
     const ingress = [{ ip: ADDRESS.p2, ingress: [{ peers: 0 }] }];
@@ -87,7 +87,7 @@ describe("a node in IPVS proxy mode", () => {
     try {
       for (const pods of [ingress, egress]) {
         expect(await firewall.apply({ pods, addressSets })).toBeUndefined();
-        expect(await answers()).toEqual(['p2']);
+        expect(await respondingPods()).toEqual(['p2']);
         expect(await world.ask({ from: 'node', to: IP, port: 80 })).toMatchObject([{ by: 'p2' }]);
         expect(await world.ask({ from: 'p3', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);
       }
@@ -103,67 +103,67 @@ describe("a node in IPVS proxy mode", () => {
       ['-R'],
       '-A -t 192.0.2.1:99 -s wlc\n-a -t 192.0.2.1:99 -r 10.244.1.2:8080 -m -w 3\n',
     );
-    const before = await machine();
+    const before = await machineState();
     const rules = open();
-    await rules.keep(OWN, web);
-    const during = await machine();
+    await rules.keep(OWN_POD_CIDR, web);
+    const during = await machineState();
     expect(during.virtuals).toContain(before.virtuals.trim());
     expect(during.tables).toContain(before.tables.trim());
     expect(during.switches).toBe('1\n1\n1\n1\n');
     expect(during.timeouts).toContain(': 432000 ');
     // arp_ignore is needed only while a Service has a load balancer IP.
-    await rules.keep(OWN, routesOf(route()));
-    expect(await switches()).toBe('1\n1\n1\n0\n');
-    await leave();
-    expect(await machine()).toEqual(before);
+    await rules.keep(OWN_POD_CIDR, routesOf(route()));
+    expect(await sysctls()).toBe('1\n1\n1\n0\n');
+    await removeRules();
+    expect(await machineState()).toEqual(before);
     await world.run('ipvsadm', ['-C']);
     await world.run('nft', ['flush', 'ruleset']);
   });
 
   test("detects and repairs a deleted device or a changed sysctl", async () => {
     const rules = open();
-    await rules.keep(OWN, web);
+    await rules.keep(OWN_POD_CIDR, web);
     for (const [program, ...args] of [
       ['ip', 'link', 'delete', DEVICE],
       ['sh', '-c', 'echo 0 > /proc/sys/net/ipv4/vs/conntrack'],
     ]) {
       expect([program, args, (await world.run(program!, args)).exitCode]).toEqual([program, args, 0]);
       expect([program, args, await rules.isIntact()]).toEqual([program, args, false]);
-      await rules.keep(OWN, web);
+      await rules.keep(OWN_POD_CIDR, web);
       expect([program, args, await rules.isIntact()]).toEqual([program, args, true]);
     }
-    expect(await answers()).toEqual(['p1', 'p2', 'p3']);
+    expect(await respondingPods()).toEqual(['p1', 'p2', 'p3']);
   });
 
   test("recovers from a crash during an update and removes the partial changes", async () => {
-    const begun = routesOf(route({ targets: [target('p3')], balancerIPs: ['10.96.7.2'] }));
+    const interrupted = routesOf(route({ targets: [target('p3')], balancerIPs: ['10.96.7.2'] }));
     for (const last of ['ipvsadm', 'ip']) {
-      const dying: Run = async (program, args, input) => {
+      const crashing: Run = async (program, args, input) => {
         if (program !== last || input === undefined) return world.run(program, args, input);
         // Apply only the first two lines.
         await world.run(program, args, input.split('\n').slice(0, 2).join('\n'));
         throw new Error('dead');
       };
-      await expect(open(dying).keep(OWN, begun)).rejects.toThrow('dead');
+      await expect(open(crashing).keep(OWN_POD_CIDR, interrupted)).rejects.toThrow('dead');
       const next = open();
-      await next.keep(OWN, web);
+      await next.keep(OWN_POD_CIDR, web);
       expect(await next.isIntact()).toBe(true);
       expect((await world.run('ipvsadm', ['-S', '-n'])).stdout).not.toContain('10.96.7.2');
     }
-    expect(await answers()).toEqual(['p1', 'p2', 'p3']);
+    expect(await respondingPods()).toEqual(['p1', 'p2', 'p3']);
   });
 
   test("uses IPVS for the first node on a machine, and nftables with a reason for the second", async () => {
     const [first, second] = [
-      await packetRules({ bridge: BRIDGE, run: world.run }),
-      await packetRules({ bridge: OTHER, run: world.run }),
+      await selectPacketRules({ bridge: BRIDGE, run: world.run }),
+      await selectPacketRules({ bridge: OTHER, run: world.run }),
     ];
     expect([first.leader, second.leader]).toEqual([
       'ip_vs (rr)',
       'nftables (another node on this machine proxies Services with ip_vs, whose table is shared)',
     ]);
     // Move the third pod to the other node. Both clusters have a Service with the same IP.
-    const far = '10.244.9.4';
+    const otherPodIP = '10.244.9.4';
     const at = (peer: 'p3' | 'node', ...lines: string[]) =>
       peer === 'node'
         ? world.run('ip', ['-batch', '-'], `${lines.join('\n')}\n`)
@@ -178,17 +178,17 @@ describe("a node in IPVS proxy mode", () => {
     await at(
       'p3',
       'address flush dev eth0',
-      `address add ${far}/24 dev eth0`,
+      `address add ${otherPodIP}/24 dev eth0`,
       'route add default via 10.244.9.1',
     );
-    await first.rules.keep(OWN, routesOf(route({ targets: all.slice(0, 2) })));
-    await second.rules.keep('10.244.9.0/24', routesOf(route({ targets: [{ ...target('p3'), ip: far }] })));
-    expect(await answers()).toEqual(['p1', 'p2']);
-    expect(Object.keys(counted(await world.ask({ from: 'p3', to: IP, port: 80, times: 4 })))).toEqual(['p3']);
+    await first.rules.keep(OWN_POD_CIDR, routesOf(route({ targets: all.slice(0, 2) })));
+    await second.rules.keep('10.244.9.0/24', routesOf(route({ targets: [{ ...target('p3'), ip: otherPodIP }] })));
+    expect(await respondingPods()).toEqual(['p1', 'p2']);
+    expect(Object.keys(countByResponder(await world.ask({ from: 'p3', to: IP, port: 80, times: 4 })))).toEqual(['p3']);
     // This cluster's IPVS must not route the other cluster's pods to a Service that they lack.
     await second.rules.keep('10.244.9.0/24', routesOf());
     expect(await world.ask({ from: 'p3', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);
-    expect(await answers()).toEqual(['p1', 'p2']);
+    expect(await respondingPods()).toEqual(['p1', 'p2']);
     await removePacketRules(OTHER, world.run);
   });
 });

@@ -12,11 +12,11 @@ jest.setTimeout(60_000);
 
 const MIB = 2 ** 20;
 /** Drops CAP_SYS_RESOURCE, so that quotas apply as they do to root in a container. */
-const CONTAINED = ['--bounding-set=-sys_resource'];
+const WITHOUT_SYS_RESOURCE = ['--bounding-set=-sys_resource'];
 
 let root: string;
 const opened = new Map<string, Parts>();
-beforeAll(() => succeed('modprobe', 'loop'));
+beforeAll(() => runOrThrow('modprobe', 'loop'));
 beforeEach(async () => {
   // An NFS export must be on a file system of its own.
   root = await mkdtemp('/dev/shm/volumes-');
@@ -32,7 +32,7 @@ afterEach(async () => {
   await rm(root, { recursive: true });
 });
 
-async function succeed(program: string, ...args: readonly string[]): Promise<void> {
+async function runOrThrow(program: string, ...args: readonly string[]): Promise<void> {
   const { exitCode, stderr } = await runProgram(program, args);
   if (exitCode !== 0) throw new Error(`${program} ${args.join(' ')}: ${exitCode} ${stderr}`);
 }
@@ -46,7 +46,7 @@ async function open(directory: string): Promise<Parts> {
 }
 
 /** Stages and publishes the volume while `work` runs. */
-async function used(
+async function withVolume(
   { machine, volumes }: Parts,
   volume: MachineVolume,
   work: (path: string) => Promise<void>,
@@ -59,11 +59,11 @@ async function used(
   await machine.unstage(volume);
 }
 
-/** Writes until the volume is full or `mostMib` is reached. Resolves to the MiB written. */
-async function filled(directory: string, mostMib: number): Promise<number> {
+/** Writes until the volume is full or `maxMib` is reached. Resolves to the MiB written. */
+async function fill(directory: string, maxMib: number): Promise<number> {
   const file = join(directory, 'large');
-  const args = ['dd', 'if=/dev/zero', `of=${file}`, 'bs=1M', `count=${mostMib}`];
-  const { stderr, exitCode } = await runProgram('setpriv', [...CONTAINED, ...args]);
+  const args = ['dd', 'if=/dev/zero', `of=${file}`, 'bs=1M', `count=${maxMib}`];
+  const { stderr, exitCode } = await runProgram('setpriv', [...WITHOUT_SYS_RESOURCE, ...args]);
   if (exitCode !== 0) expect(stderr).toMatch(/Disk quota exceeded|No space left on device/);
   return (await stat(file)).size / MIB;
 }
@@ -73,16 +73,16 @@ describe("NFS volumes", () => {
   beforeEach(async () => {
     await mkdir(join(root, 'exported'));
     await writeFile(EXPORTS, `${join(root, 'exported')} *(rw,fsid=0,no_root_squash,no_subtree_check)\n`);
-    await succeed('modprobe', 'nfsd');
-    await succeed('mount', '-t', 'nfsd', 'nfsd', '/proc/fs/nfsd');
-    for (const words of ['rpcbind', 'exportfs -a', 'rpc.nfsd 2', 'rpc.mountd']) {
-      const [program, ...args] = words.split(' ');
-      await succeed(program!, ...args);
+    await runOrThrow('modprobe', 'nfsd');
+    await runOrThrow('mount', '-t', 'nfsd', 'nfsd', '/proc/fs/nfsd');
+    for (const command of ['rpcbind', 'exportfs -a', 'rpc.nfsd 2', 'rpc.mountd']) {
+      const [program, ...args] = command.split(' ');
+      await runOrThrow(program!, ...args);
     }
   });
   afterEach(async () => {
-    await succeed('rpc.nfsd', '0');
-    await succeed('exportfs', '-ua');
+    await runOrThrow('rpc.nfsd', '0');
+    await runOrThrow('exportfs', '-ua');
     await unmount('/proc/fs/nfsd');
   });
 
@@ -96,9 +96,9 @@ describe("NFS volumes", () => {
       accessModes: ['ReadWriteMany'],
     };
     const [first, second] = [await open(join(root, 'n1')), await open(join(root, 'n2'))];
-    await used(first, shared, async (ours) => {
+    await withVolume(first, shared, async (ours) => {
       await writeFile(join(ours, 'file'), 'written on n1');
-      await used(second, shared, async (theirs) => {
+      await withVolume(second, shared, async (theirs) => {
         expect(await readFile(join(theirs, 'file'), 'utf8')).toBe('written on n1');
         await writeFile(join(theirs, 'answer'), 'read on n2');
       });
@@ -108,30 +108,30 @@ describe("NFS volumes", () => {
   });
 });
 
-async function made({ machine }: Parts, provisioner: string, sizeBytes: number): Promise<MachineVolume> {
+async function provision({ machine }: Parts, provisioner: string, sizeBytes: number): Promise<MachineVolume> {
   const accessModes = ['ReadWriteOnce'];
-  const order = { name: 'pvc-1', provisioner, parameters: {}, sizeBytes, accessModes };
-  const answer = await machine.provision({ ...order, volumeMode: 'Filesystem' });
-  const source = answer.done ? answer.source : {};
+  const request = { name: 'pvc-1', provisioner, parameters: {}, sizeBytes, accessModes };
+  const result = await machine.provision({ ...request, volumeMode: 'Filesystem' });
+  const source = result.done ? result.source : {};
   return { name: 'pvc-1', source, isBlock: false, mountOptions: [], accessModes };
 }
 
 /** Fills the volume, expands it while it is in use, and writes into the new space. */
-async function growsInUse(parts: Parts, provisioner: string): Promise<void> {
-  const volume = await made(parts, provisioner, 16 * MIB);
+async function expectOnlineExpansion(parts: Parts, provisioner: string): Promise<void> {
+  const volume = await provision(parts, provisioner, 16 * MIB);
   const { name, source } = volume;
-  await used(parts, volume, async (path) => {
-    const first = await filled(path, 32);
+  await withVolume(parts, volume, async (path) => {
+    const first = await fill(path, 32);
     expect([first > 8, first <= 16]).toEqual([true, true]);
     const grown = await parts.machine.expand({ name, provisioner, source, sizeBytes: 64 * MIB });
     expect(grown).toEqual({ done: true, capacityBytes: 64 * MIB });
-    expect(await filled(path, 32)).toBe(32);
+    expect(await fill(path, 32)).toBe(32);
   });
   await parts.machine.unprovision({ name, provisioner, source });
 }
 
 test("expands the file system of an image while it is in use", async () => {
-  await growsInUse(await open(root), LOOP);
+  await expectOnlineExpansion(await open(root), LOOP);
 });
 
 test.each([
@@ -143,7 +143,7 @@ test.each([
   await mkdir(directory);
   await writeFile(disk, '');
   await truncate(disk, 320 * MIB);
-  await succeed(`mkfs.${fsType}`, ...options, disk);
+  await runOrThrow(`mkfs.${fsType}`, ...options, disk);
   await mount('-o', 'loop,prjquota', disk, directory);
-  await growsInUse(await open(root), LOCAL_PATH);
+  await expectOnlineExpansion(await open(root), LOCAL_PATH);
 });

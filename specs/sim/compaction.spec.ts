@@ -3,7 +3,7 @@
 import { CompactedLog } from '../../actors/kernel/store/compacted-log.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { podNamed } from '../support/kernel-world.ts';
-import { replaced } from './support/planting.ts';
+import { replaceMethod } from './support/planting.ts';
 import { ScriptedWorld } from './support/scripted-world.ts';
 
 const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7];
@@ -65,7 +65,7 @@ async function run(seed: number): Promise<string[]> {
           .sort()
           .join() !== expected,
     )
-    .map(([place]) => place);
+    .map(([component]) => component);
 }
 
 test.each(SEEDS)('seed %i: deleted pods stay deleted everywhere', async (seed) => {
@@ -73,7 +73,7 @@ test.each(SEEDS)('seed %i: deleted pods stay deleted everywhere', async (seed) =
 });
 
 test("planted bug: a view that ignores the compaction mark keeps and lists deleted pods", async () => {
-  const bug = replaced(CompactedLog, 'mark', () => async () => ({
+  const bug = replaceMethod(CompactedLog, 'mark', () => async () => ({
     compactedRevision: 0,
     tombstoneRevision: 0,
   }));

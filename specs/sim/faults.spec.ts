@@ -1,5 +1,5 @@
 // Every fault has its effect, counts its hits and ends. Targets, groups and image behaviours work as documented.
-import { plannedSteps, planOf } from '../../lab/engine/plan.ts';
+import { plannedSteps, planSchedule } from '../../lab/engine/plan.ts';
 import { parseScenario, type SimResult } from '../../lab/index.ts';
 import type { FaultType } from '../../lab/scenarios/scenario.ts';
 import { matchesImage } from '../../lab/sim/images.ts';
@@ -11,10 +11,10 @@ const WEB = app('web', 1, PROBED);
 const BRIEF = { duration: '10s' };
 const ITS_NODE = { target: { kind: 'Deployment', name: 'web' }, ...BRIEF };
 const ROLLOUT = { type: 'rollout', object: 'deployment/web', image: 'web:2', at: '2s' };
-const RUN_ORDERS = { subject: 'node.*.run', ...BRIEF };
+const RUN_REQUESTS = { subject: 'node.*.run', ...BRIEF };
 
 const stored = (result: SimResult) => JSON.stringify(eventsOf(result, 'change'));
-const runOrder = (result: SimResult) =>
+const runRequest = (result: SimResult) =>
   eventsOf(result, 'message').find(({ subject }) => subject.endsWith('.run'))!;
 const readyAt = ({ timeline }: SimResult) =>
   timeline.pods.at(-1)!.spans.find(({ state }) => state === 'Ready')!.startMs;
@@ -55,13 +55,13 @@ const CASES: Record<FaultType, [fields: object, steps: object[], check: (result:
       expect(timeline.pods[0]!.spans.map(({ state }) => state)).toEqual(['Ready', 'NotReady', 'Ready']),
   ],
   'pull-failure': [{ image: 'web:2', ...BRIEF }, [ROLLOUT], stores('ImagePullBackOff')],
-  'message-loss': [RUN_ORDERS, [ROLLOUT], delaysRollout],
+  'message-loss': [RUN_REQUESTS, [ROLLOUT], delaysRollout],
   'message-duplication': [
-    RUN_ORDERS,
+    RUN_REQUESTS,
     [ROLLOUT],
-    (result) => expect(runOrder(result).fate).toBe('duplicated'),
+    (result) => expect(runRequest(result).fate).toBe('duplicated'),
   ],
-  'message-delay': [{ ...RUN_ORDERS, delay: '10s' }, [ROLLOUT], delaysRollout],
+  'message-delay': [{ ...RUN_REQUESTS, delay: '10s' }, [ROLLOUT], delaysRollout],
   'message-reordering': [
     BRIEF,
     [ROLLOUT],
@@ -166,7 +166,7 @@ test("seeds draw different steps and start times, and every step fits into the f
     { type: 'host-crash', duration: '9m' },
   ] as const;
   const scenario = parseScenario({ faults: [{ type: 'random', count: 3, steps }] });
-  const drawn = [1, 2, 3, 4, 5].flatMap((seed) => plannedSteps(planOf(scenario, seededRandom(seed))));
+  const drawn = [1, 2, 3, 4, 5].flatMap((seed) => plannedSteps(planSchedule(scenario, seededRandom(seed))));
   expect(new Set(drawn.map(({ step }) => step.type)).size).toBe(2);
   expect(new Set(drawn.map(({ atMs }) => atMs)).size).toBe(15);
   expect(Math.max(...drawn.map(({ atMs }) => atMs))).toBeLessThan(60_000);

@@ -1,7 +1,7 @@
 // Runs a Job under seeded faults: it never exceeds its pod limits, counts each success once, and finishes. Each planted
 // bug is detected. `SEED=7 npx jest specs/sim/jobs` runs one seed.
 import { Job } from '../../actors/workload/job/actor.ts';
-import { JobStorm } from '../support/job-storm.ts';
+import { JobSimulation } from '../support/job-storm.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 2);
@@ -10,7 +10,7 @@ const PLANTED_SEEDS = 10;
 
 test("a Job stays within its limits at every revision and settles, in every seed", async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-  for (const seed of seeds) expect([seed, await new JobStorm(seed).run()]).toEqual([seed, undefined]);
+  for (const seed of seeds) expect([seed, await new JobSimulation(seed).run()]).toEqual([seed, undefined]);
 }, 120_000);
 
 test.each([
@@ -18,21 +18,21 @@ test.each([
   ['a success is counted before it is one', { state: 'succeeded' }, /successes counted/],
 ])(
   "detects the planted bug: %s",
-  async (_what, wrong, words) => {
+  async (_what, wrong, expected) => {
     const owner = Job as any;
     const { observe } = owner;
     owner.observe = function planted(...args: unknown[]) {
-      const seen = observe.apply(this, args);
-      return { ...seen, pods: seen.pods.map((pod: object) => ({ ...pod, ...wrong })) };
+      const observed = observe.apply(this, args);
+      return { ...observed, pods: observed.pods.map((pod: object) => ({ ...pod, ...wrong })) };
     };
     let found: string | undefined;
     try {
       for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
-        found = await new JobStorm(seed).run();
+        found = await new JobSimulation(seed).run();
     } finally {
       owner.observe = observe;
     }
-    expect(found).toMatch(words);
+    expect(found).toMatch(expected);
   },
   120_000,
 );

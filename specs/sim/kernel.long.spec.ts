@@ -12,7 +12,7 @@ const REPLAYED = 4;
 /** The number of log lines printed for a single seed. */
 const LINES = Number(process.env.LINES ?? 60);
 /** The test stops after this many failed seeds. */
-const ENOUGH = 5;
+const MAX_FAILED_SEEDS = 5;
 
 async function replay(seed: string): Promise<void> {
   const { log, hash, broken } = await runSeed({ seed });
@@ -24,7 +24,7 @@ async function runAll(): Promise<void> {
   const broken: string[] = [];
   const startedAt = Date.now();
   const outcomes: Outcome[] = [];
-  for (let seed = FROM; seed < FROM + SEEDS && broken.length < ENOUGH; seed += 1) {
+  for (let seed = FROM; seed < FROM + SEEDS && broken.length < MAX_FAILED_SEEDS; seed += 1) {
     const outcome = await runSeed({ seed });
     outcomes.push(outcome);
     if (outcome.broken) broken.push(outcome.broken.message);

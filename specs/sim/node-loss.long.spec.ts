@@ -1,32 +1,32 @@
 // Seeded node failures and evictions: the eviction rate limit, tolerations and disruption budgets hold at every commit.
 // Each planted bug is detected by the matching invariant. `SEED=7 npx jest specs/sim/node-loss` runs one seed.
 
-import { Brake } from '../../actors/node/brake.ts';
+import { EvictionRateLimiter } from '../../actors/node/brake.ts';
 import { Pod } from '../../actors/pod/actor.ts';
 import { PodDisruptionBudget } from '../../actors/pod/disruption/actor.ts';
-import { LossStorm, type Theme } from '../support/loss-storm.ts';
+import { NodeLossSimulation, type NodeLossMode } from '../support/loss-storm.ts';
 
 const only = process.env.SEED;
 const SEEDS = 8;
 
-async function brokenBy(theme: Theme, seed: number) {
-  const storm = new LossStorm(seed, theme);
-  await storm.run();
-  return storm.broken;
+async function violationOf(theme: NodeLossMode, seed: number) {
+  const faultRun = new NodeLossSimulation(seed, theme);
+  await faultRun.run();
+  return faultRun.violation;
 }
 
 test.each(['loss', 'budget'] as const)(
   'every seed keeps every invariant: %s',
   async (theme) => {
     const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-    for (const seed of seeds) expect([seed, await brokenBy(theme, seed)]).toEqual([seed, undefined]);
+    for (const seed of seeds) expect([seed, await violationOf(theme, seed)]).toEqual([seed, undefined]);
   },
   120_000,
 );
 
-interface Plant {
+interface PlantedBug {
   readonly name: string;
-  readonly theme: Theme;
+  readonly theme: NodeLossMode;
   readonly noticed: readonly string[];
   /** Plants the bug, and returns a function that removes it. */
   readonly plant: () => () => void;
@@ -40,17 +40,17 @@ function replaced(owner: any, name: string, replacement: (original: any) => unkn
   };
 }
 
-const PLANTS: readonly Plant[] = [
+const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'the brake is missing: every lost node is let go of at once',
     theme: 'loss',
     noticed: ['one node at a time', 'a disturbed zone lets nobody go'],
     plant: () =>
       replaced(
-        Brake.prototype,
+        EvictionRateLimiter.prototype,
         'due',
         () =>
-          function unbraked(this: any) {
+          function withoutRateLimit(this: any) {
             const lost = [...this.nodes.values()].filter(
               ({ isReady, isEvicting }) => !isReady && !isEvicting,
             );
@@ -79,14 +79,14 @@ const PLANTS: readonly Plant[] = [
   },
 ];
 
-test.each(PLANTS)(
+test.each(PLANTED_BUGS)(
   "detects the planted bug: $name",
   async ({ theme, noticed, plant }) => {
     const remove = plant();
     let found: string | undefined;
     try {
       for (let seed = 0; seed < SEEDS && found === undefined; seed += 1) {
-        found = (await brokenBy(theme, seed))?.invariant;
+        found = (await violationOf(theme, seed))?.invariant;
       }
     } finally {
       remove();

@@ -6,10 +6,10 @@ import { PlacedPods } from '../../actors/pod/scheduling/placed-pods.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { finished } from '../support/finished.ts';
+import { advanceUntilDone } from '../support/finished.ts';
 import { AgentModel } from './support/agent-model.ts';
 import { CLUSTER, SwarmCluster } from './support/cluster.ts';
-import { CALM, type Swarm } from './support/swarm.ts';
+import { NO_FAULTS, type Swarm } from './support/swarm.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 6);
 /** About one seed in three shows the planted bug, and any change of timing moves them. */
@@ -20,7 +20,7 @@ const NODES = 6;
 const zoneOf = (node: string) => 'abc'[Number(node.slice(1)) % 3]!;
 
 const SWARM: Partial<Swarm> = {
-  ...CALM,
+  ...NO_FAULTS,
   hosts: 3,
   nodes: NODES,
   realAgents: false,
@@ -30,7 +30,7 @@ const SWARM: Partial<Swarm> = {
   shards: 16,
   latencyMs: 20,
   skewMs: 500,
-  rates: { ...CALM.rates, delayed: 0.2, doubled: 0.1, lateWatch: 0.4 },
+  rates: { ...NO_FAULTS.rates, delayed: 0.2, doubled: 0.1, lateWatch: 0.4 },
 };
 
 const labels = { app: 'web' };
@@ -61,7 +61,7 @@ interface Outcome {
 }
 
 /** Creates all pods at once and lets the cluster settle. */
-async function placeAtOnce(seed: number, pods: readonly KubeObject[]): Promise<Outcome> {
+async function scheduleConcurrently(seed: number, pods: readonly KubeObject[]): Promise<Outcome> {
   const broken: string[] = [];
   const cluster = new SwarmCluster({ seed, swarm: SWARM }, ({ invariant, actual }) =>
     broken.push(`${invariant}: ${actual}`),
@@ -71,7 +71,7 @@ async function placeAtOnce(seed: number, pods: readonly KubeObject[]): Promise<O
   await timeline.advance(10_000);
   const { world } = cluster.newProcess('users');
   const users = clientOf({ ...world, random: seededRandom(`users ${seed}`), cluster: CLUSTER });
-  const all = (work: Promise<unknown>[]) => finished(timeline, work);
+  const all = (work: Promise<unknown>[]) => advanceUntilDone(timeline, work);
   const nodes = Array.from({ length: NODES }, (_, n) => `n${n}`);
   await all(
     nodes.map((name) => {
@@ -91,14 +91,14 @@ async function placeAtOnce(seed: number, pods: readonly KubeObject[]): Promise<O
   return { zones, broken };
 }
 
-const named = (count: number, rule: string, cpu = '10m') =>
+const podsWithRule = (count: number, rule: string, cpu = '10m') =>
   Array.from({ length: count }, (_, n) => podOf(`p${n}`, rule, cpu));
 
 const countsOf = (zones: readonly string[]) =>
   ['a', 'b', 'c'].map((zone) => zones.filter((one) => one === zone).length).sort();
 
 /** For each rule, whether the final placement satisfies it. */
-const FAITHFUL: Readonly<Record<string, (zones: readonly string[]) => boolean>> = {
+const RULE_CHECKS: Readonly<Record<string, (zones: readonly string[]) => boolean>> = {
   far: (zones) => zones.length === 3 && new Set(zones).size === 3,
   near: (zones) => zones.length === 6 && new Set(zones).size === 1,
   spread: (zones) => zones.length === 9 && countsOf(zones).join() === '3,3,3',
@@ -106,13 +106,13 @@ const FAITHFUL: Readonly<Record<string, (zones: readonly string[]) => boolean>> 
 
 const COUNT: Readonly<Record<string, number>> = { far: 6, near: 6, spread: 9 };
 
-test.each(Object.keys(FAITHFUL))(
+test.each(Object.keys(RULE_CHECKS))(
   "concurrent scheduling satisfies the %s rule in every seed",
   async (rule) => {
     for (let seed = 0; seed < SEEDS; seed += 1) {
-      const { zones, broken } = await placeAtOnce(seed, named(COUNT[rule]!, rule));
-      const isFaithful = FAITHFUL[rule]!(zones);
-      expect({ seed, zones: isFaithful || zones, broken, isFaithful }).toEqual({
+      const { zones, broken } = await scheduleConcurrently(seed, podsWithRule(COUNT[rule]!, rule));
+      const isSatisfied = RULE_CHECKS[rule]!(zones);
+      expect({ seed, zones: isSatisfied || zones, broken, isFaithful: isSatisfied }).toEqual({
         seed,
         zones: true,
         broken: [],
@@ -123,11 +123,11 @@ test.each(Object.keys(FAITHFUL))(
   120_000,
 );
 
-test.each(Object.keys(FAITHFUL))(
+test.each(Object.keys(RULE_CHECKS))(
   "planted bug: some seed violates the %s rule if bound pods are not checked again",
   async (rule) => {
     const holds = async (seed: number) =>
-      FAITHFUL[rule]!((await placeAtOnce(seed, named(COUNT[rule]!, rule))).zones);
+      RULE_CHECKS[rule]!((await scheduleConcurrently(seed, podsWithRule(COUNT[rule]!, rule))).zones);
     const { get } = PlacedPods.prototype;
     let seed = 0;
     PlacedPods.prototype.get = () => undefined;
@@ -144,7 +144,7 @@ test.each(Object.keys(FAITHFUL))(
 
 test("no node is overcommitted when there are more pods than fit", async () => {
   for (let seed = 0; seed < SEEDS; seed += 1) {
-    const { broken } = await placeAtOnce(seed, named(40, 'none', '400m'));
+    const { broken } = await scheduleConcurrently(seed, podsWithRule(40, 'none', '400m'));
     expect({ seed, broken }).toEqual({ seed, broken: [] });
   }
 }, 120_000);
@@ -156,7 +156,7 @@ test("planted bug: a node that reserves without checking its capacity is found t
   try {
     const found: string[] = [];
     for (let seed = 0; seed < SEEDS && found.length === 0; seed += 1) {
-      found.push(...(await placeAtOnce(seed, named(40, 'none', '400m'))).broken);
+      found.push(...(await scheduleConcurrently(seed, podsWithRule(40, 'none', '400m'))).broken);
     }
     expect(found[0]).toMatch(/^no node is oversold/);
   } finally {

@@ -1,9 +1,9 @@
 // Each planted bug is detected within its number of seeds by the matching invariant. Without the bug, the seed that
 // detected it passes.
-import { PLANTED } from './support/planted.ts';
+import { PLANTED_BUGS } from './support/planted.ts';
 import { runSeed } from './support/run.ts';
 
-test.each(PLANTED)(
+test.each(PLANTED_BUGS)(
   "detects the planted bug within $withinSeeds seeds: $name",
   async ({ plant, noticed, withinSeeds, swarm }) => {
     const { options, remove } = plant();

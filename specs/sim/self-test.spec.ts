@@ -1,6 +1,6 @@
 // A few seeds of the self-test. `npm run test:seeds -- 1 5000` runs many, through support/self-test-main.ts.
-import { InOrder } from '../../messaging/client/in-order.ts';
-import { replaced } from './support/planting.ts';
+import { ReorderBuffer } from '../../messaging/client/in-order.ts';
+import { replaceMethod } from './support/planting.ts';
 import { selfTest } from './support/self-test.ts';
 
 test.each([1, 2, 3, 4])('seed %i converges, and its watches are correct', async (seed) => {
@@ -8,9 +8,9 @@ test.each([1, 2, 3, 4])('seed %i converges, and its watches are correct', async 
 });
 
 test('planted bug: a watch that loses events is found', async () => {
-  const bug = replaced(
-    InOrder,
-    'take',
+  const bug = replaceMethod(
+    ReorderBuffer,
+    'add',
     () => (message: { data: Uint8Array }) => (Buffer.from(message.data).includes('"ADDED"') ? [] : [message]),
   );
   try {

@@ -2,8 +2,8 @@
 // Each planted bug is detected. `SEED=7 npx jest specs/sim/sets` runs one seed.
 import { strategy as daemon } from '../../actors/workload/daemonset/plan.ts';
 import { strategy as stateful } from '../../actors/workload/statefulset/plan.ts';
-import { DaemonStorm } from '../support/daemon-storm.ts';
-import { StatefulStorm } from '../support/stateful-storm.ts';
+import { DaemonSetSimulation } from '../support/daemon-storm.ts';
+import { StatefulSetSimulation } from '../support/stateful-storm.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 2);
@@ -11,40 +11,40 @@ const SEEDS = Number(process.env.SEEDS ?? 2);
 const PLANTED_SEEDS = 10;
 
 test.each([
-  ['DaemonSet', DaemonStorm],
-  ['StatefulSet', StatefulStorm],
+  ['DaemonSet', DaemonSetSimulation],
+  ['StatefulSet', StatefulSetSimulation],
 ])(
   "a %s stays within its limits at every revision and settles, in every seed",
-  async (_kind, Storm) => {
+  async (_kind, FaultRun) => {
     const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-    for (const seed of seeds) expect([seed, await new Storm(seed).run()]).toEqual([seed, undefined]);
+    for (const seed of seeds) expect([seed, await new FaultRun(seed).run()]).toEqual([seed, undefined]);
   },
   120_000,
 );
 
 type Pods = readonly { readonly leaving: boolean }[];
-const overlooked = (pods: Pods) => pods.filter(({ leaving }) => !leaving);
-const tooSoon = (pods: Pods) => pods.map((pod) => ({ ...pod, phase: 'Running', readySince: 1 }));
+const withoutTerminating = (pods: Pods) => pods.filter(({ leaving }) => !leaving);
+const markedReady = (pods: Pods) => pods.map((pod) => ({ ...pod, phase: 'Running', readySince: 1 }));
 
 test.each([
-  ['DaemonSet: pods on their way out are overlooked', DaemonStorm, overlooked, /more than one pod on/],
-  ['DaemonSet: pods count as ready before they are', DaemonStorm, tooSoon, /no pod is ready on/],
-  ['StatefulSet: pods count as ready before they are', StatefulStorm, tooSoon, /are not ready/],
+  ['DaemonSet: pods on their way out are overlooked', DaemonSetSimulation, withoutTerminating, /more than one pod on/],
+  ['DaemonSet: pods count as ready before they are', DaemonSetSimulation, markedReady, /no pod is ready on/],
+  ['StatefulSet: pods count as ready before they are', StatefulSetSimulation, markedReady, /are not ready/],
 ])(
   "detects the planted bug: %s",
-  async (_what, Storm, planted, words) => {
-    const owner: any = Storm === DaemonStorm ? daemon : stateful;
+  async (_what, FaultRun, planted, expected) => {
+    const owner: any = FaultRun === DaemonSetSimulation ? daemon : stateful;
     const { plan } = owner;
-    owner.plan = (before: any, seen: any, at: number) =>
-      plan(before, { ...seen, pods: planted(seen.pods) }, at);
+    owner.plan = (before: any, observed: any, at: number) =>
+      plan(before, { ...observed, pods: planted(observed.pods) }, at);
     let found: string | undefined;
     try {
       for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
-        found = await new Storm(seed).run();
+        found = await new FaultRun(seed).run();
     } finally {
       owner.plan = plan;
     }
-    expect(found).toMatch(words);
+    expect(found).toMatch(expected);
   },
   120_000,
 );

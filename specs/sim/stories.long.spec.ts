@@ -4,13 +4,13 @@
 // holds, no acknowledged change is lost, and everything settles after healing.
 // `SEED=7 npx jest specs/sim/fault-scenarios` runs one seed.
 import { runSeed } from './support/run.ts';
-import { type Blows, CALM, type Swarm } from './support/swarm.ts';
+import { type ProcessFaults, NO_FAULTS, type Swarm } from './support/swarm.ts';
 
 const only = process.env.SEED;
 const SEEDS = 2;
 const PODS = 100;
 
-const STORIES: readonly (keyof Blows)[] = [
+const FAULT_TYPES: readonly (keyof ProcessFaults)[] = [
   'crashHost',
   'crashAgent',
   'cutOff',
@@ -25,25 +25,25 @@ const STORIES: readonly (keyof Blows)[] = [
 ];
 
 /** Three busy machines with frequent faults of one type. */
-const about = (blow: keyof Blows): Partial<Swarm> => ({
-  ...CALM,
-  blows: { ...CALM.blows, [blow]: true },
+const swarmFor = (fault: keyof ProcessFaults): Partial<Swarm> => ({
+  ...NO_FAULTS,
+  blows: { ...NO_FAULTS.blows, [fault]: true },
   hosts: 3,
   nodes: 3,
   clients: 8,
   pods: 30,
   removals: PODS,
   thinkMs: 400,
-  blowEveryMs: 6_000,
+  faultEveryMs: 6_000,
   safetyMs: 40_000,
 });
 
-test.each(STORIES)(
+test.each(FAULT_TYPES)(
   "the cluster keeps every invariant and settles under %s faults",
-  async (blow) => {
+  async (fault) => {
     const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
     for (const seed of seeds) {
-      const { broken, log, commits, removedPods } = await runSeed({ seed, swarm: about(blow) });
+      const { broken, log, commits, removedPods } = await runSeed({ seed, swarm: swarmFor(fault) });
       if (broken && only !== undefined) process.stdout.write(`${log.join('\n')}\n`);
       if (broken) throw broken;
       expect(log.length).toBeGreaterThan(0);

@@ -2,7 +2,7 @@
 // ReadWriteOncePod. Each claim gets one volume, retained volumes are kept, and everything settles. `SEED=7 npx jest
 // specs/sim/volumes` runs one seed.
 
-import { STORING } from './support/planted-storage.ts';
+import { STORAGE_SWARM } from './support/planted-storage.ts';
 import { runSeed } from './support/run.ts';
 
 const only = process.env.SEED;
@@ -13,7 +13,7 @@ test("claims and volumes keep every invariant and settle under random faults", a
   const seeds = only ? [Number(only)] : Array.from({ length: SEEDS }, (_, index) => FROM + index);
   const broken: string[] = [];
   for (const seed of seeds) {
-    const outcome = await runSeed({ seed, swarm: STORING });
+    const outcome = await runSeed({ seed, swarm: STORAGE_SWARM });
     if (only) process.stdout.write(`${outcome.log.slice(-Number(process.env.LINES ?? 60)).join('\n')}\n`);
     if (outcome.broken) broken.push(outcome.broken.message);
     expect(outcome.commits).toBeGreaterThan(20);

@@ -1,27 +1,27 @@
 // Unschedulable pods on three hosts, with randomly delayed messages and watch entries. Freed capacity goes to a waiting
 // pod long before its next retry, and to the highest priority first. If either guarantee is removed, some seed fails.
-import { WaitingPods } from '../../actors/pod/scheduling/queue/waiting-pods.ts';
-import { Waker } from '../../actors/pod/scheduling/queue/waker.ts';
+import { QueuedPods } from '../../actors/pod/scheduling/queue/waiting-pods.ts';
+import { SchedulingQueue } from '../../actors/pod/scheduling/queue/waker.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { finished } from '../support/finished.ts';
+import { advanceUntilDone } from '../support/finished.ts';
 import { CLUSTER, SwarmCluster } from './support/cluster.ts';
-import { CALM, type Swarm } from './support/swarm.ts';
+import { NO_FAULTS, type Swarm } from './support/swarm.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 4);
-const RANKS = [-10, 0, 10, 20];
+const PRIORITIES = [-10, 0, 10, 20];
 /** After this time, the retries of each pod are minutes apart. */
 const LONG_MS = 200_000;
 const SOON_MS = 8_000;
 /** For runs that lose messages, which are resent after a few seconds. */
 const LATE_MS = 30_000;
 const WAITING = 12;
-const TURNS = 6;
+const ROUNDS = 6;
 
 const SWARM: Partial<Swarm> = {
-  ...CALM,
+  ...NO_FAULTS,
   hosts: 3,
   nodes: 1,
   realAgents: false,
@@ -65,7 +65,7 @@ async function queueUp(seed: number, swarm: Partial<Swarm> = {}, withinMs = SOON
   const random = seededRandom(`ranks ${seed}`);
   const { world } = cluster.newProcess('users');
   const users = clientOf({ ...world, random: seededRandom(`users ${seed}`), cluster: CLUSTER });
-  const all = (work: Promise<unknown>[]) => finished(timeline, work);
+  const all = (work: Promise<unknown>[]) => advanceUntilDone(timeline, work);
   const pods = () =>
     [...invariants.newest].flatMap(([key, { record }]) => {
       if (!record || !key.startsWith('pods.')) return [];
@@ -73,22 +73,22 @@ async function queueUp(seed: number, swarm: Partial<Swarm> = {}, withinMs = SOON
       return [{ name: record.object.metadata.name, nodeName, priority }];
     });
   const bound = () => pods().filter(({ nodeName }) => nodeName !== undefined);
-  await all(RANKS.map((rank) => users.create(classOf(rank) as unknown as KubeObject)));
+  await all(PRIORITIES.map((rank) => users.create(classOf(rank) as unknown as KubeObject)));
   await all(Array.from({ length: 5 }, (_, n) => users.create(podOf(`first${n}`, 20))));
   await timeline.advance(5_000);
   const names = Array.from({ length: WAITING }, (_, n) => `p${n}`);
-  await all(names.map((name) => users.create(podOf(name, RANKS[random.below(RANKS.length)]!))));
+  await all(names.map((name) => users.create(podOf(name, PRIORITIES[random.below(PRIORITIES.length)]!))));
   await timeline.advance(LONG_MS);
   let [unused, unfair] = [0, 0];
-  for (let turn = 0; turn < TURNS; turn += 1) {
+  for (let round = 0; round < ROUNDS; round += 1) {
     const before = bound().map(({ name }) => name);
     if (before.length === 0) break;
     const highest = Math.max(...pods().flatMap((pod) => (pod.nodeName === undefined ? [pod.priority] : [])));
     // A retry after a lost reply finds the pod already deleted.
-    const left = users.delete('pods', before[0]!).catch((error: unknown) => {
+    const deletion = users.delete('pods', before[0]!).catch((error: unknown) => {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
     });
-    await all([left]);
+    await all([deletion]);
     await timeline.advance(withinMs);
     const [next] = bound().filter(({ name }) => !before.includes(name));
     if (!next) unused += 1;
@@ -106,7 +106,7 @@ test("freed capacity goes to the waiting pod with the highest priority", async (
 }, 120_000);
 
 test("freed capacity is used even when messages and watches are delayed", async () => {
-  const rates = { ...CALM.rates, delayed: 0.2, doubled: 0.1, lost: 0.05, lateWatch: 0.3 };
+  const rates = { ...NO_FAULTS.rates, delayed: 0.2, doubled: 0.1, lost: 0.05, lateWatch: 0.3 };
   for (let seed = 0; seed < SEEDS; seed += 1) {
     const { unused, broken } = await queueUp(seed, { rates }, LATE_MS);
     expect({ seed, unused, broken }).toEqual({ seed, unused: 0, broken: [] });
@@ -119,7 +119,7 @@ async function foundWithin(seeds: number, isFound: (outcome: Outcome) => boolean
 }
 
 test("planted bug: detects a change that requeues no waiting pod", async () => {
-  const waker = Waker.prototype as unknown as { gather: () => void };
+  const waker = SchedulingQueue.prototype as unknown as { gather: () => void };
   const { gather } = waker;
   waker.gather = () => {};
   try {
@@ -130,10 +130,10 @@ test("planted bug: detects a change that requeues no waiting pod", async () => {
 }, 120_000);
 
 test("planted bug: detects requeueing in name order instead of priority order", async () => {
-  const pods = WaitingPods.prototype;
+  const pods = QueuedPods.prototype;
   const { queue } = pods;
-  pods.queue = function byName(this: WaitingPods) {
-    return queue.call(this).sort((left, right) => (left.key < right.key ? -1 : 1));
+  pods.queue = function byName(this: QueuedPods) {
+    return queue.call(this).sort((deletion, right) => (deletion.key < right.key ? -1 : 1));
   };
   try {
     expect(await foundWithin(SEEDS, ({ unfair }) => unfair > 0)).toBe(true);

@@ -1,7 +1,7 @@
 // Updates a Deployment under seeded faults: its limits hold at every commit, and everything settles. Each planted bug
 // is detected. `SEED=7 npx jest specs/sim/workloads` runs one seed.
 import { Deployment } from '../../actors/workload/deployment/actor.ts';
-import { RolloutStorm } from '../support/rollout-storm.ts';
+import { RolloutSimulation } from '../support/rollout-storm.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 3);
@@ -10,7 +10,7 @@ const PLANTED_SEEDS = 10;
 
 test("a Deployment stays within its limits at every revision and settles, in every seed", async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-  for (const seed of seeds) expect([seed, await new RolloutStorm(seed).run()]).toEqual([seed, undefined]);
+  for (const seed of seeds) expect([seed, await new RolloutSimulation(seed).run()]).toEqual([seed, undefined]);
 }, 120_000);
 
 test.each([
@@ -18,22 +18,22 @@ test.each([
   ['pods count as available before they are', 'available', (set: any) => set.wanted, /ready </],
 ])(
   "detects the planted bug: %s",
-  async (_what, field, value, words) => {
+  async (_what, field, value, expected) => {
     const owner = Deployment as any;
     const { observe } = owner;
     owner.observe = function planted(...args: unknown[]) {
-      const seen = observe.apply(this, args);
-      if (!seen?.sets) return seen;
-      return { ...seen, sets: seen.sets.map((set: any) => ({ ...set, [field]: value(set) })) };
+      const observed = observe.apply(this, args);
+      if (!observed?.sets) return observed;
+      return { ...observed, sets: observed.sets.map((set: any) => ({ ...set, [field]: value(set) })) };
     };
     let found: string | undefined;
     try {
       for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
-        found = await new RolloutStorm(seed).run();
+        found = await new RolloutSimulation(seed).run();
     } finally {
       owner.observe = observe;
     }
-    expect(found).toMatch(words);
+    expect(found).toMatch(expected);
   },
   120_000,
 );

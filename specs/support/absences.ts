@@ -3,59 +3,59 @@
 import { decode, encode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
-import { cutOff } from './cut.ts';
+import { partitionProcess } from './cut.ts';
 import { type ControlPlane, type HostProcess, SHARDS } from './host-processes.ts';
 import { until } from './real-cluster.ts';
 
 /** Pauses a process with SIGSTOP. Returns the function that resumes it. */
-function paused(pid: number): () => void {
+function pauseProcess(pid: number): () => void {
   process.kill(pid, 'SIGSTOP');
   return () => void process.kill(pid, 'SIGCONT');
 }
 
-type Absence = (plane: ControlPlane, host: HostProcess, tell: () => Promise<void>) => Promise<() => unknown>;
+type HostOutage = (plane: ControlPlane, host: HostProcess, sendMessage: () => Promise<void>) => Promise<() => unknown>;
 
 /** Each fault makes a host unavailable, sends a message during the outage, and resolves to its undo function. */
-export const AWAY: readonly Absence[] = [
-  async (_plane, { pid }, tell) => {
-    const goOn = paused(pid);
-    await tell();
-    return goOn;
+export const HOST_OUTAGES: readonly HostOutage[] = [
+  async (_plane, { pid }, sendMessage) => {
+    const resumeHost = pauseProcess(pid);
+    await sendMessage();
+    return resumeHost;
   },
-  async (plane, { pid }, tell) => {
+  async (plane, { pid }, sendMessage) => {
     const { leader } = await until('a server leads', plane.stream);
-    const goOn = paused(pid);
-    await tell();
-    const leadOn = paused(leader.pid);
+    const resumeHost = pauseProcess(pid);
+    await sendMessage();
+    const resumeLeader = pauseProcess(leader.pid);
     return () => {
-      leadOn();
-      goOn();
+      resumeLeader();
+      resumeHost();
     };
   },
-  async (plane, { pid }, tell) => {
+  async (plane, { pid }, sendMessage) => {
     const ports = plane.servers.servers.map(({ port }) => port);
-    const heal = await cutOff(pid, ports);
-    await tell();
+    const heal = await partitionProcess(pid, ports);
+    await sendMessage();
     return heal;
   },
 ];
 
 /** Returns the name of a ConfigMap whose shard the host owns. */
-export async function heldBy(plane: ControlPlane, { name: host }: HostProcess): Promise<string> {
+export async function configMapOwnedBy(plane: ControlPlane, { name: host }: HostProcess): Promise<string> {
   const leases = await plane.nats.store.bucket(bucketsOf(plane.cluster).leases);
   return until(`${host} holds a shard`, async () => {
     for (let number = 0; number < SHARDS; number += 1) {
       const name = `${host}-${number}`;
       const shard = shardOf({ plural: 'configmaps', namespace: 'default', name }, SHARDS);
-      const claim = await leases.get(`shards.${shard}`);
-      if (claim && (decode(claim.value) as { host: string }).host === host) return name;
+      const lease = await leases.get(`shards.${shard}`);
+      if (lease && (decode(lease.value) as { host: string }).host === host) return name;
     }
     return undefined;
   });
 }
 
 /** Publishes a patch to a ConfigMap's mailbox. The shard's current owner receives it, possibly much later. */
-export async function tellLate(plane: ControlPlane, name: string): Promise<void> {
+export async function publishLatePatch(plane: ControlPlane, name: string): Promise<void> {
   const id = { plural: 'configmaps', namespace: 'default', name };
   const subject = subjectsOf(plane.cluster).mail(shardOf(id, SHARDS), id);
   const { bus } = plane.nats;

@@ -20,7 +20,7 @@ export interface ProcessOptions {
   readonly cgroupRoot: string;
 }
 
-export interface Order {
+export interface AgentCommand {
   readonly id: number;
   readonly verb: 'run' | 'stop' | 'logs';
   readonly body: object;
@@ -32,9 +32,9 @@ async function main({ socket, directory, cgroupRoot }: ProcessOptions): Promise<
   const random = systemRandom();
   const network = memoryNetwork({ clock, random });
   const host = new FakeHost(network.bus('host'), clock);
-  const tell = (message: object) => process.send?.(message);
+  const sendToParent = (message: object) => process.send?.(message);
   host.acknowledge = (report) => {
-    tell({ report });
+    sendToParent({ report });
     return { accepted: true, unknown: false };
   };
   const agent = await startAgent({
@@ -59,18 +59,18 @@ async function main({ socket, directory, cgroupRoot }: ProcessOptions): Promise<
     limits: { relistMs: 1_000 },
     cgroupRoot,
     cgroups: podCgroups(),
-    note: (_pod, { reason, message }) => tell({ note: { reason, message } }),
+    note: (_pod, { reason, message }) => sendToParent({ note: { reason, message } }),
   });
-  process.on('message', async ({ id, verb, body }: Order) => {
+  process.on('message', async ({ id, verb, body }: AgentCommand) => {
     try {
-      const answer = verb === 'logs' ? await host.logs(body) : await host.order(verb, body);
-      tell({ id, answer });
+      const answer = verb === 'logs' ? await host.logs(body) : await host.request(verb, body);
+      sendToParent({ id, answer });
     } catch (error) {
-      tell({ id, error: String(error) });
+      sendToParent({ id, error: String(error) });
     }
   });
   await agent.ready;
-  tell({ ready: true });
+  sendToParent({ ready: true });
 }
 
 main(JSON.parse(process.argv[2]!) as ProcessOptions).catch((error: unknown) => {

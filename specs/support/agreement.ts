@@ -5,9 +5,9 @@ import { LABEL } from '../../actors/node/agent/scope.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
 import { connectCri } from '../../actors/node/drivers/runtime/cri.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { isReady } from '../../daemon/ready.ts';
-import { placesOf } from '../../lab/machines/plan.ts';
+import { labPaths } from '../../lab/machines/plan.ts';
 import { describePod } from '../../messaging/client/index.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -17,13 +17,13 @@ import { clock } from '../conformance/worlds.ts';
 import type { SpecLab } from './lab.ts';
 
 /** UIDs of the expected pods, by name. Their creation was acknowledged and their deletion was not. */
-export type Living = ReadonlyMap<string, string>;
+export type ExpectedPods = ReadonlyMap<string, string>;
 
-const LOOK_MS = 200;
+const POLL_MS = 200;
 /** Requests all addresses in parallel, because a dead address fails only after the timeout. */
-const ASK_ALL = `for a in "$@"; do timeout 5 busybox wget -q -O - "http://$a/" & done; wait`;
+const FETCH_ALL_SCRIPT = `for a in "$@"; do timeout 5 busybox wget -q -O - "http://$a/" & done; wait`;
 
-export class Agreement {
+export class ConvergenceCheck {
   readonly #lab: SpecLab;
   readonly #runtimes: ReadonlyMap<string, Runtime>;
 
@@ -32,7 +32,7 @@ export class Agreement {
     const nodes = lab.plan.machines.filter(({ parts }) => parts.includes('node'));
     this.#runtimes = new Map(
       nodes.map(({ name }) => {
-        const { node } = placeOf(placesOf(lab.plan.directory).machine(name));
+        const { node } = statePaths(labPaths(lab.plan.directory).machine(name));
         return [name, connectCri({ socket: containerdPaths(join(node, 'containerd')).socket, clock })];
       }),
     );
@@ -43,27 +43,27 @@ export class Agreement {
   }
 
   /** Resolves when every pod has its container, every container has its pod, and no acknowledged write is lost. */
-  untilSettled(living: Living, withinMs: number): Promise<void> {
-    return this.#untilNone(withinMs, () => this.#differences(living));
+  untilSettled(expectedPods: ExpectedPods, withinMs: number): Promise<void> {
+    return this.#untilNoDifferences(withinMs, () => this.#differences(expectedPods));
   }
 
   /** Resolves when every node reaches every pod at its IP, and each pod responds with its own name. */
-  untilReached(living: Living, withinMs: number): Promise<void> {
-    return this.#untilNone(withinMs, async () => {
+  untilReachable(expectedPods: ExpectedPods, withinMs: number): Promise<void> {
+    return this.#untilNoDifferences(withinMs, async () => {
       const addresses = (await this.#pods()).map(({ status }) => status?.podIP ?? 'none');
-      const expected = [...living.keys()].sort();
-      const asked = [...this.#runtimes.keys()].map(async (node) => {
-        const { stdout } = await this.#lab.on(node, 'sh', '-c', ASK_ALL, 'ask', ...addresses);
+      const expected = [...expectedPods.keys()].sort();
+      const requests = [...this.#runtimes.keys()].map(async (node) => {
+        const { stdout } = await this.#lab.on(node, 'sh', '-c', FETCH_ALL_SCRIPT, 'ask', ...addresses);
         const answered = stdout.trim().split('\n').sort();
         return String(answered) === String(expected) ? [] : [`${node} reaches ${answered}, not ${expected}`];
       });
-      return (await Promise.all(asked)).flat();
+      return (await Promise.all(requests)).flat();
     });
   }
 
-  async #untilNone(withinMs: number, look: () => Promise<string[]>): Promise<void> {
-    for (const until = clock.monotonic() + withinMs; ; await clock.sleep(LOOK_MS)) {
-      const found = await look().catch((error: unknown) => {
+  async #untilNoDifferences(withinMs: number, check: () => Promise<string[]>): Promise<void> {
+    for (const until = clock.monotonic() + withinMs; ; await clock.sleep(POLL_MS)) {
+      const found = await check().catch((error: unknown) => {
         // A node's containerd or a host is still starting.
         if (hasCode(error, 'RUNTIME', 'UNAVAILABLE', 'TIMEOUT')) return [error.message];
         throw error;
@@ -77,53 +77,53 @@ export class Agreement {
     return (await this.#lab.client.list('pods')).items as Pod[];
   }
 
-  async #differences(living: Living): Promise<string[]> {
+  async #differences(expectedPods: ExpectedPods): Promise<string[]> {
     const pods = await this.#pods();
     const nodes = (await this.#lab.client.list('nodes')).items as Node[];
     const away = nodes
       .filter((node) => !isReady(node))
       .map(({ metadata }) => `${metadata.name} is not Ready`);
-    const behind = await this.#copiesAway();
-    const onNodes = [...this.#runtimes].map(([node, runtime]) => againstNode(pods, node, runtime));
+    const behind = await this.#laggingReplicas();
+    const onNodes = [...this.#runtimes].map(([node, runtime]) => diffAgainstRuntime(pods, node, runtime));
     return [
       ...away,
       ...behind,
-      ...againstUser(pods, living),
-      ...addressedTwice(pods),
+      ...diffAgainstExpected(pods, expectedPods),
+      ...duplicatePodIPs(pods),
       ...(await Promise.all(onNodes)).flat(),
     ];
   }
 
   /** Lists the servers whose replicas have not caught up after a fault. Another fault now would lose two replicas. */
-  async #copiesAway(): Promise<string[]> {
+  async #laggingReplicas(): Promise<string[]> {
     const { nats, plan } = this.#lab;
     const { away } = await nats.store.durability(Object.values(bucketsOf(plan.cluster)));
     return away.map((name) => `${name} does not keep everything yet`);
   }
 }
 
-function againstUser(pods: readonly Pod[], living: Living): string[] {
+function diffAgainstExpected(pods: readonly Pod[], expectedPods: ExpectedPods): string[] {
   const uids = new Set(pods.map(({ metadata }) => metadata.uid));
-  const lost = [...living]
+  const lost = [...expectedPods]
     .filter(([, uid]) => !uids.has(uid))
     .map(([name]) => `${name} was acknowledged and is lost`);
   const others = pods.flatMap((pod) => {
     const { name, uid } = pod.metadata;
-    if (living.get(name) !== uid) return [`${name} was deleted and is there: ${describePod(pod)}`];
-    const isWell =
+    if (expectedPods.get(name) !== uid) return [`${name} was deleted and is there: ${describePod(pod)}`];
+    const isHealthy =
       pod.status?.phase === 'Running' && pod.status.containerStatuses?.every(({ ready }) => ready);
-    return isWell ? [] : [`${name} on ${pod.spec?.nodeName}: ${describePod(pod)}`];
+    return isHealthy ? [] : [`${name} on ${pod.spec?.nodeName}: ${describePod(pod)}`];
   });
   return [...lost, ...others];
 }
 
-function addressedTwice(pods: readonly Pod[]): string[] {
+function duplicatePodIPs(pods: readonly Pod[]): string[] {
   const addresses = pods.flatMap(({ status }) => status?.podIP ?? []);
   const twice = addresses.filter((address, index) => addresses.indexOf(address) !== index);
   return twice.map((address) => `several pods have the address ${address}`);
 }
 
-async function againstNode(pods: readonly Pod[], node: string, runtime: Runtime): Promise<string[]> {
+async function diffAgainstRuntime(pods: readonly Pod[], node: string, runtime: Runtime): Promise<string[]> {
   const here = new Map(
     pods.filter(({ spec }) => spec?.nodeName === node).map((pod) => [pod.metadata.uid!, pod]),
   );

@@ -26,20 +26,20 @@ export async function apiWorld(limits: Partial<KernelLimits> = {}, maxPayloadByt
   };
   /** Opens a watch that does not resume. Its events and its final outcome are appended to the returned array. */
   const watch = async (plural: string, options: object): Promise<string[]> => {
-    const heard: string[] = [];
+    const events: string[] = [];
     const subject = subjectsOf('spec').api('watch', { plural, namespace: 'default', name: '' });
     const headers = { [HEADER.options]: JSON.stringify(options) };
     const bus = world.network.bus(`watcher-${world.random.token(8)}`);
     const read = async () => {
       for await (const { data } of bus.stream(subject, new Uint8Array(), { idleMs: 0, headers })) {
         const { type, object } = decode(data) as any;
-        if (type !== 'BOOKMARK') heard.push(`${type} ${object.metadata.name}`);
+        if (type !== 'BOOKMARK') events.push(`${type} ${object.metadata.name}`);
       }
-      heard.push('end');
+      events.push('end');
     };
-    read().catch((error) => heard.push(error.code));
+    read().catch((error) => events.push(error.code));
     await world.clock.advance(100);
-    return heard;
+    return events;
   };
   return { world, host, client, until, ask, watch };
 }

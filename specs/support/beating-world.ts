@@ -7,22 +7,22 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { FakeAgent } from './fake-agent.ts';
 import { KernelWorld, podNamed } from './kernel-world.ts';
 
-const BEAT_MS = 1_000;
+const HEARTBEAT_MS = 1_000;
 
-export class BeatingWorld extends KernelWorld {
+export class HeartbeatWorld extends KernelWorld {
   readonly agents = new Map<string, FakeAgent>();
   readonly silent = new Set<string>();
   readonly api = this.client();
   /** Decides whether each message is delivered. By default, all are. */
   onMessage: (() => MessageFate) | undefined;
-  private readonly heart = this.network.bus('hearts');
+  private readonly heartbeatBus = this.network.bus('hearts');
 
   /** Starts nodes `n1`, `n2`, … with the given labels, and hosts `h1`, `h2`, … */
   static async start(
     nodes: number,
     options: { hosts?: number; labels?: (index: number) => object; host?: Partial<StartHostOptions> } = {},
-  ): Promise<BeatingWorld> {
-    const world = new BeatingWorld();
+  ): Promise<HeartbeatWorld> {
+    const world = new HeartbeatWorld();
     for (let index = 1; index <= (options.hosts ?? 1); index += 1)
       await world.host(`h${index}`, options.host);
     for (let index = 1; index <= nodes; index += 1) {
@@ -35,27 +35,27 @@ export class BeatingWorld extends KernelWorld {
   }
 
   /** Advances the clock. Every node that is not silenced sends one heartbeat per second. */
-  async pass(seconds: number): Promise<void> {
+  async advanceSeconds(seconds: number): Promise<void> {
     for (let passed = 0; passed < seconds; passed += 1) {
       for (const name of this.agents.keys()) {
-        if (!this.silent.has(name)) this.heart.publish(subjectsOf(this.cluster).beat(name), encode({}));
+        if (!this.silent.has(name)) this.heartbeatBus.publish(subjectsOf(this.cluster).beat(name), encode({}));
       }
-      await this.clock.advance(BEAT_MS);
+      await this.clock.advance(HEARTBEAT_MS);
     }
   }
 
   /** Partitions these nodes from the network in both directions. */
-  lose(...names: string[]): void {
+  partition(...names: string[]): void {
     for (const name of names) this.silent.add(name);
-    this.reconnect();
+    this.applyFaults();
   }
 
-  find(...names: string[]): void {
+  heal(...names: string[]): void {
     for (const name of names) this.silent.delete(name);
-    this.reconnect();
+    this.applyFaults();
   }
 
-  private reconnect(): void {
+  private applyFaults(): void {
     const { onMessage } = this;
     this.network.faults = { connected: (client) => !this.silent.has(client), onMessage };
     this.network.refresh();
@@ -66,7 +66,7 @@ export class BeatingWorld extends KernelWorld {
   }
 
   /** Returns the status of the node's Ready condition, and its taints as `key:effect` without the common prefix. */
-  async look(name: string): Promise<{ ready: string | undefined; taints: string[] }> {
+  async nodeState(name: string): Promise<{ ready: string | undefined; taints: string[] }> {
     const { spec, status } = (await this.node(name)) as any;
     const taints = (spec.taints ?? []).map(
       ({ key, effect }: { key: string; effect: string }) =>
@@ -79,10 +79,10 @@ export class BeatingWorld extends KernelWorld {
   }
 
   /** Returns the nodes that have a NoExecute taint, whose pods are being evicted. */
-  async expelling(): Promise<string[]> {
+  async evictingNodes(): Promise<string[]> {
     const { items } = await this.clock.until(this.api.list('nodes'));
-    const isExpelling = ({ spec }: any) => spec.taints?.some(({ effect }: any) => effect === 'NoExecute');
-    return items.filter(isExpelling).map(({ metadata }) => metadata.name);
+    const hasNoExecuteTaint = ({ spec }: any) => spec.taints?.some(({ effect }: any) => effect === 'NoExecute');
+    return items.filter(hasNoExecuteTaint).map(({ metadata }) => metadata.name);
   }
 
   async pod(name: string): Promise<any> {
@@ -90,9 +90,9 @@ export class BeatingWorld extends KernelWorld {
   }
 
   /** Creates a pod on this node and waits until it runs. */
-  async runs(name: string, node: string, more: object = {}): Promise<any> {
+  async runPod(name: string, node: string, more: object = {}): Promise<any> {
     await this.clock.until(this.api.create(podNamed(name, { nodeName: node, ...more })));
-    await this.pass(2);
+    await this.advanceSeconds(2);
     return this.pod(name);
   }
 

@@ -3,12 +3,12 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import { claim, volume } from './storage-world.ts';
 
-type Asked = readonly [size: string, spec?: object];
+type SizeAndSpec = readonly [size: string, spec?: object];
 
 interface BindingCase {
   /** The volumes, by name suffix. */
-  readonly has: Readonly<Record<string, Asked>>;
-  readonly asks: Asked;
+  readonly has: Readonly<Record<string, SizeAndSpec>>;
+  readonly asks: SizeAndSpec;
   /** The volume that the claim binds. If absent, the claim stays Pending. */
   readonly gets?: string;
 }
@@ -16,7 +16,7 @@ interface BindingCase {
 const BOTH = { accessModes: ['ReadWriteOnce', 'ReadWriteMany'] };
 const MANY = { accessModes: ['ReadWriteMany'] };
 const DEVICE = { volumeMode: 'Block' };
-const keptFor = (name: string) => ({ claimRef: { namespace: 'default', name } });
+const reservedFor = (name: string) => ({ claimRef: { namespace: 'default', name } });
 const labelled = (name: string) => ({ selector: { matchLabels: { name } } });
 
 const CASES: Readonly<Record<string, BindingCase>> = {
@@ -42,11 +42,11 @@ const CASES: Readonly<Record<string, BindingCase>> = {
     gets: 'b',
   },
   'named-by-volume': {
-    has: { a: ['5Gi'], b: ['9Gi', keptFor('named-by-volume')] },
+    has: { a: ['5Gi'], b: ['9Gi', reservedFor('named-by-volume')] },
     asks: ['5Gi'],
     gets: 'b',
   },
-  'kept-for-another': { has: { a: ['5Gi', keptFor('another')] }, asks: ['5Gi'] },
+  'kept-for-another': { has: { a: ['5Gi', reservedFor('another')] }, asks: ['5Gi'] },
 };
 
 export interface BindingRule {

@@ -3,12 +3,12 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock } from '../conformance/worlds.ts';
-import { podOf } from './said.ts';
+import { scriptPod } from './said.ts';
 
 /** Serves the pod's name over HTTP, and exits immediately on SIGTERM. */
 const SERVE = `hostname > /tmp/index.html; httpd -f -h /tmp -p 80 & trap 'kill $!' TERM; wait`;
 /** A pod that is not running after this time is deleted anyway. */
-const PATIENCE_MS = 3_000;
+const START_TIMEOUT_MS = 3_000;
 
 export interface ChurnOptions {
   /** Number of concurrent workers. Each has one pod at a time. */
@@ -19,14 +19,14 @@ export interface ChurnOptions {
 
 export class Churn {
   /** UIDs, by name, of the pods whose creation was acknowledged and whose deletion has not been requested. */
-  readonly living = new Map<string, string>();
+  readonly expectedPods = new Map<string, string>();
   created = 0;
   deleted = 0;
   readonly #client: Client;
   readonly #options: ChurnOptions;
-  #isOn = false;
+  #isRunning = false;
   #working: Promise<unknown> = Promise.resolve();
-  #made = 0;
+  #sequence = 0;
 
   constructor(client: Client, options: ChurnOptions) {
     this.#client = client;
@@ -39,27 +39,27 @@ export class Churn {
   }
 
   /** Creates a pod that the workers do not delete. */
-  async make(name: string): Promise<void> {
-    const { metadata } = await this.#client.create(podOf(name, SERVE, { spec: { restartPolicy: 'Always' } }));
-    this.living.set(name, metadata.uid!);
+  async createPod(name: string): Promise<void> {
+    const { metadata } = await this.#client.create(scriptPod(name, SERVE, { spec: { restartPolicy: 'Always' } }));
+    this.expectedPods.set(name, metadata.uid!);
     this.created += 1;
   }
 
-  begin(): void {
-    this.#isOn = true;
+  start(): void {
+    this.#isRunning = true;
     this.#working = Promise.all(Array.from({ length: this.#options.users }, () => this.#work()));
     // A failure is reported when the churn is stopped.
     this.#working.catch(() => {});
   }
 
   /** Stops the workers and resolves when all their requests are acknowledged. The remaining pods are kept. */
-  async rest(): Promise<void> {
-    this.#isOn = false;
+  async stop(): Promise<void> {
+    this.#isRunning = false;
     await this.#working;
   }
 
   /** Resolves after `count` more requests have been acknowledged. */
-  async more(count: number): Promise<void> {
+  async awaitAcknowledged(count: number): Promise<void> {
     const wanted = this.acknowledged + count;
     for (const until = clock.monotonic() + this.#options.hangMs; this.acknowledged < wanted; ) {
       if (clock.monotonic() > until)
@@ -69,19 +69,19 @@ export class Churn {
   }
 
   async #work(): Promise<void> {
-    while (this.#isOn) {
-      this.#made += 1;
-      const name = `passer-${this.#made}`;
-      await this.make(name);
-      await this.#untilRuns(name);
-      this.living.delete(name);
+    while (this.#isRunning) {
+      this.#sequence += 1;
+      const name = `passer-${this.#sequence}`;
+      await this.createPod(name);
+      await this.#untilRunning(name);
+      this.expectedPods.delete(name);
       await this.#client.delete('pods', name);
       this.deleted += 1;
     }
   }
 
-  async #untilRuns(name: string): Promise<void> {
-    const options = { withinMs: PATIENCE_MS, expected: 'running' };
+  async #untilRunning(name: string): Promise<void> {
+    const options = { withinMs: START_TIMEOUT_MS, expected: 'running' };
     try {
       await this.#client.pod(name).until(({ status }) => status?.phase === 'Running', options);
     } catch (error) {

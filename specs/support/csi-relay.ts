@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { credentials, type Server, status } from '@grpc/grpc-js';
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
-import { type Calls, type Message, serve } from '../../examples/csi-loop/server.ts';
+import { type RpcHandlers, type Message, serve } from '../../examples/csi-loop/server.ts';
 
 export interface RelayOptions {
   readonly name: string;
@@ -25,7 +25,7 @@ export async function relayDriver({ name, driver, registry, onDone }: RelayOptio
       'grpc.default_authority': 'localhost',
     }),
   }));
-  const pass = (client: any, call: string) => async (request: Message) => {
+  const forward = (client: any, call: string) => async (request: Message) => {
     const answer = await new Promise<Message>((resolve, reject) => {
       client[call](request, (error: { code: number; details: string } | null, value: Message) => {
         if (!error) resolve(value);
@@ -37,8 +37,8 @@ export async function relayDriver({ name, driver, registry, onDone }: RelayOptio
     return answer;
   };
   const endpoint = join(registry, '..', 'relay.sock');
-  const callsOf = (Service: any, client: object): Calls =>
-    Object.fromEntries(Object.keys(Service.service).map((call) => [call, pass(client, call)]));
+  const callsOf = (Service: any, client: object): RpcHandlers =>
+    Object.fromEntries(Object.keys(Service.service).map((call) => [call, forward(client, call)]));
   const servers: Server[] = [
     await serve(
       endpoint,

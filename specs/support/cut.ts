@@ -7,7 +7,7 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
  * Resolves to the function that heals the partition. New connections to `newPorts` are dropped too, so no other process
  * may need to open one in the meantime.
  */
-export async function cutOff(pid: number, newPorts: readonly number[]): Promise<() => Promise<void>> {
+export async function partitionProcess(pid: number, newPorts: readonly number[]): Promise<() => Promise<void>> {
   const table = `inet troupe_cut_${pid}`;
   const ports = `{ ${[...(await portsOf(pid))].join(', ')} }`;
   const rules = [`tcp dport ${ports} drop`, `tcp sport ${ports} drop`];
@@ -28,8 +28,8 @@ async function portsOf(pid: number): Promise<Set<number>> {
   const ports = new Set<number>();
   for (const file of ['/proc/net/tcp', '/proc/net/tcp6']) {
     for (const line of (await readFile(file, 'utf8').catch(() => '')).split('\n').slice(1)) {
-      const words = line.trim().split(/\s+/);
-      if (words.length > 9 && inodes.has(words[9]!)) ports.add(Number.parseInt(words[1]!.split(':')[1]!, 16));
+      const fields = line.trim().split(/\s+/);
+      if (fields.length > 9 && inodes.has(fields[9]!)) ports.add(Number.parseInt(fields[1]!.split(':')[1]!, 16));
     }
   }
   return ports;

@@ -2,14 +2,14 @@
 // pods beyond maxSurge, and that the nodes without a ready pod never exceed maxUnavailable.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
-import { SetStorm, serves } from './set-storm.ts';
+import { WorkloadSimulation, isServingPod } from './set-storm.ts';
 import { daemonSet, template } from './workloads.ts';
 
 /** Three nodes always match the node selector, and one matches only at times. */
-const STEADY = ['n0', 'n1', 'n2'];
-const MOVING = 'n3';
+const STABLE_NODES = ['n0', 'n1', 'n2'];
+const TOGGLED_NODE = 'n3';
 
-export class DaemonStorm extends SetStorm {
+export class DaemonSetSimulation extends WorkloadSimulation {
   /**
    * maxSurge. With 1 the new pod starts next to the old one, with 0 the old pod is deleted first. One node at a time.
    */
@@ -23,10 +23,10 @@ export class DaemonStorm extends SetStorm {
     this.surge = seed % 2;
   }
 
-  protected async begin(): Promise<void> {
-    for (const node of STEADY) await this.mean(node, 'yes');
+  protected async createWorkload(): Promise<void> {
+    for (const node of STABLE_NODES) await this.labelNode(node, 'yes');
     const updateStrategy = { rollingUpdate: { maxSurge: this.surge, maxUnavailable: 1 - this.surge } };
-    await this.does(this.users.create(daemonSet({ updateStrategy, ...this.template() })));
+    await this.complete(this.users.create(daemonSet({ updateStrategy, ...this.template() })));
   }
 
   private template(): object {
@@ -34,28 +34,28 @@ export class DaemonStorm extends SetStorm {
     return { template: { metadata, spec: { ...spec, nodeSelector: { meant: 'yes' } } } };
   }
 
-  private mean(node: string, meant: string): Promise<void> {
-    return this.does(this.users.patch('nodes', node, { metadata: { labels: { meant } } }));
+  private labelNode(node: string, meant: string): Promise<void> {
+    return this.complete(this.users.patch('nodes', node, { metadata: { labels: { meant } } }));
   }
 
   protected async change(): Promise<void> {
     if (this.random.next() < 0.3) {
       this.nodes = this.nodes === 3 ? 4 : 3;
-      await this.mean(MOVING, this.nodes === 4 ? 'yes' : 'no');
+      await this.labelNode(TOGGLED_NODE, this.nodes === 4 ? 'yes' : 'no');
       return;
     }
     this.images += 1;
-    await this.does(this.users.patch('ds', 'web', { spec: this.template() }));
+    await this.complete(this.users.patch('ds', 'web', { spec: this.template() }));
   }
 
   protected check(revision: number): void {
     const on = new Map<string, KubeObject[]>();
-    for (const pod of this.pods.values()) on.set(nodeOf(pod), [...(on.get(nodeOf(pod)) ?? []), pod]);
+    for (const pod of this.pods.values()) on.set(targetNodeOf(pod), [...(on.get(targetNodeOf(pod)) ?? []), pod]);
     const doubled = [...on].filter(([, pods]) => pods.length > 1);
     if (doubled.length > this.surge || doubled.some(([, pods]) => pods.length > 2)) {
       this.fail(`more than one pod on ${doubled.map(([node]) => node)} at ${revision}`);
     }
-    const lacking = STEADY.filter((node) => !on.get(node)?.some(serves));
+    const lacking = STABLE_NODES.filter((node) => !on.get(node)?.some(isServingPod));
     if (this.isComplete && lacking.length > 1 - this.surge) {
       this.fail(`no pod is ready on ${lacking} at ${revision}`);
     }
@@ -65,15 +65,15 @@ export class DaemonStorm extends SetStorm {
   protected unsettled(): string | undefined {
     const { metadata, status } = this.stored('daemonsets') as DaemonSet;
     const { updatedNumberScheduled: updated, numberAvailable: available } = status ?? {};
-    const isSeen = status?.observedGeneration === metadata.generation;
+    const isObserved = status?.observedGeneration === metadata.generation;
     const counts = [status?.desiredNumberScheduled, updated, available, this.pods.size];
-    const isSettled = isSeen && counts.every((count) => count === this.nodes);
+    const isSettled = isObserved && counts.every((count) => count === this.nodes);
     return isSettled ? undefined : `web has ${JSON.stringify(status)}`;
   }
 }
 
 /** Returns the node that the pod's node affinity selects. */
-function nodeOf({ spec }: KubeObject): string {
+function targetNodeOf({ spec }: KubeObject): string {
   const { requiredDuringSchedulingIgnoredDuringExecution: required } = (spec as any).affinity.nodeAffinity;
   return required.nodeSelectorTerms[0].matchFields[0].values[0];
 }

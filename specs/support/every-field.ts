@@ -5,7 +5,7 @@ import { type Description, describe } from '../../schemas/meta.ts';
 /** Lists get two entries, and maps get one. */
 export function everyField(kind: Kind): Record<string, any> {
   let count = 0;
-  const value = ({ type, format, fields, items, enum: words }: Description): unknown => {
+  const value = ({ type, format, fields, items, enum: enumValues }: Description): unknown => {
     count += 1;
     if (type === 'object') {
       // Selector operators are the only strings that must have a valid value.
@@ -22,7 +22,7 @@ export function everyField(kind: Kind): Record<string, any> {
     if (format === 'date-time') return new Date(count * 1_000).toISOString().replace('.000', '');
     if (format === 'quantity') return String(count);
     if (format === 'byte') return Buffer.from(`bytes-${count}`).toString('base64');
-    return words?.[0] ?? `text-${count}`;
+    return enumValues?.[0] ?? `text-${count}`;
   };
   const object = value(describe(kind.codec)) as Record<string, any>;
   return { ...object, apiVersion: kind.apiVersion, kind: kind.kind };

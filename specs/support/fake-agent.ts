@@ -1,6 +1,6 @@
 // A fake node agent that implements only the protocol: it grants every offer and reports the statuses that the spec
 // chooses. It is for specs of the actors. The real agent has its own specs.
-import { answerOf, decode, encode, respondError } from '../../messaging/envelope.ts';
+import { decodeReply, decode, encode, respondError } from '../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../messaging/identity.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { parseNodeVerb, subjectsOf } from '../../messaging/subjects.ts';
@@ -10,7 +10,7 @@ import { FakeStorage } from './fake-storage.ts';
 
 const SHARDS = 64;
 const ATTEMPTS = 100;
-const AGAIN_MS = 50;
+const RETRY_MS = 50;
 
 export interface FakeAgentOptions {
   readonly bus: Bus;
@@ -26,7 +26,7 @@ export interface FakeAgentOptions {
 export class FakeAgent {
   /** Extra entries for the Node's `status.allocatable`. */
   allocatable: Record<string, string> = {};
-  readonly orders: { verb: string; body: any }[] = [];
+  readonly requests: { verb: string; body: any }[] = [];
   readonly running = new Map<string, KubeObject>();
   /** If set, offers are refused with this reason. */
   refuse: string | undefined;
@@ -47,9 +47,9 @@ export class FakeAgent {
     options.bus.subscribe(subjects.nodeAll(options.node), (message) => {
       const verb = parseNodeVerb(message.subject);
       const body = decode(message.data) as any;
-      if (!this.storage.serves(verb)) this.orders.push({ verb, body });
+      if (!this.storage.serves(verb)) this.requests.push({ verb, body });
       try {
-        message.respond(encode(this.answer(verb, body)));
+        message.respond(encode(this.handle(verb, body)));
       } catch (error) {
         respondError(message, error as TroupeError);
       }
@@ -62,13 +62,13 @@ export class FakeAgent {
     const subjects = subjectsOf(cluster);
     const id: ActorId = { plural: 'nodes', namespace: '', name: node };
     const body = { apiVersion: 'v1', kind: 'Node', metadata: { name: node } };
-    answerOf(await bus.request(subjects.fromNode(node).api('apply', id), encode(body), { timeoutMs: 5_000 }));
+    decodeReply(await bus.request(subjects.fromNode(node).api('apply', id), encode(body), { timeoutMs: 5_000 }));
     const status = {
       capacity: { cpu: '4', memory: '8Gi', pods: '110' },
       allocatable: { cpu: '4', memory: '8Gi', pods: '110', ...this.allocatable },
       conditions: [{ type: 'Ready', status: 'True' }, ...conditions],
     };
-    await this.tell(id, { type: 'node.described', status, avoidCidrs });
+    await this.sendToActor(id, { type: 'node.described', status, avoidCidrs });
   }
 
   async report(pod: KubeObject, status: object, gone = false): Promise<any> {
@@ -76,43 +76,43 @@ export class FakeAgent {
     const { namespace = '', name, uid } = pod.metadata;
     const { node } = this.options;
     const event = { type: 'node.reported', node, uid, counter: this.counter, status, gone };
-    return this.tell({ plural: 'pods', namespace, name }, event);
+    return this.sendToActor({ plural: 'pods', namespace, name }, event);
   }
 
   /** Sends a report without waiting. A lost report is sent again on the next request. */
-  private say(pod: KubeObject, status: object, gone = false): void {
+  private reportInBackground(pod: KubeObject, status: object, gone = false): void {
     this.report(pod, status, gone).catch(() => {});
   }
 
-  private async tell(id: ActorId, event: object): Promise<unknown> {
+  private async sendToActor(id: ActorId, event: object): Promise<unknown> {
     const { bus, clock, cluster, node } = this.options;
     const subject = subjectsOf(cluster).fromNode(node).mail(shardOf(id, SHARDS), id);
     // Like a real agent, retries while the actor is moving to another host.
     for (let attempt = 1; ; attempt += 1) {
       try {
-        return answerOf(await bus.request(subject, encode(event), { timeoutMs: 5_000 }));
+        return decodeReply(await bus.request(subject, encode(event), { timeoutMs: 5_000 }));
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE') || attempt >= ATTEMPTS) throw error;
       }
-      await clock.sleep(AGAIN_MS);
+      await clock.sleep(RETRY_MS);
     }
   }
 
-  private answer(verb: string, body: any): object {
-    if (this.storage.serves(verb)) return this.storage.answer(verb, body);
+  private handle(verb: string, body: any): object {
+    if (this.storage.serves(verb)) return this.storage.handle(verb, body);
     if (verb === 'offer') {
       return this.refuse === undefined ? { granted: true } : { granted: false, reason: this.refuse };
     }
     if (verb === 'run') {
       this.running.set(body.pod.metadata.uid, body.pod);
-      if (this.options.eager !== false) this.say(body.pod, RUNNING);
+      if (this.options.eager !== false) this.reportInBackground(body.pod, RUNNING);
       return { accepted: true, gone: false };
     }
     if (verb === 'usage') return this.usage;
     if (this.lingering) return { accepted: true, gone: false };
     const pod = this.running.get(body.uid);
     this.running.delete(body.uid);
-    if (pod) this.say(pod, this.stopped, true);
+    if (pod) this.reportInBackground(pod, this.stopped, true);
     return { accepted: true, gone: pod === undefined };
   }
 }

@@ -10,7 +10,7 @@ import {
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
-import { answerOf, decode, encode, respondError } from '../../messaging/envelope.ts';
+import { decodeReply, decode, encode, respondError } from '../../messaging/envelope.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { ManualClock } from '../../messaging/memory/manual-clock.ts';
 import { memoryNetwork } from '../../messaging/memory/network.ts';
@@ -22,7 +22,7 @@ import {
   STREAM_CHANNELS,
   type StreamVerb,
 } from '../../messaging/stream/index.ts';
-import { parseApi, parseMail, subjectsOf } from '../../messaging/subjects.ts';
+import { parseApi, parseMailboxSubject, subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace } from '../../messaging/system/trace.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -63,7 +63,7 @@ export class FakeHost {
   /** ConfigMaps and Secrets by `plural/name`, all in the namespace `default`. */
   private readonly objects = new Map<string, object>();
   /** Services and EndpointSlices by `plural/namespace/name`, and the open watches on them. */
-  private readonly shown = new Map<string, KubeObject>();
+  private readonly serviceObjects = new Map<string, KubeObject>();
   private readonly watches: { message: Message; plural: string }[] = [];
   /** If true, watch requests get no reply. */
   isSilent = false;
@@ -76,7 +76,7 @@ export class FakeHost {
   });
   /** Messages sent to PersistentVolumes, and the function that replies to their attach requests. */
   readonly volumes: any[] = [];
-  lend: (asked: any) => object | undefined = () => ({ granted: true });
+  attachReply: (attachRequest: any) => object | undefined = () => ({ granted: true });
   private readonly subjects = subjectsOf(CLUSTER);
   private readonly clock: Clock;
   private fence = 100;
@@ -85,44 +85,44 @@ export class FakeHost {
   constructor(bus: Bus, clock: Clock) {
     this.bus = bus;
     this.clock = clock;
-    bus.subscribe(this.subjects.fromNodes.api, (message) => this.api(message));
-    bus.subscribe(`${this.subjects.root}.from.*.mail.>`, (message) => this.mail(message));
+    bus.subscribe(this.subjects.fromNodes.api, (message) => this.handleApi(message));
+    bus.subscribe(`${this.subjects.root}.from.*.mail.>`, (message) => this.handleMailbox(message));
     for (const subject of [this.subjects.facts(), this.subjects.fromNodes.facts]) {
       bus.subscribe(subject, ({ data }) => this.facts.push(decode(data)));
     }
     bus.subscribe(this.subjects.beats, ({ data }) => this.beats.push(decode(data)));
   }
 
-  async order(verb: string, body: object, node = NODE): Promise<any> {
-    return answerOf(
+  async request(verb: string, body: object, node = NODE): Promise<any> {
+    return decodeReply(
       await this.bus.request(this.subjects.node(node, verb), encode(body), { timeoutMs: 5_000 }),
     );
   }
 
   run(pod: Pod, fence = this.nextFence()): Promise<any> {
-    return this.order('run', { pod, fence });
+    return this.request('run', { pod, fence });
   }
 
   stop(pod: Pod, graceSeconds = 30, fence = this.nextFence()): Promise<any> {
     const { uid, name, namespace } = pod.metadata;
-    return this.order('stop', { uid, name, namespace, graceSeconds, fence });
+    return this.request('stop', { uid, name, namespace, graceSeconds, fence });
   }
 
   /** Reads a whole log. */
   async logs(request: object, node = NODE): Promise<string> {
     let text = '';
-    for await (const bytes of this.logPieces(request, node)) text += new TextDecoder().decode(bytes);
+    for await (const bytes of this.logChunks(request, node)) text += new TextDecoder().decode(bytes);
     return text;
   }
 
   /** Yields a log in chunks as they arrive. */
-  async *logPieces(request: object, node = NODE): AsyncGenerator<Uint8Array> {
+  async *logChunks(request: object, node = NODE): AsyncGenerator<Uint8Array> {
     const stream = await this.open('logs', request, node);
     try {
       yield* stream.read('log');
       await stream.done;
     } finally {
-      stream.leave();
+      stream.cancel();
     }
   }
 
@@ -145,12 +145,12 @@ export class FakeHost {
     const { metadata: more, ...rest } = object as { metadata?: object };
     const metadata = { name, namespace: 'default', resourceVersion: String(this.version), ...more };
     this.objects.set(`${plural}/${name}`, { apiVersion: 'v1', kind: KINDS[plural], metadata, ...rest });
-    if (!isSilent) this.announce(plural, name);
+    if (!isSilent) this.publishChanged(plural, name);
   }
 
   drop(plural: keyof typeof KINDS, name: string): void {
     this.objects.delete(`${plural}/${name}`);
-    this.announce(plural, name);
+    this.publishChanged(plural, name);
   }
 
   nextFence(): number {
@@ -162,32 +162,32 @@ export class FakeHost {
     return this.reports.filter((report) => report.uid === `uid-${name}`);
   }
 
-  lastOf(name: string): Report {
+  lastReportOf(name: string): Report {
     const report = this.reportsOf(name).at(-1);
     if (!report) throw new Error(`nothing was reported of ${name}`);
     return report;
   }
 
-  private announce(plural: string, name: string): void {
+  private publishChanged(plural: string, name: string): void {
     this.bus.publish(this.subjects.fact({ plural, namespace: 'default', name }, 'changed'), encode({}));
   }
 
   /** Creates, updates or deletes a Service or EndpointSlice. The namespace defaults to `default`. */
-  show(object: KubeObject, type: 'ADDED' | 'DELETED' = 'ADDED'): void {
+  setServiceObject(object: KubeObject, type: 'ADDED' | 'DELETED' = 'ADDED'): void {
     this.version += 1;
     const plural = object.kind === 'Service' ? 'services' : 'endpointslices';
     const metadata = { namespace: 'default', ...object.metadata, resourceVersion: String(this.version) };
     const shown = { ...object, metadata };
     const key = `${plural}/${metadata.namespace}/${metadata.name}`;
-    if (type === 'ADDED') this.shown.set(key, shown);
-    else this.shown.delete(key);
+    if (type === 'ADDED') this.serviceObjects.set(key, shown);
+    else this.serviceObjects.delete(key);
     for (const watch of this.watches) {
       if (watch.plural === plural) watch.message.respond(encode({ type, object: shown }));
     }
   }
 
   private watch(message: Message, plural: string): void {
-    for (const [key, object] of this.shown) {
+    for (const [key, object] of this.serviceObjects) {
       if (key.startsWith(`${plural}/`)) message.respond(encode({ type: 'ADDED', object }));
     }
     const annotations = { 'k8s.io/initial-events-end': 'true' };
@@ -196,7 +196,7 @@ export class FakeHost {
     this.watches.push({ message, plural });
   }
 
-  private api(message: Message): void {
+  private handleApi(message: Message): void {
     const { verb, plural } = parseApi(message.subject);
     if (verb === 'watch') {
       if (this.isSilent) return;
@@ -204,13 +204,13 @@ export class FakeHost {
       return;
     }
     try {
-      message.respond(encode(this.apiAnswer(message)));
+      message.respond(encode(this.apiReply(message)));
     } catch (error) {
       respondError(message, error as TroupeError);
     }
   }
 
-  private apiAnswer(message: Message): object {
+  private apiReply(message: Message): object {
     const { verb, plural, name } = parseApi(message.subject);
     if (plural === 'nodes' && verb === 'apply') {
       const node: any = decode(message.data);
@@ -231,8 +231,8 @@ export class FakeHost {
     throw new TroupeError('UNSUPPORTED', `no ${verb} of ${plural}`);
   }
 
-  private mail(message: Message): void {
-    const { plural, name } = parseMail(message.subject);
+  private handleMailbox(message: Message): void {
+    const { plural, name } = parseMailboxSubject(message.subject);
     const event: any = decode(message.data);
     if (plural === 'nodes' && event.type === 'node.claim') {
       this.claims.push(event);
@@ -247,7 +247,7 @@ export class FakeHost {
     if (plural === 'persistentvolumes') {
       this.volumes.push({ ...event, volume: name });
       try {
-        const lent = this.lend(event);
+        const lent = this.attachReply(event);
         if (lent) message.respond(encode(lent));
       } catch (error) {
         respondError(message, error as TroupeError);
@@ -261,7 +261,7 @@ export class FakeHost {
   }
 }
 
-export interface Stage {
+export interface AgentFixture {
   readonly clock: ManualClock;
   readonly network: ReturnType<typeof memoryNetwork>;
   readonly host: FakeHost;
@@ -270,26 +270,26 @@ export interface Stage {
   readonly volumes: MemoryVolumes;
   readonly notes: { reason: string; message: string; name: string }[];
   /** Disconnects or reconnects a network client: `host`, `agent-1`, `agent-2`, … */
-  cut(client: string): void;
-  mend(client: string): void;
+  disconnect(client: string): void;
+  reconnect(client: string): void;
   /** Starts an agent on the existing files and runtime. Each call simulates a new process. */
   start(options?: Partial<AgentOptions>): ReturnType<typeof startAgent>;
 }
 
-export interface StageOptions {
+export interface AgentFixtureOptions {
   readonly runtime?: Partial<SimulatedRuntimeOptions>;
   /** Decides whether each message is delivered. By default, all are. */
   readonly onMessage?: () => MessageFate;
 }
 
-export function stage(options: StageOptions = {}): Stage {
+export function agentFixture(options: AgentFixtureOptions = {}): AgentFixture {
   const clock = new ManualClock();
   const random = seededRandom('agent');
-  const away = new Set<string>();
+  const disconnected = new Set<string>();
   const network = memoryNetwork({
     clock,
     random,
-    faults: { connected: (client) => !away.has(client), onMessage: options.onMessage },
+    faults: { connected: (client) => !disconnected.has(client), onMessage: options.onMessage },
   });
   const host = new FakeHost(network.bus('host'), clock);
   const files = new MemoryFiles();
@@ -302,7 +302,7 @@ export function stage(options: StageOptions = {}): Stage {
     writeFile: (...file) => volumes.write(...file),
     ...options.runtime,
   });
-  const notes: Stage['notes'] = [];
+  const notes: AgentFixture['notes'] = [];
   let starts = 0;
   return {
     clock,
@@ -312,12 +312,12 @@ export function stage(options: StageOptions = {}): Stage {
     files,
     volumes,
     notes,
-    cut(client) {
-      away.add(client);
+    disconnect(client) {
+      disconnected.add(client);
       network.refresh();
     },
-    mend(client) {
-      away.delete(client);
+    reconnect(client) {
+      disconnected.delete(client);
       network.refresh();
     },
     async start(more = {}) {

@@ -10,21 +10,21 @@ const VERBS: ReadonlySet<string> = new Set(['provision', 'unprovision', 'expand'
 
 export class FakeStorage {
   /** The provisioned volumes, by name. */
-  readonly made = new Map<string, { sizeBytes: number; from?: Provision['from'] }>();
+  readonly volumes = new Map<string, { sizeBytes: number; from?: Provision['from'] }>();
   /** Snapshots by their handles. */
   readonly snapshots = new Map<string, { sizeBytes: number }>();
   /** Whether its snapshots are ready to use. */
   areReady = true;
   /** Number of upcoming requests that are executed but whose reply is lost. */
-  mute = 0;
+  lostReplies = 0;
   /** Number of upcoming requests that get a malformed reply. */
-  nonsense = 0;
+  malformedReplies = 0;
   /** One entry per request, including retries, such as `provision pvc-…`. */
-  readonly asked: string[] = [];
+  readonly requests: string[] = [];
   /** If set, every request is refused with this message. */
   refuse: string | undefined;
   /** Number of upcoming requests that are reported as still in progress. */
-  underWay = 0;
+  inProgressReplies = 0;
   isOnNode = true;
   /** The accessible topology of its volumes, as a CSI driver reports it. */
   topology: Provisioned['topology'];
@@ -43,28 +43,28 @@ export class FakeStorage {
     return VERBS.has(verb);
   }
 
-  answer(verb: string, body: Provision | Unprovision | Expand | TakeSnapshot | RemoveSnapshot): object {
+  handle(verb: string, body: Provision | Unprovision | Expand | TakeSnapshot | RemoveSnapshot): object {
     const { name } = body;
     this.secrets[verb] = body.secrets;
-    this.asked.push(`${verb} ${name}`);
+    this.requests.push(`${verb} ${name}`);
     if (this.refuse !== undefined) throw new TroupeError('REFUSED', this.refuse);
-    if (this.underWay > 0) {
-      this.underWay -= 1;
+    if (this.inProgressReplies > 0) {
+      this.inProgressReplies -= 1;
       return { done: false };
     }
-    if (this.nonsense > 0) {
-      this.nonsense -= 1;
+    if (this.malformedReplies > 0) {
+      this.malformedReplies -= 1;
       return { done: 'perhaps' };
     }
-    const answer = this.done(verb, body as never);
-    if (this.mute === 0) return answer;
-    this.mute -= 1;
+    const answer = this.execute(verb, body as never);
+    if (this.lostReplies === 0) return answer;
+    this.lostReplies -= 1;
     throw new TroupeError('TIMEOUT', 'the driver did not answer');
   }
 
-  private done(verb: string, body: any): object {
+  private execute(verb: string, body: any): object {
     const { name } = body;
-    if (verb === 'snapshot') return this.taken(body);
+    if (verb === 'snapshot') return this.takeSnapshot(body);
     if (verb === 'unsnapshot') {
       this.snapshots.delete((body as RemoveSnapshot).handle);
       return { done: true };
@@ -72,14 +72,14 @@ export class FakeStorage {
     if (verb === 'expand' && this.isInUse) return { done: false, isInUse: true };
     if (verb === 'unprovision') {
       this.lost = { lostMachines: body.lostMachines, attachSecrets: body.attachSecrets };
-      this.made.delete(name);
+      this.volumes.delete(name);
       return { done: true };
     }
     if (verb === 'expand' && this.grownBytes !== undefined) {
       return { done: true, capacityBytes: this.grownBytes };
     }
     const { sizeBytes, from } = body as Provision;
-    this.made.set(name, { sizeBytes, ...(from && { from }) });
+    this.volumes.set(name, { sizeBytes, ...(from && { from }) });
     const capacity = { done: true, capacityBytes: sizeBytes };
     if (verb === 'expand') return capacity;
     const { driver } = this;
@@ -88,10 +88,10 @@ export class FakeStorage {
     return { ...capacity, source, isOnNode, ...(topology && { topology }) };
   }
 
-  private taken({ name, source }: TakeSnapshot): object {
+  private takeSnapshot({ name, source }: TakeSnapshot): object {
     const handle = 'snapshotHandle' in source ? source.snapshotHandle : `${name}-handle`;
     if ('volumeHandle' in source && !this.snapshots.has(handle)) {
-      const volume = this.made.get(source.volumeHandle);
+      const volume = this.volumes.get(source.volumeHandle);
       if (!volume) throw new TroupeError('REFUSED', `there is no volume ${source.volumeHandle}`);
       this.snapshots.set(handle, { sizeBytes: volume.sizeBytes });
     }

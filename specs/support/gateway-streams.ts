@@ -6,7 +6,7 @@ import { WebSocket } from 'ws';
 import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-streams.ts';
 import { SpdyConnection } from '../../messaging/spdy/connection.ts';
 import { type ClusterGateway, type SpecGateway, startSpecGateway } from './gateway.ts';
-import { EXECUTED } from './simulated-programs.ts';
+import { EXEC_PROGRAMS } from './simulated-programs.ts';
 
 export const POD = '/api/v1/namespaces/default/pods/web';
 
@@ -14,13 +14,13 @@ export interface StreamGateway extends ClusterGateway {
   /** The long-running commands that have not been terminated yet. */
   readonly living: Set<string>;
   /** Number of bytes that `yes` has written. */
-  saidBytes(): number;
+  writtenBytes(): number;
 }
 
 export async function startStreamGateway(): Promise<StreamGateway> {
   const living = new Set<string>();
-  let saidBytes = 0;
-  const lasting =
+  let writtenBytes = 0;
+  const longRunning =
     (line: string): SimulatedProgram =>
     async ({ signal }) => {
       living.add(line);
@@ -29,8 +29,8 @@ export async function startStreamGateway(): Promise<StreamGateway> {
       return 137;
     };
   const yes: SimulatedProgram = async ({ write, signal }) => {
-    const piece = Buffer.alloc(32 * 1024, 'y\n');
-    for (; !signal.aborted; saidBytes += piece.length) await write(piece);
+    const chunk = Buffer.alloc(32 * 1024, 'y\n');
+    for (; !signal.aborted; writtenBytes += chunk.length) await write(chunk);
     return 137;
   };
   const size: SimulatedProgram = async (streams) => {
@@ -39,21 +39,21 @@ export async function startStreamGateway(): Promise<StreamGateway> {
     await streams.write(`${rows} ${columns}`);
     return 0;
   };
-  const programs: Readonly<Record<string, SimulatedProgram>> = { ...EXECUTED, yes, size };
+  const programs: Readonly<Record<string, SimulatedProgram>> = { ...EXEC_PROGRAMS, yes, size };
   const run = {
     log: ['one', 'two', 'three'],
     exec: (command: readonly string[]) => {
       const line = command.join(' ');
-      return { exitCode: 0, program: programs[line] ?? lasting(line) };
+      return { exitCode: 0, program: programs[line] ?? longRunning(line) };
     },
-    attached: EXECUTED.cat,
-    ports: { 80: EXECUTED.cat },
+    attached: EXEC_PROGRAMS.cat,
+    ports: { 80: EXEC_PROGRAMS.cat },
   };
   const gateway = await startSpecGateway({ nodes: 1, images: { web: { run } } });
   const spec = { containers: [{ name: 'main', image: 'web' }] };
   await gateway.cluster.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec } as never);
   await gateway.cluster.pod('web').until(({ status }) => status?.phase === 'Running');
-  return { ...gateway, living, saidBytes: () => saidBytes };
+  return { ...gateway, living, writtenBytes: () => writtenBytes };
 }
 
 /** A command over a WebSocket: collects the output of each channel, and sends input. */
@@ -101,7 +101,7 @@ export interface Upgraded {
 export function upgrade(gateway: SpecGateway, path: string, headers: object, as = gateway.admin) {
   const { url, authority } = gateway;
   return new Promise<Upgraded>((resolve, reject) => {
-    const asked = request(`${url}${POD}/${path}`, {
+    const outgoing = request(`${url}${POD}/${path}`, {
       method: 'Upgrade' in headers && headers.Upgrade === 'SPDY/3.1' ? 'POST' : 'GET',
       headers: { Connection: 'Upgrade', ...headers },
       ca: authority.certificate,
@@ -109,14 +109,14 @@ export function upgrade(gateway: SpecGateway, path: string, headers: object, as 
       key: as.key,
       agent: false,
     });
-    asked.on('error', reject);
-    asked.on('upgrade', (answer, socket) => resolve({ answer, socket, text: '' }));
-    asked.on('response', async (answer) => {
+    outgoing.on('error', reject);
+    outgoing.on('upgrade', (answer, socket) => resolve({ answer, socket, text: '' }));
+    outgoing.on('response', async (answer) => {
       let text = '';
-      for await (const piece of answer.setEncoding('utf8')) text += piece;
+      for await (const chunk of answer.setEncoding('utf8')) text += chunk;
       resolve({ answer, socket: undefined, text });
     });
-    asked.end();
+    outgoing.end();
   });
 }
 
@@ -129,6 +129,6 @@ export async function spdy(gateway: SpecGateway, path: string, protocol: string)
 
 export async function textOf(source: AsyncIterable<Uint8Array>): Promise<string> {
   let whole = '';
-  for await (const piece of source) whole += Buffer.from(piece).toString();
+  for await (const chunk of source) whole += Buffer.from(chunk).toString();
   return whole;
 }

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Agent, request as openRequest } from 'node:https';
 import {
-  type Certified,
+  type CertificateWithKey,
   newAuthority,
   newClientCertificate,
   newServerCertificate,
@@ -23,22 +23,22 @@ export interface Reply {
   readonly value: any;
 }
 
-export interface Question {
+export interface GatewayRequestOptions {
   readonly body?: unknown;
   /** Default `application/json`. */
   readonly type?: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** The client certificate. Defaults to an administrator's, and null sends none. */
-  readonly as?: Certified | null;
+  readonly as?: CertificateWithKey | null;
 }
 
 export interface SpecGateway {
   readonly url: string;
-  readonly authority: Certified;
-  readonly admin: Certified;
-  ask(method: string, path: string, question?: Question): Promise<Reply>;
+  readonly authority: CertificateWithKey;
+  readonly admin: CertificateWithKey;
+  request(method: string, path: string, requestOptions?: GatewayRequestOptions): Promise<Reply>;
   /** Returns the response as a stream. */
-  open(method: string, path: string, question?: Question): Promise<IncomingMessage>;
+  open(method: string, path: string, requestOptions?: GatewayRequestOptions): Promise<IncomingMessage>;
   /** Stops only the gateway. */
   stop(): Promise<void>;
 }
@@ -81,11 +81,11 @@ export async function gatewayOf(client: Client, limits?: Partial<GatewayLimits>)
     limits,
   });
   const agent = new Agent({ keepAlive: false });
-  const open = (method: string, path: string, question: Question = {}) => {
-    const { body, type = 'application/json', headers = {}, as = admin } = question;
+  const open = (method: string, path: string, requestOptions: GatewayRequestOptions = {}) => {
+    const { body, type = 'application/json', headers = {}, as = admin } = requestOptions;
     const content = body === undefined || typeof body === 'string' ? body : JSON.stringify(body);
     return new Promise<IncomingMessage>((resolve, reject) => {
-      const asked = openRequest(
+      const outgoing = openRequest(
         gateway.url + path,
         {
           method,
@@ -97,8 +97,8 @@ export async function gatewayOf(client: Client, limits?: Partial<GatewayLimits>)
         },
         resolve,
       );
-      asked.on('error', reject);
-      asked.end(content);
+      outgoing.on('error', reject);
+      outgoing.end(content);
     });
   };
   return {
@@ -106,8 +106,8 @@ export async function gatewayOf(client: Client, limits?: Partial<GatewayLimits>)
     authority,
     admin,
     open,
-    async ask(method, path, question) {
-      const response = await open(method, path, question);
+    async request(method, path, requestOptions) {
+      const response = await open(method, path, requestOptions);
       let text = '';
       for await (const chunk of response.setEncoding('utf8')) text += chunk;
       const { statusCode: status = 0, headers } = response;

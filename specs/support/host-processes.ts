@@ -16,16 +16,16 @@ import { newerServer } from './newer-server.ts';
 import { MAIN, until } from './real-cluster.ts';
 
 export const SHARDS = 64;
-const END_MS = 20_000;
+const EXIT_TIMEOUT_MS = 20_000;
 
 export interface HostProcess {
   readonly name: string;
   pid: number;
   kill(signal: NodeJS.Signals): void;
   /** Stops the host gracefully, and kills it after a timeout. */
-  end(): Promise<void>;
+  stop(): Promise<void>;
   /** Whether the host has logged this text since it started. */
-  hasSaid(words: string): boolean;
+  hasLogged(words: string): boolean;
   /** Starts the host again after it has exited. */
   restart(): Promise<void>;
   /** Stops the host gracefully and replaces it with a newer Troupe version. See newer-pods.mjs. */
@@ -85,7 +85,7 @@ export async function startControlPlane(options: ControlPlaneOptions = {}): Prom
     const hosts: HostProcess[] = [];
     for (let index = 1; index <= (options.hosts ?? 3); index += 1) {
       const host = new Process(`h${index}`, context);
-      closers.push(() => host.end());
+      closers.push(() => host.stop());
       await host.restart();
       hosts.push(host);
     }
@@ -143,7 +143,7 @@ class Process implements HostProcess {
   readonly #context: string;
   #program: readonly string[] = [MAIN];
   #child: ChildProcess | undefined;
-  #said = '';
+  #stderr = '';
 
   constructor(name: string, context: string) {
     this.name = name;
@@ -154,40 +154,40 @@ class Process implements HostProcess {
     this.#child?.kill(signal);
   }
 
-  hasSaid(words: string): boolean {
-    return this.#said.includes(words);
+  hasLogged(words: string): boolean {
+    return this.#stderr.includes(words);
   }
 
-  async end(): Promise<void> {
+  async stop(): Promise<void> {
     if (!this.#isAlive()) return;
     this.kill('SIGCONT');
     this.kill('SIGTERM');
-    const ended = () => (this.#isAlive() ? undefined : true);
-    await until(`${this.name} ends`, ended, END_MS).catch(() => this.kill('SIGKILL'));
-    await until(`${this.name} is gone`, ended, END_MS);
+    const hasExited = () => (this.#isAlive() ? undefined : true);
+    await until(`${this.name} ends`, hasExited, EXIT_TIMEOUT_MS).catch(() => this.kill('SIGKILL'));
+    await until(`${this.name} is gone`, hasExited, EXIT_TIMEOUT_MS);
   }
 
   /** Resolves when the host logs that it is ready. */
   async restart(): Promise<void> {
-    await until(`${this.name} has ended`, () => (this.#isAlive() ? undefined : true), END_MS);
+    await until(`${this.name} has ended`, () => (this.#isAlive() ? undefined : true), EXIT_TIMEOUT_MS);
     const words = [...this.#program, 'host', '--name', this.name, '--context-file', this.#context];
     const child = spawn(process.execPath, words, { stdio: ['ignore', 'ignore', 'pipe'] });
     this.#child = child;
-    this.#said = '';
+    this.#stderr = '';
     this.pid = child.pid ?? 0;
     child.stderr!.setEncoding('utf8').on('data', (text: string) => {
-      this.#said += text;
+      this.#stderr += text;
     });
     const isReady = () => {
-      if (this.hasSaid('host is ready')) return true;
-      if (!this.#isAlive()) throw new Error(`${this.name} ended: ${this.#said}`);
+      if (this.hasLogged('host is ready')) return true;
+      if (!this.#isAlive()) throw new Error(`${this.name} ended: ${this.#stderr}`);
       return undefined;
     };
     await until(`${this.name} is ready`, isReady, 60_000);
   }
 
   async upgrade(): Promise<void> {
-    await this.end();
+    await this.stop();
     const [preloaded, program] = ['specs/support/newer-pods.mjs', 'dist/cli/main.js'];
     this.#program = ['--import', join(process.cwd(), preloaded), join(process.cwd(), program)];
     await this.restart();

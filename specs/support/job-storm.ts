@@ -10,7 +10,7 @@ import type { Job } from '../../schemas/workload/job.ts';
 import { CLUSTER, SwarmCluster } from '../sim/support/cluster.ts';
 import { IMAGE } from '../sim/support/shapes.ts';
 import type { Swarm } from '../sim/support/swarm.ts';
-import { finished } from './finished.ts';
+import { advanceUntilDone } from './finished.ts';
 import { SWARM as ROLLOUTS } from './rollout-storm.ts';
 import { job, template } from './workloads.ts';
 
@@ -20,31 +20,31 @@ const SWARM: Partial<Swarm> = {
   realAgents: true,
   services: false,
   blows: { ...ROLLOUTS.blows!, crashAgent: true },
-  blowEveryMs: 6_000,
+  faultEveryMs: 6_000,
 };
 const COMPLETIONS = 12;
 const ROUNDS = 8;
 /** Long, because consecutive pod failures increase the back-off. */
 const SETTLE_SECONDS = 3_600;
 
-export class JobStorm {
+export class JobSimulation {
   private readonly cluster: SwarmCluster;
   private readonly random: Random;
   /** In an Indexed Job, failures are ignored and a pod is replaced only after it has terminated. */
   private readonly isIndexed: boolean;
   private users!: Client;
-  private broken: string | undefined;
-  private most = 3;
+  private violation: string | undefined;
+  private maxParallelism = 3;
   private readonly pods = new Map<string, ActorRecord>();
   /** UIDs of succeeded pods. A pod that was already being deleted may or may not count, so it is tracked separately. */
-  private readonly well = new Set<string>();
-  private readonly unsure = new Set<string>();
+  private readonly succeededUids = new Set<string>();
+  private readonly ambiguousUids = new Set<string>();
 
   constructor(seed: number) {
     this.random = seededRandom(`jobs ${seed}`);
     this.isIndexed = seed % 2 === 1;
     this.cluster = new SwarmCluster({ seed, swarm: SWARM }, ({ invariant, actual }) => {
-      this.broken ??= `${invariant}: ${actual}`;
+      this.violation ??= `${invariant}: ${actual}`;
     });
   }
 
@@ -54,7 +54,7 @@ export class JobStorm {
     const { timeline } = cluster;
     await cluster.start();
     cluster.network.buckets.get(bucketsOf(CLUSTER).objects)!.observe('>', {
-      onEntry: (entry) => this.committed(entry),
+      onEntry: (entry) => this.onCommit(entry),
       onGone: () => {},
     });
     const { world } = cluster.newProcess('users');
@@ -62,42 +62,42 @@ export class JobStorm {
     await timeline.advance(10_000);
     const { spec } = template(IMAGE.job);
     const completionMode = this.isIndexed ? 'Indexed' : 'NonIndexed';
-    const counts = { completions: COMPLETIONS, parallelism: this.most, backoffLimit: 1_000, completionMode };
+    const counts = { completions: COMPLETIONS, parallelism: this.maxParallelism, backoffLimit: 1_000, completionMode };
     const rules = [{ action: 'Ignore', onExitCodes: { operator: 'In', values: [1] } }];
     const policy = this.isIndexed && { podFailurePolicy: { rules } };
     const body = job({ ...counts, ...policy, template: { spec: { ...spec, restartPolicy: 'Never' } } });
-    await finished(timeline, [this.users.create(body)]);
-    for (let round = 0; round < ROUNDS && !this.broken; round += 1) {
+    await advanceUntilDone(timeline, [this.users.create(body)]);
+    for (let round = 0; round < ROUNDS && !this.violation; round += 1) {
       await timeline.advance(1_000 + random.below(10_000));
-      await this.meddle();
+      await this.applyRandomChange();
     }
-    await finished(timeline, [this.users.patch('jobs', 'sum', { spec: { suspend: false, parallelism: 3 } })]);
+    await advanceUntilDone(timeline, [this.users.patch('jobs', 'sum', { spec: { suspend: false, parallelism: 3 } })]);
     await cluster.nemesis.heal();
-    for (let second = 0; second < SETTLE_SECONDS && !this.broken && this.unsettled(); second += 5) {
+    for (let second = 0; second < SETTLE_SECONDS && !this.violation && this.unsettled(); second += 5) {
       await timeline.advance(5_000);
     }
-    const why = this.broken ?? this.unsettled();
+    const why = this.violation ?? this.unsettled();
     for (const one of [...cluster.hosts, ...cluster.agents]) one.crash();
     return why;
   }
 
-  private async meddle(): Promise<void> {
+  private async applyRandomChange(): Promise<void> {
     const { random, users, cluster } = this;
-    const drawn = random.next();
-    if (drawn < 0.3) {
+    const draw = random.next();
+    if (draw < 0.3) {
       const names = [...this.pods.values()].map(({ object }) => object.metadata.name);
       const name = names[random.below(names.length)];
-      if (name) await finished(cluster.timeline, [users.delete('pods', name).catch(() => {})]);
+      if (name) await advanceUntilDone(cluster.timeline, [users.delete('pods', name).catch(() => {})]);
       return;
     }
     const parallelism = 1 + random.below(5);
-    this.most = Math.max(this.most, parallelism);
-    const spec = drawn < 0.5 ? { suspend: true } : { suspend: false, parallelism };
-    await finished(cluster.timeline, [users.patch('jobs', 'sum', { spec })]);
+    this.maxParallelism = Math.max(this.maxParallelism, parallelism);
+    const spec = draw < 0.5 ? { suspend: true } : { suspend: false, parallelism };
+    await advanceUntilDone(cluster.timeline, [users.patch('jobs', 'sum', { spec })]);
   }
 
   /** Receives every entry of the objects bucket, in order. */
-  private committed({ key, value, operation, revision }: Entry): void {
+  private onCommit({ key, value, operation, revision }: Entry): void {
     if (key === 'jobs.default.sum') this.checkJob(decodeRecord(value, key).object as Job, revision);
     if (!key.startsWith('pods.')) return;
     if (operation === 'delete') {
@@ -107,23 +107,23 @@ export class JobStorm {
     const record = decodeRecord(value, key);
     const { object } = record;
     const { uid = '', deletionTimestamp } = object.metadata;
-    if (object.status?.phase === 'Succeeded' && !this.well.has(uid)) {
-      if (deletionTimestamp === undefined) this.well.add(uid);
-      else this.unsure.add(uid);
+    if (object.status?.phase === 'Succeeded' && !this.succeededUids.has(uid)) {
+      if (deletionTimestamp === undefined) this.succeededUids.add(uid);
+      else this.ambiguousUids.add(uid);
     }
     this.pods.set(key, record);
     const active = [...this.pods.values()].filter(({ object: { metadata, status }, actor }) => {
       const hasEnded = ['Failed', 'Succeeded'].includes(String(status?.phase)) || actor.value === 'gone';
       return !hasEnded && (this.isIndexed || metadata.deletionTimestamp === undefined);
     });
-    if (active.length > this.most) this.broken ??= `${active.length} pods > ${this.most} at ${revision}`;
+    if (active.length > this.maxParallelism) this.violation ??= `${active.length} pods > ${this.maxParallelism} at ${revision}`;
   }
 
   private checkJob({ status = {} }: Job, revision: number): void {
     const { succeeded = 0 } = status;
-    const were = this.well.size + this.unsure.size;
-    if (succeeded > were) this.broken ??= `${succeeded} successes counted of ${were} at ${revision}`;
-    if (succeeded > COMPLETIONS) this.broken ??= `${succeeded} successes of ${COMPLETIONS} at ${revision}`;
+    const possibleSuccesses = this.succeededUids.size + this.ambiguousUids.size;
+    if (succeeded > possibleSuccesses) this.violation ??= `${succeeded} successes counted of ${possibleSuccesses} at ${revision}`;
+    if (succeeded > COMPLETIONS) this.violation ??= `${succeeded} successes of ${COMPLETIONS} at ${revision}`;
   }
 
   private unsettled(): string | undefined {
@@ -131,8 +131,8 @@ export class JobStorm {
     const { status = {} } = newest.get('jobs.default.sum')!.record!.object as Job;
     if (!status.conditions?.some(({ type }) => type === 'Complete'))
       return `sum has ${JSON.stringify(status)}`;
-    if (status.succeeded !== COMPLETIONS || this.well.size > COMPLETIONS) {
-      return `${status.succeeded} counted, ${this.well.size} have succeeded`;
+    if (status.succeeded !== COMPLETIONS || this.succeededUids.size > COMPLETIONS) {
+      return `${status.succeeded} counted, ${this.succeededUids.size} have succeeded`;
     }
     const held = [...this.pods.values()].find(({ object }) => object.metadata.finalizers?.length);
     if (held) return `${held.object.metadata.name} is still held`;

@@ -11,7 +11,7 @@ import type { Trace, World } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { FakeAgent, type FakeAgentOptions } from './fake-agent.ts';
 
-export interface Line {
+export interface LogLine {
   readonly level: string;
   readonly message: string;
   readonly fields?: Record<string, unknown>;
@@ -23,7 +23,7 @@ export class KernelWorld {
   readonly random = seededRandom(1);
   readonly network: MemoryNetwork;
   /** The log lines of all processes. */
-  readonly lines: Line[] = [];
+  readonly lines: LogLine[] = [];
   readonly trace: Trace = {
     log: (level, message, fields) => void this.lines.push({ level, message, fields }),
     with: () => this.trace,
@@ -59,12 +59,12 @@ export class KernelWorld {
 
   /** Collects the facts published from now on, as subject suffixes such as `pods.default.web.ready`. */
   facts(): string[] {
-    const heard: string[] = [];
+    const published: string[] = [];
     const root = `troupe.${this.cluster}.fact.`;
     this.network
       .bus('listener')
-      .subscribe(`${root}>`, ({ subject }) => heard.push(subject.slice(root.length)));
-    return heard;
+      .subscribe(`${root}>`, ({ subject }) => published.push(subject.slice(root.length)));
+    return published;
   }
 }
 

@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import path from 'node:path';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { kubectl } from './kubectl.ts';
 import type { CommandResult, RealCluster } from './real-cluster.ts';
 
@@ -24,18 +24,18 @@ export function kubectlFor(clusterOf: () => RealCluster) {
   /** Runs kubectl until it exits, with a 60 s timeout. `input` is its stdin. */
   function run(line: string, input = ''): Promise<CommandResult> {
     const { directory } = clusterOf();
-    const words = ['--kubeconfig', placeOf(directory).kubeconfig, '--cache-dir', path.join(home, 'cache')];
+    const args = ['--kubeconfig', statePaths(directory).kubeconfig, '--cache-dir', path.join(home, 'cache')];
     return new Promise((resolve, reject) => {
       const env = { PATH: process.env.PATH, HOME: home };
-      const child = spawn(kubectl, [...words, ...line.split(' ')], { env, timeout: 60_000 });
-      const said = { stdout: '', stderr: '' };
+      const child = spawn(kubectl, [...args, ...line.split(' ')], { env, timeout: 60_000 });
+      const streams = { stdout: '', stderr: '' };
       for (const name of ['stdout', 'stderr'] as const) {
         child[name].setEncoding('utf8').on('data', (text: string) => {
-          said[name] += text;
+          streams[name] += text;
         });
       }
       child.once('error', reject);
-      child.once('close', (code) => resolve({ code: code ?? 128, ...said }));
+      child.once('close', (code) => resolve({ code: code ?? 128, ...streams }));
       child.stdin.end(input);
     });
   }

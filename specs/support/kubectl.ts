@@ -3,6 +3,6 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 
-const BROUGHT = path.join(__dirname, '../../node_modules/.cache/kubectl');
+const INSTALLED = path.join(__dirname, '../../node_modules/.cache/kubectl');
 
-export const kubectl = process.env.KUBECTL || (existsSync(BROUGHT) ? BROUGHT : 'kubectl');
+export const kubectl = process.env.KUBECTL || (existsSync(INSTALLED) ? INSTALLED : 'kubectl');

@@ -2,8 +2,8 @@
 // namespaces. Each replies with its name over TCP and UDP, and sends requests to the others.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { placesOf } from '../../lab/machines/plan.ts';
-import { enter } from '../../lab/machines/power.ts';
+import { labPaths } from '../../lab/machines/plan.ts';
+import { enterMachineCommand } from '../../lab/machines/power.ts';
 import type { SpecLab } from './lab.ts';
 import { PeerProcess } from './packet-world.ts';
 import { containerPids, until } from './real-cluster.ts';
@@ -12,9 +12,9 @@ import { containerPids, until } from './real-cluster.ts';
 export const PEER_PORT = 8080;
 const RUNNING_WITHIN = { withinMs: 60_000 };
 /** TCP retransmits a packet that was sent before the node had a route only after a second, so retry sooner. */
-const ANEW_MS = 250;
+const RETRY_MS = 250;
 
-export interface Asked {
+export interface PeerRequestOptions {
   readonly protocol?: 'tcp' | 'udp';
   readonly times?: number;
   readonly withinMs?: number;
@@ -41,27 +41,27 @@ export class LabPeers {
 
   /** Starts a peer on a machine or on the switch. */
   async onMachine(name: string): Promise<void> {
-    await this.listen(name, enter(this.directoryOf(name))!);
+    await this.listen(name, enterMachineCommand(this.directoryOf(name))!);
   }
 
   /** Returns one result per request: `NAME hears ADDRESS` (the responder and the source IP it saw), or the error. */
-  async ask(from: string, to: string, port: number, more: Asked = {}): Promise<string[]> {
-    const question = { to, port, protocol: 'tcp', times: 1, withinMs: 5_000, ...more };
-    const answers = await this.peers.get(from)!.ask(question);
+  async ask(from: string, to: string, port: number, more: PeerRequestOptions = {}): Promise<string[]> {
+    const request = { to, port, protocol: 'tcp', times: 1, withinMs: 5_000, ...more };
+    const answers = await this.peers.get(from)!.ask(request);
     return answers.map((answer) =>
       typeof answer === 'string' ? answer : `${answer.name} hears ${answer.from}`,
     );
   }
 
   /** Returns only the responders' names. */
-  async namesFrom(...asked: Parameters<LabPeers['ask']>): Promise<string[]> {
-    return (await this.ask(...asked)).map((answer) => answer.split(' ')[0]!);
+  async namesFrom(...requestArgs: Parameters<LabPeers['ask']>): Promise<string[]> {
+    return (await this.ask(...requestArgs)).map((answer) => answer.split(' ')[0]!);
   }
 
   /** Retries until the expected peer responds, which shows that the node has applied the change. */
-  async untilAnswers(expected: string, from: string, to: string, port: number): Promise<void> {
+  async untilResponds(expected: string, from: string, to: string, port: number): Promise<void> {
     await until(`${expected} answers ${from} at ${to}:${port}`, async () => {
-      const [name] = await this.namesFrom(from, to, port, { withinMs: ANEW_MS });
+      const [name] = await this.namesFrom(from, to, port, { withinMs: RETRY_MS });
       return name === expected || undefined;
     });
   }
@@ -70,15 +70,15 @@ export class LabPeers {
     await Promise.all([...this.peers.values()].map((peer) => peer.close()));
   }
 
-  private async listen(name: string, way: readonly string[]): Promise<void> {
+  private async listen(name: string, prefix: readonly string[]): Promise<void> {
     const script = join(import.meta.dirname, 'packet-peer.mjs');
-    const [program, ...args] = [...way, process.execPath, script, name, String(PEER_PORT)];
+    const [program, ...args] = [...prefix, process.execPath, script, name, String(PEER_PORT)];
     const peer = new PeerProcess(spawn(program!, args));
     this.peers.set(name, peer);
     await peer.ready;
   }
 
   private directoryOf(machine: string): string {
-    return placesOf(this.lab.plan.directory).machine(machine);
+    return labPaths(this.lab.plan.directory).machine(machine);
   }
 }

@@ -6,10 +6,10 @@ import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { type ProgramResult, runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../daemon/context.ts';
-import { namesOf } from '../../daemon/place.ts';
+import { nodeResourceNames } from '../../daemon/place.ts';
 import { readLab } from '../../lab/machines/lab.ts';
-import { boxLink, type LabPlan, namespaceOf, placesOf, SWITCH } from '../../lab/machines/plan.ts';
-import { enter } from '../../lab/machines/power.ts';
+import { uplinkName, type LabPlan, namespaceOf, labPaths, SWITCH } from '../../lab/machines/plan.ts';
+import { enterMachineCommand } from '../../lab/machines/power.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
@@ -36,17 +36,17 @@ export interface SpecLab {
 export async function startLab(...flags: string[]): Promise<SpecLab> {
   const directory = await mkdtemp('/tmp/tlab-');
   const name = `spec${process.pid}`;
-  const own = ['--name', name, '--directory', directory];
+  const labFlags = ['--name', name, '--directory', directory];
   const lab = async (...words: string[]) => {
     const more = words.includes('--nats') ? newerServer : {};
-    const result = await troupe(['lab', ...words, ...own], () => {}, more);
+    const result = await troupe(['lab', ...words, ...labFlags], () => {}, more);
     if (result.code !== 0)
       throw new Error(`lab ${words.join(' ')}: ${result.code}\n${result.stdout}${result.stderr}`);
     return result;
   };
   const remove = async () => {
     const places = await machineFolders(directory);
-    const { code, stderr } = await troupe(['lab', 'down', ...own]);
+    const { code, stderr } = await troupe(['lab', 'down', ...labFlags]);
     const left = await labLeftovers(name, directory, places);
     await rm(directory, { recursive: true, force: true });
     return code === 0 ? left : [`lab down ended with ${code}: ${stderr}`, ...left];
@@ -58,7 +58,7 @@ export async function startLab(...flags: string[]): Promise<SpecLab> {
     throw error;
   }
   const plan = readLab(directory)!;
-  const { context: contextFile } = placesOf(directory);
+  const { context: contextFile } = labPaths(directory);
   const { server, creds, ca, cluster } = (await loadContext(contextFile))!;
   const clock = systemClock();
   const random = systemRandom();
@@ -88,9 +88,9 @@ export async function startLab(...flags: string[]): Promise<SpecLab> {
 }
 
 async function runOn(plan: LabPlan, machine: string, words: readonly string[]): Promise<ProgramResult> {
-  const way = enter(placesOf(plan.directory).machine(machine));
-  if (!way) throw new Error(`${machine} is off`);
-  const [program, ...args] = [...way, ...words];
+  const prefix = enterMachineCommand(labPaths(plan.directory).machine(machine));
+  if (!prefix) throw new Error(`${machine} is off`);
+  const [program, ...args] = [...prefix, ...words];
   return runProgram(program!, args);
 }
 
@@ -114,12 +114,12 @@ export async function labLeftovers(
   const has = (text: string, word: string) => text.split('\n').filter((line) => line.includes(word));
   found.push(...has(await readFile('/proc/self/mountinfo', 'utf8'), directory));
   found.push(...has((await runProgram('ip', ['netns', 'list'])).stdout, namespaceOf(name, '')));
-  found.push(...has((await runProgram('ip', ['-o', 'link'])).stdout, boxLink(name)));
-  found.push(...has((await runProgram('ip', ['route'])).stdout, boxLink(name)));
+  found.push(...has((await runProgram('ip', ['-o', 'link'])).stdout, uplinkName(name)));
+  found.push(...has((await runProgram('ip', ['route'])).stdout, uplinkName(name)));
   const cached = await readdir('/var/lib/cni/results').catch(() => [] as string[]);
   const rules = (await runProgram('nft', ['list', 'ruleset'])).stdout;
   for (const machine of machines) {
-    const { bridge, cgroupRoot } = namesOf(machine);
+    const { bridge, cgroupRoot } = nodeResourceNames(machine);
     found.push(...(await cgroupFolders(cgroupRoot)));
     found.push(...cached.filter((file) => file.startsWith(bridge)), ...has(rules, bridge));
   }

@@ -9,7 +9,7 @@ import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Clock, Random, World } from '../../messaging/ports.ts';
 
 /** The environment of the machines: a `KernelWorld` or a real cluster. */
-export interface Surroundings {
+export interface MachineEnvironment {
   readonly cluster: string;
   readonly clock: Clock;
   readonly random: Random;
@@ -17,16 +17,16 @@ export interface Surroundings {
   of(name: string): World;
 }
 
-export class MachineOf {
+export class AgentMachine {
   readonly name: string;
   readonly files = new MemoryFiles();
   readonly volumes = new MemoryVolumes();
   readonly runtime: SimulatedRuntime;
-  private readonly world: Surroundings;
+  private readonly world: MachineEnvironment;
   private starts = 0;
   agent: Agent | undefined;
 
-  constructor(world: Surroundings, name: string) {
+  constructor(world: MachineEnvironment, name: string) {
     this.world = world;
     this.name = name;
     const random = world.random.fork(name);

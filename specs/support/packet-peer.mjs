@@ -5,19 +5,19 @@ import { createConnection, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 
 const [name, port] = process.argv.slice(2);
-const say = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
-const seen = (address) => JSON.stringify({ name, from: address.replace('::ffff:', '') });
-const kept = new Map();
+const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
+const responseFor = (address) => JSON.stringify({ name, from: address.replace('::ffff:', '') });
+const udpSockets = new Map();
 /** For UDP, the send call itself fails with EPERM on the machine that rejects the packet. */
 const REFUSALS = ['ECONNREFUSED', 'EPERM'];
 const refusalOf = ({ code }) => (REFUSALS.includes(code) ? 'refused' : code);
 
-function askTcp({ to, port, withinMs }) {
+function requestTcp({ to, port, withinMs }) {
   return new Promise((resolve) => {
     let text = '';
     const socket = createConnection({ host: to, port });
-    const timer = setTimeout(() => end('silent'), withinMs);
-    const end = (answer) => {
+    const timer = setTimeout(() => finish('silent'), withinMs);
+    const finish = (answer) => {
       clearTimeout(timer);
       socket.destroy();
       resolve(answer);
@@ -25,48 +25,48 @@ function askTcp({ to, port, withinMs }) {
     socket.on('data', (data) => {
       text += data;
     });
-    socket.on('end', () => end(JSON.parse(text)));
-    socket.on('error', (error) => end(refusalOf(error)));
+    socket.on('end', () => finish(JSON.parse(text)));
+    socket.on('error', (error) => finish(refusalOf(error)));
   });
 }
 
 /** Requests with the same `socket` key reuse the source port. */
-function askUdp({ to, port, withinMs, socket: key }) {
+function requestUdp({ to, port, withinMs, socket: key }) {
   return new Promise((resolve) => {
-    const known = kept.get(key);
+    const known = udpSockets.get(key);
     const socket = known ?? createSocket('udp4');
-    if (key) kept.set(key, socket);
-    const timer = setTimeout(() => end('silent'), withinMs);
-    const end = (answer) => {
+    if (key) udpSockets.set(key, socket);
+    const timer = setTimeout(() => finish('silent'), withinMs);
+    const finish = (answer) => {
       clearTimeout(timer);
       socket.removeAllListeners();
       if (!key) socket.close();
       resolve(answer);
     };
-    socket.once('message', (data) => end(JSON.parse(data)));
-    socket.once('error', (error) => end(refusalOf(error)));
-    const send = () => socket.send('?', (error) => error && end(refusalOf(error)));
+    socket.once('message', (data) => finish(JSON.parse(data)));
+    socket.once('error', (error) => finish(refusalOf(error)));
+    const send = () => socket.send('?', (error) => error && finish(refusalOf(error)));
     if (known) send();
     else socket.connect(port, to, send);
   });
 }
 
 createInterface({ input: process.stdin }).on('line', async (line) => {
-  const { id, protocol, times, ...question } = JSON.parse(line);
+  const { id, protocol, times, ...request } = JSON.parse(line);
   const answers = [];
   for (let turn = 0; turn < times; turn += 1) {
-    answers.push(await (protocol === 'tcp' ? askTcp : askUdp)(question));
+    answers.push(await (protocol === 'tcp' ? requestTcp : requestUdp)(request));
   }
-  say({ id, answers });
+  print({ id, answers });
 });
 process.stdin.on('end', () => process.exit(0));
 
 const udp = createSocket('udp4');
-udp.on('message', (_data, { address, port }) => udp.send(seen(address), port, address));
+udp.on('message', (_data, { address, port }) => udp.send(responseFor(address), port, address));
 udp.bind(Number(port), '0.0.0.0', () => {
   const tcp = createServer((socket) => {
     socket.on('error', () => {});
-    socket.end(seen(socket.remoteAddress ?? ''));
+    socket.end(responseFor(socket.remoteAddress ?? ''));
   });
-  tcp.listen(Number(port), '0.0.0.0', () => say({ id: 0, answers: [] }));
+  tcp.listen(Number(port), '0.0.0.0', () => print({ id: 0, answers: [] }));
 });

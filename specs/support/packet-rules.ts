@@ -1,6 +1,6 @@
 // The conformance spec of the PacketRules port: how each implementation routes packets for a given set of routes.
 import type { PortRoute, Target } from '../../actors/node/ports/proxy.ts';
-import { ADDRESS, type Answer, GATEWAY, OWN, type PacketWorld, type Peer, PORT } from './packet-world.ts';
+import { ADDRESS, type PacketResult, GATEWAY, OWN_POD_CIDR, type PacketWorld, type Peer, PORT } from './packet-world.ts';
 import { portRoute, routesById } from './port-routes.ts';
 
 export const IP = '10.96.0.20';
@@ -14,7 +14,7 @@ export const route = (more: Partial<PortRoute> = {}) =>
 export const routesOf = (...routes: PortRoute[]) => routesById(routes);
 
 /** Counts the responses by responder. Failures are counted under their own names. */
-export function counted(answers: readonly Answer[]): Record<string, number> {
+export function countByResponder(answers: readonly PacketResult[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const answer of answers) {
     const by = typeof answer === 'string' ? answer : answer.by;
@@ -30,7 +30,7 @@ export function describePacketRules(name: string, open: () => Promise<PacketWorl
 
 function packetRules(open: () => Promise<PacketWorld>): void {
   let world: PacketWorld;
-  const keep = (...routes: PortRoute[]) => world.rules.keep(OWN, routesOf(...routes));
+  const applyRoutes = (...routes: PortRoute[]) => world.rules.keep(OWN_POD_CIDR, routesOf(...routes));
 
   beforeAll(async () => {
     world = await open();
@@ -53,17 +53,17 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     ['udp', 'node', ADDRESS.node, NODE_PORT, false],
     ['udp', 'outside', ADDRESS.node, NODE_PORT, false],
   ] as const)("routes %s from %s to %s:%i to a pod", async (protocol, from, to, port, kept) => {
-    await keep(route({ protocol, nodePort: NODE_PORT, targets: [target('p2')] }));
+    await applyRoutes(route({ protocol, nodePort: NODE_PORT, targets: [target('p2')] }));
     expect(await world.ask({ from, to, port, protocol })).toEqual([{ by: 'p2', kept }]);
   });
 
   test("spreads connections evenly over the pods, from a pod and from outside", async () => {
-    await keep(route({ nodePort: NODE_PORT }));
+    await applyRoutes(route({ nodePort: NODE_PORT }));
     for (const [from, to, port] of [
       ['p1', IP, 80],
       ['outside', ADDRESS.node, NODE_PORT],
     ] as const) {
-      const counts = counted(await world.ask({ from, to, port, times: 90 }));
+      const counts = countByResponder(await world.ask({ from, to, port, times: 90 }));
       expect(Object.keys(counts).sort()).toEqual(['p1', 'p2', 'p3']);
       // The chance of fewer than 8 of 90 is about one in millions.
       expect(Math.min(...Object.values(counts))).toBeGreaterThanOrEqual(8);
@@ -71,7 +71,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
   });
 
   test("lets a pod reach itself through its Service", async () => {
-    await keep(route({ targets: [target('p1')] }), route({ protocol: 'udp', targets: [target('p1')] }));
+    await applyRoutes(route({ targets: [target('p1')] }), route({ protocol: 'udp', targets: [target('p1')] }));
     for (const protocol of ['tcp', 'udp'] as const) {
       const answers = await world.ask({ from: 'p1', to: IP, port: 80, protocol });
       expect(answers).toEqual([{ by: 'p1', kept: false }]);
@@ -79,23 +79,23 @@ function packetRules(open: () => Promise<PacketWorld>): void {
   });
 
   test("with session affinity, keeps a client on its pod until that pod is removed", async () => {
-    const staying = { affinitySeconds: 600, nodePort: NODE_PORT };
-    await keep(route(staying));
-    const asked = { from: 'p1', to: IP, port: 80, times: 12 } as const;
-    const [first] = Object.keys(counted(await world.ask(asked)));
-    expect(counted(await world.ask(asked))).toEqual({ [first!]: 12 });
+    const sticky = { affinitySeconds: 600, nodePort: NODE_PORT };
+    await applyRoutes(route(sticky));
+    const request = { from: 'p1', to: IP, port: 80, times: 12 } as const;
+    const [first] = Object.keys(countByResponder(await world.ask(request)));
+    expect(countByResponder(await world.ask(request))).toEqual({ [first!]: 12 });
     const other = all.find(({ ip }) => ip !== ADDRESS[first as Peer])!;
-    await keep(route({ ...staying, targets: all.filter((one) => one !== other) }));
-    await keep(route(staying));
-    expect(counted(await world.ask(asked))).toEqual({ [first!]: 12 });
-    await keep(route({ ...staying, targets: all.filter(({ ip }) => ip !== ADDRESS[first as Peer]) }));
-    const [second, ...more] = Object.keys(counted(await world.ask(asked)));
+    await applyRoutes(route({ ...sticky, targets: all.filter((one) => one !== other) }));
+    await applyRoutes(route(sticky));
+    expect(countByResponder(await world.ask(request))).toEqual({ [first!]: 12 });
+    await applyRoutes(route({ ...sticky, targets: all.filter(({ ip }) => ip !== ADDRESS[first as Peer]) }));
+    const [second, ...more] = Object.keys(countByResponder(await world.ask(request)));
     expect(more).toEqual([]);
     expect(second).not.toBe(first);
   });
 
   test("rejects connections to a Service without endpoints, and to a port that it does not have", async () => {
-    await keep(
+    await applyRoutes(
       route({ targets: [], nodePort: NODE_PORT }),
       route({ protocol: 'udp', targets: [], nodePort: NODE_PORT }),
     );
@@ -103,30 +103,30 @@ function packetRules(open: () => Promise<PacketWorld>): void {
       for (const from of ['p1', 'node', 'outside'] as const) {
         expect(await world.ask({ from, to: IP, port: 80, protocol })).toEqual(['refused']);
       }
-      const asked = { from: 'outside', to: ADDRESS.node, port: NODE_PORT, protocol } as const;
-      expect(await world.ask(asked)).toEqual(['refused']);
+      const request = { from: 'outside', to: ADDRESS.node, port: NODE_PORT, protocol } as const;
+      expect(await world.ask(request)).toEqual(['refused']);
     }
-    await keep(route());
+    await applyRoutes(route());
     expect(await world.ask({ from: 'p1', to: IP, port: 81 })).toEqual(['refused']);
   });
 
   test("with internalTrafficPolicy Local, routes only to local pods and rejects if there are none", async () => {
     const targets = [target('p1'), target('p2', false)];
-    await keep(route({ isInsideLocal: true, targets }));
-    expect(counted(await world.ask({ from: 'p3', to: IP, port: 80, times: 9 }))).toEqual({ p1: 9 });
-    await keep(route({ isInsideLocal: true, targets: [target('p2', false)] }));
+    await applyRoutes(route({ isInsideLocal: true, targets }));
+    expect(countByResponder(await world.ask({ from: 'p3', to: IP, port: 80, times: 9 }))).toEqual({ p1: 9 });
+    await applyRoutes(route({ isInsideLocal: true, targets: [target('p2', false)] }));
     expect(await world.ask({ from: 'p3', to: IP, port: 80 })).toEqual(['refused']);
   });
 
   test("with externalTrafficPolicy Local, routes external traffic to local pods with its source IP, and internal to any", async () => {
     const more = { isOutsideLocal: true, nodePort: NODE_PORT };
     const at = { to: ADDRESS.node, port: NODE_PORT };
-    await keep(route({ ...more, targets: [target('p1'), target('p2', false)] }));
+    await applyRoutes(route({ ...more, targets: [target('p1'), target('p2', false)] }));
     const answers = await world.ask({ from: 'outside', ...at, times: 9 });
     expect(answers).toEqual(Array(9).fill({ by: 'p1', kept: true }));
     const balancer = '10.96.7.2';
     const ranges = { isRestricted: true, sourceRanges: ['192.0.2.8/30'] };
-    await keep(route({ ...more, balancerIPs: [balancer], ...ranges, targets: [target('p2', false)] }));
+    await applyRoutes(route({ ...more, balancerIPs: [balancer], ...ranges, targets: [target('p2', false)] }));
     expect(await world.ask({ from: 'outside', ...at })).toEqual(['refused']);
     expect(await world.ask({ from: 'outside', to: balancer, port: 80 })).toEqual(['refused']);
     expect(await world.ask({ from: 'p1', ...at })).toEqual([{ by: 'p2', kept: true }]);
@@ -137,47 +137,47 @@ function packetRules(open: () => Promise<PacketWorld>): void {
   test("routes external IPs and load balancer IPs, and enforces source ranges only for the latter", async () => {
     const [external, balancer] = ['10.96.7.1', '10.96.7.2'];
     const more = { externalIPs: [external], balancerIPs: [balancer], targets: [target('p2')] };
-    await keep(route(more));
+    await applyRoutes(route(more));
     for (const to of [external, balancer]) {
       expect(await world.ask({ from: 'outside', to, port: 80 })).toEqual([{ by: 'p2', kept: false }]);
     }
-    await keep(route({ ...more, isRestricted: true, sourceRanges: ['198.51.100.0/24', '192.0.2.8/30'] }));
+    await applyRoutes(route({ ...more, isRestricted: true, sourceRanges: ['198.51.100.0/24', '192.0.2.8/30'] }));
     expect(await world.ask({ from: 'outside', to: balancer, port: 80 })).toEqual([{ by: 'p2', kept: false }]);
-    await keep(route({ ...more, isRestricted: true, sourceRanges: ['198.51.100.0/24'] }));
+    await applyRoutes(route({ ...more, isRestricted: true, sourceRanges: ['198.51.100.0/24'] }));
     const denied = { from: 'outside', to: balancer, port: 80, isHopeless: true } as const;
     expect(await world.ask(denied)).toEqual(['silent']);
     expect(await world.ask({ from: 'outside', to: external, port: 80 })).toEqual([{ by: 'p2', kept: false }]);
   });
 
   test("reroutes an existing UDP flow when its pod is removed", async () => {
-    const asked = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'same' } as const;
-    await keep(route({ protocol: 'udp', targets: [target('p1')] }));
-    expect(await world.ask({ ...asked, times: 3 })).toEqual(Array(3).fill({ by: 'p1', kept: true }));
-    await keep(route({ protocol: 'udp', targets: [target('p2')] }));
-    expect(await world.ask({ ...asked, times: 3 })).toEqual(Array(3).fill({ by: 'p2', kept: true }));
+    const request = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'same' } as const;
+    await applyRoutes(route({ protocol: 'udp', targets: [target('p1')] }));
+    expect(await world.ask({ ...request, times: 3 })).toEqual(Array(3).fill({ by: 'p1', kept: true }));
+    await applyRoutes(route({ protocol: 'udp', targets: [target('p2')] }));
+    expect(await world.ask({ ...request, times: 3 })).toEqual(Array(3).fill({ by: 'p2', kept: true }));
   });
 
   test("stops routing an existing UDP flow when its port, node port or external IP is removed", async () => {
     const [external, protocol] = ['10.96.7.1', 'udp'] as const;
     const web = { protocol, targets: [target('p1')], nodePort: NODE_PORT, externalIPs: [external] };
-    const ask = (from: Peer, to: string, port: number, isHopeless = false) =>
+    const send = (from: Peer, to: string, port: number, isHopeless = false) =>
       world.ask({ from, to, port, protocol, socket: `gone ${to}`, isHopeless });
-    await keep(route(), route(web));
-    expect(await ask('p3', IP, 80)).toEqual([{ by: 'p1', kept: true }]);
-    expect(await ask('outside', ADDRESS.node, NODE_PORT)).toEqual([{ by: 'p1', kept: false }]);
-    expect(await ask('outside', external, 80)).toEqual([{ by: 'p1', kept: false }]);
-    await keep(route(), route({ ...web, nodePort: undefined, externalIPs: [] }));
-    expect(await ask('outside', external, 80, true)).toEqual(['silent']);
-    expect(counted(await ask('outside', ADDRESS.node, NODE_PORT, true))).not.toHaveProperty('p1');
-    expect(await ask('p3', IP, 80)).toEqual([{ by: 'p1', kept: true }]);
-    await keep(route());
-    expect(await ask('p3', IP, 80)).toEqual(['refused']);
+    await applyRoutes(route(), route(web));
+    expect(await send('p3', IP, 80)).toEqual([{ by: 'p1', kept: true }]);
+    expect(await send('outside', ADDRESS.node, NODE_PORT)).toEqual([{ by: 'p1', kept: false }]);
+    expect(await send('outside', external, 80)).toEqual([{ by: 'p1', kept: false }]);
+    await applyRoutes(route(), route({ ...web, nodePort: undefined, externalIPs: [] }));
+    expect(await send('outside', external, 80, true)).toEqual(['silent']);
+    expect(countByResponder(await send('outside', ADDRESS.node, NODE_PORT, true))).not.toHaveProperty('p1');
+    expect(await send('p3', IP, 80)).toEqual([{ by: 'p1', kept: true }]);
+    await applyRoutes(route());
+    expect(await send('p3', IP, 80)).toEqual(['refused']);
   });
 
   test("moves an existing UDP flow off a remote pod when the traffic policy becomes Local", async () => {
     const [protocol, elsewhere] = ['udp', target('p2', false)] as const;
     const web = { protocol, nodePort: NODE_PORT, isInsideLocal: true, isOutsideLocal: true };
-    const ask = async () => [
+    const send = async () => [
       ...(await world.ask({ from: 'p3', to: IP, port: 80, protocol, socket: 'policy' })),
       ...(await world.ask({
         from: 'outside',
@@ -188,14 +188,14 @@ function packetRules(open: () => Promise<PacketWorld>): void {
       })),
     ];
     const anywhere = { protocol, nodePort: NODE_PORT, targets: [elsewhere] };
-    await keep(route(anywhere));
-    expect(counted(await ask())).toEqual({ p2: 2 });
-    await keep(route({ ...web, targets: [target('p1'), elsewhere] }));
-    expect(await ask()).toEqual(Array(2).fill({ by: 'p1', kept: true }));
-    await keep(route(anywhere));
-    expect(counted(await ask())).toEqual({ p2: 2 });
-    await keep(route({ ...web, targets: [elsewhere] }));
-    expect(await ask()).toEqual(['refused', 'refused']);
+    await applyRoutes(route(anywhere));
+    expect(countByResponder(await send())).toEqual({ p2: 2 });
+    await applyRoutes(route({ ...web, targets: [target('p1'), elsewhere] }));
+    expect(await send()).toEqual(Array(2).fill({ by: 'p1', kept: true }));
+    await applyRoutes(route(anywhere));
+    expect(countByResponder(await send())).toEqual({ p2: 2 });
+    await applyRoutes(route({ ...web, targets: [elsewhere] }));
+    expect(await send()).toEqual(['refused', 'refused']);
   });
 
   test("routes a UDP flow that began before the Service existed", async () => {
@@ -203,29 +203,29 @@ function packetRules(open: () => Promise<PacketWorld>): void {
       [IP, 80],
       [ADDRESS.node, NODE_PORT],
     ] as const) {
-      const asked = { from: 'outside', to, port, protocol: 'udp', socket: `early ${to}` } as const;
-      await keep();
-      await world.ask({ ...asked, isHopeless: true, times: 2 });
-      await keep(route({ protocol: 'udp', targets: [target('p1')], nodePort: NODE_PORT }));
-      expect(await world.ask(asked)).toEqual([{ by: 'p1', kept: false }]);
+      const request = { from: 'outside', to, port, protocol: 'udp', socket: `early ${to}` } as const;
+      await applyRoutes();
+      await world.ask({ ...request, isHopeless: true, times: 2 });
+      await applyRoutes(route({ protocol: 'udp', targets: [target('p1')], nodePort: NODE_PORT }));
+      expect(await world.ask(request)).toEqual([{ by: 'p1', kept: false }]);
     }
   });
 
   test("detects a flushed ruleset and restores it on the next sync", async () => {
     const kept = routesOf(route());
-    await world.rules.keep(OWN, kept);
+    await world.rules.keep(OWN_POD_CIDR, kept);
     expect(await world.rules.isIntact()).toBe(true);
     await world.flush();
     expect(await world.rules.isIntact()).toBe(false);
     expect(await world.ask({ from: 'p1', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);
-    await world.rules.keep(OWN, kept);
+    await world.rules.keep(OWN_POD_CIDR, kept);
     expect(await world.rules.isIntact()).toBe(true);
-    expect(counted(await world.ask({ from: 'p1', to: IP, port: 80 }))).not.toHaveProperty('silent');
+    expect(countByResponder(await world.ask({ from: 'p1', to: IP, port: 80 }))).not.toHaveProperty('silent');
   });
 
   test("stops routing a Service that was removed", async () => {
-    await keep(route());
-    await keep();
+    await applyRoutes(route());
+    await applyRoutes();
     expect(await world.ask({ from: 'p1', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);
   });
 }

@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { deviceOf } from '../../actors/node/drivers/network/ipvs/device.ts';
+import { ipvsDeviceName } from '../../actors/node/drivers/network/ipvs/device.ts';
 import { IpvsPacketRules } from '../../actors/node/drivers/network/ipvs/real-rules.ts';
 import { RealPacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
 import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
@@ -13,7 +13,7 @@ import type { PacketRules } from '../../actors/node/ports/proxy.ts';
 import { ManualClock, seededRandom } from '../../messaging/memory/index.ts';
 
 export const BRIDGE = 'troupe0123456ab';
-export const OWN = '10.244.1.0/24';
+export const OWN_POD_CIDR = '10.244.1.0/24';
 export const ADDRESS = {
   p1: '10.244.1.2',
   p2: '10.244.1.3',
@@ -26,7 +26,7 @@ export const GATEWAY = '10.244.1.1';
 export const PORT = 8080;
 export type Peer = keyof typeof ADDRESS;
 
-export interface Question {
+export interface PacketRequest {
   readonly from: Peer;
   readonly to: string;
   readonly port: number;
@@ -39,11 +39,11 @@ export interface Question {
 }
 
 /** The peer that responded, and whether the client's source IP was preserved. */
-export type Answer = { readonly by: Peer; readonly kept: boolean } | 'refused' | 'silent';
+export type PacketResult = { readonly by: Peer; readonly kept: boolean } | 'refused' | 'silent';
 
 export interface PacketWorld {
   readonly rules: PacketRules;
-  ask(question: Question): Promise<Answer[]>;
+  ask(request: PacketRequest): Promise<PacketResult[]>;
   /** Flushes the packet filter, as another program might. */
   flush(): Promise<void>;
   close(): Promise<void>;
@@ -61,7 +61,7 @@ export function memoryWorld(): PacketWorld {
   return {
     rules,
     ask: async ({ from, to, port, protocol = 'tcp', times = 1 }) =>
-      Array.from({ length: times }, (): Answer => {
+      Array.from({ length: times }, (): PacketResult => {
         const verdict = rules.verdict({ from: ADDRESS[from], to, port, protocol });
         if (verdict === undefined || verdict === 'dropped') return 'silent';
         if (verdict === 'refused') return 'refused';
@@ -73,12 +73,12 @@ export function memoryWorld(): PacketWorld {
   };
 }
 
-const ANSWER_WITHIN_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 /** How long to wait for a response that must not arrive. */
-const HOPELESS_MS = 700;
+const NO_RESPONSE_MS = 700;
 let count = 0;
 
-export interface KernelWorld extends PacketWorld {
+export interface NetnsPacketWorld extends PacketWorld {
   readonly run: Run;
   /** Runs a program in a peer's network namespace. */
   runAt(peer: Peer, program: string, args: readonly string[]): Promise<ProgramResult>;
@@ -89,12 +89,12 @@ export interface KernelWorld extends PacketWorld {
 }
 
 /** The same network with IPVS rules, which few kernels support. Closing it leaves the underlying network open. */
-export function ipvsWorld(world: KernelWorld): PacketWorld {
+export function ipvsWorld(world: NetnsPacketWorld): PacketWorld {
   const { run } = world;
   const flush = async () => {
     await world.flush();
     await run('ipvsadm', ['-C']);
-    await run('ip', ['address', 'flush', 'dev', deviceOf(BRIDGE)]);
+    await run('ip', ['address', 'flush', 'dev', ipvsDeviceName(BRIDGE)]);
   };
   return {
     ...world,
@@ -105,23 +105,23 @@ export function ipvsWorld(world: KernelWorld): PacketWorld {
 }
 
 /** Creates the namespaces, veth pairs and peer processes. Needs root, and does not change the machine's own network. */
-export async function kernelWorld(): Promise<KernelWorld> {
+export async function netnsPacketWorld(): Promise<NetnsPacketWorld> {
   count += 1;
-  const space = (peer: string) => `troupe-pkt-${process.pid}-${count}-${peer}`;
-  const must = async (program: string, args: readonly string[], input?: string) => {
+  const namespaceName = (peer: string) => `troupe-pkt-${process.pid}-${count}-${peer}`;
+  const runOrThrow = async (program: string, args: readonly string[], input?: string) => {
     const { exitCode, stderr } = await runProgram(program, args, input);
     if (exitCode !== 0) throw new Error(`${program} ${args.join(' ')}: ${stderr}`);
   };
   const inside = (peer: string, program: string, ...args: string[]) => [
-    `--net=/run/netns/${space(peer)}`,
+    `--net=/run/netns/${namespaceName(peer)}`,
     program,
     ...args,
   ];
   const peers = Object.keys(ADDRESS) as Peer[];
-  for (const peer of peers) await must('ip', ['netns', 'add', space(peer)]);
+  for (const peer of peers) await runOrThrow('ip', ['netns', 'add', namespaceName(peer)]);
   const pods = peers.filter((peer) => peer.startsWith('p'));
   const batch = (peer: string, lines: readonly string[]) =>
-    must('nsenter', inside(peer, 'ip', '-batch', '-'), `${lines.join('\n')}\n`);
+    runOrThrow('nsenter', inside(peer, 'ip', '-batch', '-'), `${lines.join('\n')}\n`);
   await batch('node', [
     'link set lo up',
     // Without a fixed MAC, the bridge takes a port's and changes it when that port leaves, so neighbours' ARP entries
@@ -130,11 +130,11 @@ export async function kernelWorld(): Promise<KernelWorld> {
     `address add ${GATEWAY}/24 dev ${BRIDGE}`,
     `link set ${BRIDGE} up`,
     ...pods.flatMap((pod) => [
-      `link add ${pod} type veth peer name eth0 netns ${space(pod)}`,
+      `link add ${pod} type veth peer name eth0 netns ${namespaceName(pod)}`,
       `link set ${pod} master ${BRIDGE} up`,
       `link set ${pod} type bridge_slave hairpin on`,
     ]),
-    `link add up0 type veth peer name eth0 netns ${space('outside')}`,
+    `link add up0 type veth peer name eth0 netns ${namespaceName('outside')}`,
     `address add ${ADDRESS.node}/24 dev up0`,
     'link set up0 up',
     `route add default via ${ADDRESS.outside}`,
@@ -149,17 +149,17 @@ export async function kernelWorld(): Promise<KernelWorld> {
   // A new namespace can inherit ip_forward from the machine. A peer that forwards would send packets back to the node.
   for (const peer of peers) {
     const forwards = peer === 'node' ? '1\n' : '0\n';
-    await must('nsenter', inside(peer, 'tee', '/proc/sys/net/ipv4/ip_forward'), forwards);
+    await runOrThrow('nsenter', inside(peer, 'tee', '/proc/sys/net/ipv4/ip_forward'), forwards);
   }
   // Otherwise the kernel limits ICMP rejections to one per second for each client, after a burst of six.
-  await must('nsenter', inside('node', 'tee', '/proc/sys/net/ipv4/icmp_ratelimit'), '0\n');
-  const ends = new Map(await Promise.all(peers.map(async (peer) => [peer, await startPeer(peer)] as const)));
+  await runOrThrow('nsenter', inside('node', 'tee', '/proc/sys/net/ipv4/icmp_ratelimit'), '0\n');
+  const processes = new Map(await Promise.all(peers.map(async (peer) => [peer, await startPeer(peer)] as const)));
 
   async function startPeer(peer: Peer): Promise<PeerProcess> {
     const script = join(import.meta.dirname, 'packet-peer.mjs');
-    const end = new PeerProcess(spawn('nsenter', inside(peer, process.execPath, script, peer, String(PORT))));
-    await end.ready;
-    return end;
+    const peerProcess = new PeerProcess(spawn('nsenter', inside(peer, process.execPath, script, peer, String(PORT))));
+    await peerProcess.ready;
+    return peerProcess;
   }
 
   const written: string[] = [];
@@ -175,57 +175,57 @@ export async function kernelWorld(): Promise<KernelWorld> {
     runAt,
     spawnAt: (peer, program, args) => spawn('nsenter', inside(peer, program, ...args)),
     written,
-    async ask({ from, isHopeless, protocol = 'tcp', times = 1, ...question }) {
-      const withinMs = isHopeless ? HOPELESS_MS : ANSWER_WITHIN_MS;
-      const answers = await ends.get(from)!.ask({ ...question, protocol, times, withinMs });
-      return answers.map((answer): Answer => {
+    async ask({ from, isHopeless, protocol = 'tcp', times = 1, ...request }) {
+      const withinMs = isHopeless ? NO_RESPONSE_MS : RESPONSE_TIMEOUT_MS;
+      const answers = await processes.get(from)!.ask({ ...request, protocol, times, withinMs });
+      return answers.map((answer): PacketResult => {
         if (typeof answer === 'string') return answer as 'refused';
         return { by: answer.name as Peer, kept: answer.from === ADDRESS[from] };
       });
     },
     flush: async () => void (await run('nft', ['flush', 'ruleset'])),
     async close() {
-      await Promise.all([...ends.values()].map((end) => end.close()));
-      for (const peer of peers) await must('ip', ['netns', 'delete', space(peer)]);
+      await Promise.all([...processes.values()].map((peerProcess) => peerProcess.close()));
+      for (const peer of peers) await runOrThrow('ip', ['netns', 'delete', namespaceName(peer)]);
     },
   };
 }
 
-type Said = { readonly name: string; readonly from: string } | string;
+type PeerResponse = { readonly name: string; readonly from: string } | string;
 
 export class PeerProcess {
   readonly ready: Promise<unknown>;
   private readonly child: ChildProcess;
-  private readonly waiting = new Map<number, (answers: Said[]) => void>();
-  private readonly ended: Promise<void>;
-  private asked = 0;
+  private readonly waiting = new Map<number, (answers: PeerResponse[]) => void>();
+  private readonly exited: Promise<void>;
+  private lastRequestId = 0;
 
   constructor(child: ChildProcess) {
     this.child = child;
-    this.ended = new Promise((resolve) => child.once('exit', () => resolve()));
-    this.ready = new Promise<Said[]>((resolve, reject) => {
+    this.exited = new Promise((resolve) => child.once('exit', () => resolve()));
+    this.ready = new Promise<PeerResponse[]>((resolve, reject) => {
       this.waiting.set(0, resolve);
       child.once('exit', (code) => reject(new Error(`a peer has ended with ${code}`)));
     });
     child.stderr!.pipe(process.stderr);
     createInterface({ input: child.stdout! }).on('line', (line) => {
-      const { id, answers } = JSON.parse(line) as { id: number; answers: Said[] };
+      const { id, answers } = JSON.parse(line) as { id: number; answers: PeerResponse[] };
       this.waiting.get(id)?.(answers);
       this.waiting.delete(id);
     });
   }
 
-  ask(question: object): Promise<Said[]> {
-    this.asked += 1;
-    const id = this.asked;
+  ask(request: object): Promise<PeerResponse[]> {
+    this.lastRequestId += 1;
+    const id = this.lastRequestId;
     return new Promise((resolve) => {
       this.waiting.set(id, resolve);
-      this.child.stdin!.write(`${JSON.stringify({ ...question, id })}\n`);
+      this.child.stdin!.write(`${JSON.stringify({ ...request, id })}\n`);
     });
   }
 
   async close(): Promise<void> {
     this.child.stdin!.end();
-    await this.ended;
+    await this.exited;
   }
 }

@@ -17,8 +17,8 @@ import { loadSync } from '@grpc/proto-loader';
 import { realProber } from '../../actors/node/drivers/probes/real.ts';
 import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
 import type {
-  SimulatedAnswer,
-  SimulatedQuestion,
+  SimulatedProbeResponse,
+  SimulatedProbeRequest,
 } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { Prober } from '../../actors/node/ports/prober.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
@@ -42,7 +42,7 @@ export async function simulatedWorld(): Promise<ProberWorld> {
     clock,
     random: seededRandom('prober'),
     podCIDR: '10.244.1.0/24',
-    images: { web: { run: { serve: (question) => serve(question, ports) } } },
+    images: { web: { run: { serve: (probe) => serve(probe, ports) } } },
   });
   const config = {
     name: 'web',
@@ -60,29 +60,29 @@ export async function simulatedWorld(): Promise<ProberWorld> {
   return { prober: runtime.prober, host, ports, connections: () => 0, remove: async () => runtime.close() };
 }
 
-function serve(question: SimulatedQuestion, ports: ProberWorld['ports']): SimulatedAnswer | undefined {
-  const { way, port, path: asked = '', headers = [] } = question;
+function serve(probe: SimulatedProbeRequest, ports: ProberWorld['ports']): SimulatedProbeResponse | undefined {
+  const { way, port, path: requestPath = '', headers = [] } = probe;
   if (port === ports.mute) return { takesMs: way === 'tcp' ? 0 : 60_000 };
-  if (way === 'grpc' && port === ports.grpc) return { serving: STATES[question.service ?? ''] ?? 'UNKNOWN' };
+  if (way === 'grpc' && port === ports.grpc) return { serving: STATES[probe.service ?? ''] ?? 'UNKNOWN' };
   if (way === 'tcp' && port === ports.http) return {};
   const scheme = port === ports.https ? 'HTTPS' : 'HTTP';
-  if (way !== 'http' || ![ports.http, ports.https].includes(port) || question.scheme !== scheme)
+  if (way !== 'http' || ![ports.http, ports.https].includes(port) || probe.scheme !== scheme)
     return undefined;
-  const status = Number(/^\/status\/(\d+)/.exec(asked)?.[1] ?? 200);
-  if (asked === '/moved') return { status: 302, location: '/status/204' };
-  if (asked === '/round') return { status: 302, location: '/round' };
-  if (asked === '/long') return { body: LONG };
-  if (asked === '/slow') return { takesMs: 60_000 };
+  const status = Number(/^\/status\/(\d+)/.exec(requestPath)?.[1] ?? 200);
+  if (requestPath === '/moved') return { status: 302, location: '/status/204' };
+  if (requestPath === '/round') return { status: 302, location: '/round' };
+  if (requestPath === '/long') return { body: LONG };
+  if (requestPath === '/slow') return { takesMs: 60_000 };
   const given = headers.find(({ name }) => name === 'X-Given')?.value;
-  return { status, body: asked.startsWith('/echo') ? `${asked} ${given}` : '' };
+  return { status, body: requestPath.startsWith('/echo') ? `${requestPath} ${given}` : '' };
 }
 
 const STATES: Record<string, string> = { '': 'SERVING', ill: 'NOT_SERVING' };
 
 export async function realWorld(): Promise<ProberWorld> {
   const directory = mkdtempSync(path.join(tmpdir(), 'troupe-prober-'));
-  const http = createServer(answer);
-  const https = createSecureServer(certificate(directory), answer);
+  const http = createServer(handleRequest);
+  const https = createSecureServer(certificate(directory), handleRequest);
   const mute = createTcp((socket) => socket.resume());
   const rude = createTcp((socket) => socket.resume().end());
   const open = new Set<Socket>();
@@ -113,7 +113,7 @@ export async function realWorld(): Promise<ProberWorld> {
   };
 }
 
-function answer(request: IncomingMessage, response: ServerResponse): void {
+function handleRequest(request: IncomingMessage, response: ServerResponse): void {
   const url = request.url ?? '';
   const moved = { '/moved': '/status/204', '/round': '/round' }[url];
   if (url === '/slow') return;
@@ -125,8 +125,8 @@ function answer(request: IncomingMessage, response: ServerResponse): void {
 
 function certificate(directory: string): { key: Buffer; cert: Buffer } {
   const [key, cert] = [path.join(directory, 'key.pem'), path.join(directory, 'cert.pem')];
-  const words = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=other.example', '-days', '1'];
-  execFileSync('openssl', [...words, '-keyout', key, '-out', cert], { stdio: 'ignore' });
+  const args = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=other.example', '-days', '1'];
+  execFileSync('openssl', [...args, '-keyout', key, '-out', cert], { stdio: 'ignore' });
   return { key: readFileSync(key), cert: readFileSync(cert) };
 }
 

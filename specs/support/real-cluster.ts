@@ -8,7 +8,7 @@ import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../daemon/context.ts';
-import { namesOf, placeOf } from '../../daemon/place.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/place.ts';
 import { type Role, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../../lab/registry/images.ts';
@@ -109,21 +109,21 @@ export async function startRealCluster(options: RealClusterOptions): Promise<Rea
   }
   const clock = systemClock();
   const random = systemRandom();
-  const context = (await loadContext(placeOf(directory).context))!;
+  const context = (await loadContext(statePaths(directory).context))!;
   const { server, user, pass, creds, ca } = context;
   const servers = server.split(',');
   const target = { servers, user, pass, creds, ca, name: 'spec', clock, random, trace: silentTrace };
   const nats = await connectNats(target);
   const client = clientOf({ bus: nats.bus, clock, random, cluster });
   const pidOf = (role: Role | 'nats-server' | 'containerd') =>
-    until(`${role} runs`, () => pidNow(directory, role));
+    until(`${role} runs`, () => currentPid(directory, role));
   return {
     directory,
     said: started.stdout,
     client,
     nats,
     mirror: mirror?.url,
-    troupe: (...args) => troupe(['--context-file', placeOf(directory).context, ...args]),
+    troupe: (...args) => troupe(['--context-file', statePaths(directory).context, ...args]),
     pidOf,
     async kill(role) {
       const pid = await pidOf(role);
@@ -132,7 +132,7 @@ export async function startRealCluster(options: RealClusterOptions): Promise<Rea
     },
     restarted: (role, former) =>
       until(`${role} is not process ${former} any more`, async () => {
-        const pid = await pidNow(directory, role);
+        const pid = await currentPid(directory, role);
         return pid === former ? undefined : pid;
       }),
     up,
@@ -156,17 +156,17 @@ export async function startMirror(): Promise<{ url: string; stop(): Promise<void
   return { url: registry.url, stop };
 }
 
-async function pidNow(
+async function currentPid(
   directory: string,
   role: Role | 'nats-server' | 'containerd',
 ): Promise<number | undefined> {
-  if (role === 'nats-server') return serverProcesses(placeOf(directory).nats)[0];
+  if (role === 'nats-server') return serverProcesses(statePaths(directory).nats)[0];
   if (role !== 'containerd') return roleProcesses(directory).find((one) => one.role === role)?.pid;
   const config = path.join(directory, 'node', 'containerd', 'config.toml');
   for (const name of await readdir('/proc')) {
     if (!/^\d+$/.test(name)) continue;
-    const words = (await readFile(`/proc/${name}/cmdline`, 'utf8').catch(() => '')).split('\0');
-    if (path.basename(words[0] ?? '') === 'containerd' && words.includes(config)) return Number(name);
+    const commandLine = (await readFile(`/proc/${name}/cmdline`, 'utf8').catch(() => '')).split('\0');
+    if (path.basename(commandLine[0] ?? '') === 'containerd' && commandLine.includes(config)) return Number(name);
   }
   return undefined;
 }
@@ -174,12 +174,12 @@ async function pidNow(
 /** Polls until the function returns a value, for state that cannot be watched. `what` appears in the timeout error. */
 export async function until<T>(
   what: string,
-  look: () => Promise<T | undefined> | T | undefined,
+  poll: () => Promise<T | undefined> | T | undefined,
   withinMs = 30_000,
 ): Promise<T> {
   const end = performance.now() + withinMs;
   for (;;) {
-    const found = await look();
+    const found = await poll();
     if (found !== undefined) return found;
     if (performance.now() >= end) throw new Error(`not within ${withinMs} ms: ${what}`);
     await systemClock().sleep(50);
@@ -188,7 +188,7 @@ export async function until<T>(
 
 /** Lists the processes, mounts, network resources, cgroups and files of the cluster that still exist. */
 export async function leftovers(directory: string): Promise<string[]> {
-  const { bridge, cgroupRoot } = namesOf(directory);
+  const { bridge, cgroupRoot } = nodeResourceNames(directory);
   const found: string[] = [];
   for (const name of await readdir('/proc')) {
     if (!/^\d+$/.test(name)) continue;
@@ -221,7 +221,7 @@ export function busybox(name: string, command: readonly string[], more: object =
 
 /** Reads the PIDs of a pod's containers from its cgroups. The sandbox's own process is excluded. */
 export async function containerPids(directory: string, uid: string): Promise<number[]> {
-  const { cgroupRoot } = namesOf(directory);
+  const { cgroupRoot } = nodeResourceNames(directory);
   const pids = new Set<number>();
   for (const folder of await cgroupFolders(`${cgroupRoot}/pod${uid}`)) {
     for (const child of await readdir(folder, { withFileTypes: true })) {

@@ -96,7 +96,7 @@ export async function startRealRuntime(options: RealRuntimeOptions = {}): Promis
     async remove() {
       runtime.close();
       containerd.release();
-      await removeWorld(directory, clock);
+      await removeRuntimeState(directory, clock);
       await registry.stop();
       await rm(directory, { recursive: true, force: true });
       return leftovers(directory, cni.bridge, cgroupRoot);
@@ -104,7 +104,7 @@ export async function startRealRuntime(options: RealRuntimeOptions = {}): Promis
   };
 }
 
-async function removeWorld(directory: string, clock: Clock): Promise<void> {
+async function removeRuntimeState(directory: string, clock: Clock): Promise<void> {
   const cgroupRoot = cgroupRootOf(directory);
   await removeContainerd(path.join(directory, 'containerd'), { clock, cgroupRoot });
   await removeCni({ directory: path.join(directory, 'cni'), bridge: bridgeName(directory) });
@@ -124,7 +124,7 @@ async function removeAbandoned(clock: Clock): Promise<void> {
       () => false,
     );
     if (!isMine) continue;
-    await removeWorld(directory, clock);
+    await removeRuntimeState(directory, clock);
     await rm(directory, { recursive: true, force: true });
   }
 }

@@ -9,7 +9,7 @@ import { openapiIndex, openapiOf } from '../../gateway/openapi/documents.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { kubectl } from './kubectl.ts';
 
-export interface Sent {
+export interface RecordedRequest {
   readonly method: string;
   readonly path: string;
   readonly type: string;
@@ -22,13 +22,13 @@ export interface RecordingApi extends AsyncDisposable {
   /** A directory for kubectl's input files. */
   readonly home: string;
   /** Runs kubectl against this server. Returns its output and the write requests that it sent. */
-  run(line: string): Promise<{ stdout: string; stderr: string; sent: readonly Sent[] }>;
+  run(line: string): Promise<{ stdout: string; stderr: string; sent: readonly RecordedRequest[] }>;
 }
 
 export async function recordingApi(kinds: readonly Kind[]): Promise<RecordingApi> {
   const home = mkdtempSync(join(tmpdir(), 'troupe-kubectl-'));
   const answers = new Map<string, unknown>(discovery(kinds));
-  let sent: Sent[] = [];
+  let sent: RecordedRequest[] = [];
   const server = createServer(async (request, response) => {
     const parts: Buffer[] = [];
     for await (const part of request) parts.push(part as Buffer);
@@ -42,7 +42,7 @@ export async function recordingApi(kinds: readonly Kind[]): Promise<RecordingApi
   });
   await new Promise<void>((listening) => server.listen(0, '127.0.0.1', listening));
   const { port } = server.address() as AddressInfo;
-  const own = [`--server=http://127.0.0.1:${port}`, `--cache-dir=${home}/cache`, '--kubeconfig=/dev/null'];
+  const flags = [`--server=http://127.0.0.1:${port}`, `--cache-dir=${home}/cache`, '--kubeconfig=/dev/null'];
   const options = { env: { PATH: process.env.PATH, HOME: home }, timeout: 10_000 };
   return {
     answers,
@@ -51,7 +51,7 @@ export async function recordingApi(kinds: readonly Kind[]): Promise<RecordingApi
       new Promise((resolve) => {
         sent = [];
         // Writes fail because the stub stores nothing. Only the recorded requests matter.
-        execFile(kubectl, [...own, ...line.split(' ')], options, (_error, stdout, stderr) =>
+        execFile(kubectl, [...flags, ...line.split(' ')], options, (_error, stdout, stderr) =>
           resolve({ stdout, stderr, sent }),
         );
       }),

@@ -22,7 +22,7 @@ export async function untilReplicated(
   const system = await connect({ servers: [...cluster.urls], ...cluster.system });
   const targets = new Map<string, number>();
   let replicas: Replica[] = [];
-  const look = async () => {
+  const check = async () => {
     replicas = await replicasOf(system, cluster.servers.length);
     const leaders = replicas.filter(({ state }) => state === 'LEADER');
     for (const { group, committed } of leaders) if (!targets.has(group)) targets.set(group, committed);
@@ -33,7 +33,7 @@ export async function untilReplicated(
     return (leaders.length === streams && ready.length === streams * cluster.servers.length) || undefined;
   };
   try {
-    await until('every replica has caught up', look, withinMs);
+    await until('every replica has caught up', check, withinMs);
   } catch (error) {
     throw new Error([error, ...replicas.map((replica) => JSON.stringify(replica))].join('\n'));
   } finally {

@@ -6,31 +6,31 @@ import { conditionOf } from './beating-world.ts';
 
 export class RolloutChecks {
   /** The first violation. */
-  broken: string | undefined;
+  violation: string | undefined;
   most = Number.POSITIVE_INFINITY;
   least = 0;
   /** The highest total and the lowest ready count since the bounds were set. */
-  seen = { most: 0, least: Number.POSITIVE_INFINITY };
+  observed = { most: 0, least: Number.POSITIVE_INFINITY };
   private readonly pods = new Map<string, ActorRecord['object']>();
 
   expect(bounds: { most: number; least: number }): void {
     Object.assign(this, bounds);
-    this.seen = { most: 0, least: Number.POSITIVE_INFINITY };
+    this.observed = { most: 0, least: Number.POSITIVE_INFINITY };
   }
 
   /** Receives every entry of the objects bucket, in order. */
-  committed({ key, value, operation, revision }: Entry): void {
+  onCommit({ key, value, operation, revision }: Entry): void {
     if (!key.startsWith('pods.')) return;
     if (operation === 'delete') this.pods.delete(key);
     else this.pods.set(key, decodeRecord(value, key).object);
-    const staying = [...this.pods.values()].filter(
+    const active = [...this.pods.values()].filter(
       ({ metadata, status }) =>
         metadata.deletionTimestamp === undefined && !['Failed', 'Succeeded'].includes(String(status?.phase)),
     );
-    const ready = staying.filter((pod) => conditionOf(pod, 'Ready')?.status === 'True');
-    this.seen.most = Math.max(this.seen.most, staying.length);
-    this.seen.least = Math.min(this.seen.least, ready.length);
-    if (staying.length > this.most) this.broken ??= `${staying.length} pods > ${this.most} at ${revision}`;
-    if (ready.length < this.least) this.broken ??= `${ready.length} ready < ${this.least} at ${revision}`;
+    const ready = active.filter((pod) => conditionOf(pod, 'Ready')?.status === 'True');
+    this.observed.most = Math.max(this.observed.most, active.length);
+    this.observed.least = Math.min(this.observed.least, ready.length);
+    if (active.length > this.most) this.violation ??= `${active.length} pods > ${this.most} at ${revision}`;
+    if (ready.length < this.least) this.violation ??= `${ready.length} ready < ${this.least} at ${revision}`;
   }
 }

@@ -8,13 +8,13 @@ import type { Random } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
 import { CLUSTER, SwarmCluster } from '../sim/support/cluster.ts';
-import { CALM, type Swarm } from '../sim/support/swarm.ts';
-import { finished } from './finished.ts';
+import { NO_FAULTS, type Swarm } from '../sim/support/swarm.ts';
+import { advanceUntilDone } from './finished.ts';
 import { RolloutChecks } from './rollout-checks.ts';
 import { deployment, template } from './workloads.ts';
 
 export const SWARM: Partial<Swarm> = {
-  ...CALM,
+  ...NO_FAULTS,
   hosts: 3,
   nodes: 4,
   realAgents: false,
@@ -26,7 +26,7 @@ export const SWARM: Partial<Swarm> = {
   latencyMs: 10,
   skewMs: 500,
   rates: {
-    ...CALM.rates,
+    ...NO_FAULTS.rates,
     lost: 0.03,
     doubled: 0.03,
     delayed: 0.05,
@@ -34,15 +34,15 @@ export const SWARM: Partial<Swarm> = {
     lateWrite: 0.05,
     lateWatch: 0.1,
   },
-  blows: { ...CALM.blows, crashHost: true, pauseHost: true, rollHost: true },
-  blowEveryMs: 5_000,
+  blows: { ...NO_FAULTS.blows, crashHost: true, pauseHost: true, rollHost: true },
+  faultEveryMs: 5_000,
 };
 const ROUNDS = 5;
 const SETTLE_SECONDS = 240;
 
-export class RolloutStorm {
+export class RolloutSimulation {
   readonly checks = new RolloutChecks();
-  readonly broken: string[] = [];
+  readonly violations: string[] = [];
   private readonly cluster: SwarmCluster;
   private readonly random: Random;
   private users!: Client;
@@ -52,7 +52,7 @@ export class RolloutStorm {
   constructor(seed: number) {
     this.random = seededRandom(`rollouts ${seed}`);
     this.cluster = new SwarmCluster({ seed, swarm: SWARM }, ({ invariant, actual }) =>
-      this.broken.push(`${invariant}: ${actual}`),
+      this.violations.push(`${invariant}: ${actual}`),
     );
   }
 
@@ -62,27 +62,27 @@ export class RolloutStorm {
     const { timeline } = cluster;
     await cluster.start();
     cluster.network.buckets.get(bucketsOf(CLUSTER).objects)!.observe('pods.>', {
-      onEntry: (entry) => checks.committed(entry),
+      onEntry: (entry) => checks.onCommit(entry),
       onGone: () => {},
     });
     const { world } = cluster.newProcess('users');
     this.users = clientOf({ ...world, random: this.random.fork('users'), cluster: CLUSTER });
     await timeline.advance(10_000);
     const web: any = deployment(this.replicas, this.bounds(1, 1));
-    await finished(timeline, [this.users.create(web)]);
+    await advanceUntilDone(timeline, [this.users.create(web)]);
     await this.settle();
-    for (let round = 0; round < ROUNDS && !this.found(); round += 1) {
+    for (let round = 0; round < ROUNDS && !this.firstViolation(); round += 1) {
       await this.change();
       await timeline.advance(1_000 + this.random.below(25_000));
     }
     await cluster.nemesis.heal();
-    const why = this.found() ?? (await this.settle());
+    const why = this.firstViolation() ?? (await this.settle());
     for (const one of [...cluster.hosts, ...cluster.agents]) one.crash();
-    return this.found() ?? why;
+    return this.firstViolation() ?? why;
   }
 
-  private found(): string | undefined {
-    return this.checks.broken ?? this.broken[0];
+  private firstViolation(): string | undefined {
+    return this.checks.violation ?? this.violations[0];
   }
 
   private bounds(maxSurge: number, maxUnavailable: number): object {
@@ -99,14 +99,14 @@ export class RolloutStorm {
     const least = Math.min(checks.least || former - 1, this.replicas - 1);
     checks.expect({ most: Math.max(checks.most, former + 1, this.replicas + 1), least });
     const spec = { replicas: this.replicas, template: template(`nginx:${this.images}`) };
-    await finished(this.cluster.timeline, [this.users.patch('deploy', 'web', { spec })]);
+    await advanceUntilDone(this.cluster.timeline, [this.users.patch('deploy', 'web', { spec })]);
   }
 
   /** Waits for convergence and resolves to the reason if it fails. Then resets the bounds to the replica count. */
   private async settle(): Promise<string | undefined> {
     const { timeline } = this.cluster;
     let why = this.unsettled();
-    for (let second = 0; why !== undefined && second < SETTLE_SECONDS && !this.found(); second += 1) {
+    for (let second = 0; why !== undefined && second < SETTLE_SECONDS && !this.firstViolation(); second += 1) {
       await timeline.advance(1_000);
       why = this.unsettled();
     }
@@ -119,9 +119,9 @@ export class RolloutStorm {
     const record = newest.get('deployments.default.web')?.record;
     const { metadata, status = {} } = (record?.object ?? { metadata: {} }) as Deployment;
     const { observedGeneration = 0, updatedReplicas, replicas, availableReplicas } = status;
-    const isSeen = observedGeneration === metadata.generation;
+    const isObserved = observedGeneration === metadata.generation;
     const counts = [updatedReplicas, replicas, availableReplicas];
-    if (!isSeen || counts.some((count) => count !== this.replicas))
+    if (!isObserved || counts.some((count) => count !== this.replicas))
       return `web has ${JSON.stringify(status)}`;
     const pods = [...newest].filter(([key, { record: pod }]) => pod && key.startsWith('pods.'));
     if (pods.length !== this.replicas) return `${pods.length} pods instead of ${this.replicas}`;

@@ -7,7 +7,7 @@ import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { startRealRuntime } from './real-runtime.ts';
-import { EXECUTED, streamingRun } from './simulated-programs.ts';
+import { EXEC_PROGRAMS, streamingRun } from './simulated-programs.ts';
 
 export interface RuntimeWorld {
   readonly runtime: Runtime;
@@ -56,7 +56,7 @@ const RUNS: Record<keyof typeof PROGRAMS, SimulatedRun> = {
   missing: { startError: 'executable file `/no/such/program` not found: No such file or directory' },
   greedy: { exitAfterMs: 100, isOutOfMemory: true },
   serving: streamingRun(),
-  reading: { attached: EXECUTED.cat },
+  reading: { attached: EXEC_PROGRAMS.cat },
 };
 
 export async function realWorld(): Promise<RuntimeWorld> {

@@ -3,14 +3,14 @@ import type { Client } from '../../messaging/client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 
-export interface Saying {
+export interface ScriptPodOptions {
   readonly container?: object;
   readonly spec?: object;
   readonly metadata?: object;
 }
 
 /** A pod with one busybox container that runs the script. The last argument adds fields. */
-export function podOf(name: string, script: string, { container, spec, metadata }: Saying = {}): KubeObject {
+export function scriptPod(name: string, script: string, { container, spec, metadata }: ScriptPodOptions = {}): KubeObject {
   const main = {
     name: 'main',
     image: 'busybox',
@@ -27,9 +27,9 @@ export function podOf(name: string, script: string, { container, spec, metadata 
 }
 
 /** Runs the script in a pod and returns the container's output after it exits. */
-export async function said(client: Client, name: string, script: string, more?: Saying): Promise<string> {
-  await client.create(podOf(name, script, more));
-  await client.pod(name).until(hasEnded, { withinMs: 40_000 });
+export async function runScriptPod(client: Client, name: string, script: string, more?: ScriptPodOptions): Promise<string> {
+  await client.create(scriptPod(name, script, more));
+  await client.pod(name).until(isPodFinished, { withinMs: 40_000 });
   return (await logOf(client, name)).trim();
 }
 
@@ -40,11 +40,11 @@ export async function logOf(client: Client, name: string): Promise<string> {
   return text;
 }
 
-export function hasEnded({ status }: Pod): boolean {
+export function isPodFinished({ status }: Pod): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
 /** Returns the waiting state of the first container. */
-export function waitingOf({ status }: Pod): { reason?: string; message?: string } | undefined {
+export function waitingStateOf({ status }: Pod): { reason?: string; message?: string } | undefined {
   return status?.containerStatuses?.[0]?.state?.waiting;
 }

@@ -3,8 +3,8 @@ import type { ActorRecord } from '../../actors/kernel/store/record.ts';
 import type { View } from '../../actors/kernel/store/view.ts';
 import type { Change } from '../../actors/kernel/store/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../../actors/pod/node-table.ts';
-import { type Choice, choose } from '../../actors/pod/scheduling/choose.ts';
-import { wantedOf } from '../../actors/pod/scheduling/wanted.ts';
+import { type NodeRanking, rankNodes } from '../../actors/pod/scheduling/choose.ts';
+import { podInfoOf } from '../../actors/pod/scheduling/wanted.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
@@ -53,23 +53,23 @@ export function podObject(name: string, parts: PodParts = {}): KubeObject {
 }
 
 /** A view that contains only the objects that the spec adds, with the node table built from it. */
-export class SpecScene {
+export class SchedulingFixture {
   readonly table: NodeTable;
   readonly view: View;
   revision = 0;
-  private readonly shown = new Map<string, { key: string; revision: number; record: ActorRecord }>();
+  private readonly records = new Map<string, { key: string; revision: number; record: ActorRecord }>();
   private readonly listeners = new Set<(change: Change) => void>();
 
   constructor(...objects: readonly KubeObject[]) {
     const all = (plural: string) =>
-      [...this.shown.values()].filter(({ key }) => key.startsWith(`${plural}.`));
+      [...this.records.values()].filter(({ key }) => key.startsWith(`${plural}.`));
     const revision = () => this.revision;
     this.view = {
       all,
       get revision() {
         return revision();
       },
-      get: (key: string) => this.shown.get(key),
+      get: (key: string) => this.records.get(key),
       reach: async () => {},
       onEach: (_plurals: readonly string[], listener: (change: Change) => void) => {
         this.listeners.add(listener);
@@ -77,10 +77,10 @@ export class SpecScene {
       },
     } as unknown as View;
     this.table = nodeTableOf(this.view);
-    this.show(...objects);
+    this.add(...objects);
   }
 
-  show(...objects: readonly KubeObject[]): void {
+  add(...objects: readonly KubeObject[]): void {
     for (const object of objects) this.change(keyOfObject(object), object);
   }
 
@@ -90,11 +90,11 @@ export class SpecScene {
 
   /** Adds the pod as bound to the node. */
   bind(pod: KubeObject, nodeName: string): void {
-    this.show({ ...pod, spec: { ...pod.spec, nodeName } });
+    this.add({ ...pod, spec: { ...pod.spec, nodeName } });
   }
 
-  choose(pod: KubeObject): Choice {
-    return choose(wantedOf(pod), this.table);
+  choose(pod: KubeObject): NodeRanking {
+    return rankNodes(podInfoOf(pod), this.table);
   }
 
   /** Returns the names of the feasible nodes for the pod, best first. */
@@ -110,19 +110,19 @@ export class SpecScene {
   /** Adds a record as it was stored at a revision, with its actor in the state `value`. */
   deliver(key: string, object: KubeObject, value: string, revision: number, context: object = {}): void {
     this.revision = revision;
-    this.tell(key, { object, actor: { value, context } } as unknown as ActorRecord);
+    this.emit(key, { object, actor: { value, context } } as unknown as ActorRecord);
   }
 
   private change(key: string, object: KubeObject | undefined): void {
     this.revision += 1;
-    this.tell(key, object && ({ object, actor: { context: {} } } as unknown as ActorRecord));
+    this.emit(key, object && ({ object, actor: { context: {} } } as unknown as ActorRecord));
   }
 
-  private tell(key: string, record: ActorRecord | undefined): void {
+  private emit(key: string, record: ActorRecord | undefined): void {
     const { revision } = this;
     const now = record && { key, revision, record };
-    if (now) this.shown.set(key, now);
-    else this.shown.delete(key);
+    if (now) this.records.set(key, now);
+    else this.records.delete(key);
     for (const listener of this.listeners) {
       listener({ key, revision, now, before: undefined } as unknown as Change);
     }

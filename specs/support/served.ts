@@ -5,9 +5,9 @@ import { connect } from 'node:tls';
 import { clock } from '../conformance/worlds.ts';
 
 /** Resolves to true once the server presents the certificate with this fingerprint, or to false after 30 s. */
-export async function served(url: string, fingerprint: string): Promise<boolean> {
+export async function servesCertificate(url: string, fingerprint: string): Promise<boolean> {
   const { hostname: host, port } = new URL(url);
-  const shown = () =>
+  const currentFingerprint = () =>
     new Promise<string>((resolve) => {
       const plain = createConnection({ host, port: Number(port) });
       plain.once('data', () => {
@@ -19,9 +19,9 @@ export async function served(url: string, fingerprint: string): Promise<boolean>
       });
       plain.on('error', () => resolve(''));
     });
-  const until = clock.monotonic() + 30_000;
-  while (clock.monotonic() < until) {
-    if ((await shown()) === fingerprint) return true;
+  const deadline = clock.monotonic() + 30_000;
+  while (clock.monotonic() < deadline) {
+    if ((await currentFingerprint()) === fingerprint) return true;
     await clock.sleep(20);
   }
   return false;

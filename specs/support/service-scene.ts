@@ -4,9 +4,9 @@ import { ServiceTable } from '../../actors/node/agent/network/services/table.ts'
 import type { ServiceView } from '../../actors/node/ports/services.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
-export class ServiceScene {
+export class FakeServiceView {
   /** Number of Service lookups. */
-  looked = 0;
+  lookups = 0;
   private readonly table = new ServiceTable();
   private readonly listeners = new Set<(key: string) => void>();
   readonly view: { -readonly [key in keyof ServiceView]: ServiceView[key] } = {
@@ -14,7 +14,7 @@ export class ServiceScene {
     known: async () => {},
     keys: () => this.table.keys(),
     service: (key) => {
-      this.looked += 1;
+      this.lookups += 1;
       return this.table.service(key);
     },
     slices: (key) => this.table.slicesOf(key),
@@ -28,19 +28,19 @@ export class ServiceScene {
   service(path: string, spec: object | undefined): void {
     const [name = '', namespace = 'default'] = path.split('/').reverse();
     const service = { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace }, spec } as KubeObject;
-    this.tell(spec ? this.table.set('services', service) : this.table.delete('services', service));
+    this.notify(spec ? this.table.set('services', service) : this.table.delete('services', service));
   }
 
   slice(slice: KubeObject): void {
-    this.tell(this.table.set('endpointslices', slice));
+    this.notify(this.table.set('endpointslices', slice));
   }
 
   /** Deletes a slice. */
   drop(name: string): void {
-    this.tell(this.table.delete('endpointslices', sliceOf('', [], { name })));
+    this.notify(this.table.delete('endpointslices', sliceOf('', [], { name })));
   }
 
-  private tell(keys: readonly string[]): void {
+  private notify(keys: readonly string[]): void {
     for (const key of keys) for (const listener of this.listeners) listener(key);
   }
 }

@@ -1,7 +1,7 @@
 // A clock whose wall time can be shifted without affecting its monotonic time or timers.
 import type { Clock } from '../../messaging/ports.ts';
 
-export class SetClock implements Clock {
+export class SkewedClock implements Clock {
   /** How far the wall time is ahead. */
   offsetMs: number;
   readonly #clock: Clock;

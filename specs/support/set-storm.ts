@@ -9,20 +9,20 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { CLUSTER, SwarmCluster } from '../sim/support/cluster.ts';
 import type { Swarm } from '../sim/support/swarm.ts';
 import { conditionOf } from './beating-world.ts';
-import { finished } from './finished.ts';
+import { advanceUntilDone } from './finished.ts';
 import { SWARM } from './rollout-storm.ts';
 
 const ROUNDS = 6;
 const SETTLE_SECONDS = 240;
 
-export abstract class SetStorm {
+export abstract class WorkloadSimulation {
   protected readonly cluster: SwarmCluster;
   protected readonly random: Random;
   /** The pods by key. Terminating pods stay until their record is deleted. */
   protected readonly pods = new Map<string, KubeObject>();
   protected users!: Client;
   /** The first invariant violation. */
-  private broken: string | undefined;
+  private violation: string | undefined;
 
   constructor(seed: number, swarm: Partial<Swarm> = {}) {
     this.random = seededRandom(`sets ${seed}`);
@@ -32,7 +32,7 @@ export abstract class SetStorm {
   }
 
   /** Creates the workload. */
-  protected abstract begin(): Promise<void>;
+  protected abstract createWorkload(): Promise<void>;
   /** Applies a random change to the workload. */
   protected abstract change(): Promise<void>;
   /** Called after every commit of a pod. */
@@ -43,11 +43,11 @@ export abstract class SetStorm {
   protected async inspect(): Promise<void> {}
 
   protected fail(what: string): void {
-    this.broken ??= what;
+    this.violation ??= what;
   }
 
-  protected does(work: Promise<unknown>): Promise<void> {
-    return finished(this.cluster.timeline, [work]);
+  protected complete(work: Promise<unknown>): Promise<void> {
+    return advanceUntilDone(this.cluster.timeline, [work]);
   }
 
   /** Resolves to the first invariant violation, or undefined if there was none. */
@@ -64,21 +64,21 @@ export abstract class SetStorm {
     });
     const { world } = cluster.newProcess('users');
     this.users = clientOf({ ...world, random: random.fork('users'), cluster: CLUSTER });
-    await this.pass(10);
-    await this.begin();
+    await this.advanceSeconds(10);
+    await this.createWorkload();
     await this.settle();
-    for (let round = 0; round < ROUNDS && !this.broken; round += 1) {
+    for (let round = 0; round < ROUNDS && !this.violation; round += 1) {
       await this.change();
-      await this.pass(1 + random.below(25));
+      await this.advanceSeconds(1 + random.below(25));
     }
     await cluster.nemesis.heal();
     const why = await this.settle();
     for (const one of [...cluster.hosts, ...cluster.agents]) one.crash();
-    return this.broken ?? why;
+    return this.violation ?? why;
   }
 
-  private async pass(seconds: number): Promise<void> {
-    for (let second = 0; second < seconds && !this.broken; second += 1) {
+  private async advanceSeconds(seconds: number): Promise<void> {
+    for (let second = 0; second < seconds && !this.violation; second += 1) {
       await this.cluster.timeline.advance(1_000);
       await this.inspect();
     }
@@ -86,12 +86,12 @@ export abstract class SetStorm {
 
   /** Waits for convergence and resolves to the reason if it fails. */
   private async settle(): Promise<string | undefined> {
-    for (let second = 0; this.restless() && second < SETTLE_SECONDS && !this.broken; second += 1)
-      await this.pass(1);
-    return this.restless();
+    for (let second = 0; this.unsettledReason() && second < SETTLE_SECONDS && !this.violation; second += 1)
+      await this.advanceSeconds(1);
+    return this.unsettledReason();
   }
 
-  private restless(): string | undefined {
+  private unsettledReason(): string | undefined {
     const busy = [...this.cluster.invariants.newest].find(
       ([, { record }]) => record && !record.actor.settled,
     );
@@ -106,6 +106,6 @@ export abstract class SetStorm {
 }
 
 /** Whether the pod is ready and not terminating. */
-export function serves(pod: KubeObject): boolean {
+export function isServingPod(pod: KubeObject): boolean {
   return pod.metadata.deletionTimestamp === undefined && conditionOf(pod, 'Ready')?.status === 'True';
 }

@@ -7,7 +7,7 @@ import { systemClock } from '../../messaging/system/clock.ts';
 const clock = systemClock();
 
 /** The programs, by command line. */
-export const EXECUTED = {
+export const EXEC_PROGRAMS = {
   'sh -c echo out; echo err >&2; exit 7': async ({ write }) => {
     await write('out\n');
     await write('err\n', 'stderr');
@@ -15,19 +15,19 @@ export const EXECUTED = {
   },
   'wc -c': async ({ input, write }) => {
     let count = 0;
-    for await (const piece of input) count += piece.length;
+    for await (const chunk of input) count += chunk.length;
     await write(`${count}\n`);
     return 0;
   },
   cat: async ({ input, write }) => {
-    for await (const piece of input) await write(piece);
+    for await (const chunk of input) await write(chunk);
     return 0;
   },
   'sh -c read x; stty size; echo got $x >&2': async ({ input, write, size }) => {
-    for await (const piece of input) {
+    for await (const chunk of input) {
       const { rows, columns } = size()!;
-      await write(piece);
-      await write(`\r\n${rows} ${columns}\r\ngot ${Buffer.from(piece).toString().trim()}\r\n`, 'stderr');
+      await write(chunk);
+      await write(`\r\n${rows} ${columns}\r\ngot ${Buffer.from(chunk).toString().trim()}\r\n`, 'stderr');
       break;
     }
     return 0;
@@ -43,19 +43,19 @@ export const EXECUTED = {
 
 /** A container that serves a page on port 80, prints ticks to attached clients, and runs the programs above. */
 export function streamingRun(): SimulatedRun {
-  let living = 0;
-  const lasting: SimulatedProgram = async ({ signal, write }) => {
-    living += 1;
+  let runningCount = 0;
+  const longRunning: SimulatedProgram = async ({ signal, write }) => {
+    runningCount += 1;
     await write('begun\n');
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
-    living -= 1;
+    runningCount -= 1;
     return 137;
   };
   return {
     exec: (command) => {
       const line = command.join(' ');
-      if (line.includes('grep -q')) return { exitCode: living > 0 ? 0 : 1 };
-      const program = line.endsWith('sleep 1234') ? lasting : EXECUTED[line as keyof typeof EXECUTED];
+      if (line.includes('grep -q')) return { exitCode: runningCount > 0 ? 0 : 1 };
+      const program = line.endsWith('sleep 1234') ? longRunning : EXEC_PROGRAMS[line as keyof typeof EXEC_PROGRAMS];
       return { exitCode: 0, program };
     },
     attached: async ({ write, signal }) => {

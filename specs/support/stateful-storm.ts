@@ -3,44 +3,44 @@
 // With odd seeds, agents crash too.
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
 import { SWARM } from './rollout-storm.ts';
-import { SetStorm, serves } from './set-storm.ts';
+import { WorkloadSimulation, isServingPod } from './set-storm.ts';
 import { statefulSet, template } from './workloads.ts';
 
-export class StatefulStorm extends SetStorm {
-  private readonly isCalm: boolean;
+export class StatefulSetSimulation extends WorkloadSimulation {
+  private readonly hasStableAgents: boolean;
   private isComplete = false;
   private images = 0;
   private replicas = 3;
   /** The highest and lowest replica counts so far. */
-  private most = 3;
-  private least = 3;
+  private maxReplicas = 3;
+  private minReplicas = 3;
 
   constructor(seed: number) {
-    const isCalm = seed % 2 === 0;
-    super(seed, isCalm ? {} : { blows: { ...SWARM.blows!, crashAgent: true } });
-    this.isCalm = isCalm;
+    const hasStableAgents = seed % 2 === 0;
+    super(seed, hasStableAgents ? {} : { blows: { ...SWARM.blows!, crashAgent: true } });
+    this.hasStableAgents = hasStableAgents;
   }
 
-  protected async begin(): Promise<void> {
-    await this.does(this.users.create(statefulSet(this.replicas)));
+  protected async createWorkload(): Promise<void> {
+    await this.complete(this.users.create(statefulSet(this.replicas)));
   }
 
   protected async change(): Promise<void> {
     if (this.random.next() < 0.4) this.replicas = 1 + this.random.below(5);
     else this.images += 1;
-    this.most = Math.max(this.most, this.replicas);
-    this.least = Math.min(this.least, this.replicas);
+    this.maxReplicas = Math.max(this.maxReplicas, this.replicas);
+    this.minReplicas = Math.min(this.minReplicas, this.replicas);
     const spec = { replicas: this.replicas, template: template(`nginx:${this.images}`) };
-    await this.does(this.users.patch('sts', 'web', { spec }));
+    await this.complete(this.users.patch('sts', 'web', { spec }));
   }
 
   protected check(revision: number): void {
     const names = [...this.pods.values()].map(({ metadata }) => metadata.name);
-    if (names.length > this.most) this.fail(`${names.length} pods > ${this.most} at ${revision}`);
-    const wanted = Array.from({ length: this.least }, (_, index) => `web-${index}`);
-    const serving = new Set([...this.pods.values()].filter(serves).map(({ metadata }) => metadata.name));
-    const lacking = wanted.filter((name) => !serving.has(name));
-    if (this.isCalm && this.isComplete && lacking.length > 1)
+    if (names.length > this.maxReplicas) this.fail(`${names.length} pods > ${this.maxReplicas} at ${revision}`);
+    const expected = Array.from({ length: this.minReplicas }, (_, index) => `web-${index}`);
+    const serving = new Set([...this.pods.values()].filter(isServingPod).map(({ metadata }) => metadata.name));
+    const lacking = expected.filter((name) => !serving.has(name));
+    if (this.hasStableAgents && this.isComplete && lacking.length > 1)
       this.fail(`${lacking} are not ready at ${revision}`);
     this.isComplete ||= lacking.length === 0;
   }
@@ -48,8 +48,8 @@ export class StatefulStorm extends SetStorm {
   protected override async inspect(): Promise<void> {
     const machines = await Promise.all(this.cluster.agents.map((agent) => agent.pods()));
     const names = machines.flat().map(({ name }) => name);
-    const doubled = names.filter((name, index) => names.indexOf(name) !== index);
-    if (doubled.length > 0) this.fail(`two machines have ${doubled}`);
+    const duplicates = names.filter((name, index) => names.indexOf(name) !== index);
+    if (duplicates.length > 0) this.fail(`two machines have ${duplicates}`);
   }
 
   protected unsettled(): string | undefined {

@@ -5,41 +5,41 @@ import { request } from 'node:http';
 const [perSecond, ...urls] = process.argv.slice(2);
 const WITHIN_MS = 10_000;
 const failed = [];
-const underWay = new Set();
-const began = performance.now();
-let asked = 0;
+const inFlight = new Set();
+const startedAt = performance.now();
+let sent = 0;
 let slowestMs = 0;
 
-function ask(url) {
+function send(url) {
   return new Promise((resolve) => {
     const since = performance.now();
-    const end = (why) => {
+    const finish = (why) => {
       slowestMs = Math.max(slowestMs, performance.now() - since);
-      if (why) failed.push(`${url} after ${Math.round(since - began)} ms: ${why}`);
+      if (why) failed.push(`${url} after ${Math.round(since - startedAt)} ms: ${why}`);
       resolve();
     };
-    const asking = request(url, { agent: false, timeout: WITHIN_MS }, (answer) => {
-      answer.resume();
-      answer.on('end', () => end(answer.statusCode === 200 ? undefined : answer.statusCode));
-      answer.on('error', (error) => end(error.code));
+    const outgoing = request(url, { agent: false, timeout: WITHIN_MS }, (response) => {
+      response.resume();
+      response.on('end', () => finish(response.statusCode === 200 ? undefined : response.statusCode));
+      response.on('error', (error) => finish(error.code));
     });
-    asking.on('timeout', () => asking.destroy(new Error('nobody answers')));
-    asking.on('error', (error) => end(error.code ?? error.message));
-    asking.end();
+    outgoing.on('timeout', () => outgoing.destroy(new Error('nobody answers')));
+    outgoing.on('error', (error) => finish(error.code ?? error.message));
+    outgoing.end();
   });
 }
 
 const timer = setInterval(() => {
   // Catches up with the target rate, even after this process has stalled.
-  while (asked < ((performance.now() - began) / 1_000) * Number(perSecond)) {
-    const one = ask(urls[asked % urls.length]).then(() => underWay.delete(one));
-    underWay.add(one);
-    asked += 1;
+  while (sent < ((performance.now() - startedAt) / 1_000) * Number(perSecond)) {
+    const one = send(urls[sent % urls.length]).then(() => inFlight.delete(one));
+    inFlight.add(one);
+    sent += 1;
   }
 }, 5);
 
 process.stdin.resume().on('end', async () => {
   clearInterval(timer);
-  await Promise.all(underWay);
-  process.stdout.write(JSON.stringify({ asked, failed, slowestMs: Math.round(slowestMs) }));
+  await Promise.all(inFlight);
+  process.stdout.write(JSON.stringify({ asked: sent, failed, slowestMs: Math.round(slowestMs) }));
 });

@@ -5,9 +5,9 @@ import { hasCode } from '../../schemas/errors.ts';
 import { clock, read, text } from '../conformance/worlds.ts';
 
 /** Longer than a leader election takes. */
-const CHOSEN_MS = 30_000;
+const ELECTION_TIMEOUT_MS = 30_000;
 /** After a pause, a deposed leader was measured to serve stale reads for up to 0.4 s on a busy machine. */
-const DEPOSED_MS = 3_000;
+const STALE_LEADER_MS = 3_000;
 
 export interface WriterOptions {
   /** One sequential writer runs for each name. */
@@ -32,9 +32,9 @@ export interface Writer {
 export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs }: WriterOptions): Writer {
   const acknowledged = new Map<number, string>();
   let unsure = 0;
-  let isOn = true;
+  let isRunning = true;
   const newest = async (key: string, known: number): Promise<number> => {
-    while (isOn) {
+    while (isRunning) {
       try {
         return (await bucket.get(key))?.revision ?? 0;
       } catch (error) {
@@ -46,7 +46,7 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
   };
   const write = async (name: string): Promise<void> => {
     const known = new Map<string, number>();
-    for (let value = 1; isOn; value += 1) {
+    for (let value = 1; isRunning; value += 1) {
       const key = `${name}.${value % keys}`;
       const expected = known.get(key) ?? 0;
       try {
@@ -68,14 +68,14 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
       return unsure;
     },
     async more(count) {
-      const wanted = acknowledged.size + count;
-      for (const until = clock.monotonic() + hangMs; acknowledged.size < wanted; await clock.sleep(10)) {
-        if (clock.monotonic() > until)
-          throw new Error(`${acknowledged.size} of ${wanted} writes acknowledged`);
+      const target = acknowledged.size + count;
+      for (const deadline = clock.monotonic() + hangMs; acknowledged.size < target; await clock.sleep(10)) {
+        if (clock.monotonic() > deadline)
+          throw new Error(`${acknowledged.size} of ${target} writes acknowledged`);
       }
     },
     async stop() {
-      isOn = false;
+      isRunning = false;
       await all;
     },
   };
@@ -86,13 +86,13 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
  * and a resumed leader serves stale reads until it learns of its successor.
  */
 export async function expectStored(bucket: Bucket, { acknowledged }: Writer): Promise<void> {
-  const until = clock.monotonic() + CHOSEN_MS;
+  const deadline = clock.monotonic() + ELECTION_TIMEOUT_MS;
   for (const [revision, wrote] of acknowledged) {
-    const look = () => repeated(() => bucket.getRevision(wrote.split('=')[0]!, revision), until);
-    let entry = await look();
-    for (const heard = clock.monotonic() + DEPOSED_MS; !entry && clock.monotonic() < heard; ) {
+    const readEntry = () => retryUntilClustered(() => bucket.getRevision(wrote.split('=')[0]!, revision), deadline);
+    let entry = await readEntry();
+    for (const staleUntil = clock.monotonic() + STALE_LEADER_MS; !entry && clock.monotonic() < staleUntil; ) {
       await clock.sleep(50);
-      entry = await look();
+      entry = await readEntry();
     }
     expect([revision, entry && read(entry.value)]).toEqual([revision, wrote]);
   }
@@ -106,14 +106,14 @@ export function expectGapless(seen: readonly string[], last: number): void {
 }
 
 /** Retries until the NATS cluster has formed. A server that has just restarted can still be reported as offline. */
-export async function repeated<T>(ask: () => Promise<T>, until: number): Promise<T> {
+export async function retryUntilClustered<T>(attempt: () => Promise<T>, deadline: number): Promise<T> {
   for (;;) {
     try {
-      return await ask();
+      return await attempt();
     } catch (error) {
-      const isBack = hasCode(error, 'SETUP') && error.message.includes('peer offline');
-      const mayPass = isBack || hasCode(error, 'UNAVAILABLE', 'TIMEOUT');
-      if (!mayPass || clock.monotonic() > until) throw error;
+      const isPeerOffline = hasCode(error, 'SETUP') && error.message.includes('peer offline');
+      const isTransient = isPeerOffline || hasCode(error, 'UNAVAILABLE', 'TIMEOUT');
+      if (!isTransient || clock.monotonic() > deadline) throw error;
       await clock.sleep(200);
     }
   }

@@ -29,7 +29,7 @@ export async function storageParts(root: string, onStep: (step: string) => void 
     onStep(step);
     return result;
   };
-  const noted: Files = Object.assign(Object.create(files), {
+  const loggingFiles: Files = Object.assign(Object.create(files), {
     write: (path: string, content: Uint8Array) => after('write', files.write(path, content)),
     remove: (path: string) => after('remove', files.remove(path)),
   });
@@ -40,22 +40,22 @@ export async function storageParts(root: string, onStep: (step: string) => void 
     limits: AGENT_LIMITS,
     signal: new AbortController().signal,
     machine,
-    files: noted,
+    files: loggingFiles,
     wire: {
-      tell: (_id, event) => after((event as { type: string }).type, Promise.resolve({ granted: true })),
+      sendEvent: (_id, event) => after((event as { type: string }).type, Promise.resolve({ granted: true })),
     },
   });
   await storage.open();
   return { storage, machine, volumes, files };
 }
 
-export async function made(
+export async function provisionTestVolume(
   { machine }: Awaited<ReturnType<typeof storageParts>>,
   provisioner: string,
 ): Promise<MachineVolume> {
   const accessModes = ['ReadWriteOnce'];
-  const order = { name: NAME, provisioner, parameters: {}, sizeBytes: 2 ** 20, accessModes };
-  const answer = await machine.provision({ ...order, volumeMode: 'Filesystem' });
+  const request = { name: NAME, provisioner, parameters: {}, sizeBytes: 2 ** 20, accessModes };
+  const answer = await machine.provision({ ...request, volumeMode: 'Filesystem' });
   const source = answer.done ? answer.source : {};
   return { name: NAME, source, isBlock: false, mountOptions: [], accessModes };
 }
@@ -68,7 +68,7 @@ export const attachment = (uid: string, volume: MachineVolume) => ({
 });
 
 /** Writes a wrapper that logs each run of the program, and kills the calling process at step `last`. */
-async function noteProgram(folder: string, program: string, steps: string, last: number): Promise<void> {
+async function wrapProgram(folder: string, program: string, steps: string, last: number): Promise<void> {
   const lines = [
     '#!/bin/sh',
     `PATH=${process.env.PATH}`,
@@ -90,9 +90,9 @@ async function main(root: string, last: number, provisioner: string): Promise<vo
   };
   const parts = await storageParts(root, onStep);
   await mkdir(programs, { recursive: true });
-  for (const program of PROGRAMS) await noteProgram(programs, program, steps, last);
+  for (const program of PROGRAMS) await wrapProgram(programs, program, steps, last);
   process.env.PATH = `${programs}:${process.env.PATH}`;
-  const volume = await made(parts, provisioner);
+  const volume = await provisionTestVolume(parts, provisioner);
   await parts.storage.attach(attachment('first', volume));
   await writeFile(join(parts.volumes.absolute('claims/first/data'), 'file'), 'kept');
   onStep('written');
@@ -101,5 +101,5 @@ async function main(root: string, last: number, provisioner: string): Promise<vo
   process.exit(0);
 }
 
-const [how, root, last, provisioner] = process.argv.slice(2);
-if (how === 'run') void main(root!, Number(last), provisioner!);
+const [mode, root, last, provisioner] = process.argv.slice(2);
+if (mode === 'run') void main(root!, Number(last), provisioner!);

@@ -3,12 +3,12 @@ import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
-import { BeatingWorld } from './beating-world.ts';
+import { HeartbeatWorld } from './beating-world.ts';
 import type { FakeAgent } from './fake-agent.ts';
 import { PROVISIONER } from './fake-storage.ts';
 import { podNamed } from './kernel-world.ts';
 
-export class StorageWorld extends BeatingWorld {
+export class StorageWorld extends HeartbeatWorld {
   /** Adds a node that advertises these provisioners. */
   async storageNode(name: string, provisioners = PROVISIONER): Promise<FakeAgent> {
     const agent = await this.agent(name);
@@ -20,13 +20,13 @@ export class StorageWorld extends BeatingWorld {
   }
 
   /** Creates the object and waits for reconciliation to finish. */
-  async make(object: KubeObject): Promise<KubeObject> {
-    const made = await this.clock.until(this.api.create(object));
+  async create(object: KubeObject): Promise<KubeObject> {
+    const created = await this.clock.until(this.api.create(object));
     await this.clock.advance(100);
-    return made;
+    return created;
   }
 
-  async change(plural: string, name: string, patch: object): Promise<KubeObject> {
+  async patch(plural: string, name: string, patch: object): Promise<KubeObject> {
     const changed = await this.clock.until(this.api.patch(plural, name, patch));
     await this.clock.advance(100);
     return changed;

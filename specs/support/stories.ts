@@ -1,96 +1,96 @@
 // Fault scenarios for a lab of three racks, each with a node, a host and a nats-server machine. A rack fault hits all
 // three machines, like the failure of one machine that runs all three roles. A fault on one machine stands for the
 // failure of a single process.
-import { cutsOf } from '../../lab/machines/cuts.ts';
-import { cut, fillDisks, heal, killMachine, pauseMachine, shiftClocks } from '../../lab/machines/lab.ts';
-import { type LabPlan, placesOf } from '../../lab/machines/plan.ts';
+import { partitionCuts } from '../../lab/machines/cuts.ts';
+import { partitionMachines, fillDisks, heal, killMachine, pauseMachine, shiftClocks } from '../../lab/machines/lab.ts';
+import { type LabPlan, labPaths } from '../../lab/machines/plan.ts';
 import { killProcesses, type ProcessName, pauseProcesses } from '../../lab/machines/processes.ts';
 import { clock } from '../conformance/worlds.ts';
 
-export interface Story {
+export interface FaultScenario {
   readonly name: string;
-  readonly strike: (plan: LabPlan) => Promise<void>;
+  readonly inject: (plan: LabPlan) => Promise<void>;
   /** True if the whole cluster is unavailable during the fault. */
   readonly stopsAll?: boolean;
 }
 
-type Blow = (plan: LabPlan, names: readonly string[]) => Promise<void>;
+type InjectFault = (plan: LabPlan, names: readonly string[]) => Promise<void>;
 
 const TEN_MINUTES_MS = 600_000;
 const RACKS = [1, 2, 3];
 const tools = { clock };
 
-const separated =
-  (oneWay?: 'in' | 'out'): Blow =>
+const partition =
+  (oneWay?: 'in' | 'out'): InjectFault =>
   (plan, names) => {
     // Clients can still reach both sides.
     const others = plan.machines.map(({ name }) => name).filter((name) => !names.includes(name));
-    return cut(plan, cutsOf({ machines: names, others, oneWay }), tools);
+    return partitionMachines(plan, partitionCuts({ machines: names, others, oneWay }), tools);
   };
 
-const each =
-  (strike: typeof killMachine): Blow =>
+const onEachMachine =
+  (inject: typeof killMachine): InjectFault =>
   async (plan, names) => {
-    const struck = plan.machines.filter(({ name }) => names.includes(name));
-    await Promise.all(struck.map((machine) => strike(plan, machine, tools)));
+    const targets = plan.machines.filter(({ name }) => names.includes(name));
+    await Promise.all(targets.map((machine) => inject(plan, machine, tools)));
   };
 
-const BLOWS = {
-  'loses its power': each(killMachine),
-  'stands still': each(pauseMachine),
-  'is cut off': separated(),
-  'hears nothing': separated('in'),
-  'is not heard': separated('out'),
-} as const satisfies Record<string, Blow>;
+const FAULTS = {
+  'loses power': onEachMachine(killMachine),
+  'is paused': onEachMachine(pauseMachine),
+  'is partitioned': partition(),
+  'cannot receive': partition('in'),
+  'cannot send': partition('out'),
+} as const satisfies Record<string, InjectFault>;
 
 /**
  * With `servers`, nats-servers are faulted too. Before NATS 2.11 their replicas can then diverge permanently, which
- * loses acknowledged writes. With `isWhole`, there is also a scenario for each single machine and process.
+ * loses acknowledged writes. With `hasValidLayer`, there is also a scenario for each single machine and process.
  */
-export function storiesOf({ servers, isWhole }: { servers: boolean; isWhole: boolean }): Story[] {
+export function faultScenarios({ servers, isWhole }: { servers: boolean; isWhole: boolean }): FaultScenario[] {
   const letters = servers ? ['n', 'h', 's'] : ['n', 'h'];
   const rack = (number: number) => letters.map((letter) => `${letter}${number}`);
   const all = RACKS.flatMap(rack);
-  const ofRack = (number: number, how: keyof typeof BLOWS): Story => {
-    return { name: `rack ${number} ${how}`, strike: (plan) => BLOWS[how](plan, rack(number)) };
+  const rackScenario = (number: number, how: keyof typeof FAULTS): FaultScenario => {
+    return { name: `rack ${number} ${how}`, inject: (plan) => FAULTS[how](plan, rack(number)) };
   };
-  const stories: Story[] = [
-    ofRack(1, 'loses its power'),
-    ofRack(2, 'stands still'),
-    ofRack(3, 'is cut off'),
-    ofRack(1, 'hears nothing'),
-    ofRack(2, 'is not heard'),
+  const scenarios: FaultScenario[] = [
+    rackScenario(1, 'loses power'),
+    rackScenario(2, 'is paused'),
+    rackScenario(3, 'is partitioned'),
+    rackScenario(1, 'cannot receive'),
+    rackScenario(2, 'cannot send'),
     {
-      name: 'each rack is alone',
-      strike: async (plan) => {
-        for (const number of RACKS) await BLOWS['is cut off'](plan, rack(number));
+      name: 'every rack is partitioned from the others',
+      inject: async (plan) => {
+        for (const number of RACKS) await FAULTS['is partitioned'](plan, rack(number));
       },
       stopsAll: true,
     },
     {
-      name: 'everything starts again at once',
-      strike: (plan) => BLOWS['loses its power'](plan, all),
+      name: 'all machines restart at once',
+      inject: (plan) => FAULTS['loses power'](plan, all),
       stopsAll: true,
     },
     {
       name: 'the clocks of rack 3 are ten minutes ahead',
-      strike: (plan) => shiftClocks(plan, rack(3), TEN_MINUTES_MS, tools),
+      inject: (plan) => shiftClocks(plan, rack(3), TEN_MINUTES_MS, tools),
     },
-    ofProcess('n2', 'containerd', 'killed'),
-    ofProcess('n3', 'agent', 'paused'),
+    processScenario('n2', 'containerd', 'killed'),
+    processScenario('n3', 'agent', 'paused'),
   ];
   if (servers) {
-    stories.push({ name: 'the disk of s1 is full', strike: (plan) => fillDisks(plan, ['s1'], tools) });
+    scenarios.push({ name: 'the disk of s1 is full', inject: (plan) => fillDisks(plan, ['s1'], tools) });
   }
-  return isWhole ? [...stories, ...all.flatMap(ofMachine), ...all.flatMap(ofProcesses)] : stories;
+  return isWhole ? [...scenarios, ...all.flatMap(machineScenarios), ...all.flatMap(processScenarios)] : scenarios;
 }
 
 /** Removes all injected faults. */
 export const healAll = (plan: LabPlan): Promise<void> => heal(plan, [], tools);
 
-function ofMachine(name: string): Story[] {
-  return Object.entries(BLOWS).map(([how, blow]) => {
-    return { name: `${name} ${how}`, strike: (plan) => blow(plan, [name]) };
+function machineScenarios(name: string): FaultScenario[] {
+  return Object.entries(FAULTS).map(([how, fault]) => {
+    return { name: `${name} ${how}`, inject: (plan) => fault(plan, [name]) };
   });
 }
 
@@ -101,18 +101,18 @@ const PROCESSES: Readonly<Record<string, readonly ProcessName[]>> = {
   s: ['nats'],
 };
 
-function ofProcesses(machine: string): Story[] {
+function processScenarios(machine: string): FaultScenario[] {
   return PROCESSES[machine[0]!]!.flatMap((process) => [
-    ofProcess(machine, process, 'killed'),
-    ofProcess(machine, process, 'paused'),
+    processScenario(machine, process, 'killed'),
+    processScenario(machine, process, 'paused'),
   ]);
 }
 
-function ofProcess(machine: string, process: ProcessName, how: 'killed' | 'paused'): Story {
+function processScenario(machine: string, process: ProcessName, how: 'killed' | 'paused'): FaultScenario {
   return {
     name: `${process} of ${machine} is ${how}`,
-    strike: async (plan) => {
-      const directory = placesOf(plan.directory).machine(machine);
+    inject: async (plan) => {
+      const directory = labPaths(plan.directory).machine(machine);
       if (how === 'killed') killProcesses(directory, [process]);
       else await pauseProcesses(directory, [process], clock);
     },

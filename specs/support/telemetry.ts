@@ -3,8 +3,8 @@
 /** The sum of the series with this name and at least these labels; undefined if there is none. */
 export function metric(text: string, name: string, labels: Record<string, string> = {}): number | undefined {
   const lines = text.split('\n').filter((line) => line.startsWith(`${name} `) || line.startsWith(`${name}{`));
-  const wanted = Object.entries(labels).map(([label, value]) => `${label}="${value}"`);
-  const found = lines.filter((line) => wanted.every((pair) => line.includes(pair)));
+  const expected = Object.entries(labels).map(([label, value]) => `${label}="${value}"`);
+  const found = lines.filter((line) => expected.every((pair) => line.includes(pair)));
   return found.length === 0
     ? undefined
     : found.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);

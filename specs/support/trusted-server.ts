@@ -31,7 +31,7 @@ export async function startTrustedServer(host = '127.0.0.1', time = clock): Prom
     trust: { cluster: CLUSTER, members: [] },
   });
   const open: NatsWorld[] = [];
-  let made = 0;
+  let issued = 0;
   const connect: TrustedServer['connect'] = async (creds, more) => {
     const { ca } = server.credentials;
     const options = { servers: server.url, name: 'spec', clock, random: systemRandom(), trace: silentTrace };
@@ -43,8 +43,8 @@ export async function startTrustedServer(host = '127.0.0.1', time = clock): Prom
     const { publicKey, seed } = newUser();
     const permissions = permissionsOf(member, CLUSTER);
     const claims = { name: `${member.role}-${member.name}`, publicKey, permissions, expiresAt };
-    made += 1;
-    const path = join(directory, `made-${made}.creds`);
+    issued += 1;
+    const path = join(directory, `made-${issued}.creds`);
     writeFileSync(path, credsText(await userJwt(readSeeds(directory)!, claims), seed), { mode: 0o600 });
     return path;
   };

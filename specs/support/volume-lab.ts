@@ -2,7 +2,7 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { placesOf } from '../../lab/machines/plan.ts';
+import { labPaths } from '../../lab/machines/plan.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type SpecLab, startLab } from './lab.ts';
@@ -10,10 +10,10 @@ import { until } from './real-cluster.ts';
 
 const WITHIN = { withinMs: 60_000 };
 export const running = ({ status }: Pod) => status?.phase === 'Running';
-const ended = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
+const isFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
 /** Restarts a command in a loop, without the delay that a lab machine adds after each exit. */
-const AT_ONCE = ['sh', '-c', 'while :; do "$@"; done', 'agent'];
+const RESTART_LOOP = ['sh', '-c', 'while :; do "$@"; done', 'agent'];
 
 export class VolumeLab {
   readonly lab: SpecLab;
@@ -22,7 +22,7 @@ export class VolumeLab {
 
   constructor(lab: SpecLab) {
     this.lab = lab;
-    this.node = path.join(placesOf(lab.plan.directory).machine('n1'), 'node');
+    this.node = path.join(labPaths(lab.plan.directory).machine('n1'), 'node');
   }
 
   static async start(): Promise<VolumeLab> {
@@ -30,18 +30,18 @@ export class VolumeLab {
   }
 
   /** Adds a program that `n1` runs and restarts from now on. */
-  async keep(name: string, words: readonly string[]): Promise<void> {
-    const units = placesOf(this.lab.plan.directory).units('n1');
+  async addUnit(name: string, words: readonly string[]): Promise<void> {
+    const units = labPaths(this.lab.plan.directory).units('n1');
     await writeFile(path.join(units, `.${name}`), words.map((word) => `${word}\0`).join(''));
     await rename(path.join(units, `.${name}`), path.join(units, name));
   }
 
   /** Makes the agent on `n1` crash once after each volume operation step, for as long as the `steps` file exists. */
-  async endanger(steps: string): Promise<void> {
-    const unit = path.join(placesOf(this.lab.plan.directory).units('n1'), 'node');
+  async crashAfterEachStep(steps: string): Promise<void> {
+    const unit = path.join(labPaths(this.lab.plan.directory).units('n1'), 'node');
     const [node, ...words] = (await readFile(unit, 'utf8')).split('\0').slice(0, -1);
     const fatal = ['--require', path.join(import.meta.dirname, 'fatal-steps.cjs')];
-    await this.keep('node', [`STEPS=${steps}`, ...AT_ONCE, node!, ...fatal, ...words]);
+    await this.addUnit('node', [`STEPS=${steps}`, ...RESTART_LOOP, node!, ...fatal, ...words]);
     await this.lab.lab('kill', 'n1', '--process', 'agent');
   }
 
@@ -51,14 +51,14 @@ export class VolumeLab {
   }
 
   /** Runs the pod to completion on a node and returns its termination message. */
-  async said(nodeName: string, pod: KubeObject): Promise<string | undefined> {
+  async runToCompletion(nodeName: string, pod: KubeObject): Promise<string | undefined> {
     await this.create(nodeName, pod);
-    return this.lastWords(pod.metadata.name);
+    return this.terminationMessage(pod.metadata.name);
   }
 
   /** Waits until the pod finishes, deletes it, and returns its termination message. */
-  async lastWords(name: string, within = WITHIN): Promise<string | undefined> {
-    const { status } = await this.lab.client.pod(name).until(ended, within);
+  async terminationMessage(name: string, within = WITHIN): Promise<string | undefined> {
+    const { status } = await this.lab.client.pod(name).until(isFinished, within);
     await this.remove(name, within);
     return status?.containerStatuses?.[0]?.state?.terminated?.message?.trim();
   }
@@ -69,19 +69,19 @@ export class VolumeLab {
   }
 
   /** Resolves when the object satisfies the predicate. */
-  objectIs(plural: string, name: string, what: string, isSo: (object: any) => unknown): Promise<any> {
+  untilObject(plural: string, name: string, what: string, predicate: (object: any) => unknown): Promise<any> {
     return until(`${plural} ${name}: ${what}`, async () => {
       const object = await this.lab.client.get(plural, name);
-      return isSo(object) ? object : undefined;
+      return predicate(object) ? object : undefined;
     });
   }
 
-  phaseIs(phase: string, plural: string, name: string): Promise<any> {
-    return this.objectIs(plural, name, phase, ({ status }) => status.phase === phase);
+  untilPhase(phase: string, plural: string, name: string): Promise<any> {
+    return this.untilObject(plural, name, phase, ({ status }) => status.phase === phase);
   }
 
   /** Resolves when the object no longer exists. */
-  gone(plural: string, name: string): Promise<true> {
+  untilDeleted(plural: string, name: string): Promise<true> {
     return until(`${plural} ${name} is gone`, async () => {
       const { items } = await this.lab.client.list(plural, { fieldSelector: `metadata.name=${name}` });
       return items.length === 0 || undefined;
@@ -89,7 +89,7 @@ export class VolumeLab {
   }
 
   /** Resolves to the message of an Event on the object that contains the given text. */
-  noted(name: string, words: string): Promise<string> {
+  untilEvent(name: string, words: string): Promise<string> {
     return until(`it is said of ${name}: ${words}`, async () => {
       const { items } = await this.lab.client.list('events', {
         fieldSelector: `involvedObject.name=${name}`,
@@ -99,7 +99,7 @@ export class VolumeLab {
   }
 
   /** Lists the persistent volume mounts on `n1`, and the loop devices backed by its files. */
-  async taken(): Promise<string[]> {
+  async mountsAndLoops(): Promise<string[]> {
     const { stdout: mounts } = await this.lab.on('n1', 'cat', '/proc/self/mountinfo');
     const columns = ['--noheadings', '--raw', '--output', 'BACK-FILE'];
     const { stdout: loops } = await runProgram('losetup', columns);

@@ -2,15 +2,15 @@
 // them.
 import type { Mount } from '../../actors/node/ports/runtime.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { type Stage, type StageOptions, stage } from './fake-host.ts';
+import { type AgentFixture, type AgentFixtureOptions, agentFixture } from './fake-host.ts';
 
 export const base64 = (text: string) => Buffer.from(text).toString('base64');
 
 /** Starts an agent fixture with access to the containers' mounts. */
-export async function scene(options: StageOptions = {}) {
+export async function volumeFixture(options: AgentFixtureOptions = {}) {
   const mounts = new Map<string, readonly Mount[]>();
   const runs: Record<string, object> = {};
-  const set: Stage = stage({
+  const fixture: AgentFixture = agentFixture({
     ...options,
     runtime: {
       images: {
@@ -24,28 +24,28 @@ export async function scene(options: StageOptions = {}) {
       ...options.runtime,
     },
   });
-  const agent = await set.start();
-  await set.clock.until(agent.ready);
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
   return {
-    ...set,
+    ...fixture,
     agent,
     runs,
-    read: (container: string, path: string) => set.volumes.read(mounts.get(container) ?? [], path),
+    read: (container: string, path: string) => fixture.volumes.read(mounts.get(container) ?? [], path),
     write: (container: string, path: string, text: string) =>
-      set.volumes.write(mounts.get(container)!, path, text),
+      fixture.volumes.write(mounts.get(container)!, path, text),
     mount: (container: string, path: string) =>
       mounts.get(container)?.find(({ containerPath }) => containerPath === path),
     async run(pod: Pod, forMs = 1_000) {
-      await set.clock.until(set.host.run(pod));
-      await set.clock.advance(forMs);
+      await fixture.clock.until(fixture.host.run(pod));
+      await fixture.clock.advance(forMs);
     },
-    stateOf: (name: string) => set.host.lastOf(name).status.containerStatuses?.[0]?.state,
-    noted: (reason: string) => set.notes.filter((one) => one.reason === reason).map(({ message }) => message),
+    stateOf: (name: string) => fixture.host.lastReportOf(name).status.containerStatuses?.[0]?.state,
+    noted: (reason: string) => fixture.notes.filter((one) => one.reason === reason).map(({ message }) => message),
   };
 }
 
 /** Returns the contents of all pod checkpoint files. */
-export async function contentsOf(files: Stage['files']): Promise<string[]> {
+export async function checkpointContents(files: AgentFixture['files']): Promise<string[]> {
   const names = await files.list('pods');
   return Promise.all(names.map(async (name) => new TextDecoder().decode(await files.read(`pods/${name}`))));
 }

@@ -3,7 +3,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { busybox } from './real-cluster.ts';
 
 /** A pod that mounts the claim at /data, or attaches it as the device /dev/disk. */
-export function user(name: string, claimName: string, script: string, isDevice = false): KubeObject {
+export function podWithClaim(name: string, claimName: string, script: string, isDevice = false): KubeObject {
   const pod: any = busybox(name, ['sh', '-c', script], {
     restartPolicy: 'Never',
     terminationGracePeriodSeconds: 1,
@@ -16,7 +16,7 @@ export function user(name: string, claimName: string, script: string, isDevice =
 }
 
 /** A pod that mounts each claim at /data/<name>, or attaches it as the device /dev/<name>. */
-export function userOfAll(name: string, claims: readonly KubeObject[], script: string): KubeObject {
+export function podWithClaims(name: string, claims: readonly KubeObject[], script: string): KubeObject {
   const names = claims.map(({ metadata }) => metadata.name);
   const isDevice = (one: string) => claims[names.indexOf(one)]!.spec!.volumeMode === 'Block';
   const pod: any = busybox(name, ['sh', '-c', script], {
@@ -31,4 +31,4 @@ export function userOfAll(name: string, claims: readonly KubeObject[], script: s
 }
 
 /** A script that writes the volume's size in KiB and the file's content to the termination log. */
-export const SHOW = "echo $(df -k /data | awk 'END { print $2 }') $(cat /data/file) > /dev/termination-log";
+export const REPORT_VOLUME_SCRIPT = "echo $(df -k /data | awk 'END { print $2 }') $(cat /data/file) > /dev/termination-log";

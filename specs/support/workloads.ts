@@ -1,6 +1,6 @@
 // Workload manifests for specs, and a query for their pods.
 import type { KubeObject } from '../../schemas/object.ts';
-import type { BeatingWorld } from './beating-world.ts';
+import type { HeartbeatWorld } from './beating-world.ts';
 
 export const template = (image = 'nginx', labels: object = { app: 'web' }) => ({
   metadata: { labels },
@@ -30,7 +30,7 @@ export function statefulSet(replicas: number, more: object = {}): KubeObject {
 }
 
 /** Lists the pods that are not terminating, sorted by name. */
-export async function podsOf({ clock, api }: BeatingWorld): Promise<any[]> {
+export async function activePodsOf({ clock, api }: HeartbeatWorld): Promise<any[]> {
   const { items } = await clock.until(api.list('pods', { namespace: 'default' }));
   return items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
 }

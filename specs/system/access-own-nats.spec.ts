@@ -1,6 +1,6 @@
 // A limited user on a server with passwords, configured as the guide describes.
 import { credentialKey, credentialRecord } from '../../actors/access/credentials.ts';
-import { writeKept } from '../../actors/kernel/store/kept.ts';
+import { writePlainRecord } from '../../actors/kernel/store/kept.ts';
 import { UserCredentials } from '../../daemon/user-credentials.ts';
 import { connect, startCluster } from '../../index.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
@@ -30,7 +30,7 @@ test('hosts apply RBAC and revocation to a user that the operator configured', a
   try {
     await expect(ann.list('pods')).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
     const credential = { id, username: 'ann', groups: [], issuedAt: 0, expiresAt: Number.MAX_SAFE_INTEGER };
-    await writeKept(
+    await writePlainRecord(
       await nats.store.bucket(bucketsOf('own').objects),
       credentialKey(id),
       credentialRecord(credential),
@@ -41,10 +41,10 @@ test('hosts apply RBAC and revocation to a user that the operator configured', a
     await expect(ann.list('nodes')).rejects.toMatchObject({ code: 'FORBIDDEN' });
     const context = { cluster: 'own', server: server.url };
     await new UserCredentials({ world: { ...ports, ...nats }, context }).revoke(credential);
-    const refusal = await until('the host refuses', () =>
+    const rejection = await until('the host refuses', () =>
       ann.get('pods', 'web').then(() => undefined, String),
     );
-    expect(refusal).toContain('is revoked');
+    expect(rejection).toContain('is revoked');
   } finally {
     await nats.close();
   }

@@ -16,7 +16,7 @@ const FORBIDDEN = { code: 'FORBIDDEN' };
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
 
 let cluster: RealCluster;
-let place: string;
+let tempDirectory: string;
 const { run, output } = kubectlFor(() => cluster);
 const kubeconfig = (line: string) => cluster.troupe('kubeconfig', ...line.split(' '));
 
@@ -29,8 +29,8 @@ async function issue(line: string): Promise<{ id: string; text: string }> {
 /** The kubectl flag for a new credential. */
 async function kubeconfigFlag(line: string): Promise<string> {
   const { id, text } = await issue(line);
-  writeFileSync(join(place, id), text);
-  return `--kubeconfig ${join(place, id)}`;
+  writeFileSync(join(tempDirectory, id), text);
+  return `--kubeconfig ${join(tempDirectory, id)}`;
 }
 
 async function textOf(stream: AsyncIterable<Uint8Array>): Promise<string> {
@@ -40,14 +40,14 @@ async function textOf(stream: AsyncIterable<Uint8Array>): Promise<string> {
 }
 
 beforeAll(async () => {
-  place = mkdtempSync('/tmp/troupe-access-');
+  tempDirectory = mkdtempSync('/tmp/troupe-access-');
   cluster = await startRealCluster({ runtime: 'containerd' });
   await cluster.client.create(busybox('web', ['sh', '-c', 'httpd -p 80; echo hello; exec sleep 3600']));
   await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running');
 }, 90_000);
 
 afterAll(async () => {
-  rmSync(place, { recursive: true, force: true });
+  rmSync(tempDirectory, { recursive: true, force: true });
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
@@ -97,7 +97,7 @@ describe('a NATS credential', () => {
   let bob: Client;
   let raw: NatsConnection;
   beforeAll(async () => {
-    ({ id, text: contextFile } = await issue(`bob --clusterrole admin --nats ${place}/bob`));
+    ({ id, text: contextFile } = await issue(`bob --clusterrole admin --nats ${tempDirectory}/bob`));
     bob = await connect({ contextFile });
     const { server, creds } = JSON.parse(readFileSync(contextFile, 'utf8'));
     const authenticator = credsAuthenticator(readFileSync(creds));
@@ -146,11 +146,11 @@ describe('a NATS credential', () => {
   });
 
   test("works with the CLI", async () => {
-    const own = (line: string) => troupe(['--context-file', contextFile, ...line.split(' ')]);
-    expect((await own('describe pod web')).stdout).toContain('Running');
-    expect((await own('version')).stdout).toContain('Server Version');
-    expect((await own('get nodes')).stderr).toContain('User "bob" cannot list resource "nodes"');
-    expect((await own(`kubeconfig create x --nats ${place}/x`)).stderr).toContain('no permission');
+    const troupeAsBob = (line: string) => troupe(['--context-file', contextFile, ...line.split(' ')]);
+    expect((await troupeAsBob('describe pod web')).stdout).toContain('Running');
+    expect((await troupeAsBob('version')).stdout).toContain('Server Version');
+    expect((await troupeAsBob('get nodes')).stderr).toContain('User "bob" cannot list resource "nodes"');
+    expect((await troupeAsBob(`kubeconfig create x --nats ${tempDirectory}/x`)).stderr).toContain('no permission');
   });
 
   test("needs permissions to create a user's kind and to send it events", async () => {

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { certificatesFor } from '../../daemon/gateway/certificates.ts';
+import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { derivedAuthority, newServerCertificate } from '../../daemon/nats-server/certificate.ts';
 
 const NOW = Date.UTC(2026, 0, 3);
@@ -22,7 +22,7 @@ function verify(input: string, authority: string, ...flags: string[]): string {
 }
 
 test('server and client certificates pass strict verification', async () => {
-  const { authority, server, administrator } = await certificatesFor('secret', 'dev', ['fd00::7'], NOW);
+  const { authority, server, administrator } = await issueApiCertificates('secret', 'dev', ['fd00::7'], NOW);
   const strict = ['-x509_strict', '-purpose'];
   expect(verify(server.certificate, authority, ...strict, 'sslserver', '-verify_ip', 'fd00::7')).toMatch(
     'OK',
@@ -32,7 +32,7 @@ test('server and client certificates pass strict verification', async () => {
 });
 
 test('a kubeconfig from the previous release and a current host trust each other', async () => {
-  const { authority, server } = await certificatesFor('secret', 'dev', [], NOW);
+  const { authority, server } = await issueApiCertificates('secret', 'dev', [], NOW);
   expect(verify(server.certificate, released.authority)).toMatch('OK');
   expect(verify(released.client, authority)).toMatch('OK');
 });

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { condaProgram } from '../support/conda-programs.ts';
 import { startRealCluster } from '../support/real-cluster.ts';
 
@@ -33,7 +33,7 @@ test('hook Jobs and init containers complete, and other containers keep running'
     await mkdir(`${home}/chart/templates`, { recursive: true });
     await writeFile(`${home}/chart/Chart.yaml`, 'apiVersion: v2\nname: chart\nversion: 1.0.0\n');
     await writeFile(`${home}/chart/templates/all.yaml`, TEMPLATES);
-    const env = { HOME: home, KUBECONFIG: placeOf(cluster.directory).kubeconfig };
+    const env = { HOME: home, KUBECONFIG: statePaths(cluster.directory).kubeconfig };
     await promisify(execFile)(HELM, ['install', 'web', './chart', '--wait', '--timeout=60s'], {
       env,
       cwd: home,

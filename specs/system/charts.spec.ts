@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
 import { condaProgram } from '../support/conda-programs.ts';
@@ -32,7 +32,7 @@ afterAll(async () => {
 });
 
 async function helm(line: string): Promise<string> {
-  const env = { HOME: home, KUBECONFIG: placeOf(cluster.directory).kubeconfig };
+  const env = { HOME: home, KUBECONFIG: statePaths(cluster.directory).kubeconfig };
   return (await promisify(execFile)(HELM, line.split(' '), { env, cwd: home })).stdout;
 }
 
@@ -103,18 +103,18 @@ test('Traefik, under its own account and role, routes a request by an Ingress', 
     '--global.checknewversion=false',
   ];
   const address = await startPod('traefik', TRAEFIK, ['/program', ...flags]);
-  const answers = (status: number) =>
+  const untilStatus = (status: number) =>
     until(`Traefik answers ${status}`, async () => {
       const response = await fetch(`http://${address}:8000/index.html`).catch(() => undefined);
       const text = await response?.text();
       return response?.status === status ? text : undefined;
     });
-  await answers(404);
+  await untilStatus(404);
   await output('run backend --image nginx:1.16.0 --port 80 --expose');
   await output('create ingress backend --rule /index.html=backend:80');
-  expect(await answers(200)).toContain('Welcome to nginx');
+  expect(await untilStatus(200)).toContain('Welcome to nginx');
   await output('delete ingress backend');
-  expect(await answers(404)).toBe('404 page not found\n');
+  expect(await untilStatus(404)).toBe('404 page not found\n');
 });
 
 test('a classless claim gets a volume of the built-in StorageClass', async () => {

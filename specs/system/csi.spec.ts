@@ -6,7 +6,7 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
-import { holdsWithin } from '../../actors/node/drivers/runtime/processes.ts';
+import { pollUntilTrue } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
@@ -26,16 +26,16 @@ let driver: ChildProcess;
 let before: string[];
 
 function start(): ChildProcess {
-  const places = ['--data', join(root, 'data'), '--registry', join(root, 'registry'), '--node', 'n1'];
-  return spawn(process.execPath, [HOOK, SCRIPT, ...places], { stdio: 'inherit' });
+  const flags = ['--data', join(root, 'data'), '--registry', join(root, 'registry'), '--node', 'n1'];
+  return spawn(process.execPath, [HOOK, SCRIPT, ...flags], { stdio: 'inherit' });
 }
 
 /** Resolves when the node has registered the driver, or has unregistered it. */
-async function heard(isThere: boolean): Promise<void> {
-  while (storage.provisioners.includes(DRIVER) !== isThere) {
+async function untilRegistered(isRegistered: boolean): Promise<void> {
+  while (storage.provisioners.includes(DRIVER) !== isRegistered) {
     await new Promise<void>((resolve) => {
-      const end = storage.follow(() => {
-        end();
+      const unsubscribe = storage.follow(() => {
+        unsubscribe();
         resolve();
       });
     });
@@ -49,7 +49,7 @@ beforeAll(async () => {
   const [directory, registry] = [join(root, 'persistent'), join(root, 'registry')];
   storage = await openStorage({ directory, registry, volumes, clock: systemClock(), trace: silentTrace });
   driver = start();
-  await heard(true);
+  await untilRegistered(true);
 });
 
 afterAll(async () => {
@@ -59,7 +59,7 @@ afterAll(async () => {
   await rm(root, { recursive: true });
 });
 
-const order = (name: string, more: object = {}) => ({
+const provisionRequest = (name: string, more: object = {}) => ({
   name,
   provisioner: DRIVER,
   parameters: { 'csi.storage.k8s.io/fstype': 'ext4' },
@@ -69,22 +69,22 @@ const order = (name: string, more: object = {}) => ({
   ...more,
 });
 
-async function made(name: string, more: object = {}): Promise<MachineVolume> {
-  const answer = await storage.provision(order(name, more));
+async function provisionVolume(name: string, more: object = {}): Promise<MachineVolume> {
+  const answer = await storage.provision(provisionRequest(name, more));
   expect(answer).toMatchObject({ done: true, capacityBytes: 8 * MIB, topology: [storage.topology] });
   const source = answer.done ? answer.source : {};
   const isBlock = 'volumeMode' in more;
   return { name, source, isBlock, mountOptions: [], accessModes: ['ReadWriteOnce'] };
 }
 
-async function used(volume: MachineVolume, work: (path: string) => Promise<void>): Promise<void> {
+async function withPublished(volume: MachineVolume, work: (path: string) => Promise<void>): Promise<void> {
   const path = 'claims/a/data';
   await storage.stage(volume);
   await storage.publish(volume, path, { isReadOnly: false });
   await storage.publish(volume, path, { isReadOnly: false });
   await work(volumes.absolute(path));
-  for (let twice = 0; twice < 2; twice += 1) await storage.unpublish(volume, path);
-  for (let twice = 0; twice < 2; twice += 1) await storage.unstage(volume);
+  for (let attempt = 0; attempt < 2; attempt += 1) await storage.unpublish(volume, path);
+  for (let attempt = 0; attempt < 2; attempt += 1) await storage.unstage(volume);
   expect(await mountsBelow(root)).toEqual(before);
 }
 
@@ -94,70 +94,70 @@ test("the node gets its topology from the driver", () => {
 });
 
 test("a volume keeps its data when it is expanded, and is then deleted", async () => {
-  const volume = await made('pvc-1');
-  expect(await made('pvc-1')).toEqual(volume);
+  const volume = await provisionVolume('pvc-1');
+  expect(await provisionVolume('pvc-1')).toEqual(volume);
   expect(volume.source.csi).toMatchObject({ driver: DRIVER, volumeHandle: 'pvc-1', fsType: 'ext4' });
   const large = 'x'.repeat(12 * MIB);
-  await used(volume, async (path) => {
+  await withPublished(volume, async (path) => {
     await writeFile(join(path, 'file'), 'kept');
     await expect(writeFile(join(path, 'large'), large)).rejects.toThrow(/ENOSPC/);
   });
   const { source } = volume;
   const grown = await storage.expand({ name: 'pvc-1', provisioner: DRIVER, source, sizeBytes: 32 * MIB });
   expect(grown).toEqual({ done: true, capacityBytes: 32 * MIB, isNodeExpansionDeferred: true });
-  await used({ ...volume, nodeExpansionBytes: 32 * MIB }, async (path) => {
+  await withPublished({ ...volume, nodeExpansionBytes: 32 * MIB }, async (path) => {
     expect(await readFile(join(path, 'file'), 'utf8')).toBe('kept');
     expect(await storage.usedBytes(volume, 'claims/a/data')).toBeLessThan(8 * MIB);
     await writeFile(join(path, 'large'), large);
     expect(await storage.usedBytes(volume, 'claims/a/data')).toBeGreaterThan(12 * MIB);
   });
-  for (let twice = 0; twice < 2; twice += 1) {
+  for (let attempt = 0; attempt < 2; attempt += 1) {
     await storage.unprovision({ name: 'pvc-1', provisioner: DRIVER, source });
   }
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
 test("publishes a Block volume as a raw device", async () => {
-  const volume = await made('pvc-2', { volumeMode: 'Block' });
-  await used(volume, async (path) => expect((await stat(path)).isBlockDevice()).toBe(true));
+  const volume = await provisionVolume('pvc-2', { volumeMode: 'Block' });
+  await withPublished(volume, async (path) => expect((await stat(path)).isBlockDevice()).toBe(true));
   const { stdout } = await runProgram('losetup', ['--associated', join(root, 'data/pvc-2')]);
   expect(stdout).toBe('');
   await storage.unprovision({ name: 'pvc-2', provisioner: DRIVER, source: volume.source });
 });
 
 test("a snapshot of a volume in use excludes later writes, and can be restored", async () => {
-  const volume = await made('pvc-7');
+  const volume = await provisionVolume('pvc-7');
   const volumeHandle = 'pvc-7';
-  const take = { name: 'snapshot-1', driver: DRIVER, source: { volumeHandle }, parameters: {} };
+  const snapshotRequest = { name: 'snapshot-1', driver: DRIVER, source: { volumeHandle }, parameters: {} };
   const before = Date.now();
-  await used(volume, async (path) => {
+  await withPublished(volume, async (path) => {
     await writeFile(join(path, 'file'), 'old');
-    const taken = await storage.snapshot(take);
+    const taken = await storage.snapshot(snapshotRequest);
     expect(taken).toMatchObject({ done: true, isReady: true, sizeBytes: 8 * MIB });
     await writeFile(join(path, 'file'), 'new');
-    expect(await storage.snapshot(take)).toEqual(taken);
+    expect(await storage.snapshot(snapshotRequest)).toEqual(taken);
     expect(Math.abs((taken as { takenAt: number }).takenAt - before)).toBeLessThan(10_000);
   });
   const snapshotHandle = 'snapshot-1.snapshot';
-  const known = await storage.snapshot({ ...take, source: { snapshotHandle } });
+  const known = await storage.snapshot({ ...snapshotRequest, source: { snapshotHandle } });
   expect(known).toMatchObject({ handle: snapshotHandle, isReady: true });
-  await expect(storage.snapshot({ ...take, source: { snapshotHandle: 'other' } })).rejects.toThrow(
+  await expect(storage.snapshot({ ...snapshotRequest, source: { snapshotHandle: 'other' } })).rejects.toThrow(
     'listSnapshots: there is no snapshot other',
   );
   const read = (path: string) => readFile(join(path, 'file'), 'utf8');
-  const larger = order('pvc-8', { from: { snapshotHandle }, sizeBytes: 16 * MIB });
+  const larger = provisionRequest('pvc-8', { from: { snapshotHandle }, sizeBytes: 16 * MIB });
   const restored = await storage.provision(larger);
   expect(restored).toMatchObject({ done: true, capacityBytes: 16 * MIB });
-  const copied = await made('pvc-9', { from: { volumeHandle } });
-  await used({ ...copied, name: 'pvc-8', source: (restored as { source: object }).source }, async (path) => {
+  const copied = await provisionVolume('pvc-9', { from: { volumeHandle } });
+  await withPublished({ ...copied, name: 'pvc-8', source: (restored as { source: object }).source }, async (path) => {
     expect(await read(path)).toBe('old');
     await writeFile(join(path, 'large'), 'x'.repeat(12 * MIB));
   });
-  await used(copied, async (path) => expect(await read(path)).toBe('new'));
+  await withPublished(copied, async (path) => expect(await read(path)).toBe('new'));
   await expect(storage.provision({ ...larger, name: 'pvc-10', sizeBytes: MIB })).rejects.toThrow(
     `createVolume: ${8 * MIB} bytes are to be copied, ${MIB} are asked for`,
   );
-  for (let twice = 0; twice < 2; twice += 1) {
+  for (let attempt = 0; attempt < 2; attempt += 1) {
     await storage.unsnapshot({ name: 'snapshot-1', driver: DRIVER, handle: snapshotHandle });
   }
   for (const name of ['pvc-7', 'pvc-8', 'pvc-9']) {
@@ -168,7 +168,7 @@ test("a snapshot of a volume in use excludes later writes, and can be restored",
 });
 
 test("reports the driver's error message", async () => {
-  const volume = await made('pvc-3');
+  const volume = await provisionVolume('pvc-3');
   await storage.unprovision({ name: 'pvc-3', provisioner: DRIVER, source: volume.source });
   await expect(storage.stage(volume)).rejects.toThrow(
     /^controllerPublishVolume: path ".*pvc-3" does not exist$/,
@@ -176,17 +176,17 @@ test("reports the driver's error message", async () => {
 });
 
 test("detaches a volume from a lost node before attaching it here or deleting it", async () => {
-  const volume = await made('pvc-4');
+  const volume = await provisionVolume('pvc-4');
   const { source } = volume;
   const holder = join(root, 'data/pvc-4.node');
   await writeFile(holder, 'n9');
   const removal = { name: 'pvc-4', provisioner: DRIVER, source };
-  const held = 'the volume is published at node "n9"';
-  await expect(storage.stage(volume)).rejects.toThrow(`controllerPublishVolume: ${held}`);
-  await expect(storage.unprovision(removal)).rejects.toThrow(`deleteVolume: ${held}`);
+  const attachedMessage = 'the volume is published at node "n9"';
+  await expect(storage.stage(volume)).rejects.toThrow(`controllerPublishVolume: ${attachedMessage}`);
+  await expect(storage.unprovision(removal)).rejects.toThrow(`deleteVolume: ${attachedMessage}`);
   expect(storage.nameFor(volume)).toBe('n1');
   await storage.takeFrom(['n8', 'n9'], volume);
-  await used(volume, async () => expect(await readFile(holder, 'utf8')).toBe('n1'));
+  await withPublished(volume, async () => expect(await readFile(holder, 'utf8')).toBe('n1'));
   await writeFile(holder, 'n9');
   await storage.unprovision({ ...removal, lostMachines: ['n9'] });
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
@@ -194,7 +194,7 @@ test("detaches a volume from a lost node before attaching it here or deleting it
 
 test("an inline ephemeral volume exists only as long as its pod", async () => {
   const volumeAttributes = { 'csi.storage.k8s.io/ephemeral': 'true', size: '8Mi' };
-  const own: MachineVolume = {
+  const inlineVolume: MachineVolume = {
     name: 'uid-web-scratch',
     source: { csi: { driver: DRIVER, volumeHandle: 'uid-web-scratch', volumeAttributes } },
     isBlock: false,
@@ -202,7 +202,7 @@ test("an inline ephemeral volume exists only as long as its pod", async () => {
     accessModes: ['ReadWriteOnce'],
     isOfPod: true,
   };
-  await used(own, async (path) => {
+  await withPublished(inlineVolume, async (path) => {
     expect(await readdir(path)).toEqual(['lost+found']);
     await expect(writeFile(join(path, 'large'), 'x'.repeat(12 * MIB))).rejects.toThrow(/ENOSPC/);
   });
@@ -210,7 +210,7 @@ test("an inline ephemeral volume exists only as long as its pod", async () => {
 });
 
 test("a killed driver is unavailable until it restarts, and a driver that exits cleanly is unregistered", async () => {
-  const volume = await made('pvc-5');
+  const volume = await provisionVolume('pvc-5');
   driver.kill('SIGKILL');
   await once(driver, 'exit');
   await expect(storage.stage(volume)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
@@ -220,13 +220,13 @@ test("a killed driver is unavailable until it restarts, and a driver that exits 
       () => true,
       () => false,
     );
-  expect(await holdsWithin(systemClock(), 15_000, isStaged)).toBe(true);
+  expect(await pollUntilTrue(systemClock(), 15_000, isStaged)).toBe(true);
   await storage.unstage(volume);
   driver.kill('SIGTERM');
   await once(driver, 'exit');
-  await heard(false);
+  await untilRegistered(false);
   await expect(storage.stage(volume)).rejects.toThrow(
     `driver name ${DRIVER} not found in the list of registered CSI drivers`,
   );
-  await expect(storage.provision(order('pvc-6'))).rejects.toThrow(`this node has no provisioner "${DRIVER}"`);
+  await expect(storage.provision(provisionRequest('pvc-6'))).rejects.toThrow(`this node has no provisioner "${DRIVER}"`);
 });

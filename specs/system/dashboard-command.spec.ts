@@ -23,7 +23,7 @@ beforeAll(async () => {
 }, INSTALL_TIMEOUT_MS);
 afterAll(() => Promise.all([installed?.remove(), browser?.close()]));
 
-const sees = (page: Page, selector: string, hasText?: string | RegExp) =>
+const untilVisible = (page: Page, selector: string, hasText?: string | RegExp) =>
   page.locator(selector, { hasText }).first().waitFor();
 
 /** Runs Node.js until the result is disposed, and opens the link that it prints. */
@@ -64,20 +64,20 @@ test("a limited user sees only what the roles allow, and loses access when the b
     await using ann = await serve(installed.bin, 'dashboard', '--context-file', issued.stdout.trim());
     const { page, go } = ann;
     await client.apply(deployment('hers', 1) as never);
-    await sees(page, '.notice', /Hidden by your roles.*Node/);
+    await untilVisible(page, '.notice', /Hidden by your roles.*Node/);
     await page.locator('.chip[data-health=good]', { hasText: 'hers-' }).click();
-    await sees(page, '.panel .messages li', /node.reported.*running/);
+    await untilVisible(page, '.panel .messages li', /node.reported.*running/);
     expect(await page.content()).not.toContain('theirs');
     await page.getByRole('link', { name: 'Open actor' }).click();
     await page.getByRole('link', { name: 'Logs' }).click();
-    await sees(page, '.empty', 'The log is empty');
+    await untilVisible(page, '.empty', 'The log is empty');
     await page.getByRole('link', { name: 'Scheduling' }).click();
-    await sees(page, '.empty', 'cannot list resource "nodes"');
+    await untilVisible(page, '.empty', 'cannot list resource "nodes"');
 
     await go('timeline?object=deployments.default.hers');
-    await sees(page, '.timeline-bar', 'running');
+    await untilVisible(page, '.timeline-bar', 'running');
     await page.getByLabel('Previous change').click();
-    await sees(page, 'main[aria-busy=false] .object', 'hers');
+    await untilVisible(page, 'main[aria-busy=false] .object', 'hers');
     for (const [route, resource] of [
       ['map?namespace=other', 'pods'],
       ['actor?object=secrets.default.s', 'secrets'],
@@ -85,7 +85,7 @@ test("a limited user sees only what the roles allow, and loses access when the b
       ['actor?object=nodes._.n1', 'nodes'],
     ]) {
       await go(route!);
-      await sees(
+      await untilVisible(
         page,
         '.empty',
         new RegExp(`Your roles do not allow this.*"ann" cannot \\w+ resource "${resource}"`),
@@ -93,12 +93,12 @@ test("a limited user sees only what the roles allow, and loses access when the b
     }
 
     await go('map');
-    await sees(page, '.chip', 'hers-');
+    await untilVisible(page, '.chip', 'hers-');
     await client.delete('rolebindings', 'ann');
-    await sees(page, '.empty', 'Your roles do not allow this');
+    await untilVisible(page, '.empty', 'Your roles do not allow this');
     expect(await page.content()).not.toContain('hers-');
     await cluster.troupe('kubeconfig', 'revoke', 'ann');
-    await sees(page, '.connection', 'Offline');
+    await untilVisible(page, '.connection', 'Offline');
   } finally {
     expect(await cluster.remove()).toEqual([]);
   }
@@ -117,18 +117,18 @@ test("a failing seed opens at its violation, with the report's timeline", async 
   const file = await failingSeed('-f single.yaml --scenario node-loss.yaml --seeds 12', 'loss');
   await using replay = await serve(installed.bin, 'dashboard', '--replay', file);
   const { page, go } = replay;
-  await sees(page, '[role=alert]', 'Violated: service-available');
-  await sees(page, '.timeline-lane', 'node-kill');
-  await sees(page, '.timeline-marker', 'Violated at');
+  await untilVisible(page, '[role=alert]', 'Violated: service-available');
+  await untilVisible(page, '.timeline-lane', 'node-kill');
+  await untilVisible(page, '.timeline-marker', 'Violated at');
   await page.locator('.problems a', { hasText: 'NotReady' }).click();
-  await sees(page, '.panel .state.current', 'silent');
+  await untilVisible(page, '.panel .state.current', 'silent');
   await page.getByRole('slider').fill('0');
-  await sees(page, '.panel .state.current', 'ready');
-  await sees(page, '.entries .object', '1 endpoint');
+  await untilVisible(page, '.panel .state.current', 'ready');
+  await untilVisible(page, '.entries .object', '1 endpoint');
   await go('conversation?object=deployments.default.shop');
-  await sees(page, '.sequence li[title^="API to shop"]');
-  await sees(page, '.arrow.request', 'run');
-  await sees(page, '.sequence li', /node.reported.*running/);
+  await untilVisible(page, '.sequence li[title^="API to shop"]');
+  await untilVisible(page, '.arrow.request', 'run');
+  await untilVisible(page, '.sequence li', /node.reported.*running/);
 });
 
 test("a replay shows the statechart of the user's kind", async () => {
@@ -139,8 +139,8 @@ test("a replay shows the statechart of the user's kind", async () => {
   await expect(installed.run(installed.bin, 'dashboard', '--replay', file)).rejects.toThrow('needs --module');
   await using replay = await serve(installed.bin, 'dashboard', '--replay', file, '--module', 'payment.ts');
   await replay.page.locator('.map a[title^=Payment]').first().click();
-  await sees(replay.page, '.panel .state', 'charging');
-  await sees(replay.page, '.panel .state.current');
+  await untilVisible(replay.page, '.panel .state', 'charging');
+  await untilVisible(replay.page, '.panel .state.current');
 });
 
 test("the library serves the dashboard, and the process exits when the cluster is closed", async () => {
@@ -149,5 +149,5 @@ test("the library serves the dashboard, and the process exits when the cluster i
     console.log((await cluster.dashboard()).url);
     process.once('SIGINT', () => cluster.close());`;
   await using served = await serve('--input-type=commonjs', '--eval', `(async () => {${program}})()`);
-  await sees(served.page, '.nodes .object', 'n1');
+  await untilVisible(served.page, '.nodes .object', 'n1');
 });

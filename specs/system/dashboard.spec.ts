@@ -60,17 +60,17 @@ async function podOf(app: string): Promise<string> {
   return items.find(({ metadata }) => !metadata.deletionTimestamp)!.metadata.name;
 }
 
-const sees = (page: Page, selector: string, hasText?: string | RegExp) =>
+const untilVisible = (page: Page, selector: string, hasText?: string | RegExp) =>
   page.locator(selector, { hasText }).first().waitFor();
-const misses = (page: Page, selector: string, hasText?: string) =>
+const untilDetached = (page: Page, selector: string, hasText?: string) =>
   page.locator(selector, { hasText }).first().waitFor({ state: 'detached' });
 const names = (page: Page, selector: string) => page.locator(`${selector} strong`).allTextContents();
 
 test('the map shows relations, puts problems first and opens an actor beside it', async () => {
   const page = await open('map', { viewport: { width: 1400, height: 700 } });
-  await sees(page, '.problems a', 'ImagePullBackOff');
-  await sees(page, '.problems a', 'Insufficient cpu');
-  await sees(page, '.rows .row .object[data-health=good]', /StatefulSet/);
+  await untilVisible(page, '.problems a', 'ImagePullBackOff');
+  await untilVisible(page, '.problems a', 'Insufficient cpu');
+  await untilVisible(page, '.rows .row .object[data-health=good]', /StatefulSet/);
   expect(page.url()).not.toContain('token');
   expect((await names(page, '.row > .tree > .object')).slice(0, 2)).toEqual(['mailer', 'reports']);
   expect(await names(page, '.rows .row:has-text("StatefulSet")')).toEqual([
@@ -84,8 +84,8 @@ test('the map shows relations, puts problems first and opens an actor beside it'
 
   const pod = await cluster.pod(`shop/${await podOf('web')}`).get();
   await page.locator('.chip', { hasText: pod.metadata.name }).click();
-  await sees(page, '.panel .state.current', 'running');
-  await sees(page, '.panel .state.visited', 'placing');
+  await untilVisible(page, '.panel .state.current', 'running');
+  await untilVisible(page, '.panel .state.visited', 'placing');
   expect(await names(page, '.nodes [data-related]')).toEqual([pod.spec!.nodeName]);
   await page.mouse.move(0, 0);
   if (process.env.UPDATE_SCREENSHOT === '1')
@@ -94,44 +94,44 @@ test('the map shows relations, puts problems first and opens an actor beside it'
 
 test('the map is live, and filters by namespace, label and name', async () => {
   const page = await open('map?namespace=kube-public');
-  await sees(page, '.empty', 'No workloads in kube-public');
+  await untilVisible(page, '.empty', 'No workloads in kube-public');
   await cluster.apply(deployment('late', 1) as never, { namespace: 'kube-public' });
-  await sees(page, '.chip[data-health=good]', 'late-');
+  await untilVisible(page, '.chip[data-health=good]', 'late-');
   await cluster.delete('deployments', 'kube-public/late');
-  await sees(page, '.empty', 'No workloads in kube-public');
+  await untilVisible(page, '.empty', 'No workloads in kube-public');
 
   await page.getByLabel('Namespace').selectOption('shop');
-  await sees(page, '.object', 'mailer');
+  await untilVisible(page, '.object', 'mailer');
   await page.getByLabel('Label selector').fill('app in (web');
-  await sees(page, '.notice', 'unable to parse requirement');
+  await untilVisible(page, '.notice', 'unable to parse requirement');
   await page.getByLabel('Label selector').fill('app in (web, db)');
-  await misses(page, '.object', 'mailer');
+  await untilDetached(page, '.object', 'mailer');
   await page.waitForURL(/selector=app\+in.*db/);
   await page.reload();
-  await sees(page, '.map[data-loaded=true]');
+  await untilVisible(page, '.map[data-loaded=true]');
   expect((await names(page, '.row > .tree > .object')).sort()).toEqual(['db', 'web']);
   await page.getByLabel('Search').fill('nothing');
-  await sees(page, '.empty', 'No workloads match');
+  await untilVisible(page, '.empty', 'No workloads match');
 });
 
 test('a pod shows why it is Pending, its timers and its Events', async () => {
   const page = await open(`actor?object=pods.shop.${await podOf('reports')}`);
-  await sees(page, '.state.current', 'unschedulable');
-  await sees(page, '.taken .label', 'pod.unplaced');
-  await sees(page, 'table[aria-label=Scheduling] tr', /n4.*Insufficient cpu/);
-  await sees(page, '.vitals', /after replace.*Healthy.*h1, shard/);
+  await untilVisible(page, '.state.current', 'unschedulable');
+  await untilVisible(page, '.taken .label', 'pod.unplaced');
+  await untilVisible(page, 'table[aria-label=Scheduling] tr', /n4.*Insufficient cpu/);
+  await untilVisible(page, '.vitals', /after replace.*Healthy.*h1, shard/);
   await page.getByRole('link', { name: 'Events' }).click();
-  await sees(page, 'table[aria-label=Events] tr', 'FailedScheduling');
+  await untilVisible(page, 'table[aria-label=Events] tr', 'FailedScheduling');
   await page.getByRole('link', { name: 'Messages' }).click();
-  await sees(page, '.messages li', /object.create.*from ReplicaSet reports-/);
+  await untilVisible(page, '.messages li', /object.create.*from ReplicaSet reports-/);
 });
 
 test('a custom kind has its own statechart, which follows its messages', async () => {
   const page = await open('map');
   await page.locator('.chip', { hasText: 'first' }).click();
   await page.getByRole('link', { name: 'Open actor' }).click();
-  await sees(page, '.actor .state.current', 'unpaid');
-  await sees(page, '.vitals', 'after paymentTimeout');
+  await untilVisible(page, '.actor .state.current', 'unpaid');
+  await untilVisible(page, '.vitals', 'after paymentTimeout');
   expect((await page.locator('.state .name').allTextContents()).sort()).toEqual([
     'cancelled',
     'expired',
@@ -140,8 +140,8 @@ test('a custom kind has its own statechart, which follows its messages', async (
     'unpaid',
   ]);
   await cluster.actor(Order, 'shop/first').send({ type: 'pay', payment: 'card' });
-  await sees(page, '.state.current', 'shipped');
-  await sees(page, '.messages li', /pay.*from admin.*shipping/);
+  await untilVisible(page, '.state.current', 'shipped');
+  await untilVisible(page, '.messages li', /pay.*from admin.*shipping/);
 });
 
 test("renders names, annotations and log lines as plain text, and hides Secret values", async () => {
@@ -154,15 +154,15 @@ test("renders names, annotations and log lines as plain text, and hides Secret v
     stringData: { password: 'hunter2' },
   });
   const page = await open(`actor?object=pods.shop.${pod}&tab=logs`);
-  await sees(page, '.details pre', MARKUP);
+  await untilVisible(page, '.details pre', MARKUP);
   await page.getByRole('link', { name: 'YAML' }).click();
-  await sees(page, '.details pre', `note: ${MARKUP}`);
+  await untilVisible(page, '.details pre', `note: ${MARKUP}`);
   expect(await page.locator('main img').count()).toBe(0);
   await page.goto(url.replace(/map.*/, `conversation?object=${encodeURIComponent(MARKUP)}`));
-  await sees(page, 'h1', MARKUP);
-  await sees(page, '.empty', 'an object key must have the form');
+  await untilVisible(page, 'h1', MARKUP);
+  await untilVisible(page, '.empty', 'an object key must have the form');
   await page.goto(url.replace(/map.*/, 'actor?object=secrets.default.s&tab=yaml'));
-  await sees(page, '.details pre', 'password: (hidden)');
+  await untilVisible(page, '.details pre', 'password: (hidden)');
   expect(await page.content()).not.toMatch(/hunter2|aHVudGVy/);
 });
 
@@ -180,51 +180,51 @@ describe('after a rollout', () => {
 
   test('the conversation runs from the client to the agents, and includes the deleted pods', async () => {
     const page = await open('conversation?object=deployments.shop.web');
-    await sees(page, '.sequence li[title^="API to web: object.patch"]', 'by admin');
-    await sees(page, `.sequence li[title$="to ${oldPod}: object.delete"]`, 'stopping');
-    await sees(page, `.sequence li[title^="${await podOf('web')} to n"]`, 'run');
+    await untilVisible(page, '.sequence li[title^="API to web: object.patch"]', 'by admin');
+    await untilVisible(page, `.sequence li[title$="to ${oldPod}: object.delete"]`, 'stopping');
+    await untilVisible(page, `.sequence li[title^="${await podOf('web')} to n"]`, 'run');
     const kinds = await page.locator('.parties small').allTextContents();
     expect([...new Set(kinds)]).toEqual(['Client', 'Deployment', 'ReplicaSet', 'Pod', 'Agent']);
     await page.getByRole('link', { name: 'With facts and reconciles' }).click();
-    await sees(page, '.arrow.fact', 'ready');
-    await sees(page, '.sequence li', 'object.apply');
+    await untilVisible(page, '.arrow.fact', 'ready');
+    await untilVisible(page, '.sequence li', 'object.apply');
   });
 
   test('the map and the statechart follow the timeline', async () => {
     const page = await open(`timeline?object=pods.shop.${oldPod}`);
-    await sees(page, '.panel h1', 'Does not exist');
-    await sees(page, '.timeline-bar', 'running');
+    await untilVisible(page, '.panel h1', 'Does not exist');
+    await untilVisible(page, '.timeline-bar', 'running');
     await page.getByRole('slider').fill(String(beforeMs - 1));
-    await sees(page, '.chip[aria-current]', oldPod);
-    await sees(page, '.panel .state.current', 'running');
+    await untilVisible(page, '.chip[aria-current]', oldPod);
+    await untilVisible(page, '.panel .state.current', 'running');
     while ((await page.locator('.panel .state.current').textContent()) === 'running')
       await page.getByLabel('Next change').click();
-    await sees(page, '.panel .state.current', 'stopping');
+    await untilVisible(page, '.panel .state.current', 'stopping');
 
     const track = (await page.getByRole('slider').boundingBox())!;
     await page.mouse.move(track.x + track.width / 2, track.y + track.height / 2);
     await page.mouse.down();
     await page.mouse.move(track.x, track.y, { steps: 8 });
     await page.mouse.up();
-    await sees(page, '.empty', 'No workloads in shop');
+    await untilVisible(page, '.empty', 'No workloads in shop');
     await page.keyboard.press('n');
-    await sees(page, '.connection', 'Live');
-    await sees(page, '.object', 'mailer');
+    await untilVisible(page, '.connection', 'Live');
+    await untilVisible(page, '.object', 'mailer');
   });
 });
 
 test('the keyboard reaches every view, and the theme follows the system or the button', async () => {
   const page = await open('map', { colorScheme: 'dark' });
   const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
-  await sees(page, '.map[data-loaded=true]');
+  await untilVisible(page, '.map[data-loaded=true]');
   expect(await background()).toBe('rgb(17, 21, 28)');
   await page.getByLabel('Switch between light and dark').click();
   expect(await background()).toBe('rgb(245, 246, 248)');
 
   await page.keyboard.type('/db-0');
-  await misses(page, '.object', 'mailer');
+  await untilDetached(page, '.object', 'mailer');
   for (const key of ['Enter', 'j', 'j', 'ArrowRight', 'Enter']) await page.keyboard.press(key);
-  await sees(page, '.panel h1', 'db-0');
+  await untilVisible(page, '.panel h1', 'db-0');
   for (const [key, selector] of Object.entries({
     2: '.actor',
     3: '.sequence',
@@ -232,13 +232,13 @@ test('the keyboard reaches every view, and the theme follows the system or the b
     '?': '#shortcuts',
   })) {
     await page.keyboard.press(key);
-    await sees(page, selector);
+    await untilVisible(page, selector);
   }
   await page.keyboard.press('Escape');
   await page.keyboard.press('[');
-  await sees(page, '.connection', 'Past');
+  await untilVisible(page, '.connection', 'Past');
   await page.goBack();
-  await sees(page, '.sequence');
+  await untilVisible(page, '.sequence');
 });
 
 test.each([
@@ -246,7 +246,7 @@ test.each([
   ['the current address', undefined, '.rows .object'],
 ])('a link to %s replaces a filter that is not yet in the address', async (_, link, selector) => {
   const page = await open('map');
-  await sees(page, '.map[data-loaded=true]');
+  await untilVisible(page, '.map[data-loaded=true]');
   const [wanted, shown] = await page.locator('#search').evaluate((search: HTMLInputElement, link) => {
     const wanted = link ?? location.hash;
     // The page's timers run after the navigation and before its `hashchange` event, as on a busy machine.
@@ -261,7 +261,7 @@ test.each([
     return [wanted, location.hash];
   }, link);
   expect(shown).toBe(wanted);
-  await sees(page, selector);
+  await untilVisible(page, selector);
   expect(await page.locator('#search').inputValue()).toBe('');
 });
 
@@ -270,18 +270,18 @@ test("the page reports a missing token, an unresponsive cluster and a stopped se
   const dashboard = await own.dashboard();
   opened = await openPage(browser, dashboard.url.split('#')[0]!);
   const { page } = opened;
-  await sees(page, '.empty', 'A token is required');
+  await untilVisible(page, '.empty', 'A token is required');
   await page.goto(dashboard.url);
-  await sees(page, '.nodes .object', 'n1');
+  await untilVisible(page, '.nodes .object', 'n1');
 
   const crash = await own.faults.crashHost('h1');
-  await sees(page, '[role=alert]', 'The cluster is not responding');
-  await sees(page, '.nodes .object', 'n1');
+  await untilVisible(page, '[role=alert]', 'The cluster is not responding');
+  await untilVisible(page, '.nodes .object', 'n1');
   await crash.heal();
   await own.apply(deployment('back', 1) as never);
-  await sees(page, '.chip', 'back-');
-  await misses(page, '[role=alert]');
+  await untilVisible(page, '.chip', 'back-');
+  await untilDetached(page, '[role=alert]');
 
   await dashboard.close();
-  await sees(page, '[role=alert]', 'Disconnected');
+  await untilVisible(page, '[role=alert]', 'Disconnected');
 });

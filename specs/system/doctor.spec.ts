@@ -1,6 +1,6 @@
 // `troupe doctor` on the real machine: its output, and its detection of leftovers from a killed run.
 import { chmod } from 'node:fs/promises';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { startRealCluster, troupe } from '../support/real-cluster.ts';
 
 interface Check {
@@ -15,7 +15,7 @@ async function doctor(directory: string): Promise<{ code: number; checks: Check[
   return { code, checks: (JSON.parse(stdout) as { checks: Check[] }).checks };
 }
 
-const named = (checks: readonly Check[], name: string) => checks.filter((check) => check.name === name);
+const checksNamed = (checks: readonly Check[], name: string) => checks.filter((check) => check.name === name);
 
 test("finds nothing missing, and reports a running cluster, a world-readable context file and a dead supervisor", async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
@@ -24,38 +24,38 @@ test("finds nothing missing, and reports a running cluster, a world-readable con
     const healthy = await doctor(directory);
     expect(healthy.checks.filter(({ verdict }) => verdict === 'missing')).toEqual([]);
     expect(healthy.code).toBe(0);
-    expect(named(healthy.checks, 'running').map(({ found }) => found)).toContain(
+    expect(checksNamed(healthy.checks, 'running').map(({ found }) => found)).toContain(
       `cluster "spec" in ${directory}`,
     );
-    expect(named(healthy.checks, 'durability')[0]).toMatchObject({
+    expect(checksNamed(healthy.checks, 'durability')[0]).toMatchObject({
       verdict: 'ok',
       found: expect.stringMatching(
         /^each write is stored on one server, synced every 2 minutes \(nats-server 2\./,
       ),
     });
-    expect(named(healthy.checks, 'nats').map(({ found }) => found)).toEqual([
+    expect(checksNamed(healthy.checks, 'nats').map(({ found }) => found)).toEqual([
       expect.stringMatching(/^"\S+" runs nats-server 2\.\S+, synced every 2 minutes$/),
     ]);
-    expect(named(healthy.checks, 'bucket').map(({ found }) => found)).toEqual([
+    expect(checksNamed(healthy.checks, 'bucket').map(({ found }) => found)).toEqual([
       'troupe_spec: 1 copy, on disk',
       'troupe_spec_leases: 1 copy, in memory',
       'troupe_spec_events: 1 copy, in memory',
     ]);
-    expect(named(healthy.checks, 'durability').map(({ found }) => found)).toContain(
+    expect(checksNamed(healthy.checks, 'durability').map(({ found }) => found)).toContain(
       'Each write is stored on one server only: losing its disk loses the cluster.',
     );
 
-    const { context } = placeOf(directory);
+    const { context } = statePaths(directory);
     await chmod(context, 0o644);
-    const open = await doctor(directory);
-    expect([open.code, named(open.checks, 'context')[0]?.found]).toEqual([
+    const worldReadable = await doctor(directory);
+    expect([worldReadable.code, checksNamed(worldReadable.checks, 'context')[0]?.found]).toEqual([
       1,
       `${context} can be read by others`,
     ]);
     await chmod(context, 0o600);
 
     await cluster.kill('up');
-    const left = named((await doctor(directory)).checks, 'leftovers');
+    const left = checksNamed((await doctor(directory)).checks, 'leftovers');
     expect(left.find(({ found }) => found.includes(directory))).toMatchObject({
       verdict: 'warning',
       cure: `troupe down --directory ${directory}`,
@@ -63,8 +63,8 @@ test("finds nothing missing, and reports a running cluster, a world-readable con
   } finally {
     expect(await cluster.remove()).toEqual([]);
   }
-  const gone = await doctor(directory);
-  expect(gone.checks.filter(({ found }) => found.includes(directory)).map(({ name }) => name)).toEqual([
+  const afterRemoval = await doctor(directory);
+  expect(afterRemoval.checks.filter(({ found }) => found.includes(directory)).map(({ name }) => name)).toEqual([
     'disk',
   ]);
 }, 60_000);

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket, WebSocketServer } from 'ws';
 import { parse } from 'yaml';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import {
   adding,
   apiService,
@@ -127,7 +127,7 @@ test('a WebSocket passes through the proxy', async () => {
   const {
     clusters: [{ cluster: api }],
     users: [{ user }],
-  } = parse(readFileSync(placeOf(cluster.directory).kubeconfig, 'utf8'));
+  } = parse(readFileSync(statePaths(cluster.directory).kubeconfig, 'utf8'));
   const [ca, cert, key] = [
     api['certificate-authority-data'],
     user['client-certificate-data'],

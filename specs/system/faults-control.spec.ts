@@ -45,10 +45,10 @@ test("every acknowledged pod exists and runs after kill -9 of nats-server during
   }
 }, 180_000);
 
-type Heard = { subject: string; body: any };
+type BusMessage = { subject: string; body: any };
 
 /** Stages of a pod's start, each recognized by a message on the bus. */
-const POINTS: Readonly<Record<string, (heard: Heard, name: string) => boolean>> = {
+const START_STAGES: Readonly<Record<string, (message: BusMessage, name: string) => boolean>> = {
   'it was created': ({ subject }, name) => subject.endsWith(`.fact.pods.default.${name}.created`),
   'it offers itself to the node': ({ subject, body }, name) =>
     subject.endsWith('.offer') && body?.name === name,
@@ -70,14 +70,14 @@ describe("kill -9 of the host", () => {
     expect(await cluster?.remove()).toEqual([]);
   }, 60_000);
 
-  test.each(Object.keys(POINTS).map((point, index) => [point, `start-${index}`] as const))(
+  test.each(Object.keys(START_STAGES).map((stage, index) => [stage, `start-${index}`] as const))(
     "when %s: the pod starts exactly once",
-    async (point, name) => {
+    async (stage, name) => {
       const { client, nats, directory } = cluster;
       const host = await cluster.pidOf('host');
       let wasKilled = false;
       const subscription = nats.bus.subscribe(subjectsOf('spec').all, ({ subject, data }) => {
-        if (wasKilled || !POINTS[point]!({ subject, body: decode(data) }, name)) return;
+        if (wasKilled || !START_STAGES[stage]!({ subject, body: decode(data) }, name)) return;
         wasKilled = true;
         process.kill(host, 'SIGKILL');
       });

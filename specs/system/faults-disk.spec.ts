@@ -3,8 +3,8 @@
 import { rm, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { connectFrom } from '../../daemon/connect.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { connectWithContext } from '../../daemon/connect.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { clock, codeOf } from '../conformance/worlds.ts';
 import { troupe, until } from '../support/real-cluster.ts';
@@ -12,18 +12,18 @@ import { troupe, until } from '../support/real-cluster.ts';
 const DIRECTORY = '/tmp/troupe-full-disk';
 const MIB = 2 ** 20;
 
-async function program(name: string, args: readonly string[]): Promise<void> {
+async function runOrThrow(name: string, args: readonly string[]): Promise<void> {
   const { exitCode, stderr } = await runProgram(name, args);
   if (exitCode !== 0) throw new Error(`${name}: ${stderr}`);
 }
 
 beforeAll(async () => {
-  await program('mkdir', ['-p', DIRECTORY]);
-  await program('mount', ['-t', 'tmpfs', '-o', 'size=64m,mode=700', 'tmpfs', DIRECTORY]);
+  await runOrThrow('mkdir', ['-p', DIRECTORY]);
+  await runOrThrow('mount', ['-t', 'tmpfs', '-o', 'size=64m,mode=700', 'tmpfs', DIRECTORY]);
 });
 
 afterAll(async () => {
-  await program('umount', [DIRECTORY]);
+  await runOrThrow('umount', [DIRECTORY]);
   await rm(DIRECTORY, { recursive: true });
 });
 
@@ -33,26 +33,26 @@ test('a store recovers from a full disk, and down leaves an empty disk', async (
   const leaveFree = async (bytes: number) => {
     await rm(fill, { force: true });
     const { bavail, bsize } = await statfs(DIRECTORY);
-    await program('fallocate', ['-l', String(bavail * bsize - bytes), fill]);
+    await runOrThrow('fallocate', ['-l', String(bavail * bsize - bytes), fill]);
   };
   await leaveFree(4 * MIB);
   expect(await troupe(['up', '--detach', ...flags])).toMatchObject({ code: 0 });
-  const ask = (...args: string[]) => troupe(['--context-file', placeOf(DIRECTORY).context, ...args]);
+  const runTroupe = (...args: string[]) => troupe(['--context-file', statePaths(DIRECTORY).context, ...args]);
   try {
-    expect(await ask('create', 'configmap', 'kept', '--from-literal=a=1')).toMatchObject({ code: 0 });
-    expect(await ask('create', 'configmap', 'deleted')).toMatchObject({ code: 0 });
+    expect(await runTroupe('create', 'configmap', 'kept', '--from-literal=a=1')).toMatchObject({ code: 0 });
+    expect(await runTroupe('create', 'configmap', 'deleted')).toMatchObject({ code: 0 });
     await leaveFree(1.5 * MIB);
-    expect(await ask('create', 'configmap', 'refused')).toMatchObject({
+    expect(await runTroupe('create', 'configmap', 'refused')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('the store is full: the disk of the state directory'),
     });
-    expect(await ask('delete', 'configmap', 'deleted')).toMatchObject({ code: 0 });
+    expect(await runTroupe('delete', 'configmap', 'deleted')).toMatchObject({ code: 0 });
     await rm(fill);
 
     // A client that does not see the disk stores more than was free at the start, and then hits the end of the disk.
-    const contextFile = placeOf(DIRECTORY).context;
+    const contextFile = statePaths(DIRECTORY).context;
     const signal = AbortSignal.abort();
-    const { nats } = await connectFrom({ contextFile, name: 'spec', clock, trace: silentTrace, signal });
+    const { nats } = await connectWithContext({ contextFile, name: 'spec', clock, trace: silentTrace, signal });
     try {
       const bucket = await nats.store.bucket('troupe_full');
       const put = () => codeOf(bucket.put('filler._.large', new Uint8Array(MIB)));
@@ -63,8 +63,8 @@ test('a store recovers from a full disk, and down leaves an empty disk', async (
       await nats.close();
     }
     await rm(fill);
-    const back = async () => {
-      const { code, stderr } = await ask(
+    const acceptsWrites = async () => {
+      const { code, stderr } = await runTroupe(
         '--request-timeout',
         '5s',
         'create',
@@ -74,8 +74,8 @@ test('a store recovers from a full disk, and down leaves an empty disk', async (
       );
       return code === 0 || stderr.includes('already exists') ? true : undefined;
     };
-    await until('the cluster stores again', back, 90_000);
-    const { stdout } = await ask('get', 'configmaps', '-o', 'name');
+    await until('the cluster stores again', acceptsWrites, 90_000);
+    const { stdout } = await runTroupe('get', 'configmaps', '-o', 'name');
     expect(stdout.match(/kept|deleted|refused|later/g)).toEqual(['kept', 'later']);
   } finally {
     const down = await troupe(['down', '--directory', DIRECTORY]);

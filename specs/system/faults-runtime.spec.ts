@@ -26,7 +26,7 @@ describe('on a healthy machine', () => {
     expect(await cluster?.remove()).toEqual([]);
   }, 60_000);
 
-  async function gone(name: string): Promise<void> {
+  async function deletePod(name: string): Promise<void> {
     await cluster.client.pod(name).delete({ gracePeriodSeconds: 0 });
     await cluster.client.pod(name).untilGone(WITHIN);
   }
@@ -38,13 +38,13 @@ describe('on a healthy machine', () => {
     await client.create(pod);
     const failed = await client.pod('absent').until(waitingFor('ErrImagePull'), WITHIN);
     expect(failed.status!.containerStatuses![0]!.state!.waiting!.message).toContain('no-such-image:1');
-    const waits = await client.pod('absent').until(waitingFor('ImagePullBackOff'), WITHIN);
-    expect(waits.status!.phase).toBe('Pending');
+    const backingOff = await client.pod('absent').until(waitingFor('ImagePullBackOff'), WITHIN);
+    expect(backingOff.status!.phase).toBe('Pending');
     const table = await cluster.troupe('get', 'pod', 'absent');
     expect(table.stdout).toMatch(/^absent +0\/1 +(ImagePullBackOff|ErrImagePull) +0 /m);
     const described = await cluster.troupe('describe', 'pod', 'absent');
     expect(described.stdout).toMatch(/Warning +Failed .*Failed to pull image "no-such-image:1"/);
-    await gone('absent');
+    await deletePod('absent');
   }, 90_000);
 
   test("a container that exits immediately shows CrashLoopBackOff with its exit code and restart count", async () => {
@@ -62,7 +62,7 @@ describe('on a healthy machine', () => {
     expect(table.stdout).toMatch(/^crash +0\/1 +CrashLoopBackOff +[1-9]\d* \(/m);
     const logs = await cluster.troupe('logs', 'crash');
     expect([logs.code, logs.stdout, logs.stderr]).toEqual([0, 'sorry\n', '']);
-    await gone('crash');
+    await deletePod('crash');
   }, 90_000);
 
   test("after kill -9 of the agent, containers keep their processes and the next agent starts new pods", async () => {
@@ -79,8 +79,8 @@ describe('on a healthy machine', () => {
     expect(await containerPids(directory, metadata.uid!)).toEqual(before);
     const pod = await client.pod('stays').get();
     expect([pod.status?.phase, pod.status?.containerStatuses?.[0]?.restartCount]).toEqual(['Running', 0]);
-    await gone('later');
-    await gone('stays');
+    await deletePod('later');
+    await deletePod('stays');
     // With a grace period of 0, the object is deleted immediately and its processes exit shortly afterwards.
     await until('the processes have ended', async () =>
       (await containerPids(directory, metadata.uid!)).length === 0 ? true : undefined,
@@ -103,8 +103,8 @@ describe('on a healthy machine', () => {
     await client.create(busybox('later', ['sleep', '3600']));
     await client.pod('later').until(running, WITHIN);
     expect(await containerPids(directory, metadata.uid!)).toEqual(before);
-    await gone('later');
-    await gone('stays');
+    await deletePod('later');
+    await deletePod('stays');
   }, 120_000);
 
   test("after kill -9 of containerd, containers keep running and containerd is restarted", async () => {
@@ -119,8 +119,8 @@ describe('on a healthy machine', () => {
     expect(await containerPids(directory, metadata.uid!)).toEqual(before);
     const pod = await client.pod('stays').get();
     expect([pod.status?.phase, pod.status?.containerStatuses?.[0]?.restartCount]).toEqual(['Running', 0]);
-    await gone('later');
-    await gone('stays');
+    await deletePod('later');
+    await deletePod('stays');
   }, 120_000);
 
   test("reports the exit code of a container that exited while the agent and containerd were killed", async () => {
@@ -134,7 +134,7 @@ describe('on a healthy machine', () => {
     await cluster.restarted('node', formerAgent);
     const pod = await client.pod('short').until(({ status }) => status?.phase === 'Failed', WITHIN);
     expect(pod.status!.containerStatuses![0]!.state!.terminated!.exitCode).toBe(4);
-    await gone('short');
+    await deletePod('short');
   }, 120_000);
 });
 
@@ -162,10 +162,10 @@ test("a pod reports a full disk during the image pull, and runs once space is fr
     // Fills the disk except for the last few pages.
     await runProgram('dd', ['if=/dev/zero', `of=${fill}`, 'bs=64k']);
     await client.create(busybox('full', ['sleep', '3600']));
-    const said = (pod: Pod) => JSON.stringify(pod.status?.containerStatuses ?? '').includes('no space left');
+    const reportsNoSpace = (pod: Pod) => JSON.stringify(pod.status?.containerStatuses ?? '').includes('no space left');
     const inEvents = async () => {
       const { stdout } = await cluster.troupe('describe', 'pod', 'full');
-      return /no space left/i.test(stdout) || said(await client.pod('full').get()) ? true : undefined;
+      return /no space left/i.test(stdout) || reportsNoSpace(await client.pod('full').get()) ? true : undefined;
     };
     await until('the pod says that there is no space left', inEvents, 45_000);
     expect((await client.pod('full').get()).status?.phase).toBe('Pending');

@@ -1,6 +1,6 @@
 // A store that reaches a limit of NATS rejects writes at once, accepts deletions, and recovers without a restart.
 import { connect } from '@nats-io/transport-node';
-import { keptRecord } from '../../actors/kernel/store/kept.ts';
+import { plainRecord } from '../../actors/kernel/store/kept.ts';
 import { encodeRecord } from '../../actors/kernel/store/record.ts';
 import { RESERVE_KEY } from '../../actors/kernel/store/reserve.ts';
 import { type Cluster, startCluster } from '../../library/cluster.ts';
@@ -73,7 +73,7 @@ describe.each([
     const write = (name: string) =>
       bucket.update(
         `configmaps.default.${name}`,
-        encodeRecord(keptRecord(configMapOf(name, 'x'.repeat(50_000)))),
+        encodeRecord(plainRecord(configMapOf(name, 'x'.repeat(50_000)))),
         0,
       );
     expect(new Set(await Promise.all(names.map((name) => codeOf(write(name)))))).toEqual(

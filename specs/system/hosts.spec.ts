@@ -10,7 +10,7 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { AWAY, heldBy, tellLate } from '../support/absences.ts';
+import { HOST_OUTAGES, configMapOwnedBy, publishLatePatch } from '../support/absences.ts';
 import { type ControlPlane, SHARDS, startControlPlane } from '../support/host-processes.ts';
 import { until } from '../support/real-cluster.ts';
 import { untilReplicated } from '../support/replicas.ts';
@@ -19,11 +19,11 @@ const clock = systemClock();
 /** Timeout that only guards against hangs. */
 const HANG_MS = 60_000;
 /** A nats-server whose request to delete a consumer failed retries after 30 to 60 s. The delay is compiled in. */
-const REMOVED_MS = 90_000;
+const CONSUMER_REMOVAL_MS = 90_000;
 /** Below the nodes' total pod capacity. */
-const MOST_KEPT = 60;
+const MAX_KEPT_PODS = 60;
 /** Much longer than a shard lease. */
-const AWAY_MS = 6_000;
+const OUTAGE_MS = 6_000;
 
 let plane: ControlPlane;
 
@@ -48,13 +48,13 @@ function churn(prefix: string) {
   const deleted = new Set<string>();
   const refused: string[] = [];
   let number = 0;
-  let isOn = true;
+  let isRunning = true;
   const work = async () => {
-    while (isOn) {
+    while (isRunning) {
       const name = `${prefix}-${number++}`;
       try {
         const { metadata } = await plane.client.create(podNamed(name));
-        if (number % 3 === 0 && kept.size < MOST_KEPT) kept.set(name, metadata.uid!);
+        if (number % 3 === 0 && kept.size < MAX_KEPT_PODS) kept.set(name, metadata.uid!);
         else {
           await plane.client.delete('pods', `default/${name}`);
           deleted.add(name);
@@ -74,24 +74,24 @@ function churn(prefix: string) {
     async stop(): Promise<void> {
       // The scenario requires at least 100 pods.
       await until('100 pods are made', () => (number >= 100 ? true : undefined), HANG_MS);
-      isOn = false;
+      isRunning = false;
       await all;
     },
     /** Stops the workers even if the test fails. */
     async [Symbol.asyncDispose](): Promise<void> {
-      isOn = false;
+      isRunning = false;
       await all;
     },
   };
 }
 
 /** Waits until exactly the acknowledged and undeleted pods exist, each with one running container. */
-async function settled({ kept, refused }: ReturnType<typeof churn>): Promise<void> {
+async function expectConverged({ kept, refused }: ReturnType<typeof churn>): Promise<void> {
   expect(refused).toEqual([]);
   const wanted = [...kept.keys()].sort();
   const uids = [...kept.values()].sort();
   let found = '';
-  const look = async () => {
+  const check = async () => {
     const { items } = await plane.client.list('pods');
     const running = items.filter(({ status }) => (status as { phase?: string })?.phase === 'Running');
     const names = running.map(({ metadata }) => metadata.name).sort();
@@ -102,8 +102,8 @@ async function settled({ kept, refused }: ReturnType<typeof churn>): Promise<voi
     const isSame = (left: unknown, right: unknown) => JSON.stringify(left) === JSON.stringify(right);
     return items.length === wanted.length && isSame(names, wanted) && isSame(run, uids) ? true : undefined;
   };
-  await until('what was kept runs and nothing else', look, HANG_MS).catch(async (error: Error) => {
-    throw new Error(`${error.message}: ${found}\n${(await unfinished()).join('\n')}`);
+  await until('what was kept runs and nothing else', check, HANG_MS).catch(async (error: Error) => {
+    throw new Error(`${error.message}: ${found}\n${(await describeStuckPods()).join('\n')}`);
   });
   const { items } = await plane.client.list('pods');
   expect(new Map(items.map(({ metadata }) => [metadata.name, metadata.uid]))).toEqual(kept);
@@ -111,7 +111,7 @@ async function settled({ kept, refused }: ReturnType<typeof churn>): Promise<voi
 }
 
 /** Describes each pod that is not running: its actor's state and the host that leases its shard. */
-async function unfinished(): Promise<string[]> {
+async function describeStuckPods(): Promise<string[]> {
   const { store } = plane.nats;
   const buckets = bucketsOf(plane.cluster);
   const [objects, leases] = [await store.bucket(buckets.objects), await store.bucket(buckets.leases)];
@@ -119,23 +119,23 @@ async function unfinished(): Promise<string[]> {
   const others = items.filter(({ status }) => (status as { phase?: string })?.phase !== 'Running');
   const lines = others.map(async ({ metadata: { name } }) => {
     const entry = await objects.get(`pods.default.${name}`);
-    const claim = await leases.get(
+    const lease = await leases.get(
       `shards.${shardOf({ plural: 'pods', namespace: 'default', name }, SHARDS)}`,
     );
     const { object, actor } = decodeRecord(entry!.value, entry!.key);
-    const { host } = (claim ? decode(claim.value) : {}) as { host?: string };
+    const { host } = (lease ? decode(lease.value) : {}) as { host?: string };
     return `${name} on ${host}: ${JSON.stringify([actor.value, actor.deadlines, object.spec?.nodeName, object.status])}`;
   });
   return Promise.all(lines);
 }
 
 /** Waits until the stream has one consumer per live watcher, and none of a terminated one. */
-async function noConsumerLeft(): Promise<void> {
+async function expectNoLeakedConsumers(): Promise<void> {
   // Each host watches the objects once; agents and clients do not.
   await until(
     'each host has one consumer',
     async () => ((await plane.stream())?.consumers === plane.hosts.length ? true : undefined),
-    REMOVED_MS,
+    CONSUMER_REMOVAL_MS,
   );
 }
 
@@ -147,20 +147,20 @@ test("converges when each host in turn is killed with -9 and then becomes unreac
   for (const [index, host] of plane.hosts.entries()) {
     host.kill('SIGKILL');
     await host.restart();
-    const name = await heldBy(plane, host);
+    const name = await configMapOwnedBy(plane, host);
     names.push(name);
     await client.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace: 'default' } });
-    const comeBack = await AWAY[index]!(plane, host, () => tellLate(plane, name));
+    const heal = await HOST_OUTAGES[index]!(plane, host, () => publishLatePatch(plane, name));
     try {
-      await clock.sleep(AWAY_MS);
+      await clock.sleep(OUTAGE_MS);
       await client.patch('configmaps', `default/${name}`, { data: { by: 'who took over' } });
     } finally {
-      await comeBack();
+      await heal();
     }
   }
   await work.stop();
-  await settled(work);
-  await noConsumerLeft();
+  await expectConverged(work);
+  await expectNoLeakedConsumers();
   const { items } = await client.list('configmaps', { namespace: 'default' });
   const found = items.map(({ metadata, data }) => [metadata.name, data]);
   expect(new Map(found as [string, unknown][])).toEqual(
@@ -191,7 +191,7 @@ test("converges during a rolling upgrade of the hosts", async () => {
     return (await storedVersions()).includes(2) ? true : undefined;
   });
   await work.stop();
-  await settled(work);
+  await expectConverged(work);
 }, 300_000);
 
 test("converges when each nats-server in turn is killed with -9", async () => {
@@ -203,11 +203,11 @@ test("converges when each nats-server in turn is killed with -9", async () => {
     await untilReplicated(plane.servers, 3, HANG_MS);
   }
   await work.stop();
-  await settled(work);
+  await expectConverged(work);
   // The context file gives hosts enough permissions to request an election. alone/nats-cluster tests the failover
   // itself.
-  expect(plane.hosts.some((host) => host.hasSaid('requesting a NATS leader election'))).toBe(true);
-  await noConsumerLeft();
+  expect(plane.hosts.some((host) => host.hasLogged('requesting a NATS leader election'))).toBe(true);
+  await expectNoLeakedConsumers();
 }, 300_000);
 
 test("recovers after all hosts and nats-servers are killed at once and restarted", async () => {
@@ -221,5 +221,5 @@ test("recovers after all hosts and nats-servers are killed at once and restarted
   expect(found.metadata.uid).toBe(metadata.uid);
   await plane.client.create(podNamed('after'));
   await plane.client.pod('after').until(({ status }) => status?.phase === 'Running', { withinMs: HANG_MS });
-  await noConsumerLeft();
+  await expectNoLeakedConsumers();
 }, 300_000);

@@ -12,7 +12,7 @@ import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const MIB = 2 ** 20;
-const AT = 'claims/a/data';
+const TARGET_PATH = 'claims/a/data';
 const { PATH } = process.env;
 
 let root: string;
@@ -44,24 +44,24 @@ async function succeed(program: string, ...args: readonly string[]): Promise<voi
   expect(await runProgram(program, args)).toMatchObject({ exitCode: 0 });
 }
 
-async function made(name: string, more: Partial<MachineVolume> = {}): Promise<MachineVolume> {
+async function provisionVolume(name: string, more: Partial<MachineVolume> = {}): Promise<MachineVolume> {
   const accessModes = ['ReadWriteOnce'];
   const volumeMode = more.isBlock ? ('Block' as const) : ('Filesystem' as const);
-  const order = { name, provisioner: LOOP, parameters: {}, sizeBytes: 64 * MIB, accessModes, volumeMode };
-  const answer = await storage.provision(order);
+  const request = { name, provisioner: LOOP, parameters: {}, sizeBytes: 64 * MIB, accessModes, volumeMode };
+  const answer = await storage.provision(request);
   const source = answer.done ? answer.source : {};
   return { name, source, isBlock: false, mountOptions: [], accessModes, ...more };
 }
 
-async function used(volume: MachineVolume, work: (path: string) => Promise<void>): Promise<void> {
+async function withPublished(volume: MachineVolume, work: (path: string) => Promise<void>): Promise<void> {
   await storage.stage(volume);
-  await storage.publish(volume, AT, { isReadOnly: false });
-  await work(volumes.absolute(AT));
-  await storage.unpublish(volume, AT);
+  await storage.publish(volume, TARGET_PATH, { isReadOnly: false });
+  await work(volumes.absolute(TARGET_PATH));
+  await storage.unpublish(volume, TARGET_PATH);
   await storage.unstage(volume);
 }
 
-const takenBytes = async (name: string) => (await stat(join(directory, 'loop', name))).blocks * 512;
+const allocatedBytes = async (name: string) => (await stat(join(directory, 'loop', name))).blocks * 512;
 
 /** Uses up all unreserved space on the disk. */
 async function fillDisk(): Promise<void> {
@@ -71,14 +71,14 @@ async function fillDisk(): Promise<void> {
 
 test("a pod can write to its volume on a full disk, and a second volume that does not fit is rejected", async () => {
   // With `discard`, the kernel releases the blocks of deleted files.
-  const volume = await made('first', { mountOptions: ['discard'] });
-  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
+  const volume = await provisionVolume('first', { mountOptions: ['discard'] });
+  await expect(provisionVolume('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
   const { source } = volume;
   await expect(
     storage.expand({ name: 'first', provisioner: LOOP, source, sizeBytes: 128 * MIB }),
   ).rejects.toThrow(/^the disk has \d+ bytes free, but 67\d+ were requested$/);
   const written = Buffer.alloc(48 * MIB, 'kept');
-  await used(volume, async (path) => {
+  await withPublished(volume, async (path) => {
     await writeFile(join(path, 'file'), written);
     await succeed('sync', '--file-system', path);
     await rm(join(path, 'file'));
@@ -87,30 +87,30 @@ test("a pod can write to its volume on a full disk, and a second volume that doe
     await writeFile(join(path, 'file'), written);
     await succeed('sync', '--file-system', path);
   });
-  await used(volume, async (path) => {
+  await withPublished(volume, async (path) => {
     expect((await readFile(join(path, 'file'))).equals(written)).toBe(true);
   });
 });
 
 test("blocks that a pod discards stay reserved for its volume, and are reallocated for the next pod", async () => {
-  const volume = await made('first', { isBlock: true });
-  await used(volume, (path) => succeed('blkdiscard', path));
-  expect(await takenBytes('first')).toBeLessThan(MIB);
-  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free/);
-  await used(volume, async () => expect(await takenBytes('first')).toBeGreaterThanOrEqual(64 * MIB));
+  const volume = await provisionVolume('first', { isBlock: true });
+  await withPublished(volume, (path) => succeed('blkdiscard', path));
+  expect(await allocatedBytes('first')).toBeLessThan(MIB);
+  await expect(provisionVolume('second')).rejects.toThrow(/^the disk has \d+ bytes free/);
+  await withPublished(volume, async () => expect(await allocatedBytes('first')).toBeGreaterThanOrEqual(64 * MIB));
   // If other files have taken the space, the volume is still published, without the reallocation.
-  await used(volume, (path) => succeed('blkdiscard', path));
+  await withPublished(volume, (path) => succeed('blkdiscard', path));
   await fillDisk();
-  await used(volume, async () => expect(await takenBytes('first')).toBeLessThan(MIB));
+  await withPublished(volume, async () => expect(await allocatedBytes('first')).toBeLessThan(MIB));
 });
 
 test("accounts for reserved space on a file system without fallocate", async () => {
-  const refusing = '#!/bin/sh\necho "fallocate: fallocate failed: Operation not supported" >&2\nexit 1\n';
-  await writeFile(join(root, 'fallocate'), refusing, { mode: 0o755 });
+  const failingScript = '#!/bin/sh\necho "fallocate: fallocate failed: Operation not supported" >&2\nexit 1\n';
+  await writeFile(join(root, 'fallocate'), failingScript, { mode: 0o755 });
   process.env.PATH = `${root}:${PATH}`;
-  await made('first');
-  expect(await takenBytes('first')).toBeLessThan(16 * MIB);
-  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
+  await provisionVolume('first');
+  expect(await allocatedBytes('first')).toBeLessThan(16 * MIB);
+  await expect(provisionVolume('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
 });
 
 test('a volume that contains a mount is not deleted', async () => {

@@ -32,16 +32,16 @@ const SLOW_BYTES_PER_TICK = 64 * 1024;
 const SLOW_TICK_MS = 30;
 
 let directory: string;
-let locked: Registry;
+let privateRegistry: Registry;
 let slow: Server;
 let real: RealRuntime;
 let host: FakeHost;
 let agent: Agent;
 let network: ReturnType<typeof memoryNetwork>;
 /** Requests that the slow registry received, such as `HEAD /v2/…`. */
-const asked: string[] = [];
+const slowRequests: string[] = [];
 let digest: string;
-const notes: string[] = [];
+const events: string[] = [];
 const traced: string[] = [];
 
 jest.setTimeout(60_000);
@@ -53,11 +53,11 @@ beforeAll(async () => {
   digest = await pushImage(open.url, 'team/web', '1', await buildBusybox(directory));
   await pushImage(open.url, 'slow/web', '1', await imageOf(randomBytes(SLOW_BYTES)));
   await open.stop();
-  locked = await startRegistry({ directory: blobs, users: { reader: PASSWORD } });
-  slow = await slowProxy(locked.port);
+  privateRegistry = await startRegistry({ directory: blobs, users: { reader: PASSWORD } });
+  slow = await slowProxy(privateRegistry.port);
   const slowUrl = `http://127.0.0.1:${(slow.address() as AddressInfo).port}`;
   real = await startRealRuntime({
-    mirrors: { 'private.example': locked.url, 'slow.example': slowUrl },
+    mirrors: { 'private.example': privateRegistry.url, 'slow.example': slowUrl },
   });
   await pushImage(real.registry.url, 'library/unused', '1', await imageOf(Buffer.from('unused')));
   const clock = systemClock();
@@ -69,7 +69,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await agent?.stop({ leavePods: false });
   slow?.close();
-  await locked?.stop();
+  await privateRegistry?.stop();
   expect(await real.remove()).toEqual([]);
   await rm(directory, { recursive: true, force: true });
 }, 60_000);
@@ -77,7 +77,7 @@ afterAll(async () => {
 async function start(more: Partial<AgentOptions>): Promise<Agent> {
   const clock = systemClock();
   const random = systemRandom();
-  const name = `agent-${notes.length}`;
+  const name = `agent-${events.length}`;
   const trace = jsonTrace({ sink: { write: (line) => traced.push(line) }, clock, level: 'debug' });
   const started = await startAgent({
     world: { clock, random, bus: network.bus(name), store: network.store(name), trace },
@@ -94,7 +94,7 @@ async function start(more: Partial<AgentOptions>): Promise<Agent> {
     shards: 64,
     cgroupRoot: real.cgroupRoot,
     cgroups: podCgroups(),
-    note: ({ kind, name: of }, { reason, message }) => notes.push(`${kind}/${of} ${reason}: ${message}`),
+    note: ({ kind, name: objectName }, { reason, message }) => events.push(`${kind}/${objectName} ${reason}: ${message}`),
     ...more,
   });
   await started.ready;
@@ -113,20 +113,20 @@ async function imageOf(content: Buffer): Promise<Image> {
 /** Proxies requests to the registry, and throttles blob downloads. */
 async function slowProxy(port: number): Promise<Server> {
   const authorization = `Basic ${btoa(`reader:${PASSWORD}`)}`;
-  const server = createServer((question, answer) => {
-    const { method, url = '/' } = question;
-    asked.push(`${method} ${url}`);
-    const headers = { ...question.headers, authorization, host: `127.0.0.1:${port}` };
-    request({ port, method, path: url, headers }, (got) => {
-      answer.writeHead(got.statusCode ?? 502, got.headers);
+  const server = createServer((incoming, response) => {
+    const { method, url = '/' } = incoming;
+    slowRequests.push(`${method} ${url}`);
+    const headers = { ...incoming.headers, authorization, host: `127.0.0.1:${port}` };
+    request({ port, method, path: url, headers }, (upstream) => {
+      response.writeHead(upstream.statusCode ?? 502, upstream.headers);
       void (async () => {
-        for await (const chunk of got) {
+        for await (const chunk of upstream) {
           for (let at = 0; at < chunk.length; at += SLOW_BYTES_PER_TICK) {
-            answer.write(chunk.subarray(at, at + SLOW_BYTES_PER_TICK));
+            response.write(chunk.subarray(at, at + SLOW_BYTES_PER_TICK));
             if (url.includes('/blobs/')) await systemClock().sleep(SLOW_TICK_MS);
           }
         }
-        answer.end();
+        response.end();
       })();
     }).end();
   });
@@ -137,10 +137,10 @@ async function slowProxy(port: number): Promise<Server> {
 const command = ['sleep', '3600'];
 const withImage = (name: string, image: string, spec: object = {}): Pod =>
   aPod(name, { image, command, imagePullPolicy: 'Always' }, { terminationGracePeriodSeconds: 0, ...spec });
-const reported = (name: string) => host.reportsOf(name).at(-1)?.status;
-const waiting = (name: string) => reported(name)?.containerStatuses?.[0]?.state?.waiting;
-const runs = (name: string) =>
-  until(`${name} runs`, () => (reported(name)?.phase === 'Running' ? true : undefined));
+const reportedStatus = (name: string) => host.reportsOf(name).at(-1)?.status;
+const waiting = (name: string) => reportedStatus(name)?.containerStatuses?.[0]?.state?.waiting;
+const untilRunning = (name: string) =>
+  until(`${name} runs`, () => (reportedStatus(name)?.phase === 'Running' ? true : undefined));
 
 const pullsOf = (name: string) =>
   host.facts
@@ -157,9 +157,9 @@ function putSecret(password: string): void {
 
 test("two pods that start together share one image pull, and both get progress facts until it completes", async () => {
   await Promise.all(['slow', 'slower'].map((name) => host.run(withImage(name, SLOW_IMAGE))));
-  await runs('slow');
-  await runs('slower');
-  expect(asked.filter((line) => line.includes('/manifests/1?'))).toEqual([
+  await untilRunning('slow');
+  await untilRunning('slower');
+  expect(slowRequests.filter((line) => line.includes('/manifests/1?'))).toEqual([
     'HEAD /v2/slow/web/manifests/1?ns=slow.example',
   ]);
   for (const name of ['slow', 'slower']) {
@@ -190,8 +190,8 @@ test("a pull from a private registry fails with no password or a wrong one, and 
   await until('refusal', () => (waiting('wrong')?.message?.includes('401 Unauthorized') ? true : undefined));
   putSecret(PASSWORD);
   await host.run(withImage('right', IMAGE, spec));
-  await runs('right');
-  expect(notes).toContainEqual(
+  await untilRunning('right');
+  expect(events).toContainEqual(
     expect.stringMatching(
       /^Pod\/right Pulled: Successfully .* including waiting\)\. Image size: \d+ bytes\.$/,
     ),
@@ -206,8 +206,8 @@ test("pulls an image by digest, with or without a tag", async () => {
   };
   for (const [name, image] of Object.entries(names)) {
     await host.run(withImage(name, image, spec));
-    await runs(name);
-    expect(reported(name)?.containerStatuses?.[0]?.imageID).toBe(`private.example/team/web@${digest}`);
+    await untilRunning(name);
+    expect(reportedStatus(name)?.containerStatuses?.[0]?.imageID).toBe(`private.example/team/web@${digest}`);
   }
   const absent = `private.example/team/web@sha256:${'0'.repeat(64)}`;
   await host.run(withImage('absent', absent, spec));
@@ -216,12 +216,12 @@ test("pulls an image by digest, with or without a tag", async () => {
 });
 
 /** The image names in the node's latest status. */
-const told = (): string[] =>
+const reportedImages = (): string[] =>
   (host.descriptions.at(-1)?.status.images ?? []).flatMap(({ names }: { names: string[] }) => names);
 
 test("the node reports its images by digest and by tag, with their sizes", async () => {
-  await until('the image is told', () => (told().includes(IMAGE) ? true : undefined));
-  expect(told()).toContain(`private.example/team/web@${digest}`);
+  await until('the image is told', () => (reportedImages().includes(IMAGE) ? true : undefined));
+  expect(reportedImages()).toContain(`private.example/team/web@${digest}`);
   const { images } = host.descriptions.at(-1).status;
   expect(images.every(({ sizeBytes }: { sizeBytes: number }) => sizeBytes > 0)).toBe(true);
 });
@@ -244,23 +244,23 @@ test("above the threshold, garbage collection removes an unused image and keeps 
     'slow.example/slow/web:1',
   ]);
   await until('its absence is told', () =>
-    told().length > 0 && !told().includes('docker.io/library/unused:1') ? true : undefined,
+    reportedImages().length > 0 && !reportedImages().includes('docker.io/library/unused:1') ? true : undefined,
   );
   await until('the failure is told', () =>
-    notes.find((note) => note.startsWith(`Node/${NODE} ImageGCFailed`)),
+    events.find((note) => note.startsWith(`Node/${NODE} ImageGCFailed`)),
   );
-  expect(notes).toContainEqual(
+  expect(events).toContainEqual(
     expect.stringMatching(
       /FreeDiskSpaceFailed: Failed to garbage collect required amount of images\. Attempted/,
     ),
   );
-  expect(reported('right')?.phase).toBe('Running');
+  expect(reportedStatus('right')?.phase).toBe('Running');
 });
 
 test("no credential appears in a fact, an Event, a report or a log line", () => {
-  const said = JSON.stringify([notes, traced, host.facts, host.reports]);
+  const output = JSON.stringify([events, traced, host.facts, host.reports]);
   expect(traced.length).toBeGreaterThan(0);
   for (const text of ['horse', btoa('reader:wrong-horse-9'), btoa(`reader:${PASSWORD}`)]) {
-    expect(said).not.toContain(text);
+    expect(output).not.toContain(text);
   }
 });

@@ -2,14 +2,14 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { TokenSpec } from '../../actors/cluster/joining/token.ts';
-import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
+import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { errorText } from '../../cli/errors.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { joinCluster } from '../../daemon/join/join.ts';
-import { readTokenText, tokenText } from '../../daemon/join/token-text.ts';
+import { parseJoinToken, encodeJoinToken } from '../../daemon/join/token-text.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
 import { newAuthority } from '../../daemon/nats-server/certificate.ts';
-import { makePlace, placeOf } from '../../daemon/place.ts';
+import { createStateDirectory, statePaths } from '../../daemon/place.ts';
 import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
@@ -31,7 +31,7 @@ const secrets: string[] = [];
 
 beforeAll(async () => {
   machines = await mkdtemp('/tmp/troupe-join-');
-  const { address } = await machineFacts();
+  const { address } = await readMachineInfo();
   cluster = await startRealCluster({ runtime: 'simulated', flags: ['--listen', address] });
 }, 120_000);
 
@@ -50,7 +50,7 @@ afterAll(async () => {
 
 /** Creates a token with the CLI's code, in this process to avoid a spawn per token. */
 async function newToken(more: Partial<TokenSpec> = {}): Promise<{ id: string; token: string }> {
-  const context = (await loadContext(placeOf(cluster.directory).context))!;
+  const context = (await loadContext(statePaths(cluster.directory).context))!;
   const now = Date.now();
   const spec = {
     role: 'node' as const,
@@ -60,11 +60,11 @@ async function newToken(more: Partial<TokenSpec> = {}): Promise<{ id: string; to
     ...more,
   };
   const { id, text } = await createToken({ bus: cluster.nats.bus, clock: systemClock(), context }, spec);
-  secrets.push(text, readCreds(readTokenText(text).creds, 'token').seed);
+  secrets.push(text, readCreds(parseJoinToken(text).creds, 'token').seed);
   return { id, token: text };
 }
 
-const at = (name: string) => path.join(machines, name);
+const machineDirectory = (name: string) => path.join(machines, name);
 
 function join(
   role: 'node' | 'host',
@@ -73,17 +73,17 @@ function join(
   ...flags: string[]
 ): Promise<CommandResult> {
   const runtime = role === 'node' ? ['--runtime', 'simulated'] : [];
-  const words = [role, 'join', '--name', name, '--directory', at(name), ...runtime, ...flags];
+  const words = [role, 'join', '--name', name, '--directory', machineDirectory(name), ...runtime, ...flags];
   return troupe(words, () => {}, { TROUPE_TOKEN: token });
 }
 
 /** Joins in this process with the CLI's code, and returns the error text. */
-async function refusal(role: 'node' | 'host', name: string, token: string): Promise<string> {
-  const place = makePlace(at(`refused-${name}`));
+async function joinError(role: 'node' | 'host', name: string, token: string): Promise<string> {
+  const place = createStateDirectory(machineDirectory(`refused-${name}`));
   const clock = systemClock();
   try {
     const { signal } = new AbortController();
-    await joinCluster({ token: readTokenText(token), role, name, place, clock, signal });
+    await joinCluster({ token: parseJoinToken(token), role, name, paths: place, clock, signal });
     return 'joined';
   } catch (error) {
     return errorText(error);
@@ -93,20 +93,20 @@ async function refusal(role: 'node' | 'host', name: string, token: string): Prom
 }
 
 test("a node joins with a single-use token, runs pods, and keeps its files private", async () => {
-  const made = await cluster.troupe('token', 'create', '--directory', cluster.directory, '-o', 'json');
-  expect([made.code, made.stderr]).toEqual([0, '']);
-  const { id, token } = JSON.parse(made.stdout) as { id: string; token: string };
-  secrets.push(token, readCreds(readTokenText(token).creds, 'token').seed);
+  const created = await cluster.troupe('token', 'create', '--directory', cluster.directory, '-o', 'json');
+  expect([created.code, created.stderr]).toEqual([0, '']);
+  const { id, token } = JSON.parse(created.stdout) as { id: string; token: string };
+  secrets.push(token, readCreds(parseJoinToken(token).creds, 'token').seed);
   const joined = await join('node', 'n2', token);
   expect([joined.code, joined.stdout.split('\n')[0]]).toEqual([0, 'node "n2" has joined cluster "spec"']);
   const spec = { nodeName: 'n2', containers: [{ name: 'a', image: 'nginx' }] };
   await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'far' }, spec });
   await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
   for (const name of ['node.creds', 'context.json', 'up.json']) {
-    expect([name, (await stat(path.join(at('n2'), name))).mode & 0o777]).toEqual([name, 0o600]);
+    expect([name, (await stat(path.join(machineDirectory('n2'), name))).mode & 0o777]).toEqual([name, 0o600]);
   }
-  expect((await readdir(at('n2'))).sort()).not.toContain('token.creds');
-  const context = (await loadContext(placeOf(at('n2')).context))!;
+  expect((await readdir(machineDirectory('n2'))).sort()).not.toContain('token.creds');
+  const context = (await loadContext(statePaths(machineDirectory('n2')).context))!;
   expect(context.server).toMatch(/^tls:\/\//);
   secrets.push(readCreds(await readFile(context.creds!, 'utf8'), 'n2').seed);
   const again = await join('node', 'n3', token);
@@ -119,7 +119,7 @@ test("a node joins with a single-use token, runs pods, and keeps its files priva
 
 test("a joined host serves requests, and with signing keys admits nodes while the first host is unresponsive", async () => {
   const { token } = await newToken({ role: 'host', signs: true });
-  expect(await refusal('node', 'n4', token)).toBe(
+  expect(await joinError('node', 'n4', token)).toBe(
     'Error from server (Unauthorized): the token is for a host and not for a node: ask for a new one',
   );
   const joined = await join('host', 'h2', token);
@@ -134,31 +134,31 @@ test("a joined host serves requests, and with signing keys admits nodes while th
   try {
     const nodes = await cluster.client.list('nodes');
     expect(nodes.items.map(({ metadata }) => metadata.name).sort()).toEqual(['n1', 'n2']);
-    const own = ['--context-file', placeOf(at('h2')).context];
-    const made = await troupe([...own, 'token', 'create', '-o', 'json']);
-    expect([made.code, made.stderr]).toEqual([0, '']);
-    const given = JSON.parse(made.stdout) as { token: string };
-    secrets.push(given.token, readCreds(readTokenText(given.token).creds, 'token').seed);
-    const { code, stdout, stderr } = await join('node', 'n4', given.token);
+    const own = ['--context-file', statePaths(machineDirectory('h2')).context];
+    const created = await troupe([...own, 'token', 'create', '-o', 'json']);
+    expect([created.code, created.stderr]).toEqual([0, '']);
+    const issued = JSON.parse(created.stdout) as { token: string };
+    secrets.push(issued.token, readCreds(parseJoinToken(issued.token).creds, 'token').seed);
+    const { code, stdout, stderr } = await join('node', 'n4', issued.token);
     expect([code, stderr, stdout.split('\n')[0]]).toEqual([0, '', 'node "n4" has joined cluster "spec"']);
   } finally {
     process.kill(first, 'SIGCONT');
   }
-  expect((await stat(path.join(placeOf(at('h2')).nats, 'trust.json'))).mode & 0o777).toBe(0o600);
+  expect((await stat(path.join(statePaths(machineDirectory('h2')).nats, 'trust.json'))).mode & 0o777).toBe(0o600);
 }, 180_000);
 
 test("rejects the name of a live node, and lets the node itself rejoin with its saved credential", async () => {
   const { token } = await newToken({ uses: 2 });
   for (const name of ['n1', 'n2']) {
-    expect(await refusal('node', name, token)).toBe(
+    expect(await joinError('node', name, token)).toBe(
       `Error from server (AlreadyExists): node "${name}" already exists`,
     );
   }
   const running = await join('node', 'n2', token);
   expect(running.stderr).toContain('is already running from');
-  await troupe(['down', '--keep-data', '--directory', at('n2')]);
-  const back = await join('node', 'n2', '');
-  expect([back.code, back.stderr, back.stdout.split('\n').slice(0, 2)]).toEqual([
+  await troupe(['down', '--keep-data', '--directory', machineDirectory('n2')]);
+  const rejoined = await join('node', 'n2', '');
+  expect([rejoined.code, rejoined.stderr, rejoined.stdout.split('\n').slice(0, 2)]).toEqual([
     0,
     '',
     [
@@ -167,14 +167,14 @@ test("rejects the name of a live node, and lets the node itself rejoin with its 
     ],
   ]);
   // The join waited for the new agent process, and did not take the previous one, which still counts as live, for it.
-  const [, ...lives] = (await readFile(placeOf(at('n2')).log('node'), 'utf8')).split('node is ready');
-  expect(lives).toHaveLength(2);
+  const [, ...starts] = (await readFile(statePaths(machineDirectory('n2')).log('node'), 'utf8')).split('node is ready');
+  expect(starts).toHaveLength(2);
 }, 120_000);
 
 test("a revoked credential is rejected, and a new token issues a new one", async () => {
-  const own = placeOf(at('n2')).context;
-  const asked = () => codeOf(openedBy(own));
-  expect(await asked()).toBe('none');
+  const own = statePaths(machineDirectory('n2')).context;
+  const connectErrorCode = () => codeOf(connectWith(own));
+  expect(await connectErrorCode()).toBe('none');
   const listed = await cluster.troupe('credential', 'list', '--directory', cluster.directory);
   expect(listed.stdout).toMatch(
     /^NAME +STATE +SIGNS +EXPIRES\nhost\/h2 +good +yes +in .*\nnode\/n2 +good +no +in /,
@@ -184,14 +184,14 @@ test("a revoked credential is rejected, and a new token issues a new one", async
     '',
     'credential "node/n2" revoked: notified the NATS server\n',
   ]);
-  expect(await asked()).toBe('UNAUTHORIZED');
+  expect(await connectErrorCode()).toBe('UNAUTHORIZED');
   // The server also closes the node's existing connection.
-  const log = placeOf(at('n2')).log('node');
+  const log = statePaths(machineDirectory('n2')).log('node');
   await until(
     'n2 is cut off',
     async () => /NATS disconnected/.test(await readFile(log, 'utf8')) || undefined,
   );
-  await troupe(['down', '--keep-data', '--directory', at('n2')]);
+  await troupe(['down', '--keep-data', '--directory', machineDirectory('n2')]);
   expect((await join('node', 'n2', '')).stderr).toBe(
     'Error from server (Unauthorized): the credential of node "n2" is no longer valid: join with a new token\n',
   );
@@ -200,8 +200,8 @@ test("a revoked credential is rejected, and a new token issues a new one", async
   const { token } = await newToken();
   const file = path.join(cluster.directory, 'token');
   await writeFile(file, `${token}\n`, { mode: 0o600 });
-  const back = await join('node', 'n2', '', '--token-file', file);
-  expect([back.code, back.stderr, back.stdout.split('\n')[0]]).toEqual([
+  const rejoined = await join('node', 'n2', '', '--token-file', file);
+  expect([rejoined.code, rejoined.stderr, rejoined.stdout.split('\n')[0]]).toEqual([
     0,
     '',
     'node "n2" has joined cluster "spec"',
@@ -209,7 +209,7 @@ test("a revoked credential is rejected, and a new token issues a new one", async
 }, 180_000);
 
 /** Connects with the credential in a context file, then disconnects. */
-async function openedBy(file: string): Promise<void> {
+async function connectWith(file: string): Promise<void> {
   const { server, creds, ca } = (await loadContext(file))!;
   const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
   const nats = await connectNats({ ...ports, servers: server.split(','), creds, ca, name: 'spec' });
@@ -218,18 +218,18 @@ async function openedBy(file: string): Promise<void> {
 
 test("rejects an expired token, a revoked token, and a server that the token's CA does not verify", async () => {
   const expired = await newToken({ expiresAt: Date.now() - 5_000 });
-  expect(await refusal('node', 'n5', expired.token)).toBe(
+  expect(await joinError('node', 'n5', expired.token)).toBe(
     'Error from server (Unauthorized): the token has expired: ask for a new one',
   );
   const revoked = await newToken();
   const deleted = await cluster.troupe('token', 'delete', revoked.id, '--directory', cluster.directory);
   expect(deleted.stdout).toBe(`token "${revoked.id}" deleted\n`);
-  expect(await refusal('node', 'n5', revoked.token)).toBe(
+  expect(await joinError('node', 'n5', revoked.token)).toBe(
     'Error from server (Unauthorized): the token was revoked: ask for a new one',
   );
   const foreign = (await newAuthority('other', Date.now(), 1_000_000)).certificate;
-  const misleading = tokenText({ ...readTokenText(revoked.token), ca: foreign });
-  expect(await refusal('node', 'n5', misleading)).toContain('could not be verified as this cluster');
+  const wrongCaToken = encodeJoinToken({ ...parseJoinToken(revoked.token), ca: foreign });
+  expect(await joinError('node', 'n5', wrongCaToken)).toContain('could not be verified as this cluster');
 }, 120_000);
 
 test("no secret appears in a log, a plan, a stored record or a process command line", async () => {
@@ -237,12 +237,12 @@ test("no secret appears in a log, a plan, a stored record or a process command l
     await readFile(path.join(cluster.directory, 'nats', 'trust.json'), 'utf8'),
   ) as object;
   const hidden = [...secrets, ...(Object.values(seeds) as string[])];
-  const directories = [cluster.directory, ...(await readdir(machines)).map(at)];
+  const directories = [cluster.directory, ...(await readdir(machines)).map(machineDirectory)];
   const texts: string[] = [];
   for (const directory of directories) {
     const pids = [
       ...roleProcesses(directory).map(({ pid }) => pid),
-      ...serverProcesses(placeOf(directory).nats),
+      ...serverProcesses(statePaths(directory).nats),
     ];
     texts.push(...pids.flatMap(commandLineOf));
     for (const name of await readdir(directory)) {
@@ -257,6 +257,6 @@ test("no secret appears in a log, a plan, a stored record or a process command l
     texts.push(Buffer.from(event.entry.value).toString());
   }
   expect(texts.length).toBeGreaterThan(40);
-  const whole = texts.join('\n');
-  expect(hidden.filter((secret) => whole.includes(secret)).length).toBe(0);
+  const allText = texts.join('\n');
+  expect(hidden.filter((secret) => allText.includes(secret)).length).toBe(0);
 });

@@ -19,10 +19,10 @@ async function sentBy(line: string): Promise<any> {
 }
 
 /** Removes null and `{}`, which Go also writes in JSON for unset fields. */
-function lean(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(lean);
+function withoutEmpty(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutEmpty);
   if (typeof value !== 'object' || value === null) return value ?? undefined;
-  const entries = Object.entries(value).map(([key, inner]) => [key, lean(inner)] as const);
+  const entries = Object.entries(value).map(([key, inner]) => [key, withoutEmpty(inner)] as const);
   const kept = entries.filter(([, inner]) => inner !== undefined);
   return kept.length > 0 ? Object.fromEntries(kept) : undefined;
 }
@@ -48,7 +48,7 @@ test.each([
 ])("decodes the Protocol Buffers body of kubectl %s", async (line) => {
   const decoded = await sentBy(line);
   const { stdout } = await api.run(line.replace(/( -- .*)?$/, ' --dry-run=client -o json$1'));
-  expect(lean(decoded)).toEqual(lean(JSON.parse(stdout)));
+  expect(withoutEmpty(decoded)).toEqual(withoutEmpty(JSON.parse(stdout)));
 });
 
 test("every pod field has the same Protocol Buffers field number as in kubectl", async () => {
@@ -56,7 +56,7 @@ test("every pod field has the same Protocol Buffers field number as in kubectl",
   pod.metadata.name = 'web';
   api.answers.set('/api/v1/namespaces/default/pods/web', pod);
   const keep = ['labels', 'annotations', 'liveness', 'readiness', 'startup', 'init-containers'];
-  const flags = keep.map((what) => `--keep-${what}=true`).join(' ');
+  const flags = keep.map((field) => `--keep-${field}=true`).join(' ');
   const copy = await sentBy(`debug web --copy-to=copy --image=busybox --container=dbg --same-node ${flags}`);
   const { containers, ...rest } = copy.spec;
   expect(containers.pop()).toMatchObject({ name: 'dbg', image: 'busybox' });

@@ -6,7 +6,7 @@ import { withLastApplied } from '../../actors/kernel/api/merge.ts';
 import { decodeBody } from '../../gateway/bodies/decode.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
-import { patched } from '../../schemas/patch/patched.ts';
+import { applyPatch } from '../../schemas/patch/patched.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { validate } from '../../schemas/validate.ts';
 import { deploymentKind } from '../../schemas/workload/deployment.ts';
@@ -69,12 +69,12 @@ test.each<[string, object]>([
     { volumes: [{ name: 'v', $retainKeys: ['name', 'hostPath'], hostPath: { path: '/' } }] },
   ],
   ['nothing more', { volumes: null, tolerations: null, nodeName: null }],
-])("a strategic merge patch gives the same result as kubectl: %s", async (_about, spec) => {
+])("a strategic merge patch gives the same result as kubectl: %s", async (_title, spec) => {
   const file = join(api.home, 'before.json');
   writeFileSync(file, JSON.stringify(before));
   const patch = { metadata: { '$deleteFromPrimitiveList/finalizers': ['a'] }, spec: { template: { spec } } };
   const { stdout } = await api.run(`patch --local -f ${file} -o json -p ${JSON.stringify(patch)}`);
-  expect(patched(before, patch, STRATEGIC)).toEqual(JSON.parse(stdout));
+  expect(applyPatch(before, patch, STRATEGIC)).toEqual(JSON.parse(stdout));
 });
 
 test.each<[string, KubeObject, KubeObject]>([
@@ -114,7 +114,7 @@ test.each<[string, KubeObject, KubeObject]>([
       spec: { selector: { app: 'b' }, ports: [{ name: 'b', port: 81 }] },
     },
   ],
-])("a second apply of %s gives the same spec as creating it", async (_about, first, second) => {
+])("a second apply of %s gives the same spec as creating it", async (_title, first, second) => {
   const stored = (document: KubeObject) => orThrow(validate(document, { strict: true })).object;
   const live = stored(withLastApplied(first, first));
   const [group, plural] =
@@ -124,7 +124,7 @@ test.each<[string, KubeObject, KubeObject]>([
   writeFileSync(file, JSON.stringify(second));
   const { sent, stderr } = await api.run(`apply -f ${file}`);
   expect({ type: sent[0]?.type, stderr }).toMatchObject({ type: STRATEGIC });
-  const result = patched(live, decodeBody(sent[0]!.body, STRATEGIC), STRATEGIC);
+  const result = applyPatch(live, decodeBody(sent[0]!.body, STRATEGIC), STRATEGIC);
   expect(stored(result).spec).toEqual(stored(second).spec);
   expect(result.metadata.labels).toEqual(second.metadata.labels);
 });

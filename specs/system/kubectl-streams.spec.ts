@@ -5,24 +5,24 @@ import { createHash, randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const SPDY = { KUBECTL_REMOTE_COMMAND_WEBSOCKETS: 'false', KUBECTL_PORT_FORWARD_WEBSOCKETS: 'false' };
-const CARRIERS: readonly [string, object][] = [
+const TRANSPORTS: readonly [string, object][] = [
   ['WebSockets', {}],
   ['SPDY', SPDY],
 ];
 const sha = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex');
 
 let cluster: RealCluster;
-let place: string;
+let tempDirectory: string;
 
 const SERVER = 'mkdir /www; echo hello > /www/index.html; httpd -p 80 -h /www';
 
 beforeAll(async () => {
-  place = mkdtempSync(join(tmpdir(), 'troupe-kubectl-'));
+  tempDirectory = mkdtempSync(join(tmpdir(), 'troupe-kubectl-'));
   cluster = await startRealCluster({ runtime: 'containerd' });
   const { client } = cluster;
   const web = busybox('web', [
@@ -39,11 +39,11 @@ beforeAll(async () => {
 }, 90_000);
 
 afterAll(async () => {
-  rmSync(place, { recursive: true, force: true });
+  rmSync(tempDirectory, { recursive: true, force: true });
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-interface Running {
+interface RunningProcess {
   readonly child: ChildProcess;
   readonly code: Promise<number>;
   out: string;
@@ -51,17 +51,17 @@ interface Running {
 }
 
 /** Global flags for every kubectl command. */
-const own = () => [
+const globalFlags = () => [
   '--kubeconfig',
-  placeOf(cluster.directory).kubeconfig,
+  statePaths(cluster.directory).kubeconfig,
   '--cache-dir',
-  join(place, 'cache'),
+  join(tempDirectory, 'cache'),
 ];
 
-function begin(program: string, words: readonly string[], more: object = {}): Running {
-  const env = { PATH: process.env.PATH, HOME: place, ...more };
-  const child = spawn(program, words, { env, timeout: 30_000 });
-  const running: Running = {
+function startProcess(program: string, args: readonly string[], extraEnv: object = {}): RunningProcess {
+  const env = { PATH: process.env.PATH, HOME: tempDirectory, ...extraEnv };
+  const child = spawn(program, args, { env, timeout: 30_000 });
+  const running: RunningProcess = {
     child,
     out: '',
     err: '',
@@ -76,19 +76,19 @@ function begin(program: string, words: readonly string[], more: object = {}): Ru
   return running;
 }
 
-async function run(line: string | readonly string[], more: object = {}, input = '') {
-  const running = begin(kubectl, [...own(), ...(typeof line === 'string' ? line.split(' ') : line)], more);
+async function run(line: string | readonly string[], extraEnv: object = {}, input = '') {
+  const running = startProcess(kubectl, [...globalFlags(), ...(typeof line === 'string' ? line.split(' ') : line)], extraEnv);
   running.child.stdin!.end(input);
   const code = await running.code;
   return { code, out: running.out, err: running.err };
 }
 
 test("logs supports tail, selector, prefix, timestamps, byte limit, since and previous", async () => {
-  const said = async (line: string) => (await run(`logs ${line}`)).out;
-  expect(await said('web')).toBe('line 1\nline 2\nline 3\n');
+  const logs = async (line: string) => (await run(`logs ${line}`)).out;
+  expect(await logs('web')).toBe('line 1\nline 2\nline 3\n');
   const [tail, one, stamped, bytes] = await Promise.all(
     ['web --tail=2', '-l app=web --tail=1 --prefix', 'web --tail=1 --timestamps', 'web --limit-bytes=6'].map(
-      said,
+      logs,
     ),
   );
   expect([tail, one, bytes]).toEqual(['line 2\nline 3\n', '[pod/web/main] line 3\n', 'line 1']);
@@ -96,15 +96,15 @@ test("logs supports tail, selector, prefix, timestamps, byte limit, since and pr
   expect([Date.parse(time!) > 0, line.join(' ')]).toEqual([true, 'line 3\n']);
   // kubectl sends --since-time in whole seconds.
   const later = new Date(Date.parse(time!) + 2_000).toISOString();
-  expect(await said(`web -c main --since-time=${later}`)).toBe('');
-  expect(await said(`web --since=1h`)).toBe('line 1\nline 2\nline 3\n');
+  expect(await logs(`web -c main --since-time=${later}`)).toBe('');
+  expect(await logs(`web --since=1h`)).toBe('line 1\nline 2\nline 3\n');
   expect(
-    await until('there is a former run', async () => (await said('failing --previous')) || undefined),
+    await until('there is a former run', async () => (await logs('failing --previous')) || undefined),
   ).toBe('run\n');
 });
 
 test("logs -f streams new lines", async () => {
-  const followed = begin(kubectl, [...own(), 'logs', '-f', 'web', '--tail=1']);
+  const followed = startProcess(kubectl, [...globalFlags(), 'logs', '-f', 'web', '--tail=1']);
   await until('what there is', () => followed.out === 'line 3\n' || undefined);
   expect(await run(['exec', 'web', '--', 'sh', '-c', 'echo more > /proc/1/fd/1'])).toMatchObject({ code: 0 });
   await until('what comes', () => followed.out === 'line 3\nmore\n' || undefined);
@@ -112,12 +112,12 @@ test("logs -f streams new lines", async () => {
   await followed.code;
 });
 
-describe.each(CARRIERS)('over %s', (carrier, more) => {
+describe.each(TRANSPORTS)('over %s', (transport, extraEnv) => {
   test("exec forwards stdin, stdout, stderr and the exit code", async () => {
     const command = ['exec', '-i', 'web', '--', 'sh', '-c', 'wc -c; echo err >&2; exit 7'];
     const err = 'err\ncommand terminated with exit code 7\n';
-    expect(await run(command, more, 'abc\n')).toEqual({ code: 7, out: '4\n', err });
-    const missing = await run('exec nobody -- true', more);
+    expect(await run(command, extraEnv, 'abc\n')).toEqual({ code: 7, out: '4\n', err });
+    const missing = await run('exec nobody -- true', extraEnv);
     expect([missing.code, missing.err]).toEqual([
       1,
       expect.stringMatching(/NotFound\): pods "nobody" not found/),
@@ -128,21 +128,21 @@ describe.each(CARRIERS)('over %s', (carrier, more) => {
     const sized = (size: string) => `until stty size | grep '${size}'; do sleep 0.05; done`;
     const line = [
       kubectl,
-      ...own(),
+      ...globalFlags(),
       'exec -it web -- sh -c',
       `"${sized('40 100')}; ${sized('31 91')}; exit 5"`,
     ];
     const resized = '(sleep 1; stty -F /dev/tty rows 31 cols 91) &';
     // script(1) gives the command a terminal and forwards its exit code.
     const script = ['stty rows 40 cols 100', resized, `exec ${line.join(' ')}`].join('\n');
-    const running = begin('script', ['-qec', script, '/dev/null'], more);
+    const running = startProcess('script', ['-qec', script, '/dev/null'], extraEnv);
     expect([await running.code, running.out]).toEqual([5, expect.stringMatching(/40 100\s+31 91/)]);
   });
 
   test("attach streams the container's new output", async () => {
-    const attached = begin(kubectl, [...own(), 'attach', 'web'], more);
+    const attached = startProcess(kubectl, [...globalFlags(), 'attach', 'web'], extraEnv);
     await until('it is heard', async () => {
-      await run(['exec', 'web', '--', 'sh', '-c', 'echo heard > /proc/1/fd/1'], more);
+      await run(['exec', 'web', '--', 'sh', '-c', 'echo heard > /proc/1/fd/1'], extraEnv);
       return attached.out.includes('heard') || undefined;
     });
     attached.child.kill('SIGINT');
@@ -150,16 +150,16 @@ describe.each(CARRIERS)('over %s', (carrier, more) => {
   });
 
   test("cp copies 5 MB to a pod and back unchanged", async () => {
-    const [there, back] = [join(place, `there-${carrier}`), join(place, `back-${carrier}`)];
-    writeFileSync(there, randomBytes(5_000_000));
-    expect(await run(['cp', there, `web:/tmp/${carrier}`], more)).toMatchObject({ code: 0 });
-    expect(await run(['cp', `web:/tmp/${carrier}`, back], more)).toMatchObject({ code: 0 });
-    expect(sha(readFileSync(back))).toBe(sha(readFileSync(there)));
+    const [uploaded, downloaded] = [join(tempDirectory, `there-${transport}`), join(tempDirectory, `back-${transport}`)];
+    writeFileSync(uploaded, randomBytes(5_000_000));
+    expect(await run(['cp', uploaded, `web:/tmp/${transport}`], extraEnv)).toMatchObject({ code: 0 });
+    expect(await run(['cp', `web:/tmp/${transport}`, downloaded], extraEnv)).toMatchObject({ code: 0 });
+    expect(sha(readFileSync(downloaded))).toBe(sha(readFileSync(uploaded)));
   });
 
   test("port-forward handles concurrent connections, and reports a closed port", async () => {
-    const forward = async (...words: string[]) => {
-      const running = begin(kubectl, [...own(), 'port-forward', ...words], more);
+    const forward = async (...args: string[]) => {
+      const running = startProcess(kubectl, [...globalFlags(), 'port-forward', ...args], extraEnv);
       const port = await until('it listens', () => /127\.0\.0\.1:(\d+) ->/.exec(running.out)?.[1]);
       return { running, url: `http://127.0.0.1:${port}/` };
     };

@@ -21,11 +21,11 @@ test.each(KINDS.map((kind) => [kind.plural, kind] as const))("kubectl prints the
     const metadata = { ...object.metadata, name, namespace: kind.namespaced ? 'shop' : undefined };
     return { ...object, metadata };
   });
-  const [group, of] = [
+  const [group, namespacePath] = [
     kind.apiVersion.includes('/') ? 'apis' : 'api',
     kind.namespaced ? 'namespaces/shop/' : '',
   ];
-  api.answers.set(`/${group}/${kind.apiVersion}/${of}${plural}`, tableOf(kind, objects, { nowMs: NOW_MS }));
+  api.answers.set(`/${group}/${kind.apiVersion}/${namespacePath}${plural}`, tableOf(kind, objects, { nowMs: NOW_MS }));
   const name = kind.apiVersion.includes('/') ? `${plural}.${kind.apiVersion.split('/')[0]}` : plural;
   const { stdout, stderr } = await api.run(`get ${name} -n shop -o wide`);
   expect(stderr).toBe('');

@@ -12,7 +12,7 @@ import { kubectl } from '../support/kubectl.ts';
 const seed = Number(process.env.SEED ?? 1);
 const HEAD = { apiVersion: 'example.com/v1', kind: 'Sample', metadata: { name: 'sample' } };
 const documentOf = (spec: string) => `${toYaml(HEAD)}spec:\n  ${spec}\n`;
-const sample = <T>(of: fc.Arbitrary<T>, numRuns: number) => fc.sample(of, { seed, numRuns });
+const sample = <T>(arbitrary: fc.Arbitrary<T>, numRuns: number) => fc.sample(arbitrary, { seed, numRuns });
 const joined = (parts: string[], maxLength: number) =>
   fc.array(fc.constantFrom(...parts), { minLength: 1, maxLength }).map((some) => some.join(''));
 

@@ -1,7 +1,7 @@
 // Everyday kubectl workflows with the real kubectl, on a cluster that `troupe up` started.
 
 import { readFile, stat } from 'node:fs/promises';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { kubectlFor, rowsOf } from '../support/kubectl-run.ts';
 import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
 
@@ -16,7 +16,7 @@ afterAll(async () => {
 const { run, output } = kubectlFor(() => cluster);
 
 test('the kubeconfig is private and found by troupe', async () => {
-  const { kubeconfig } = placeOf(cluster.directory);
+  const { kubeconfig } = statePaths(cluster.directory);
   expect((await stat(kubeconfig)).mode & 0o777).toBe(0o600);
   expect((await cluster.troupe('kubeconfig', '--path')).stdout).toBe(`${kubeconfig}\n`);
   expect((await cluster.troupe('kubeconfig')).stdout).toBe(await readFile(kubeconfig, 'utf8'));
@@ -111,8 +111,8 @@ test("an object can switch between client-side and server-side apply", async () 
       { name: 'b', image: 'b:1' },
     ]),
   );
-  const said = await output('apply --server-side -f -', shop([{ name: 'a', image: 'a:2' }]));
-  expect([said, await images()]).toEqual(['deployment.apps/side serverside-applied\n', 'a:2']);
+  const appliedOutput = await output('apply --server-side -f -', shop([{ name: 'a', image: 'a:2' }]));
+  expect([appliedOutput, await images()]).toEqual(['deployment.apps/side serverside-applied\n', 'a:2']);
   const other = await run(
     'apply --server-side --field-manager=other -f -',
     shop([{ name: 'a', image: 'a:3' }]),

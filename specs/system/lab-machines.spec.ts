@@ -3,9 +3,9 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { namespaceOf, placesOf } from '../../lab/machines/plan.ts';
-import { initOf } from '../../lab/machines/power.ts';
-import { namespaces } from '../../lab/machines/tools.ts';
+import { namespaceOf, labPaths } from '../../lab/machines/plan.ts';
+import { initPidOf } from '../../lab/machines/power.ts';
+import { listNetworkNamespaces } from '../../lab/machines/tools.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { labLeftovers, type SpecLab, startLab } from '../support/lab.ts';
 import { troupe, until } from '../support/real-cluster.ts';
@@ -30,14 +30,14 @@ const rows = (text: string) =>
     .map((line) => line.split(/ {2,}/));
 
 /** Whether a ping from one machine to another succeeds. */
-async function hears(from: string, to: string): Promise<boolean> {
+async function canPing(from: string, to: string): Promise<boolean> {
   const ping = await lab.on(from, 'busybox', 'ping', '-c', '1', '-W', '1', addressOf(to));
   return ping.exitCode === 0;
 }
 
 /** Retries until a ping succeeds, since a single ping can time out on a busy machine. */
-async function untilHears(from: string, to: string): Promise<void> {
-  await until(`${to} answers ${from}`, async () => ((await hears(from, to)) ? true : undefined));
+async function untilCanPing(from: string, to: string): Promise<void> {
+  await until(`${to} answers ${from}`, async () => ((await canPing(from, to)) ? true : undefined));
 }
 
 /** How many echo requests a machine has received. */
@@ -51,7 +51,7 @@ async function echoesAt(name: string): Promise<number> {
 }
 
 test('kubectl reaches the lab with a limited kubeconfig', async () => {
-  const file = join(placesOf(lab.plan.directory).machine('n1'), 'viewer.yaml');
+  const file = join(labPaths(lab.plan.directory).machine('n1'), 'viewer.yaml');
   await writeFile(file, (await lab.troupe('kubeconfig', 'create', 'ann', '--clusterrole', 'view')).stdout);
   const get = (path: string) =>
     runProgram(kubectl, ['--kubeconfig', file, 'get', '--raw', `/api/v1/${path}`]);
@@ -111,61 +111,61 @@ test("cut partitions a machine from some or all others, in one or both direction
     ['s3', 'n1'],
     ['n2', 's3'],
   ] as const) {
-    await untilHears(one, other);
+    await untilCanPing(one, other);
     // Static ARP entries ensure that the partition drops pings rather than ARP requests.
     const mac = (await lab.on(other, 'cat', '/sys/class/net/eth0/address')).stdout.trim();
     await lab.on(one, 'ip', 'neigh', 'replace', addressOf(other), 'lladdr', mac, 'dev', 'eth0');
   }
   expect(rows((await lab.lab('cut', 's3', '--from', 'n1')).stdout)[3]).toContain('cut from n1');
-  expect(await hears('n1', 's3')).toBe(false);
-  await untilHears('n2', 's3');
-  await untilHears('n2', 'n1');
+  expect(await canPing('n1', 's3')).toBe(false);
+  await untilCanPing('n2', 's3');
+  await untilCanPing('n2', 'n1');
   await lab.lab('heal', 's3');
-  await untilHears('n1', 's3');
+  await untilCanPing('n1', 's3');
 
   await lab.lab('cut', 's3', '--from', 'n1', '--one-way', 'in');
   const before = [await echoesAt('s3'), await echoesAt('n1')];
-  expect([await hears('n1', 's3'), await hears('s3', 'n1')]).toEqual([false, false]);
+  expect([await canPing('n1', 's3'), await canPing('s3', 'n1')]).toEqual([false, false]);
   expect([await echoesAt('s3'), await echoesAt('n1')]).toEqual([before[0], before[1]! + 1]);
   await lab.lab('heal');
 
   await lab.lab('cut', 's3', '--one-way', 'out');
   const since = await echoesAt('s3');
-  expect([await hears('n1', 's3'), await hears('n2', 's3')]).toEqual([false, false]);
+  expect([await canPing('n1', 's3'), await canPing('n2', 's3')]).toEqual([false, false]);
   expect(await echoesAt('s3')).toBe(since + 2);
   await lab.lab('heal');
-  await untilHears('n2', 's3');
+  await untilCanPing('n2', 's3');
 }, 120_000);
 
 test("slow adds delay or packet loss, which survives a restart and lasts until heal", async () => {
-  const took = async () => {
+  const minRoundTripMs = async () => {
     const { stdout } = await lab.on('n1', 'busybox', 'ping', '-c', '3', '-W', '2', addressOf('s3'));
     return Number(/min\/avg\/max = ([\d.]+)/.exec(stdout)?.[1] ?? 'NaN');
   };
   expect(rows((await lab.lab('slow', 's3', '--delay', '60')).stdout)[3]).toContain('delay 60 ms');
   // The delay applies in both directions.
-  expect(await took()).toBeGreaterThan(119);
+  expect(await minRoundTripMs()).toBeGreaterThan(119);
   await lab.lab('kill', 's3');
   await lab.lab('start', 's3');
-  await untilHears('n1', 's3');
-  expect(await took()).toBeGreaterThan(119);
+  await untilCanPing('n1', 's3');
+  expect(await minRoundTripMs()).toBeGreaterThan(119);
   expect(rows((await lab.lab('slow', 's3', '--loss', '100')).stdout)[3]).toContain('loss 100 %');
-  expect(await hears('n1', 's3')).toBe(false);
+  expect(await canPing('n1', 's3')).toBe(false);
   expect(rows((await lab.lab('heal')).stdout)[3]).toContain('<none>');
-  await until('s3 answers quickly', async () => ((await took()) < 60 ? true : undefined));
+  await until('s3 answers quickly', async () => ((await minRoundTripMs()) < 60 ? true : undefined));
 }, 120_000);
 
 test("pause freezes all processes of a machine, and resume continues them", async () => {
   // Increments a counter while the machine runs.
   const count = 'i=0; while [ -d /run ]; do i=$((i + 1)); echo $i > /run/count; sleep 0.05; done';
   await lab.on('s3', 'sh', '-c', `setsid sh -c '${count}' > /dev/null 2>&1 &`);
-  const path = `/proc/${initOf(placesOf(lab.plan.directory).machine('s3'))}/root/run/count`;
+  const path = `/proc/${initPidOf(labPaths(lab.plan.directory).machine('s3'))}/root/run/count`;
   const counted = async () => Number(await readFile(path, 'utf8').catch(() => '0'));
   await until('it counts', async () => ((await counted()) > 0 ? true : undefined));
   expect(rows((await lab.lab('pause', 's3')).stdout)[3]).toContain('paused');
   const before = await counted();
   // A paused machine's kernel still answers pings. Its processes are frozen, and the cluster works without them.
-  await untilHears('n1', 's3');
+  await untilCanPing('n1', 's3');
   expect((await lab.client.get('nodes', 'n1')).metadata.name).toBe('n1');
   expect(await counted()).toBe(before);
   expect(rows((await lab.lab('resume', 's3')).stdout)[3]).toContain('on');
@@ -173,19 +173,19 @@ test("pause freezes all processes of a machine, and resume continues them", asyn
 }, 120_000);
 
 test("kill powers off a machine, and start brings it back with its disk and its partitions", async () => {
-  await writeFile(join(placesOf(lab.plan.directory).machine('s3'), 'mine'), 'kept');
+  await writeFile(join(labPaths(lab.plan.directory).machine('s3'), 'mine'), 'kept');
   await lab.lab('cut', 's3', '--from', 'n1');
   expect(rows((await lab.lab('kill', 's3')).stdout)[3]).toContain('off');
-  expect(await namespaces()).not.toContain(namespaceOf(lab.name, 's3'));
-  expect(await hears('n2', 's3')).toBe(false);
+  expect(await listNetworkNamespaces()).not.toContain(namespaceOf(lab.name, 's3'));
+  expect(await canPing('n2', 's3')).toBe(false);
   // `kill` and `start` are idempotent.
   await lab.lab('kill', 's3');
-  for (let turn = 0; turn < 2; turn += 1) {
+  for (let attempt = 0; attempt < 2; attempt += 1) {
     expect(rows((await lab.lab('start', 's3')).stdout)[3]).toContain('on');
   }
-  await untilHears('n2', 's3');
-  expect(await hears('n1', 's3')).toBe(false);
-  expect((await lab.on('s3', 'cat', `${placesOf(lab.plan.directory).machine('s3')}/mine`)).stdout).toBe(
+  await untilCanPing('n2', 's3');
+  expect(await canPing('n1', 's3')).toBe(false);
+  expect((await lab.on('s3', 'cat', `${labPaths(lab.plan.directory).machine('s3')}/mine`)).stdout).toBe(
     'kept',
   );
   await lab.lab('heal');
@@ -193,7 +193,7 @@ test("kill powers off a machine, and start brings it back with its disk and its 
 
 test("doctor reports a running lab's machines as running, not as leftovers", async () => {
   const { directory } = lab.plan;
-  const { stdout } = await troupe(['doctor', '-o', 'json', '--directory', placesOf(directory).machine('n1')]);
+  const { stdout } = await troupe(['doctor', '-o', 'json', '--directory', labPaths(directory).machine('n1')]);
   const { checks } = JSON.parse(stdout) as { checks: { name: string; found: string }[] };
   const own = checks.filter(({ name, found }) => {
     return ['running', 'leftovers'].includes(name) && (found.includes(directory) || found.includes(lab.name));
@@ -237,19 +237,19 @@ test("down removes a lab whose creation was killed, and leaves other labs runnin
   const directory = await mkdtemp('/tmp/tlab-');
   const own = ['--name', `${lab.name}-b`, '--directory', directory];
   let kill: (signal: NodeJS.Signals) => void = () => {};
-  const ended = troupe(['lab', 'up', '--image', 'busybox', ...own], (killing) => {
+  const exited = troupe(['lab', 'up', '--image', 'busybox', ...own], (killing) => {
     kill = killing;
   });
-  const space = namespaceOf(`${lab.name}-b`, 's1');
-  await until('a machine is there', async () => ((await namespaces()).includes(space) ? true : undefined));
+  const namespace = namespaceOf(`${lab.name}-b`, 's1');
+  await until('a machine is there', async () => ((await listNetworkNamespaces()).includes(namespace) ? true : undefined));
   kill('SIGKILL');
-  await ended;
-  const machines = ['n1', 's1', 'sw'].map((name) => placesOf(directory).machine(name));
+  await exited;
+  const machines = ['n1', 's1', 'sw'].map((name) => labPaths(directory).machine(name));
   expect(await labLeftovers(`${lab.name}-b`, directory, machines)).not.toEqual([]);
-  for (const word of ['up', 'heal']) {
-    const { code, stdout, stderr } = await troupe(['lab', word, ...own]);
-    expect([word, code, stdout, stderr]).toEqual([
-      word,
+  for (const command of ['up', 'heal']) {
+    const { code, stdout, stderr } = await troupe(['lab', command, ...own]);
+    expect([command, code, stdout, stderr]).toEqual([
+      command,
       1,
       '',
       `error: lab "${lab.name}-b" is incomplete or still being created: remove it first (troupe lab down ${own.join(' ')})\n`,
@@ -265,7 +265,7 @@ test("down removes a lab whose creation was killed, and leaves other labs runnin
   expect(await labLeftovers(`${lab.name}-b`, directory, machines)).toEqual([]);
   const again = await troupe(['lab', 'down', ...own]);
   expect([again.code, again.stdout]).toEqual([0, `lab "${lab.name}-b" is not up\n`]);
-  await untilHears('n1', 'n2');
+  await untilCanPing('n1', 'n2');
 }, 120_000);
 
 test("down does not modify a directory that is not a lab", async () => {

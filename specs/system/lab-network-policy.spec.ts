@@ -32,12 +32,12 @@ async function connects(from: string, to: string, port = PEER_PORT, protocol: 't
 /** Waits until `probe` succeeds for exactly the expected names, twice in a row. */
 async function expectOnly(expected: string[], all: string[], probe: (name: string) => Promise<boolean>) {
   let found: string[] = [];
-  const look = async () => {
+  const check = async () => {
     const results = await Promise.all(all.map(probe));
     found = all.filter((_, i) => results[i]);
     return found.join() === expected.join();
   };
-  await until('the rules apply', async () => ((await look()) && (await look())) || undefined).finally(() =>
+  await until('the rules apply', async () => ((await check()) && (await check())) || undefined).finally(() =>
     expect(found).toEqual(expected),
   );
 }
@@ -106,8 +106,8 @@ test('an isolated pod accepts connections only from its node and itself, and can
   await isolate('server', 'Ingress');
   await expectClients(['n1']);
   await expectOnly([], ['n1', 'n2'], (node) => connects(SWITCH, nodeIP[node]!, nodePort));
-  await peers.untilAnswers('server', 'server', clusterIP, 80);
-  await peers.untilAnswers('far', 'server', peers.podIP.far!, PEER_PORT);
+  await peers.untilResponds('server', 'server', clusterIP, 80);
+  await peers.untilResponds('far', 'server', peers.podIP.far!, PEER_PORT);
   expect([await hasTable('n1'), await hasTable('n2')]).toEqual([true, false]);
 });
 

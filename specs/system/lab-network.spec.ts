@@ -3,7 +3,7 @@
 // cluster is masqueraded to the node's IP.
 
 import { TOKEN_PATH } from '../../actors/access/service-account/automount.ts';
-import { placesOf } from '../../lab/machines/plan.ts';
+import { labPaths } from '../../lab/machines/plan.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { podWithProgram } from '../support/host-program.ts';
 import { kubectl } from '../support/kubectl.ts';
@@ -132,7 +132,7 @@ test("after a power cut, a machine's pods restart and are reachable", async () =
 
 test("a pod that was replaced during a partition is terminated on its old node after the heal", async () => {
   const { uid } = (await lab.client.pod('on-n3').get()).metadata;
-  const machineOf = (node: string) => placesOf(lab.plan.directory).machine(node);
+  const machineOf = (node: string) => labPaths(lab.plan.directory).machine(node);
   const onN3 = () => containerPids(machineOf('n3'), uid!);
   await lab.lab('cut', 'n3');
   await lab.client.delete('pods', 'on-n3', { gracePeriodSeconds: 0 });
@@ -151,11 +151,11 @@ test("removes the route of a deleted node, and adds it again when the node rejoi
   const cidrOf = async (name: string) =>
     ((await lab.client.get('nodes', name)).spec as { podCIDR?: string }).podCIDR;
   const cidr = (await cidrOf('n3'))!;
-  const has = async () => (await lab.on('n1', 'ip', 'route')).stdout.includes(cidr);
-  expect(await has()).toBe(true);
+  const hasRoute = async () => (await lab.on('n1', 'ip', 'route')).stdout.includes(cidr);
+  expect(await hasRoute()).toBe(true);
   await lab.lab('kill', 'n3');
   await lab.client.delete('nodes', 'n3');
-  await until('the route is gone', async () => ((await has()) ? undefined : true));
+  await until('the route is gone', async () => ((await hasRoute()) ? undefined : true));
   await lab.lab('start', 'n3');
   const again = await until('n3 has a range', async () => cidrOf('n3').catch(() => undefined));
   await until('the route is back', async () =>

@@ -12,12 +12,12 @@ import { troupe } from '../support/real-cluster.ts';
 const EXAMPLES = resolve(import.meta.dirname, '../../examples/simulation');
 const work = mkdtempSync('/tmp/tlab-');
 const [name, directory] = [`temp${process.pid}`, join(work, 'lab')];
-const place = ['--name', name, '--directory', directory];
+const labFlags = ['--name', name, '--directory', directory];
 const leftovers = () => labLeftovers(name, directory, [join(directory, 'n1')]);
 
 jest.setTimeout(180_000);
 afterAll(async () => {
-  await troupe(['lab', 'down', ...place]);
+  await troupe(['lab', 'down', ...labFlags]);
   rmSync(work, { recursive: true });
 });
 
@@ -25,13 +25,13 @@ function commandLine(manifest: string, spec: ScenarioSpec): string[] {
   const file = join(work, 'scenario.json');
   const header = { apiVersion: 'lab.troupe.dev/v1', kind: 'Scenario', metadata: { name: 'temporary' } };
   writeFileSync(file, JSON.stringify({ ...header, spec: { cluster: { nodes: 1, hosts: 1 }, ...spec } }));
-  return ['lab', 'run', '-f', join(EXAMPLES, manifest), '--scenario', file, '--image', 'nginx', ...place];
+  return ['lab', 'run', '-f', join(EXAMPLES, manifest), '--scenario', file, '--image', 'nginx', ...labFlags];
 }
 
 test("a user's kind and invariants pass, and the lab is removed", async () => {
   const steps = [{ type: 'send', object: 'payment/first', event: { type: 'confirm' } }] as const;
-  const words = commandLine('payment.yaml', { duration: '2s', steps });
-  const result = await troupe([...words, '--module', join(EXAMPLES, 'payment.ts'), '-o', 'json']);
+  const args = commandLine('payment.yaml', { duration: '2s', steps });
+  const result = await troupe([...args, '--module', join(EXAMPLES, 'payment.ts'), '-o', 'json']);
   expect(result).toMatchObject({ code: 0 });
   const { passingExample } = JSON.parse(result.stdout) as Report;
   expect(passingExample!.steps).toMatchObject([{ type: 'send', hitCounts: { 'Payment default/first': 1 } }]);

@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { programPath } from '../../daemon/roles.ts';
-import { statesOf } from '../../lab/machines/lab.ts';
+import { machineStates } from '../../lab/machines/lab.ts';
 import { MACHINE_FAULTS } from '../../lab/machines/scenario/support.ts';
 import type { Report } from '../../lab/reports/report.ts';
 import type { ScenarioSpec } from '../../lab/scenarios/spec.ts';
@@ -44,14 +44,14 @@ function commandLine(manifest: string, spec: ScenarioSpec): string[] {
   ];
 }
 
-async function run(exitCode: number, words: string[]): Promise<Report> {
-  const result = await troupe([...words, '-o', 'json']);
+async function run(exitCode: number, args: string[]): Promise<Report> {
+  const result = await troupe([...args, '-o', 'json']);
   if (result.code !== exitCode) throw new Error(`exit code ${result.code}\n${result.stdout}${result.stderr}`);
   return JSON.parse(result.stdout);
 }
 
 const faultyMachines = (): string =>
-  statesOf(lab.plan)
+  machineStates(lab.plan)
     .filter(
       ({ power, cuts, slow, paused, clockOffsetMs }) =>
         power !== 'on' || cuts.length || slow || paused || clockOffsetMs,

@@ -2,13 +2,13 @@
 // changes and 1,000 Services. No request may fail when pods are replaced, and routing recovers when nftables is flushed
 // or an agent is killed.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasWaiting } from '../../actors/node/drivers/network/real-arrivals.ts';
+import { hasUnacceptedConnections } from '../../actors/node/drivers/network/real-arrivals.ts';
 import { gatewayOf } from '../../lab/machines/plan.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { LabPeers, PEER_PORT } from '../support/lab-peers.ts';
 import { ManyServices } from '../support/many-services.ts';
 import { busybox, until } from '../support/real-cluster.ts';
-import { askSteadily } from '../support/steady-asker.ts';
+import { startHttpLoad } from '../support/steady-asker.ts';
 
 // The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
@@ -25,7 +25,7 @@ const WEB = ['p1', 'p2', 'p3'] as const;
  * Clients relative to the backend `p2`: the pod itself, a pod and a machine on its node and on another node, and an
  * external client.
  */
-const PLACES = ['p1', 'p2', 'beside', 'n1', 'n2', SWITCH] as const;
+const CLIENTS = ['p1', 'p2', 'beside', 'n1', 'n2', SWITCH] as const;
 const DOMAIN = 'default.svc.cluster.local';
 
 let lab: SpecLab;
@@ -53,16 +53,16 @@ const specOf = async (name: string) => ((await lab.client.get('services', name))
 const balancerOf = async (name: string) =>
   ((await lab.client.get('services', name)) as any).status.loadBalancer;
 
-const outsideOf = (name: string): Promise<string> =>
+const loadBalancerIpOf = (name: string): Promise<string> =>
   until(`${name} has an address outside`, async () => (await balancerOf(name)).ingress?.[0].ip);
 
 /** A destination IP, its TCP and UDP ports, and the pod that must reply. */
-type Way = readonly [to: string, ports: readonly number[], by: string];
+type Destination = readonly [to: string, ports: readonly number[], by: string];
 
 /** Connects from every client over TCP and UDP, and returns the unexpected replies. */
-async function wrongAnswers(ways: readonly Way[]): Promise<string[]> {
-  const asked = PLACES.flatMap((from) =>
-    ways.flatMap(([to, ports, by]) =>
+async function wrongAnswers(destinations: readonly Destination[]): Promise<string[]> {
+  const attempts = CLIENTS.flatMap((from) =>
+    destinations.flatMap(([to, ports, by]) =>
       (['tcp', 'udp'] as const).map(async (protocol, index) => {
         const port = ports[index]!;
         const [answer] = await peers.namesFrom(from, to, port, { protocol });
@@ -70,7 +70,7 @@ async function wrongAnswers(ways: readonly Way[]): Promise<string[]> {
       }),
     ),
   );
-  return (await Promise.all(asked)).flat();
+  return (await Promise.all(attempts)).flat();
 }
 
 beforeAll(async () => {
@@ -111,12 +111,12 @@ afterAll(async () => {
 
 test("cluster IP, node ports and load balancer IP are reachable from pods, nodes and outside over TCP and UDP", async () => {
   const { clusterIP, ports } = await service('one', { type: 'LoadBalancer', selector: { pod: 'p2' } });
-  const ip = await outsideOf('one');
+  const ip = await loadBalancerIpOf('one');
   await lab.on(SWITCH, 'ip', 'route', 'add', clusterIP, 'via', nodeIP.n1!);
   const nodePorts = ports.map(({ nodePort }: { nodePort: number }) => nodePort);
-  await peers.untilAnswers('p2', 'p1', clusterIP, 80);
-  await peers.untilAnswers('p2', SWITCH, ip, 80);
-  for (const node of ['n1', 'n2']) await peers.untilAnswers('p2', SWITCH, nodeIP[node]!, nodePorts[0]!);
+  await peers.untilResponds('p2', 'p1', clusterIP, 80);
+  await peers.untilResponds('p2', SWITCH, ip, 80);
+  for (const node of ['n1', 'n2']) await peers.untilResponds('p2', SWITCH, nodeIP[node]!, nodePorts[0]!);
   const wrong = await wrongAnswers([
     [clusterIP, [80, 80], 'p2'],
     [nodeIP.n1!, nodePorts, 'p2'],
@@ -138,22 +138,22 @@ test("a load balancer IP moves to another node when its node is excluded, and st
     const { stdout } = await lab.on(announcedBy, 'ip', '-4', 'address');
     return stdout.includes(ingress[0].ip) ? undefined : true;
   });
-  await peers.untilAnswers('p2', SWITCH, ingress[0].ip, 80);
+  await peers.untilResponds('p2', SWITCH, ingress[0].ip, 80);
 });
 
 test("a headless Service resolves to its pods, and an ExternalName Service to its target", async () => {
   await service('bare', { clusterIP: 'None', selector: { app: 'web' } });
   await service('alias', { type: 'ExternalName', externalName: `one.${DOMAIN}` });
   const resolved = async (name: string) => {
-    const said = (await lab.inPod('beside', 'nslookup', name)) ?? '';
+    const output = (await lab.inPod('beside', 'nslookup', name)) ?? '';
     // The pattern skips the DNS server's address, which is printed with a port.
-    return [...said.matchAll(/^Address: (\d+\.\d+\.\d+\.\d+)$/gm)].map(([, address]) => address!);
+    return [...output.matchAll(/^Address: (\d+\.\d+\.\d+\.\d+)$/gm)].map(([, address]) => address!);
   };
   const found = await until('all pods are named', async () => {
     const pods = await resolved(`bare.${DOMAIN}`);
     return pods.length === 3 ? pods : undefined;
   });
-  const pods = WEB.map((name): Way => [peers.podIP[name]!, [PEER_PORT, PEER_PORT], name]);
+  const pods = WEB.map((name): Destination => [peers.podIP[name]!, [PEER_PORT, PEER_PORT], name]);
   expect(found.sort()).toEqual(pods.map(([address]) => address).sort());
   const [address] = await resolved(`alias.${DOMAIN}`);
   expect(await wrongAnswers([...pods, [address!, [80, 80], 'p2']])).toEqual([]);
@@ -179,19 +179,19 @@ test("each node's DNS server answers dig for every record type", async () => {
   for (const node of NODES) {
     const { podCIDR } = ((await lab.client.get('nodes', node)) as any).spec;
     const server = `@${podCIDR.replace(/\.0\/24$/, '.1')}`;
-    const dig = async (question: string) => {
-      const words = [server, '+tries=1', '+time=5', ...question.split(' ')];
-      return (await lab.on(node, 'dig', ...words)).stdout;
+    const dig = async (query: string) => {
+      const args = [server, '+tries=1', '+time=5', ...query.split(' ')];
+      return (await lab.on(node, 'dig', ...args)).stdout;
     };
     await until(`${node} knows the last of them`, async () => {
-      const heard = await dig(`+short CNAME alias.${DOMAIN}`);
-      return heard === '' ? undefined : true;
+      const reply = await dig(`+short CNAME alias.${DOMAIN}`);
+      return reply === '' ? undefined : true;
     });
-    const heard = Object.keys(records).map(async (question) => {
-      const answers = (await dig(`+short ${question}`)).split('\n').filter(Boolean);
-      return [question, answers.sort()];
+    const reply = Object.keys(records).map(async (query) => {
+      const answers = (await dig(`+short ${query}`)).split('\n').filter(Boolean);
+      return [query, answers.sort()];
     });
-    expect([node, Object.fromEntries(await Promise.all(heard))]).toEqual([node, records]);
+    expect([node, Object.fromEntries(await Promise.all(reply))]).toEqual([node, records]);
     expect(await dig(`AAAA one.${DOMAIN}`)).toMatch(/status: NOERROR[\s\S]*ANSWER: 0, AUTHORITY: 1/);
   }
 });
@@ -205,28 +205,28 @@ test("balances connections evenly, except with ClientIP session affinity", async
   // With 300 random picks among three pods, one pod gets fewer than 60 once in millions of runs.
   for (const name of WEB) expect(all.filter((one) => one === name).length).toBeGreaterThan(60);
   // One of these pods is on the node that announces the load balancer IP, and the others are not.
-  const ip = await outsideOf('web');
+  const ip = await loadBalancerIpOf('web');
   for (const protocol of ['tcp', 'udp'] as const) {
     await until(`all answer outside over ${protocol}`, async () => {
       const answers = await peers.namesFrom(SWITCH, ip, 80, { protocol, times: 60 });
       return WEB.every((name) => answers.includes(name)) || undefined;
     });
   }
-  const { clusterIP: staying } = await service('staying', {
+  const { clusterIP: stickyIP } = await service('staying', {
     selector: { app: 'web' },
     sessionAffinity: 'ClientIP',
   });
   await until('somebody answers', async () =>
-    (await peers.ask('beside', staying, 80))[0]!.startsWith('p') ? true : undefined,
+    (await peers.ask('beside', stickyIP, 80))[0]!.startsWith('p') ? true : undefined,
   );
-  expect(new Set(await peers.namesFrom('beside', staying, 80, { times: 50 })).size).toBe(1);
+  expect(new Set(await peers.namesFrom('beside', stickyIP, 80, { times: 50 })).size).toBe(1);
 });
 
 test("every node routes to the new endpoints after each change", async () => {
   const { clusterIP } = await service('moving', { selector: { pod: 'p3' } });
   const from = [...NODES, ...WEB];
   const follow = (name: string) =>
-    Promise.all(from.map((place) => peers.untilAnswers(name, place, clusterIP, 80)));
+    Promise.all(from.map((source) => peers.untilResponds(name, source, clusterIP, 80)));
   await follow('p3');
   for (const name of [...WEB, ...WEB, ...WEB]) {
     await lab.client.patch('services', 'moving', { spec: { selector: { pod: name } } });
@@ -243,12 +243,12 @@ test("Local traffic policies keep traffic on the node and preserve the client IP
     ...policies,
   });
   const { nodePort } = ports[0];
-  await peers.untilAnswers('p2', 'beside', clusterIP, 80);
+  await peers.untilResponds('p2', 'beside', clusterIP, 80);
   const [seen] = await peers.ask(SWITCH, nodeIP.n2!, nodePort);
   expect(seen).toMatch(/^p2 hears 192\.168\./);
   expect(Object.values(nodeIP)).not.toContain(seen!.split(' ')[2]);
-  await peers.untilAnswers('refused', SWITCH, nodeIP.n1!, nodePort);
-  await peers.untilAnswers('refused', 'p1', clusterIP, 80);
+  await peers.untilResponds('refused', SWITCH, nodeIP.n1!, nodePort);
+  await peers.untilResponds('refused', 'p1', clusterIP, 80);
 });
 
 test("restores flushed rules, and an agent that was killed applies later changes", async () => {
@@ -260,11 +260,11 @@ test("restores flushed rules, and an agent that was killed applies later changes
   await lab.lab('kill', 'n3', '--process', 'agent');
   expect(await peers.namesFrom('p3', clusterIP, 80)).toEqual(['p2']);
   const { clusterIP: moved } = await service('moved', { selector: { pod: 'p1' } });
-  await peers.untilAnswers('p1', 'p3', moved, 80);
-  await peers.untilAnswers('p2', 'p1', clusterIP, 80);
+  await peers.untilResponds('p1', 'p3', moved, 80);
+  await peers.untilResponds('p2', 'p1', clusterIP, 80);
   await until('what a pod sends outside bears the address of its node again', async () => {
-    const [heard] = await peers.ask('p1', outside, PEER_PORT);
-    return heard === asNode || undefined;
+    const [reply] = await peers.ask('p1', outside, PEER_PORT);
+    return reply === asNode || undefined;
   });
 });
 
@@ -274,14 +274,14 @@ test(
     const selector = { app: 'front' };
     const { clusterIP } = await service('front', { selector, ports: [{ port: 80 }] });
     const { ports } = await service('door', { type: 'NodePort', selector, ports: [{ port: 80 }] });
-    const make = async (round: number) => {
-      const made = [0, 1, 2, 3].map((index) => `front-${round}-${index}`);
+    const createPods = async (round: number) => {
+      const podNames = [0, 1, 2, 3].map((index) => `front-${round}-${index}`);
       const port = { containerPort: 80 };
       const readinessProbe = { httpGet: { port: 80 }, periodSeconds: 1 };
       // Without a CPU request, every other process on the machine takes priority over these pods.
       const resources = { requests: { cpu: '100m' } };
       await Promise.all(
-        made.map((name, index) =>
+        podNames.map((name, index) =>
           lab.client.create({
             apiVersion: 'v1',
             kind: 'Pod',
@@ -295,25 +295,25 @@ test(
       );
       const isReady = ({ status }: any) =>
         status?.conditions?.some((one: any) => one.type === 'Ready' && one.status === 'True');
-      await Promise.all(made.map((name) => lab.client.pod(name).until(isReady, WITHIN)));
-      return made;
+      await Promise.all(podNames.map((name) => lab.client.pod(name).until(isReady, WITHIN)));
+      return podNames;
     };
-    let there = await make(0);
+    let current = await createPods(0);
     const urls = [`http://${clusterIP}:80/`, `http://${nodeIP.n3}:${ports[0].nodePort}/`];
     await until('the Service answers', async () => {
       const { exitCode } = await lab.on('n1', 'busybox', 'wget', '-q', '-O', '/dev/null', urls[0]!);
       return exitCode === 0 ? true : undefined;
     });
-    const end = askSteadily(lab, 'n1', 200, urls);
+    const stopLoad = startHttpLoad(lab, 'n1', 200, urls);
     for (let round = 1; round <= ROLLS; round += 1) {
-      const next = await make(round);
-      await Promise.all(there.map((name) => lab.client.delete('pods', name)));
-      there = next;
+      const next = await createPods(round);
+      await Promise.all(current.map((name) => lab.client.delete('pods', name)));
+      current = next;
     }
-    const { asked, failed, slowestMs } = await end();
-    process.stdout.write(`${asked} requests, the slowest ${slowestMs} ms\n`);
+    const { asked: attempts, failed, slowestMs } = await stopLoad();
+    process.stdout.write(`${attempts} requests, the slowest ${slowestMs} ms\n`);
     expect(failed).toEqual([]);
-    expect(asked).toBeGreaterThan(1_000);
+    expect(attempts).toBeGreaterThan(1_000);
   },
   ROLLS_WITHIN_MS,
 );
@@ -327,15 +327,15 @@ test("a deleted pod gets SIGTERM only after it has accepted its queued connectio
     spec: { nodeName: 'n2', containers },
   } as never);
   const { clusterIP } = await service('busy', { selector: { app: 'busy' }, ports: [{ port: 80 }] });
-  const ask = () => lab.on('n1', 'busybox', 'wget', '-q', '-O', '-', `http://${clusterIP}/`);
-  await until('it answers', async () => ((await ask()).exitCode === 0 ? true : undefined));
+  const fetchPage = () => lab.on('n1', 'busybox', 'wget', '-q', '-O', '-', `http://${clusterIP}/`);
+  await until('it answers', async () => ((await fetchPage()).exitCode === 0 ? true : undefined));
 
   // Stops all processes except PID 1, which only supervises the workers.
   await lab.inPod('busy', 'sh', '-c', 'kill -STOP -1');
-  const answers = Promise.all(Array.from({ length: 8 }, ask));
+  const answers = Promise.all(Array.from({ length: 8 }, fetchPage));
   await until('connections wait', async () => {
     const sockets = await lab.inPod('busy', 'cat', '/proc/net/tcp');
-    return hasWaiting(sockets ?? '') || undefined;
+    return hasUnacceptedConnections(sockets ?? '') || undefined;
   });
   await lab.client.delete('pods', 'busy');
   // Long enough for the other nodes to stop routing to the pod.
@@ -348,20 +348,20 @@ test("a deleted pod gets SIGTERM only after it has accepted its queued connectio
 test("with 1,000 Services of ten pods, every node routes to all pods and stops routing to a deleted one", async () => {
   const many = new ManyServices(lab);
   const pods = Array.from({ length: 10 }, (_, index) => `m${index}`);
-  await many.begin();
+  await many.createNamespace();
   await Promise.all(pods.map((name, index) => many.createPod(name, NODES[index % 3]!)));
   await many.createServices(1_000);
-  await many.led(NODES);
+  await many.untilRouted(NODES);
   /** The pods that reply to connections from all nodes and `web` pods to a sample of the Services. */
-  const answering = async () => {
-    const answers = [...NODES, ...WEB].map((place, index) =>
-      peers.namesFrom(place, many.clusterIP.get(`s${index * 199}`)!, 80, { times: 50 }),
+  const respondingPods = async () => {
+    const answers = [...NODES, ...WEB].map((source, index) =>
+      peers.namesFrom(source, many.clusterIP.get(`s${index * 199}`)!, 80, { times: 50 }),
     );
     return [...new Set((await Promise.all(answers)).flat())].sort();
   };
   // With 300 random picks among ten pods, one pod gets none less than once in a billion runs.
-  expect(await answering()).toEqual(pods);
+  expect(await respondingPods()).toEqual(pods);
   await many.deletePod('m0');
-  await many.led(NODES);
-  expect(await answering()).toEqual(pods.slice(1));
+  await many.untilRouted(NODES);
+  expect(await respondingPods()).toEqual(pods.slice(1));
 }, 120_000);

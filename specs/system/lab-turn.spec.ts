@@ -1,11 +1,11 @@
 // The lock that serializes the allocation of this machine's addresses, also across processes. A holder that fails
 // releases it.
-import { inTurn } from '../../lab/machines/turn.ts';
+import { withAllocationLock } from '../../lab/machines/turn.ts';
 
 test("runs callers one at a time, and continues after one fails", async () => {
   const log: string[] = [];
   const work = (name: string) =>
-    inTurn(async () => {
+    withAllocationLock(async () => {
       log.push(`${name} begins`);
       await new Promise((resolve) => setImmediate(resolve));
       log.push(`${name} ends`);

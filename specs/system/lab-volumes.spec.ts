@@ -9,23 +9,23 @@ import type { SpecLab } from '../support/lab.ts';
 import { until } from '../support/real-cluster.ts';
 import { claim, snapshot, snapshotClass, storageClass, volume } from '../support/storage-world.ts';
 import { running, VolumeLab } from '../support/volume-lab.ts';
-import { SHOW, user, userOfAll } from '../support/volume-user.ts';
+import { REPORT_VOLUME_SCRIPT, podWithClaim, podWithClaims } from '../support/volume-user.ts';
 
 const WITHIN = { withinMs: 60_000 };
 /** A longer timeout, for an agent that is killed repeatedly. */
-const SLOWLY = { withinMs: 90_000 };
+const WITHIN_RESTARTS = { withinMs: 90_000 };
 const CLAIMS = 'persistentvolumeclaims';
 const VOLUMES = 'persistentvolumes';
 
 /**
  * The agent's steps, in order, to set up a `troupe.dev/loop` volume for a pod. The next list has the teardown steps.
  */
-const THERE = [
+const SETUP_STEPS = [
   ...['mkfs.ext4 image', 'rename image', 'write asked note', 'volume.attach', 'write granted note'],
   ...['losetup image', 'e2fsck image', 'mkdir staged', 'mount staged'],
   ...['mkdir folder', 'mkdir claims', 'mount claims'],
 ];
-const BACK = [
+const TEARDOWN_STEPS = [
   ...['umount claims', 'rmdir claims', 'rmdir folder', 'umount staged', 'rmdir staged', 'write over note'],
   ...['volume.detach', 'rm note', 'rename removed image', 'rm removed image'],
 ];
@@ -49,38 +49,38 @@ afterAll(async () => {
 
 test("claims bind according to the binding rules, and a pod gets the files or device of the bound volume", async () => {
   const { client } = lab;
-  const places = path.join(folder, 'rules');
+  const paths = path.join(folder, 'rules');
   const bound = BINDING_RULES.filter(({ gets }) => gets);
   // One of these two paths is a tmpfs, and the other is a bind mount.
-  const [inMemory, elsewhere] = bound.map(({ gets }) => path.join(places, gets!));
-  const beside = path.join(folder, 'beside');
-  for (const place of [inMemory!, elsewhere!, beside]) await mkdir(place, { recursive: true });
+  const [inMemory, bindTarget] = bound.map(({ gets }) => path.join(paths, gets!));
+  const bindSource = path.join(folder, 'beside');
+  for (const location of [inMemory!, bindTarget!, bindSource]) await mkdir(location, { recursive: true });
   await lab.on('n1', 'mount', '-t', 'tmpfs', 'tmpfs', inMemory!);
-  await lab.on('n1', 'mount', '--bind', beside, elsewhere!);
+  await lab.on('n1', 'mount', '--bind', bindSource, bindTarget!);
 
   for (const one of BINDING_RULES.flatMap(({ volumes }) => volumes)) {
-    const at = path.join(places, one.metadata.name);
+    const at = path.join(paths, one.metadata.name);
     if (one.spec!.volumeMode === 'Block') await writeFile(at, Buffer.alloc(2 ** 20));
     await client.create({ ...one, spec: { ...one.spec, hostPath: { path: at } } });
   }
   await Promise.all(BINDING_RULES.map((rule) => client.create(rule.claim)));
-  const got = BINDING_RULES.map(async ({ claim: { metadata }, gets }) => {
-    if (!gets) await world.noted(metadata.name, '');
+  const bindings = BINDING_RULES.map(async ({ claim: { metadata }, gets }) => {
+    if (!gets) await world.untilEvent(metadata.name, '');
     const isSettled = ({ status }: any) => !gets || status.phase === 'Bound';
-    const { spec, status } = await world.objectIs(CLAIMS, metadata.name, 'has what it gets', isSettled);
+    const { spec, status } = await world.untilObject(CLAIMS, metadata.name, 'has what it gets', isSettled);
     return [metadata.name, status.phase === 'Bound' ? spec.volumeName : undefined];
   });
-  expect(await Promise.all(got)).toEqual(BINDING_RULES.map(({ claim, gets }) => [claim.metadata.name, gets]));
+  expect(await Promise.all(bindings)).toEqual(BINDING_RULES.map(({ claim, gets }) => [claim.metadata.name, gets]));
 
   const claims = bound.map((rule) => rule.claim);
   const device = '/dev/device-for-device';
   const write = `for one in /data/*; do echo \${one##*/} > $one/file; done; echo device-for-device > ${device}; sync`;
-  await world.said('n1', userOfAll('writer', claims, write));
+  await world.runToCompletion('n1', podWithClaims('writer', claims, write));
   const read = `cat /data/*/file > /dev/termination-log; head -n 1 ${device} >> /dev/termination-log`;
   const names = claims.map(({ metadata }) => metadata.name).sort();
-  const words = await world.said('n1', userOfAll('reader', claims, read));
-  expect(words?.split('\n').sort()).toEqual(names);
-  const { stdout } = await lab.on('n1', 'grep', '-rao', '[a-z-]\\+', places, beside);
+  const message = await world.runToCompletion('n1', podWithClaims('reader', claims, read));
+  expect(message?.split('\n').sort()).toEqual(names);
+  const { stdout } = await lab.on('n1', 'grep', '-rao', '[a-z-]\\+', paths, bindSource);
   const found = stdout
     .trim()
     .split('\n')
@@ -92,13 +92,13 @@ test("claims bind according to the binding rules, and a pod gets the files or de
 test("of claims that race for a volume across two hosts, one binds, and another binds the next volume", async () => {
   const { client } = lab;
   const names = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `race-${name}`);
-  const ofRace = { storageClassName: 'race' };
-  await Promise.all(names.map((name) => client.create(claim(name, '1Gi', ofRace))));
-  await Promise.all(names.map((name) => world.noted(name, 'not found')));
+  const raceClass = { storageClassName: 'race' };
+  await Promise.all(names.map((name) => client.create(claim(name, '1Gi', raceClass))));
+  await Promise.all(names.map((name) => world.untilEvent(name, 'not found')));
   const winners = async (volumeName: string) => {
-    await client.create(volume(volumeName, '1Gi', ofRace));
-    const { spec } = await world.phaseIs('Bound', VOLUMES, volumeName);
-    await world.phaseIs('Bound', CLAIMS, spec.claimRef.name);
+    await client.create(volume(volumeName, '1Gi', raceClass));
+    const { spec } = await world.untilPhase('Bound', VOLUMES, volumeName);
+    await world.untilPhase('Bound', CLAIMS, spec.claimRef.name);
     const claims: any[] = await Promise.all(names.map((name) => client.get(CLAIMS, name)));
     const bound = claims.filter(({ status }) => status.phase === 'Bound');
     return bound.map((one) => `${one.metadata.name} has ${one.spec.volumeName}`);
@@ -119,39 +119,39 @@ test("Retain keeps a released volume until its claimRef is cleared; Delete remov
     volumeBindingMode: 'WaitForFirstConsumer',
   };
   await client.create(storageClass('retained', retained));
-  const ofClass = { storageClassName: 'retained' };
-  await client.create(claim('former', '1Mi', ofClass));
-  await world.said('n1', user('writer', 'former', 'echo kept > /data/file'));
+  const classSpec = { storageClassName: 'retained' };
+  await client.create(claim('former', '1Mi', classSpec));
+  await world.runToCompletion('n1', podWithClaim('writer', 'former', 'echo kept > /data/file'));
   const { volumeName } = ((await client.get(CLAIMS, 'former')) as any).spec;
   const data = path.join(world.node, 'persistent/local-path', volumeName);
 
   // Kubernetes has deprecated Recycle, so Troupe treats it as Retain.
   await client.patch(VOLUMES, volumeName, { spec: { persistentVolumeReclaimPolicy: 'Recycle' } });
   await client.delete(CLAIMS, 'former');
-  await world.phaseIs('Released', VOLUMES, volumeName);
+  await world.untilPhase('Released', VOLUMES, volumeName);
   await client.patch(VOLUMES, volumeName, { spec: { persistentVolumeReclaimPolicy: 'Retain' } });
-  await client.create(claim('next', '1Mi', { ...ofClass, volumeName }));
-  await world.noted('next', `volume "${volumeName}" already bound to a different claim.`);
+  await client.create(claim('next', '1Mi', { ...classSpec, volumeName }));
+  await world.untilEvent('next', `volume "${volumeName}" already bound to a different claim.`);
   expect(await readFile(path.join(data, 'file'), 'utf8')).toBe('kept\n');
   await client.patch(VOLUMES, volumeName, { spec: { claimRef: null } });
-  await world.phaseIs('Bound', CLAIMS, 'next');
+  await world.untilPhase('Bound', CLAIMS, 'next');
 
   await client.patch(VOLUMES, volumeName, { spec: { persistentVolumeReclaimPolicy: 'Delete' } });
-  await client.create(user('holder', 'next', 'sleep 3600'));
+  await client.create(podWithClaim('holder', 'next', 'sleep 3600'));
   await client.pod('holder').until(running, WITHIN);
   await client.delete(VOLUMES, volumeName);
   await client.delete(CLAIMS, 'next');
   const { stdout } = await lab.troupe('exec', 'holder', '--', 'cat', '/data/file');
   expect(stdout).toBe('kept\n');
-  const isHeld = (finalizer: string) => ({
+  const protectedBy = (finalizer: string) => ({
     metadata: { deletionTimestamp: expect.any(String), finalizers: [`kubernetes.io/${finalizer}`] },
     status: { phase: 'Bound' },
   });
-  expect(await client.get(CLAIMS, 'next')).toMatchObject(isHeld('pvc-protection'));
-  expect(await client.get(VOLUMES, volumeName)).toMatchObject(isHeld('pv-protection'));
+  expect(await client.get(CLAIMS, 'next')).toMatchObject(protectedBy('pvc-protection'));
+  expect(await client.get(VOLUMES, volumeName)).toMatchObject(protectedBy('pv-protection'));
   await world.remove('holder');
-  await world.gone(CLAIMS, 'next');
-  await world.gone(VOLUMES, volumeName);
+  await world.untilDeleted(CLAIMS, 'next');
+  await world.untilDeleted(VOLUMES, volumeName);
   expect(await readdir(path.dirname(data))).toEqual([]);
 }, 90_000);
 
@@ -160,20 +160,20 @@ test("a pod on another machine reads a network volume's data, after the first po
   const directory = await mkdtemp(path.join(folder, 'shared-'));
   const service = await serveVolumes(nats.bus, name, 'shared', directory);
   await client.create(storageClass('shared', { provisioner: 'nats.troupe.dev/shared' }));
-  const ofClass = { storageClassName: 'shared' };
-  await client.create(claim('shared', '1Mi', { ...ofClass, accessModes: ['ReadWriteMany'] }));
-  await client.create(claim('single', '1Mi', ofClass));
+  const classSpec = { storageClassName: 'shared' };
+  await client.create(claim('shared', '1Mi', { ...classSpec, accessModes: ['ReadWriteMany'] }));
+  await client.create(claim('single', '1Mi', classSpec));
   const write = 'echo written on $HOSTNAME > /data/file';
   const read = 'cat /data/file > /dev/termination-log';
-  await world.said('n1', user('writer', 'shared', write));
-  expect(await world.said('n2', user('reader', 'shared', read))).toBe('written on writer');
+  await world.runToCompletion('n1', podWithClaim('writer', 'shared', write));
+  expect(await world.runToCompletion('n2', podWithClaim('reader', 'shared', read))).toBe('written on writer');
 
-  await world.create('n1', user('holder', 'single', `${write}; sleep 3600`));
+  await world.create('n1', podWithClaim('holder', 'single', `${write}; sleep 3600`));
   await client.pod('holder').until(running, WITHIN);
-  await world.create('n2', user('next', 'single', read));
-  await world.noted('next', 'Multi-Attach error: volume is already used by pod(s) default/holder');
+  await world.create('n2', podWithClaim('next', 'single', read));
+  await world.untilEvent('next', 'Multi-Attach error: volume is already used by pod(s) default/holder');
   await world.remove('holder');
-  expect(await world.lastWords('next')).toBe('written on holder');
+  expect(await world.terminationMessage('next')).toBe('written on holder');
   for (const one of ['shared', 'single']) await client.delete(CLAIMS, one);
   await until('their data is removed', async () => (await readdir(directory)).length === 0 || undefined);
   service.unsubscribe();
@@ -187,8 +187,8 @@ describe("a CSI driver installed on a machine", () => {
   beforeAll(async () => {
     volumes = path.join(world.node, 'csi');
     const script = path.join(process.cwd(), 'dist/examples/csi-loop/driver.js');
-    const places = ['--data', volumes, '--registry', path.join(world.node, 'plugins_registry')];
-    await world.keep('csi', [process.execPath, script, ...places]);
+    const paths = ['--data', volumes, '--registry', path.join(world.node, 'plugins_registry')];
+    await world.addUnit('csi', [process.execPath, script, ...paths]);
     const more = {
       provisioner: DRIVER,
       volumeBindingMode: 'WaitForFirstConsumer',
@@ -200,7 +200,7 @@ describe("a CSI driver installed on a machine", () => {
   });
 
   /** Deletes the claims, and waits until the driver has deleted all volumes. */
-  async function removed(...claims: readonly string[]): Promise<void> {
+  async function deleteClaims(...claims: readonly string[]): Promise<void> {
     for (const name of claims) await lab.client.delete(CLAIMS, name);
     await until(
       'the driver has removed all',
@@ -211,9 +211,9 @@ describe("a CSI driver installed on a machine", () => {
   test("provisions Filesystem and Block volumes", async () => {
     await lab.client.create(claim('files', '16Mi', { storageClassName: 'csi' }));
     await lab.client.create(claim('disk', '16Mi', { storageClassName: 'csi', volumeMode: 'Block' }));
-    expect(await world.said('n1', user('writer', 'files', write('/data/file')))).toBe('written');
-    expect(await world.said('n1', user('raw', 'disk', write('/dev/disk'), true))).toBe('written');
-    await removed('files', 'disk');
+    expect(await world.runToCompletion('n1', podWithClaim('writer', 'files', write('/data/file')))).toBe('written');
+    expect(await world.runToCompletion('n1', podWithClaim('raw', 'disk', write('/dev/disk'), true))).toBe('written');
+    await deleteClaims('files', 'disk');
   }, 90_000);
 
   test("restores a snapshot to a volume with the data from the time of the snapshot", async () => {
@@ -224,23 +224,23 @@ describe("a CSI driver installed on a machine", () => {
     };
     await client.create(snapshotClass('copies', { driver: DRIVER }, true));
     await client.create(claim('live', '16Mi', { storageClassName: 'csi' }));
-    await client.create(user('writing', 'live', 'sleep 3600'));
+    await client.create(podWithClaim('writing', 'live', 'sleep 3600'));
     await client.pod('writing').until(running, WITHIN);
     await writes('old');
     await client.create(snapshot('before', 'live'));
     const isReady = ({ status }: any) => status?.readyToUse;
-    const { status } = await world.objectIs('volumesnapshots', 'before', 'ready', isReady);
+    const { status } = await world.untilObject('volumesnapshots', 'before', 'ready', isReady);
     expect(status.restoreSize).toBe('16Mi');
     await writes('new');
     const dataSource = { apiGroup: 'snapshot.storage.k8s.io', kind: 'VolumeSnapshot', name: 'before' };
     await client.create(claim('restored', '32Mi', { storageClassName: 'csi', dataSource }));
-    const [size, file] = (await world.said('n1', user('reader', 'restored', SHOW)))!.split(' ');
+    const [size, file] = (await world.runToCompletion('n1', podWithClaim('reader', 'restored', REPORT_VOLUME_SCRIPT)))!.split(' ');
     expect(file).toBe('old');
     expect(Number(size)).toBeGreaterThan(24 * 1_024);
     await world.remove('writing');
-    expect((await world.said('n1', user('later', 'live', SHOW)))!.split(' ')[1]).toBe('new');
+    expect((await world.runToCompletion('n1', podWithClaim('later', 'live', REPORT_VOLUME_SCRIPT)))!.split(' ')[1]).toBe('new');
     await client.delete('volumesnapshots', 'before');
-    await removed('live', 'restored');
+    await deleteClaims('live', 'restored');
   }, 90_000);
 
   test("expands a volume while a pod uses it", async () => {
@@ -248,30 +248,30 @@ describe("a CSI driver installed on a machine", () => {
     await client.create(claim('growing', '320Mi', { storageClassName: 'xfs' }));
     const isLarge = "[ $(df -k /data | awk 'END { print $2 }') -gt 500000 ]";
     const wait = `until ${isLarge}; do sleep 0.2; done; echo grown > /dev/termination-log`;
-    await client.create(user('grower', 'growing', wait));
+    await client.create(podWithClaim('grower', 'growing', wait));
     await client.pod('grower').until(running, WITHIN);
     const larger = { spec: { resources: { requests: { storage: '640Mi' } } } };
     await client.patch(CLAIMS, 'growing', larger);
-    expect(await world.lastWords('grower')).toBe('grown');
-    await world.objectIs(CLAIMS, 'growing', 'has grown', ({ status }) => status.capacity.storage === '640Mi');
-    await removed('growing');
+    expect(await world.terminationMessage('grower')).toBe('grown');
+    await world.untilObject(CLAIMS, 'growing', 'has grown', ({ status }) => status.capacity.storage === '640Mi');
+    await deleteClaims('growing');
   }, 90_000);
 });
 
 test("keeps the data and leaks nothing when the agent is killed after each setup and teardown step", async () => {
   const { client } = lab;
   const [images, steps] = [path.join(world.node, 'persistent/loop'), path.join(folder, 'steps')];
-  const deaths = async () => (await readFile(steps, 'utf8')).trim().split('\n');
+  const killedSteps = async () => (await readFile(steps, 'utf8')).trim().split('\n');
   const more = { volumeBindingMode: 'WaitForFirstConsumer', allowVolumeExpansion: true };
   await client.create(storageClass('loop', { provisioner: 'troupe.dev/loop', ...more }));
   await writeFile(steps, '');
-  await world.endanger(steps);
+  await world.crashAfterEachStep(steps);
   await client.create(claim('data', '16Mi', { storageClassName: 'loop', accessModes: ['ReadWriteOncePod'] }));
-  const first: any = user('first', 'data', 'echo kept > /data/file; sync; sleep 3600');
+  const first: any = podWithClaim('first', 'data', 'echo kept > /data/file; sync; sleep 3600');
   first.spec.nodeSelector = { 'kubernetes.io/hostname': 'n1' };
   await client.create(first);
-  await client.pod('first').until(running, SLOWLY);
-  expect(await deaths()).toEqual(THERE);
+  await client.pod('first').until(running, WITHIN_RESTARTS);
+  expect(await killedSteps()).toEqual(SETUP_STEPS);
   // The file system grows either now or for the next pod, since not every kernel supports online resize.
   const larger = { spec: { resources: { requests: { storage: '32Mi' } } } };
   await client.patch(CLAIMS, 'data', larger);
@@ -279,20 +279,20 @@ test("keeps the data and leaks nothing when the agent is killed after each setup
   const isGrown = async () => (await stat(path.join(images, volumeName!))).size === 32 * 2 ** 20;
   await until('the image has grown', async () => (await isGrown()) || undefined);
   // Creates the second pod before the first is deleted.
-  await world.create('n1', user('second', 'data', SHOW));
-  await world.noted('second', 'in use by another pod');
-  await world.remove('first', SLOWLY);
-  const [size, file] = (await world.lastWords('second', SLOWLY))!.split(' ');
+  await world.create('n1', podWithClaim('second', 'data', REPORT_VOLUME_SCRIPT));
+  await world.untilEvent('second', 'in use by another pod');
+  await world.remove('first', WITHIN_RESTARTS);
+  const [size, file] = (await world.terminationMessage('second', WITHIN_RESTARTS))!.split(' ');
   expect(file).toBe('kept');
   expect(Number(size)).toBeGreaterThan(24 * 1_024);
   expect(Number(size)).toBeLessThanOrEqual(32 * 1_024);
-  await world.objectIs(CLAIMS, 'data', 'has grown', ({ status }) => status.capacity.storage === '32Mi');
+  await world.untilObject(CLAIMS, 'data', 'has grown', ({ status }) => status.capacity.storage === '32Mi');
   await client.delete(CLAIMS, 'data');
-  await world.gone(VOLUMES, volumeName!);
+  await world.untilDeleted(VOLUMES, volumeName!);
   expect(await readdir(images)).toEqual([]);
-  expect(await deaths()).toEqual([...THERE, ...BACK]);
-  await until('nothing is mounted', async () => (await world.taken()).length === 0 || undefined);
-  const places = ['volumes/staged', 'volumes/claims', 'agent/storage'];
-  const left = await Promise.all(places.map((place) => readdir(path.join(world.node, place))));
+  expect(await killedSteps()).toEqual([...SETUP_STEPS, ...TEARDOWN_STEPS]);
+  await until('nothing is mounted', async () => (await world.mountsAndLoops()).length === 0 || undefined);
+  const paths = ['volumes/staged', 'volumes/claims', 'agent/storage'];
+  const left = await Promise.all(paths.map((location) => readdir(path.join(world.node, location))));
   expect(left.flat()).toEqual([]);
 }, 240_000);

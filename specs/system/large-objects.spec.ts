@@ -5,7 +5,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { secret } from '../support/api-world.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { busybox, type RealCluster, startRealCluster } from '../support/real-cluster.ts';
@@ -24,7 +24,7 @@ afterAll(async () => {
 
 async function run(line: string): Promise<string> {
   const { directory } = cluster;
-  const env = { PATH: process.env.PATH, HOME: directory, KUBECONFIG: placeOf(directory).kubeconfig };
+  const env = { PATH: process.env.PATH, HOME: directory, KUBECONFIG: statePaths(directory).kubeconfig };
   return (await promisify(execFile)(kubectl, line.split(' '), { env, maxBuffer: 2 ** 24 })).stdout;
 }
 

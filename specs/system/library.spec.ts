@@ -48,7 +48,7 @@ test("a client that connects with a URL and credentials reads and writes the sam
   }
 }, 60_000);
 
-const MANY = `
+const CONCURRENT_WAITS_PROGRAM = `
 const { startCluster } = await import(process.argv[1]);
 const cluster = await startCluster({ hosts: 2 });
 const names = Array.from({ length: 30 }, (_, index) => 'web-' + index);
@@ -64,7 +64,7 @@ await cluster.close();
 
 test("many concurrent waits in one program cause no MaxListenersExceededWarning", async () => {
   const library = pathToFileURL(join(import.meta.dirname, '..', '..', 'dist', 'index.js')).href;
-  const words = ['--input-type=module', '--eval', MANY, library];
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, words, { timeout: 50_000 });
+  const args = ['--input-type=module', '--eval', CONCURRENT_WAITS_PROGRAM, library];
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { timeout: 50_000 });
   expect({ stdout, stderr }).toEqual({ stdout: 'all run\n', stderr: '' });
 }, 60_000);

@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
-import { placeOf, readPlan } from '../../daemon/place.ts';
+import { statePaths, readPlan } from '../../daemon/place.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
@@ -26,7 +26,7 @@ async function run(line: string, code = 0, env = {}): Promise<string> {
   return result.stdout + result.stderr;
 }
 
-const client = (line: string) => troupe(['--context-file', placeOf(directory).context, ...line.split(' ')]);
+const client = (line: string) => troupe(['--context-file', statePaths(directory).context, ...line.split(' ')]);
 
 test('a failed or interrupted first start removes only its own files', async () => {
   expect(await run('up -d --runtime simulated --wait 1ms', 1)).toContain('not ready within');
@@ -42,9 +42,9 @@ test('a second up leaves the cluster running, and flags and objects survive stop
     ' stop --directory',
   );
   await client('create configmap kept');
-  const [plan, processes] = [readPlan(placeOf(directory)), roleProcesses(directory)];
+  const [plan, processes] = [readPlan(statePaths(directory)), roleProcesses(directory)];
   expect(await run('up -d --node c')).toContain('not applied to the running cluster: --node.');
-  fs.rmSync(placeOf(directory).ready);
+  fs.rmSync(statePaths(directory).ready);
   await run('up -d --wait 1ms', 1);
   expect(roleProcesses(directory)).toEqual(processes);
   process.kill(processes.find(({ role }) => role === 'up')!.pid, 'SIGKILL');
@@ -56,7 +56,7 @@ test('a second up leaves the cluster running, and flags and objects survive stop
   await run('up -d --node c --wait 1ms', 1);
   expect(await leftovers(directory)).toEqual([`directory ${directory}`]);
   await run('up -d');
-  expect(readPlan(placeOf(directory))).toEqual(plan);
+  expect(readPlan(statePaths(directory))).toEqual(plan);
   expect((await client('get configmap kept -o name')).stdout).toBe('configmap/kept\n');
   expect((await client('create deployment web --image a --replicas 4')).stderr).toContain('spec.replicas');
 });
@@ -88,7 +88,7 @@ test('a joined node remembers its flags', async () => {
     await run('stop');
     expect(await run('up -d', 1)).toContain('start it with "troupe node join"');
     await run('node join --container-log-max-files 3');
-    expect(readPlan(placeOf(directory))?.limits).toEqual({ podProcesses: 9, logFiles: 3 });
+    expect(readPlan(statePaths(directory))?.limits).toEqual({ podProcesses: 9, logFiles: 3 });
     await run('stop');
   } finally {
     expect(await cluster.remove()).toEqual([]);
@@ -139,8 +139,8 @@ test('a simulated cluster runs without root and without /proc', async () => {
     mount --rbind . $home/app; mount --bind "$node" $home/node; mount -t tmpfs none /proc; cd $home/app
     exec setpriv --reuid 65534 --regid 65534 --clear-groups env -i HOME=$home PATH="$PATH" $home/node dist/bin/main.js "$@"`;
   const asUser = async (line: string) => {
-    const words = ['--mount', 'sh', '-ec', script, 'sh', home, process.execPath, ...line.split(' ')];
-    const { stdout, stderr } = await runProgram('unshare', words, '', 90_000);
+    const args = ['--mount', 'sh', '-ec', script, 'sh', home, process.execPath, ...line.split(' ')];
+    const { stdout, stderr } = await runProgram('unshare', args, '', 90_000);
     return stdout + stderr;
   };
   const state = join(home, '.local/state/troupe/dev');

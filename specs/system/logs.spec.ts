@@ -4,7 +4,7 @@ import { readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { KubeObject } from '../../schemas/object.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
-import { hasEnded, podOf } from '../support/said.ts';
+import { isPodFinished, scriptPod } from '../support/said.ts';
 
 let cluster: RealCluster;
 
@@ -35,7 +35,7 @@ test("follows a fast writer across rotations with each line once and in order, a
   // About 20 kB per second for half a minute. The agent checks the log size every 10 s.
   const script =
     'i=0; while [ $i -lt 9000 ]; do echo "a line of this log with the number $i"; i=$((i+1)); [ $((i%300)) = 0 ] && sleep 1; done; true';
-  await cluster.client.create(podOf('fast', script));
+  await cluster.client.create(scriptPod('fast', script));
   await cluster.client
     .pod('fast')
     .until(({ status }) => status?.phase === 'Running' || status?.phase === 'Succeeded');
@@ -43,7 +43,7 @@ test("follows a fast writer across rotations with each line once and in order, a
   expect(followed.stderr).toBe('');
   expect(numbersOf(followed.stdout)).toEqual(ascending(0, 9_000));
 
-  await cluster.client.pod('fast').until(hasEnded);
+  await cluster.client.pod('fast').until(isPodFinished);
   const files = await filesOf('fast');
   expect(files.length).toBe(3);
   expect(files[0]).toBe('0.log');
@@ -60,7 +60,7 @@ test("follows a fast writer across rotations with each line once and in order, a
 }, 120_000);
 
 test("reads logs of an init container, all containers, pods by label, and the previous run", async () => {
-  const pod = podOf('several', 'echo main', { metadata: { labels: { app: 'web' } } });
+  const pod = scriptPod('several', 'echo main', { metadata: { labels: { app: 'web' } } });
   const first = {
     name: 'first',
     image: 'busybox',
@@ -74,12 +74,12 @@ test("reads logs of an init container, all containers, pods by label, and the pr
     spec: { ...spec, initContainers: [first], containers: [...spec.containers, other] },
   });
   await cluster.client.create(
-    podOf('crashing', 'echo run; sleep 0.2; exit 3', {
+    scriptPod('crashing', 'echo run; sleep 0.2; exit 3', {
       metadata: { labels: { app: 'web' }, annotations: { 'troupe.dev/restart-backoff-base-seconds': '0.1' } },
       spec: { restartPolicy: 'Always' },
     }),
   );
-  await cluster.client.pod('several').until(hasEnded);
+  await cluster.client.pod('several').until(isPodFinished);
   expect((await cluster.troupe('logs', 'several', '-c', 'first')).stdout).toBe('init\n');
   const all = await cluster.troupe('logs', 'several', '--all-containers', '--prefix');
   expect(all.stdout).toBe('[pod/several/first] init\n[pod/several/main] main\n[pod/several/other] other\n');

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { hostKinds } from 'troupe';
 import { parse } from 'yaml';
-import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
+import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { freePort } from '../../daemon/nats-server/process.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { Order } from '../../examples/kinds/order.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { startCollector } from '../support/collector.ts';
@@ -40,10 +40,10 @@ beforeAll(async () => {
     OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment.name=spec',
     OTEL_BSP_SCHEDULE_DELAY: '100',
   };
-  const flags = ['--listen', (await machineFacts()).address];
+  const flags = ['--listen', (await readMachineInfo()).address];
   cluster = await startRealCluster({ runtime: 'containerd', flags, env });
   for (const [role, name] of Object.entries(JOINED)) {
-    const made = await cluster.troupe(
+    const created = await cluster.troupe(
       'token',
       'create',
       '--role',
@@ -53,12 +53,12 @@ beforeAll(async () => {
       '-o',
       'json',
     );
-    const own = {
-      TROUPE_TOKEN: JSON.parse(made.stdout).token,
+    const joinEnv = {
+      TROUPE_TOKEN: JSON.parse(created.stdout).token,
       OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
       OTEL_LOGS_EXPORTER: 'otlp',
     };
-    const words = [
+    const args = [
       role,
       'join',
       '--name',
@@ -67,7 +67,7 @@ beforeAll(async () => {
       join(work, name),
       ...(role === 'node' ? ['--runtime', 'simulated'] : []),
     ];
-    const { code, stderr } = await troupe(words, () => {}, { ...env, ...own });
+    const { code, stderr } = await troupe(args, () => {}, { ...env, ...joinEnv });
     if (code !== 0) throw new Error(stderr);
     joinWarnings.push(stderr);
   }
@@ -153,8 +153,8 @@ test("troupe apply and a NATS request continue the caller's trace to a joined no
   const [cli, nats] = ['a'.repeat(32), 'b'.repeat(32)];
   const parent = (traceId: string) => `00-${traceId}-00f067aa0ba902b7-01`;
   await writeFile(join(work, 'cli.json'), JSON.stringify(shop('cli', 'n2')));
-  const words = ['--context-file', placeOf(cluster.directory).context, 'apply', '-f', join(work, 'cli.json')];
-  expect(await troupe(words, () => {}, { TRACEPARENT: parent(cli) })).toMatchObject({ code: 0 });
+  const args = ['--context-file', statePaths(cluster.directory).context, 'apply', '-f', join(work, 'cli.json')];
+  expect(await troupe(args, () => {}, { TRACEPARENT: parent(cli) })).toMatchObject({ code: 0 });
   const options = { timeoutMs: 30_000, headers: { traceparent: parent(nats) } };
   await cluster.nats.bus.request(
     'troupe.spec.api.apply.deployments.default.nats',
@@ -178,7 +178,7 @@ test("troupe apply and a NATS request continue the caller's trace to a joined no
 test("an unsupported setting is reported by the command and in the detached process's log", async () => {
   const warning = 'OTEL_LOGS_EXPORTER is not supported and has no effect';
   expect(joinWarnings).toEqual(Array(2).fill(expect.stringContaining(`WARNING: ${warning}`)));
-  expect(await readFile(placeOf(join(work, 'n2')).log('node'), 'utf8')).toContain(warning);
+  expect(await readFile(statePaths(join(work, 'n2')).log('node'), 'utf8')).toContain(warning);
   const { stderr } = await troupe(['up', '--detach', '--directory', cluster.directory], () => {}, {
     OTEL_TRACES_EXPORTER: 'zipkin',
   });
@@ -204,7 +204,7 @@ describe("with the guide's commands and configuration", () => {
   let podJob: string;
 
   beforeAll(async () => {
-    const { kubeconfig } = placeOf(cluster.directory);
+    const { kubeconfig } = statePaths(cluster.directory);
     const { host } = new URL(parse(await readFile(kubeconfig, 'utf8')).clusters[0].cluster.server);
     const guide = (await readFile('docs/operations/monitoring.md', 'utf8')).split(
       '### Scrape with Prometheus',
@@ -276,7 +276,7 @@ async function startPrometheus(program: string, config: string) {
 }
 
 test('a service that hosts its own kind is discovered and scraped like a host', async () => {
-  const contextFile = placeOf(cluster.directory).context;
+  const contextFile = statePaths(cluster.directory).context;
   await using service = await hostKinds({ definitions: [Order], name: 'orders-1', contextFile });
   await service.actor(Order, 'a').apply({ cents: 1, payWithinSeconds: 900 });
   const targets = JSON.parse(await output('get --raw /metrics/hosts'));
@@ -305,7 +305,7 @@ test('without a collector the cluster keeps working and logs the failed export',
     spec: shop('late', 'n2').spec.template.spec,
   });
   await cluster.client.pod('late').until(({ status }) => status?.phase === 'Running', { withinMs: 30_000 });
-  const log = () => readFile(placeOf(join(work, 'n2')).log('node'), 'utf8');
+  const log = () => readFile(statePaths(join(work, 'n2')).log('node'), 'utf8');
   const line = await until('the warning', async () => /failed to export[^"]*/.exec(await log())?.[0]);
   expect(line).toContain('ECONNREFUSED');
 });

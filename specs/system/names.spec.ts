@@ -1,12 +1,12 @@
 // Cluster DNS on a real machine, queried with dig from the node and nslookup from pods. Covers UDP and TCP, endpoint
 // changes, a NATS outage and a killed agent.
 import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
-import { RealNameSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
+import { RealDnsSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { addressesAt } from '../support/dns.ts';
+import { resolveService } from '../support/dns.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 import { sliceOf } from '../support/service-scene.ts';
 
@@ -26,9 +26,9 @@ const service = (name: string, spec: KubeObject['spec']): KubeObject => ({
 });
 
 function pod(name: string, more: object = {}): KubeObject {
-  const made = busybox(name, ['sh', '-c', 'sleep 600'], more);
-  made.metadata.labels = { app: 'web' };
-  return made;
+  const object = busybox(name, ['sh', '-c', 'sleep 600'], more);
+  object.metadata.labels = { app: 'web' };
+  return object;
 }
 
 async function running(name: string): Promise<string> {
@@ -42,7 +42,7 @@ async function dig(...args: string[]): Promise<string> {
 }
 
 /** The data of the answer records, sorted. */
-async function short(...args: string[]): Promise<string[]> {
+async function digShort(...args: string[]): Promise<string[]> {
   return (await dig('+short', ...args)).split('\n').filter(Boolean).sort();
 }
 
@@ -64,7 +64,7 @@ beforeAll(async () => {
   webAddress = spec.clusterIP;
   await until(
     'the endpoint has its name',
-    async () => (await short(`db.${DOMAIN}`)).includes(podAddress) || undefined,
+    async () => (await digShort(`db.${DOMAIN}`)).includes(podAddress) || undefined,
   );
 }, 60_000);
 afterAll(async () => {
@@ -103,26 +103,26 @@ test("DNS records are added and removed with their endpoint", async () => {
   await cluster.client.create(pod('web-1'));
   const address = await running('web-1');
   const name = `${address.replaceAll('.', '-')}.db.${DOMAIN}`;
-  await until('it has a name', async () => (await short(name)).includes(address) || undefined);
-  expect(await short(`db.${DOMAIN}`)).toEqual([address, podAddress].sort());
+  await until('it has a name', async () => (await digShort(name)).includes(address) || undefined);
+  expect(await digShort(`db.${DOMAIN}`)).toEqual([address, podAddress].sort());
   await cluster.client.delete('pods', 'web-1');
-  await until('it has none', async () => (await short(name)).length === 0 || undefined);
-  expect(await short(`db.${DOMAIN}`)).toEqual([podAddress]);
+  await until('it has none', async () => (await digShort(name)).length === 0 || undefined);
+  expect(await digShort(`db.${DOMAIN}`)).toEqual([podAddress]);
 }, 60_000);
 
 test("DNS records follow each change of an EndpointSlice", async () => {
   await cluster.client.create(service('mine', { clusterIP: 'None', ports: [{ port: 80 }] }));
   const clock = systemClock();
-  const sockets = new RealNameSockets(clock, DNS_LIMITS);
+  const sockets = new RealDnsSockets(clock, DNS_LIMITS);
   const changes = Array.from({ length: 15 }, (_, index) => `192.0.2.${index + 1}`);
   for (const address of changes) {
     await cluster.client.apply(sliceOf('mine', [address]));
     await until(
       `the name resolves to ${address}`,
-      async () => (await addressesAt(sockets, server, 'mine.default')).join() === address || undefined,
+      async () => (await resolveService(sockets, server, 'mine.default')).join() === address || undefined,
     );
   }
-  expect(await short(`mine.${DOMAIN}`)).toEqual([changes.at(-1)]);
+  expect(await digShort(`mine.${DOMAIN}`)).toEqual([changes.at(-1)]);
 }, 60_000);
 
 test("names still resolve while NATS is down, even after the agent is killed", async () => {
@@ -130,12 +130,12 @@ test("names still resolve while NATS is down, even after the agent is killed", a
   process.kill(nats, 'SIGSTOP');
   let former: number;
   try {
-    expect(await short(`db.${DOMAIN}`)).toEqual([podAddress]);
-    expect(await short(`web.${DOMAIN}`)).toEqual([webAddress]);
+    expect(await digShort(`db.${DOMAIN}`)).toEqual([podAddress]);
+    expect(await digShort(`web.${DOMAIN}`)).toEqual([webAddress]);
     former = await cluster.kill('node');
     await until(
       'they are served again',
-      async () => (await short(`web.${DOMAIN}`)).includes(webAddress) || undefined,
+      async () => (await digShort(`web.${DOMAIN}`)).includes(webAddress) || undefined,
     );
   } finally {
     process.kill(nats, 'SIGCONT');

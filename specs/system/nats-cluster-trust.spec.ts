@@ -4,17 +4,17 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
+import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { newAuthority } from '../../daemon/nats-server/certificate.ts';
 import { issueTrust, type NatsCluster, readSeeds, startNatsCluster } from '../../daemon/nats-server/index.ts';
-import { connectNats, type NatsWorld, spreadClaims } from '../../messaging/nats/index.ts';
+import { connectNats, type NatsWorld, pushAccountClaims } from '../../messaging/nats/index.ts';
 import {
   credsText,
   newSeeds,
   newUser,
   readCreds,
   revocationsIn,
-  trustTexts,
+  buildTrustConfig,
   userJwt,
 } from '../../messaging/nats/trust.ts';
 import { type Member, permissionsOf } from '../../messaging/permissions.ts';
@@ -33,7 +33,7 @@ const open: NatsWorld[] = [];
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'troupe-cluster-trust-'));
-  const { address } = await machineFacts();
+  const { address } = await readMachineInfo();
   cluster = await startNatsCluster({
     directory,
     host: address,
@@ -68,34 +68,34 @@ async function credsOf(member: Member): Promise<string> {
  * Opens a route connection, with or without a client certificate. Returns the server's greeting, or '' if it is
  * rejected.
  */
-function heardAtRoute(
+function routeGreeting(
   host: string,
   port: number,
-  certified?: { cert: string; key: string },
+  clientCertificate?: { cert: string; key: string },
 ): Promise<string> {
   return new Promise((resolve) => {
-    const socket = connectTls({ host, port, rejectUnauthorized: false, ...certified });
-    let heard = '';
+    const socket = connectTls({ host, port, rejectUnauthorized: false, ...clientCertificate });
+    let received = '';
     socket.on('data', (chunk) => {
-      heard += chunk.toString();
+      received += chunk.toString();
       socket.destroy();
     });
     socket.on('error', () => {});
-    socket.on('close', () => resolve(heard));
+    socket.on('close', () => resolve(received));
   });
 }
 
 test("a node's credential has the same permissions on every server, and its messages cross routes", async () => {
   const host = await connect(cluster.creds({ role: 'host', name: 'h1' }), [cluster.urls[0]!]);
-  const heard = new Arrivals<string>();
-  host.bus.subscribe(subjects.fromNodes.facts, ({ subject }) => heard.add(subject));
+  const received = new Arrivals<string>();
+  host.bus.subscribe(subjects.fromNodes.facts, ({ subject }) => received.add(subject));
   await host.bus.flush();
   const fact = subjects.fromNode('n1').fact({ plural: 'pods', namespace: 'default', name: 'web' }, 'ready');
   const creds = await credsOf({ role: 'node', name: 'n1' });
   for (const [index, url] of cluster.urls.entries()) {
     const { bus } = await connect(creds, [url]);
     bus.publish(fact, text('{}'));
-    await heard.until((all) => all.length > index);
+    await received.until((all) => all.length > index);
     expect(
       await codeOf(
         bus.request(subjects.api('list', { plural: 'secrets', namespace: '', name: '' }), text('{}'), {
@@ -107,14 +107,14 @@ test("a node's credential has the same permissions on every server, and its mess
 });
 
 test("every server rejects another cluster's credential, and clients reject another cluster's certificate", async () => {
-  const stranger = join(directory, 'stranger.creds');
+  const foreignCreds = join(directory, 'stranger.creds');
   const { publicKey, seed } = newUser();
   const jwt = await userJwt(newSeeds(), { name: 'admin', publicKey, permissions: undefined });
-  writeFileSync(stranger, credsText(jwt, seed), { mode: 0o600 });
+  writeFileSync(foreignCreds, credsText(jwt, seed), { mode: 0o600 });
   const foreign = (await newAuthority('other', clock.now(), 1_000_000)).certificate;
   for (const url of cluster.urls) {
     // The servers advertise each other even to an unauthenticated client.
-    await expect(connect(stranger, [url])).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+    await expect(connect(foreignCreds, [url])).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
     await expect(connect(cluster.creds('admin'), [url], foreign)).rejects.toMatchObject({
       message: expect.stringContaining('could not be verified as this cluster'),
     });
@@ -126,17 +126,17 @@ test("routes require a certificate of the cluster, and no server holds the signi
   const { ports } = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8'));
   for (const [index, url] of cluster.urls.entries()) {
     const { hostname } = new URL(url);
-    const own = join(directory, String(index + 1));
-    const read = (name: string) => readFileSync(join(own, name), 'utf8');
-    const certified = { cert: read('server.crt'), key: read('server.key') };
+    const serverDirectory = join(directory, String(index + 1));
+    const read = (name: string) => readFileSync(join(serverDirectory, name), 'utf8');
+    const clientCertificate = { cert: read('server.crt'), key: read('server.key') };
     const { certificate: cert, key } = await newAuthority('other', clock.now(), 1_000_000);
     const { route } = ports[index];
-    expect(await heardAtRoute(hostname, route)).toBe('');
-    expect(await heardAtRoute(hostname, route, { cert, key })).toBe('');
-    expect(await heardAtRoute(hostname, route, certified)).toContain('"auth_required":true');
+    expect(await routeGreeting(hostname, route)).toBe('');
+    expect(await routeGreeting(hostname, route, { cert, key })).toBe('');
+    expect(await routeGreeting(hostname, route, clientCertificate)).toContain('"auth_required":true');
     const texts = ['nats-server.conf', 'issued.json', 'nats-server.log'].map(read);
     expect(seeds.filter((seed) => texts.join('').includes(seed)).length).toBe(0);
-    expect(readSeeds(own)).toBeUndefined();
+    expect(readSeeds(serverDirectory)).toBeUndefined();
   }
 });
 
@@ -145,9 +145,9 @@ test("a bucket has three replicas, and a client fails over to another server", a
   const bucket = await store.bucket('kept');
   await bucket.put('a', text('1'));
   const { data } = await bus.request('$JS.API.STREAM.INFO.KV_kept', text(''), { timeoutMs: 5_000 });
-  const { config, cluster: copies } = JSON.parse(new TextDecoder().decode(data));
+  const { config, cluster: raftGroup } = JSON.parse(new TextDecoder().decode(data));
   expect(config.num_replicas).toBe(3);
-  const leader = cluster.servers[Number(copies.leader.split('-').at(-1)) - 1]!;
+  const leader = cluster.servers[Number(raftGroup.leader.split('-').at(-1)) - 1]!;
   const other = cluster.servers.find((one) => one !== leader)!;
   await other.kill();
   for (const until = clock.monotonic() + 30_000; ; await clock.sleep(20)) {
@@ -169,11 +169,11 @@ test("every server rejects a revoked node, also after restarts, and other nodes 
     await credsOf({ role: 'node', name: 'n9' }),
   ];
   const { publicKey } = readCreds(readFileSync(revoked, 'utf8'), revoked);
-  const [first, second, away] = cluster.servers;
-  const inside = await Promise.all([first!, second!].map(({ url }) => connect(revoked, [url])));
-  const beside = await Promise.all([first!, second!].map(({ url }) => connect(other, [url])));
-  await away!.kill();
-  const texts = await trustTexts(readSeeds(cluster.keys)!, CLUSTER, {
+  const [first, second, offline] = cluster.servers;
+  const revokedConnections = await Promise.all([first!, second!].map(({ url }) => connect(revoked, [url])));
+  const otherConnections = await Promise.all([first!, second!].map(({ url }) => connect(other, [url])));
+  await offline!.kill();
+  const texts = await buildTrustConfig(readSeeds(cluster.keys)!, CLUSTER, {
     [publicKey]: Math.ceil(clock.now() / 1_000),
   });
   const options = { name: 'spec', clock, random: systemRandom(), trace: silentTrace };
@@ -183,17 +183,17 @@ test("every server rejects a revoked node, also after restarts, and other nodes 
     ca: cluster.credentials.ca,
     creds: cluster.creds('system'),
   };
-  expect(await spreadClaims(system, Object.values(texts.accounts))).toEqual(['troupe-1', 'troupe-2']);
-  for (const { bus } of inside) {
+  expect(await pushAccountClaims(system, Object.values(texts.accounts))).toEqual(['troupe-1', 'troupe-2']);
+  for (const { bus } of revokedConnections) {
     await untilStatus(bus, 'disconnected');
-    const said = bus.request(subjects.fromNode('n8').cluster('shape'), text('{}'), { timeoutMs: 5_000 });
-    expect(await codeOf(said)).toBe('UNAVAILABLE');
+    const request = bus.request(subjects.fromNode('n8').cluster('shape'), text('{}'), { timeoutMs: 5_000 });
+    expect(await codeOf(request)).toBe('UNAVAILABLE');
   }
-  expect(beside.map(({ bus }) => bus.status)).toEqual(['connected', 'connected']);
-  await away!.restart();
+  expect(otherConnections.map(({ bus }) => bus.status)).toEqual(['connected', 'connected']);
+  await offline!.restart();
   // The restarted server learns of the revocation from the others.
   for (const until = clock.monotonic() + 40_000; ; await clock.sleep(100)) {
-    const code = await codeOf(connect(revoked, [away!.url]));
+    const code = await codeOf(connect(revoked, [offline!.url]));
     if (code === 'UNAUTHORIZED') break;
     if (clock.monotonic() > until) expect(code).toBe('UNAUTHORIZED');
   }

@@ -5,17 +5,17 @@ import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { connectFrom } from '../../daemon/connect.ts';
+import { connectWithContext } from '../../daemon/connect.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { clock, codeOf, text } from '../conformance/worlds.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
-import { served } from '../support/served.ts';
-import { repeated } from '../support/steady-writer.ts';
+import { servesCertificate } from '../support/served.ts';
+import { retryUntilClustered } from '../support/steady-writer.ts';
 
 const LINK = `own${process.pid % 1_000_000}`;
 const HOSTS = [1, 2, 3].map((last) => `10.231.${process.pid % 250}.${last}`);
@@ -23,10 +23,10 @@ const HOSTS = [1, 2, 3].map((last) => `10.231.${process.pid % 250}.${last}`);
 let root: string;
 let cluster: RealCluster;
 const servers = new Map<string, ChildProcess>();
-const isOver = (server: ChildProcess) => server.exitCode !== null || server.signalCode !== null;
+const hasExited = (server: ChildProcess) => server.exitCode !== null || server.signalCode !== null;
 
-async function ip(...words: string[]): Promise<void> {
-  const { exitCode, stderr } = await runProgram('ip', words);
+async function ip(...args: string[]): Promise<void> {
+  const { exitCode, stderr } = await runProgram('ip', args);
   expect([exitCode, stderr]).toEqual([0, '']);
 }
 
@@ -44,7 +44,7 @@ function startServer(host: string, installed: string, lines: readonly string[]):
 async function kill(host: string): Promise<void> {
   const server = servers.get(host)!;
   server.kill('SIGKILL');
-  await until(`the server at ${host} has ended`, () => isOver(server) || undefined);
+  await until(`the server at ${host} has ended`, () => hasExited(server) || undefined);
 }
 
 beforeAll(async () => {
@@ -55,10 +55,10 @@ beforeAll(async () => {
   for (const host of HOSTS) await ip('address', 'add', `${host}/32`, 'dev', LINK);
   const installed = join(root, 'installed');
   mkdirSync(installed);
-  const places = ['--directory', join(root, 'made'), '--install-directory', installed];
-  const made = await troupe(['nats', 'create', ...HOSTS, '--cluster', 'spec', ...places]);
-  expect([made.code, made.stderr]).toEqual([0, '']);
-  const lines = made.stdout.split('\n').filter((line) => !line.startsWith('#'));
+  const directoryFlags = ['--directory', join(root, 'made'), '--install-directory', installed];
+  const created = await troupe(['nats', 'create', ...HOSTS, '--cluster', 'spec', ...directoryFlags]);
+  expect([created.code, created.stderr]).toEqual([0, '']);
+  const lines = created.stdout.split('\n').filter((line) => !line.startsWith('#'));
   const [start, up] = lines.slice(HOSTS.length);
   for (const [index, host] of HOSTS.entries()) startServer(host, installed, [lines[index]!, start!]);
   const flags = up!.split(' ').slice(-2);
@@ -68,9 +68,9 @@ beforeAll(async () => {
 
 afterAll(async () => {
   const joined = ['n2', 'h2'].map((name) => join(root, name));
-  const gone = joined.map((directory) => troupe(['down', '--directory', directory]));
+  const shutdowns = joined.map((directory) => troupe(['down', '--directory', directory]));
   const left = (await cluster?.remove()) ?? [];
-  await Promise.all(gone);
+  await Promise.all(shutdowns);
   for (const directory of joined) left.push(...(await leftovers(directory)));
   for (const host of servers.keys()) await kill(host);
   await ip('link', 'delete', LINK);
@@ -79,55 +79,55 @@ afterAll(async () => {
 }, 120_000);
 
 test("all generated files are private, and no server gets the signing keys", () => {
-  const made = join(root, 'made');
-  const files = readdirSync(made, { recursive: true, encoding: 'utf8' }).map((name) => join(made, name));
+  const created = join(root, 'made');
+  const files = readdirSync(created, { recursive: true, encoding: 'utf8' }).map((name) => join(created, name));
   expect(new Set(files.map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o700, 0o600]));
-  const folder = join(made, HOSTS[1]!);
+  const folder = join(created, HOSTS[1]!);
   expect(readdirSync(folder).sort()).toEqual(['ca.crt', 'nats-server.conf', 'server.crt', 'server.key']);
   const configuration = readFileSync(join(folder, 'nats-server.conf'), 'utf8');
   expect(
-    Object.values(readSeeds(join(made, 'keys'))!).filter((seed) => configuration.includes(seed)),
+    Object.values(readSeeds(join(created, 'keys'))!).filter((seed) => configuration.includes(seed)),
   ).toEqual([]);
 });
 
 test("running servers load new certificates with the commands that nats renew prints", async () => {
-  const made = join(root, 'made');
-  const places = ['--directory', made, '--install-directory', join(root, 'installed')];
-  const renewed = await troupe(['nats', 'renew', ...places]);
+  const created = join(root, 'made');
+  const directoryFlags = ['--directory', created, '--install-directory', join(root, 'installed')];
+  const renewed = await troupe(['nats', 'renew', ...directoryFlags]);
   expect([renewed.code, renewed.stderr]).toEqual([0, '']);
   const lines = renewed.stdout.trimEnd().split('\n').slice(1);
   for (const [index, host] of HOSTS.entries()) {
     const machine = ['--mount', '--target', String(servers.get(host)!.pid)];
     const { exitCode, stderr } = await runProgram('nsenter', [...machine, 'sh', '-c', lines[index]!]);
     expect([exitCode, stderr]).toEqual([0, '']);
-    const { fingerprint256 } = new X509Certificate(readFileSync(join(made, host, 'server.crt')));
-    expect([host, await served(`tls://${host}:4222`, fingerprint256)]).toEqual([host, true]);
+    const { fingerprint256 } = new X509Certificate(readFileSync(join(created, host, 'server.crt')));
+    expect([host, await servesCertificate(`tls://${host}:4222`, fingerprint256)]).toEqual([host, true]);
   }
 }, 60_000);
 
 /** Joins with a token that `troupe token create` issued with its defaults. */
 async function joinAs(role: 'node' | 'host', name: string, ...more: string[]): Promise<void> {
-  const made = await cluster.troupe('token', 'create', '--role', role, '--directory', cluster.directory);
-  expect([made.code, made.stderr]).toEqual([0, '']);
-  const words = [role, 'join', '--name', name, '--directory', join(root, name), ...more];
-  const joined = await troupe(words, () => {}, { TROUPE_TOKEN: made.stdout.trim() });
-  const said = `${role} "${name}" has joined cluster "spec"`;
-  expect([joined.code, joined.stdout.split('\n')[0]]).toEqual([0, said]);
+  const created = await cluster.troupe('token', 'create', '--role', role, '--directory', cluster.directory);
+  expect([created.code, created.stderr]).toEqual([0, '']);
+  const args = [role, 'join', '--name', name, '--directory', join(root, name), ...more];
+  const joined = await troupe(args, () => {}, { TROUPE_TOKEN: created.stdout.trim() });
+  const expectedLine = `${role} "${name}" has joined cluster "spec"`;
+  expect([joined.code, joined.stdout.split('\n')[0]]).toEqual([0, expectedLine]);
 }
 
 /** Kills the leader of the cluster's bucket, then reads a node's record as a joined host and returns its key. */
 async function readWithoutLeader(directory: string): Promise<string | undefined> {
   const { signal } = new AbortController();
-  const { context: contextFile } = placeOf(directory);
+  const { context: contextFile } = statePaths(directory);
   const options = { contextFile, name: 'spec', clock, trace: silentTrace, signal, withinMs: 45_000 };
-  const { nats } = await connectFrom({ ...options, asksServers: true });
+  const { nats } = await connectWithContext({ ...options, asksServers: true });
   try {
     const bucket = await nats.store.bucket('troupe_spec');
     const { warnings } = await nats.store.durability();
     expect(warnings).not.toContainEqual(expect.stringContaining('system user'));
     const info = await nats.bus.request('$JS.API.STREAM.INFO.KV_troupe_spec', text(''), { timeoutMs: 5_000 });
     await kill(JSON.parse(new TextDecoder().decode(info.data)).cluster.leader);
-    return (await repeated(() => bucket.get('nodes._.n1'), clock.monotonic() + 60_000))?.key;
+    return (await retryUntilClustered(() => bucket.get('nodes._.n1'), clock.monotonic() + 60_000))?.key;
   } finally {
     await nats.close();
   }
@@ -137,12 +137,12 @@ test("machines join with tokens, and pods start and credentials are revoked whil
   // Only the system account can read the servers' sync settings and trigger an immediate leader election.
   expect(cluster.said).toMatch(/each write is stored on 3 servers, synced every 2 minutes/);
   await joinAs('node', 'n2', '--runtime', 'simulated');
-  const { server, user } = (await loadContext(placeOf(join(root, 'n2')).context))!;
+  const { server, user } = (await loadContext(statePaths(join(root, 'n2')).context))!;
   expect([server, user]).toEqual([HOSTS.map((host) => `tls://${host}:4222`).join(','), undefined]);
 
   await joinAs('host', 'h2');
   const h2 = join(root, 'h2');
-  expect(readSeeds(placeOf(h2).nats)).toBeUndefined();
+  expect(readSeeds(statePaths(h2).nats)).toBeUndefined();
   expect(statSync(join(h2, 'system.creds')).mode & 0o777).toBe(0o600);
   // Pauses the only host with the signing keys, as if it were lost together with that server.
   const first = await cluster.pidOf('host');
@@ -159,9 +159,9 @@ test("machines join with tokens, and pods start and credentials are revoked whil
   const revoked = await cluster.troupe('credential', 'revoke', ...names, '--directory', cluster.directory);
   const lines = names.map((name) => `credential "${name}" revoked: notified 2 NATS servers\n`);
   expect([revoked.stderr, revoked.stdout]).toEqual(['', lines.join('')]);
-  const { ca } = (await loadContext(placeOf(h2).context))!;
+  const { ca } = (await loadContext(statePaths(h2).context))!;
   const ports = { clock, random: systemRandom(), trace: silentTrace, name: 'spec' };
-  for (const host of HOSTS.filter((one) => !isOver(servers.get(one)!))) {
+  for (const host of HOSTS.filter((one) => !hasExited(servers.get(one)!))) {
     for (const file of ['host.creds', 'system.creds']) {
       const connecting = connectNats({ ...ports, servers: `tls://${host}:4222`, ca, creds: join(h2, file) });
       expect([host, file, await codeOf(connecting)]).toEqual([host, file, 'UNAUTHORIZED']);

@@ -61,10 +61,10 @@ async function untilConsumers(wanted: number): Promise<number> {
 function writer(names: readonly string[]) {
   const acknowledged = new Map<number, string>();
   let unsure = 0;
-  let isOn = true;
+  let isRunning = true;
   const write = async (name: string): Promise<void> => {
     const known = new Map<string, number>();
-    for (let value = 1; isOn; value += 1) {
+    for (let value = 1; isRunning; value += 1) {
       const key = `${name}.${value % KEYS_PER_WRITER}`;
       const expected = known.get(key) ?? 0;
       try {
@@ -74,12 +74,12 @@ function writer(names: readonly string[]) {
       } catch (error) {
         if (!hasCode(error, 'UNSURE', 'UNAVAILABLE', 'STALE_REVISION')) throw error;
         if (error.code === 'UNSURE') unsure += 1;
-        known.set(key, await newest(key, expected));
+        known.set(key, await latestRevision(key, expected));
       }
     }
   };
-  const newest = async (key: string, known: number): Promise<number> => {
-    while (isOn) {
+  const latestRevision = async (key: string, known: number): Promise<number> => {
+    while (isRunning) {
       try {
         return (await bucket.get(key))?.revision ?? 0;
       } catch (error) {
@@ -96,7 +96,7 @@ function writer(names: readonly string[]) {
       return unsure;
     },
     async stop() {
-      isOn = false;
+      isRunning = false;
       await all;
     },
   };
@@ -130,9 +130,9 @@ test(`${RESTARTS} kills during writes cause no lost write, watch gap, duplicate 
   const seen = await watch.arrivals.until((all) => all.at(-1)!.endsWith(`@${last}`));
   const revisions = seen.filter((name) => name.startsWith('put')).map((name) => Number(name.split('@')[1]));
   expect(revisions).toEqual(Array.from({ length: last }, (_, index) => index + 1));
-  for (const [revision, wrote] of writing.acknowledged) {
-    const entry = await bucket.getRevision(wrote.split('=')[0]!, revision);
-    expect(entry && read(entry.value)).toBe(wrote);
+  for (const [revision, written] of writing.acknowledged) {
+    const entry = await bucket.getRevision(written.split('=')[0]!, revision);
+    expect(entry && read(entry.value)).toBe(written);
   }
   const acknowledged = [...writing.acknowledged.keys()];
   expect(acknowledged.length).toBeGreaterThan(RESTARTS * 100);

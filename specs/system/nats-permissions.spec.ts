@@ -14,7 +14,7 @@ let child: ChildProcess;
 let owner: NatsWorld;
 let guest: NatsWorld;
 
-async function connectSoon(servers: string, user: string): Promise<NatsWorld> {
+async function connectWithRetry(servers: string, user: string): Promise<NatsWorld> {
   const until = clock.monotonic() + 30_000;
   const options = {
     servers,
@@ -54,25 +54,25 @@ authorization { users: [
     { mode: 0o600 },
   );
   child = spawn(findServer(process.env), ['--config', configuration], { stdio: 'ignore' });
-  owner = await connectSoon(`nats://127.0.0.1:${port}`, 'owner');
-  guest = await connectSoon(`nats://127.0.0.1:${port}`, 'guest');
+  owner = await connectWithRetry(`nats://127.0.0.1:${port}`, 'owner');
+  guest = await connectWithRetry(`nats://127.0.0.1:${port}`, 'guest');
 });
 
 afterAll(async () => {
   await owner.close();
   await guest.close();
-  const ended = new Promise((resolve) => child.once('exit', resolve));
+  const exited = new Promise((resolve) => child.once('exit', resolve));
   child.kill('SIGKILL');
-  await ended;
+  await exited;
   rmSync(directory, { recursive: true });
 });
 
 test("a denied request fails with FORBIDDEN, and the connection stays usable", async () => {
   owner.bus.subscribe('*.door', (message) => message.respond(text('in')));
   await owner.bus.flush();
-  const ask = (subject: string) => codeOf(guest.bus.request(subject, text(''), { timeoutMs: 5_000 }));
-  expect(await ask('closed.door')).toBe('FORBIDDEN');
-  expect(await ask('open.door')).toBe('none');
+  const requestErrorCode = (subject: string) => codeOf(guest.bus.request(subject, text(''), { timeoutMs: 5_000 }));
+  expect(await requestErrorCode('closed.door')).toBe('FORBIDDEN');
+  expect(await requestErrorCode('open.door')).toBe('none');
 });
 
 test("writes to a read-only bucket fail with FORBIDDEN", async () => {

@@ -120,9 +120,9 @@ test("reports that its port is in use", async () => {
 test("rejects syncAlways on a version that does not support it", async () => {
   const server = await start();
   await server.stop();
-  const promised = start({ syncAlways: true });
-  if (/^2\.9\./.test(server.version)) await expect(promised).rejects.toMatchObject({ code: 'SETUP' });
-  else expect((await promised).syncAlways).toBe(true);
+  const starting = start({ syncAlways: true });
+  if (/^2\.9\./.test(server.version)) await expect(starting).rejects.toMatchObject({ code: 'SETUP' });
+  else expect((await starting).syncAlways).toBe(true);
 });
 
 test("an unreachable server gives UNAVAILABLE, and the error omits the password", async () => {

@@ -6,11 +6,11 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type RunningHost, startHost } from '../../actors/host.ts';
-import { Notes } from '../../actors/kernel/events/notes.ts';
-import { eventsAtDoor } from '../../actors/node/agent/api/events-at-door.ts';
+import { EventRecorder } from '../../actors/kernel/events/notes.ts';
+import { apiEventBucket } from '../../actors/node/agent/api/events-at-door.ts';
 import { Wire } from '../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
-import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
+import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { natsChecks } from '../../cli/doctor/nats-checks.ts';
 import { realProbe } from '../../daemon/checks/probe.ts';
 import { saveContext } from '../../daemon/context.ts';
@@ -20,13 +20,13 @@ import { clientOf } from '../../messaging/client/index.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { credsText, readCreds, userJwt } from '../../messaging/nats/trust.ts';
-import { inboxOf, permissionsOf } from '../../messaging/permissions.ts';
+import { inboxPrefixOf, permissionsOf } from '../../messaging/permissions.ts';
 import { acceptStream } from '../../messaging/stream/ends.ts';
 import { openStream } from '../../messaging/stream/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { Arrivals, clock, codeOf, text, untilStatus } from '../conformance/worlds.ts';
-import { served } from '../support/served.ts';
+import { servesCertificate } from '../support/served.ts';
 import { CLUSTER, startTrustedServer, type TrustedServer } from '../support/trusted-server.ts';
 
 const subjects = subjectsOf(CLUSTER);
@@ -75,7 +75,7 @@ test.each([
   ['a direct read of the store', `$JS.API.DIRECT.GET.KV_${OBJECTS}.$KV.${OBJECTS}.secrets.default.x`],
   ['a consumer of the store', `$JS.API.CONSUMER.CREATE.KV_${OBJECTS}`],
   ['the servers’ own questions', '$SYS.REQ.SERVER.PING'],
-])("a node may not publish to: %s", async (_what, subject) => {
+])("a node may not publish to: %s", async (_title, subject) => {
   expect(await codeOf(node.bus.request(subject, text('{}'), { timeoutMs: 5_000 }))).toBe('FORBIDDEN');
 });
 
@@ -92,10 +92,10 @@ test.each([
   subjects.services,
   '>',
 ])("a node may not subscribe to %s", async (subject) => {
-  const heard: string[] = [];
-  const subscription = node.bus.subscribe(subject, (message) => heard.push(message.subject));
+  const received: string[] = [];
+  const subscription = node.bus.subscribe(subject, (message) => received.push(message.subject));
   await node.bus.flush();
-  const said = [
+  const published = [
     subjects.mail(0, web),
     subjects.api('get', web),
     subjects.node('n2', 'run'),
@@ -103,7 +103,7 @@ test.each([
     subjects.service('default', 'web'),
   ];
   for (const one of [
-    ...said,
+    ...published,
     '_INBOX.x',
     '_INBOX_node_n2.x',
     `${subjects.root}.from.n2.api.get.pods.default.web`,
@@ -117,7 +117,7 @@ test.each([
   admin.bus.publish(subjects.node('n1', 'really'), text('{}'));
   await last.until((all) => all.some((one) => one.endsWith('.really')));
   for (const one of [subscription, own]) one.unsubscribe();
-  expect(heard).toEqual([]);
+  expect(received).toEqual([]);
 });
 
 test("troupe doctor on a node reaches the server, although the node may not query durability", async () => {
@@ -137,29 +137,29 @@ test("troupe doctor on a node reaches the server, although the node may not quer
 
 test("a node gains no publish permission by sending itself a request with a forbidden reply subject", async () => {
   const subject = subjects.api('get', { plural: 'secrets', namespace: 'default', name: 'x' });
-  const asked = new Arrivals<string>();
-  const own = node.bus.subscribe(`${subjects.root}.node.n1.>`, ({ reply }) => asked.add(reply ?? ''));
+  const replySubjects = new Arrivals<string>();
+  const own = node.bus.subscribe(`${subjects.root}.node.n1.>`, ({ reply }) => replySubjects.add(reply ?? ''));
   await node.bus.flush();
   admin.bus.publish(subjects.node('n1', 'usage'), text(''), undefined, subject);
-  const inbox = `${inboxOf({ role: 'node', name: 'n1' })}.x`;
-  const answers = node.bus.subscribe(inbox, () => asked.add('own'));
+  const inbox = `${inboxPrefixOf({ role: 'node', name: 'n1' })}.x`;
+  const answers = node.bus.subscribe(inbox, () => replySubjects.add('own'));
   await node.bus.flush();
   node.bus.publish(inbox, text(''), undefined, subject);
-  await asked.until((all) => all.length === 2);
+  await replySubjects.until((all) => all.length === 2);
   expect(await codeOf(node.bus.request(subject, text('{}'), { timeoutMs: 5_000 }))).toBe('FORBIDDEN');
   for (const one of [own, answers]) one.unsubscribe();
 });
 
 test("the reply subjects that a node sees are random and do not reveal other reply subjects", async () => {
-  const asked = new Arrivals<string>();
+  const replySubjects = new Arrivals<string>();
   const own = node.bus.subscribe(subjects.nodeAll('n1'), (message) => {
-    asked.add(message.reply!);
+    replySubjects.add(message.reply!);
     message.respond(text(''));
   });
   await node.bus.flush();
   for (let count = 0; count < 2; count += 1)
     await admin.bus.request(subjects.node('n1', 'usage'), text(''), { timeoutMs: 5_000 });
-  const [first, second] = (await asked.until((all) => all.length === 2)).map((one) => one.split('.').at(-1)!);
+  const [first, second] = (await replySubjects.until((all) => all.length === 2)).map((one) => one.split('.').at(-1)!);
   expect([first, second]).toEqual([
     expect.stringMatching(/^[-\w]{20}$/),
     expect.stringMatching(/^[-\w]{20}$/),
@@ -186,15 +186,15 @@ test("a node uses the API under its own name, replies to requests, and records E
     limits: AGENT_LIMITS,
   });
   const object = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, spec: {} };
-  expect(await wire.ask('apply', nodeN1, object)).toMatchObject({ kind: 'Node' });
-  await expect(wire.ask('get', { plural: 'secrets', namespace: 'default', name: 'x' })).rejects.toMatchObject(
+  expect(await wire.callApi('apply', nodeN1, object)).toMatchObject({ kind: 'Node' });
+  await expect(wire.callApi('get', { plural: 'secrets', namespace: 'default', name: 'x' })).rejects.toMatchObject(
     {
       code: 'FORBIDDEN',
       message: expect.stringContaining("no relationship found between node 'n1' and this object"),
     },
   );
   await expect(
-    wire.tell({ ...nodeN1, name: 'n2' }, { type: 'node.described', status: {} }),
+    wire.sendEvent({ ...nodeN1, name: 'n2' }, { type: 'node.described', status: {} }),
   ).rejects.toMatchObject({
     code: 'FORBIDDEN',
   });
@@ -203,8 +203,8 @@ test("a node uses the API under its own name, replies to requests, and records E
   const answer = await admin.bus.request(subjects.node('n1', 'usage'), text(''), { timeoutMs: 5_000 });
   expect(Buffer.from(answer.data).toString()).toBe('yes');
   subscription.unsubscribe();
-  const notes = new Notes({
-    bucket: eventsAtDoor(wire),
+  const recorder = new EventRecorder({
+    bucket: apiEventBucket(wire),
     clock,
     trace: silentTrace,
     component: 'kubelet',
@@ -215,7 +215,7 @@ test("a node uses the API under its own name, replies to requests, and records E
   const client = clientOf({ bus: admin.bus, clock, random: systemRandom(), cluster: CLUSTER });
   const watch = client.watch('events', {});
   for (let count = 1; count <= 2; count += 1)
-    notes.note(involved, { type: 'Normal', reason: 'Starting', message: 'x' });
+    recorder.note(involved, { type: 'Normal', reason: 'Starting', message: 'x' });
   for await (const { type, object: event } of watch) {
     const { count, source } = event as { count?: number; source?: { host?: string } };
     if (type === 'BOOKMARK' || count !== 2) continue;
@@ -227,7 +227,7 @@ test("a node uses the API under its own name, replies to requests, and records E
 
 test("a node can keep a long bidirectional stream, which other nodes do not receive", async () => {
   const subscription = node.bus.subscribe(subjects.nodeAll('n1'), (message) => {
-    const far = acceptStream(message, {
+    const remote = acceptStream(message, {
       bus: node.bus,
       clock,
       peer: 'the client',
@@ -235,17 +235,17 @@ test("a node can keep a long bidirectional stream, which other nodes do not rece
       outgoing: ['out'],
       meeting: { node: 'n1', token: 'abcdefghijkl' },
     })!;
-    far.accept();
+    remote.accept();
     void (async () => {
-      for await (const piece of far.read('in')) await far.write('out', piece);
-      await far.closeChannel('out');
-      await far.end('done');
+      for await (const piece of remote.read('in')) await remote.write('out', piece);
+      await remote.closeChannel('out');
+      await remote.end('done');
     })();
   });
   await node.bus.flush();
-  const overheard: string[] = [];
-  const spy = other.bus.subscribe('_INBOX_node_n2.>', ({ subject }) => overheard.push(subject));
-  const near = await openStream({
+  const leaked: string[] = [];
+  const spy = other.bus.subscribe('_INBOX_node_n2.>', ({ subject }) => leaked.push(subject));
+  const localStream = await openStream({
     bus: admin.bus,
     clock,
     subject: subjects.node('n1', 'exec'),
@@ -254,41 +254,41 @@ test("a node can keep a long bidirectional stream, which other nodes do not rece
     outgoing: ['in'],
     peer: 'the node',
   });
-  let got = 0;
+  let receivedBytes = 0;
   const reading = (async () => {
-    for await (const piece of near.read('out')) got += piece.length;
+    for await (const piece of localStream.read('out')) receivedBytes += piece.length;
   })();
   const piece = Buffer.alloc(16, 'x');
-  for (let sent = 0; sent < 5_000; sent += 1) await near.write('in', piece);
-  await near.closeChannel('in');
+  for (let sent = 0; sent < 5_000; sent += 1) await localStream.write('in', piece);
+  await localStream.closeChannel('in');
   await reading;
-  expect(await near.done).toBe('done');
-  expect(got).toBe(5_000 * piece.length);
+  expect(await localStream.done).toBe('done');
+  expect(receivedBytes).toBe(5_000 * piece.length);
   for (const one of [subscription, spy]) one.unsubscribe();
-  expect(overheard).toEqual([]);
+  expect(leaked).toEqual([]);
 }, 30_000);
 
 test("a token permits only its own join request", async () => {
   const joiner = await trusted.as({ role: 'token', name: 't1' });
-  const may = (subject: string) => codeOf(joiner.bus.request(subject, text('{}'), { timeoutMs: 5_000 }));
+  const requestErrorCode = (subject: string) => codeOf(joiner.bus.request(subject, text('{}'), { timeoutMs: 5_000 }));
   admin.bus.subscribe(subjects.join('t1'), (message) => message.respond(text('{}')));
   await admin.bus.flush();
-  expect(await may(subjects.join('t1'))).toBe('none');
+  expect(await requestErrorCode(subjects.join('t1'))).toBe('none');
   for (const subject of [subjects.join('t2'), subjects.api('get', web), n1.api('get', web), '$JS.API.INFO']) {
-    expect([subject, await may(subject)]).toEqual([subject, 'FORBIDDEN']);
+    expect([subject, await requestErrorCode(subject)]).toEqual([subject, 'FORBIDDEN']);
   }
 });
 
 test("rejects an expired credential and a credential of another cluster", async () => {
   // nats-server compares expiry in whole seconds.
-  const late = await trusted.credsOf({ role: 'node', name: 'n3' }, clock.now() - 10_000);
-  await expect(trusted.connect(late)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
-  const stranger = await startTrustedServer();
+  const expired = await trusted.credsOf({ role: 'node', name: 'n3' }, clock.now() - 10_000);
+  await expect(trusted.connect(expired)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  const otherCluster = await startTrustedServer();
   try {
-    const foreign = await stranger.credsOf({ role: 'admin', name: 'a' });
+    const foreign = await otherCluster.credsOf({ role: 'admin', name: 'a' });
     await expect(trusted.connect(foreign)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
   } finally {
-    await stranger.remove();
+    await otherCluster.remove();
   }
 });
 
@@ -321,8 +321,8 @@ test("the system user can read server information, and cannot use Raft subjects 
   const { data } = await system.bus.request('$SYS.REQ.SERVER.PING.VARZ', text(''), { timeoutMs: 5_000 });
   expect(JSON.parse(Buffer.from(data).toString())).toMatchObject({ data: { jetstream: { config: {} } } });
   for (const subject of ['$NRG.AE.S-R3F-x', '$SYS.REQ.SERVER.x.RELOAD']) {
-    const asking = system.bus.request(subject, text(''), { timeoutMs: 5_000 });
-    await expect(asking).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    const pending = system.bus.request(subject, text(''), { timeoutMs: 5_000 });
+    await expect(pending).rejects.toMatchObject({ code: 'FORBIDDEN' });
   }
 });
 
@@ -359,33 +359,33 @@ test("a server upgrades from password to JWT authentication without losing data"
 }, 30_000);
 
 test("a non-loopback address requires TLS with the cluster's CA, and the certificate is renewed", async () => {
-  const { address } = await machineFacts();
+  const { address } = await readMachineInfo();
   let aheadMs = -70 * 86_400_000;
-  const far = await startTrustedServer(address, { ...clock, now: () => clock.now() + aheadMs });
+  const remote = await startTrustedServer(address, { ...clock, now: () => clock.now() + aheadMs });
   try {
-    const creds = far.server.creds('admin');
-    expect(far.server.url).toMatch(/^tls:\/\//);
-    const { bus } = await far.connect(creds);
+    const creds = remote.server.creds('admin');
+    expect(remote.server.url).toMatch(/^tls:\/\//);
+    const { bus } = await remote.connect(creds);
     expect(bus.status).toBe('connected');
     const wrong = (await newAuthority('another', clock.now(), 1_000_000)).certificate;
-    await expect(far.connect(creds, { ca: wrong })).rejects.toMatchObject({
+    await expect(remote.connect(creds, { ca: wrong })).rejects.toMatchObject({
       code: 'UNAUTHORIZED',
       message: expect.stringContaining('could not be verified as this cluster'),
     });
-    await expect(startNatsServer({ directory: far.directory, host: address })).rejects.toMatchObject({
+    await expect(startNatsServer({ directory: remote.directory, host: address })).rejects.toMatchObject({
       code: 'SETUP',
     });
-    const certificate = new X509Certificate(readFileSync(join(far.directory, 'server.crt')));
+    const certificate = new X509Certificate(readFileSync(join(remote.directory, 'server.crt')));
     expect(certificate.checkIP(address)).toBe(address);
     // The certificate expires soon, and is renewed without restarting the server.
     aheadMs = 0;
-    expect(await far.server.renew()).toBe(true);
-    const renewed = new X509Certificate(readFileSync(join(far.directory, 'server.crt')));
+    expect(await remote.server.renew()).toBe(true);
+    const renewed = new X509Certificate(readFileSync(join(remote.directory, 'server.crt')));
     expect(Date.parse(renewed.validTo)).toBeGreaterThan(Date.parse(certificate.validTo));
-    expect(await served(far.server.url, renewed.fingerprint256)).toBe(true);
-    expect((await far.connect(creds)).bus.status).toBe('connected');
-    expect(await far.server.renew()).toBe(false);
+    expect(await servesCertificate(remote.server.url, renewed.fingerprint256)).toBe(true);
+    expect((await remote.connect(creds)).bus.status).toBe('connected');
+    expect(await remote.server.renew()).toBe(false);
   } finally {
-    await far.remove();
+    await remote.remove();
   }
 }, 30_000);

@@ -39,7 +39,7 @@ afterAll(async () => {
 const running = (name: string) =>
   cluster.client.pod(name).until((pod) => pod.status?.phase === 'Running', { withinMs: 60_000 });
 
-async function runsOnFirst(name: string, more: object = {}, labels: object = {}): Promise<KubeObject> {
+async function startOnFirstNode(name: string, more: object = {}, labels: object = {}): Promise<KubeObject> {
   const pod = busybox(name, SLEEP, { nodeName: 'n1', ...more });
   await cluster.client.create({
     ...pod,
@@ -48,7 +48,7 @@ async function runsOnFirst(name: string, more: object = {}, labels: object = {})
   return (await running(name)) as KubeObject;
 }
 
-const isGone = (name: string) =>
+const untilDeleted = (name: string) =>
   until(`pod ${name} is gone`, async () => {
     const { items } = await cluster.client.list('pods');
     return items.some(({ metadata }) => metadata.name === name) ? undefined : true;
@@ -75,14 +75,14 @@ test("a node reports its capacity, its allocatable resources and no pressure con
 });
 
 test("a NoExecute taint evicts a real pod, and can be removed", async () => {
-  const { metadata } = await runsOnFirst('driven');
+  const { metadata } = await startOnFirstNode('driven');
   expect(await containerPids(cluster.directory, metadata.uid!)).not.toEqual([]);
   expect(await cluster.troupe('taint', 'nodes', 'n1', 'upkeep=now:NoExecute')).toEqual({
     code: 0,
     stdout: 'node/n1 tainted\n',
     stderr: '',
   });
-  await isGone('driven');
+  await untilDeleted('driven');
   expect(await containerPids(cluster.directory, metadata.uid!)).toEqual([]);
   expect((await cluster.troupe('taint', 'nodes', 'n1', 'upkeep-')).stdout).toBe('node/n1 untainted\n');
   await until('no taint is left', async () => ((await taintsOf('n1')).length === 0 ? true : undefined));
@@ -95,7 +95,7 @@ test("drain respects a PodDisruptionBudget, and empties the node once the budget
     metadata: { name: 'web', namespace: 'default' },
     spec: { minAvailable: 1, selector: { matchLabels: { app: 'web' } } },
   });
-  for (const name of ['web-1', 'web-2']) await runsOnFirst(name, {}, { app: 'web' });
+  for (const name of ['web-1', 'web-2']) await startOnFirstNode(name, {}, { app: 'web' });
   await until('both are counted', async () => {
     const { status } = (await cluster.client.get('pdb', 'web')) as any;
     return status.disruptionsAllowed === 1 ? true : undefined;
@@ -104,8 +104,8 @@ test("drain respects a PodDisruptionBudget, and empties the node once the budget
   expect(refused.code).toBe(1);
   expect(refused.stderr).toContain("Cannot evict pod as it would violate the pod's disruption budget.");
   const { items } = await cluster.client.list('pods', { labelSelector: 'app=web' });
-  const stay = items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
-  expect(stay).toHaveLength(1);
+  const remaining = items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  expect(remaining).toHaveLength(1);
   const replacement = busybox('web-3', SLEEP);
   await cluster.client.create({
     ...replacement,
@@ -123,8 +123,8 @@ test("drain respects a PodDisruptionBudget, and empties the node once the budget
 test("a pod is evicted from a lost node, and its containers are stopped when the node returns", async () => {
   const key = 'node.kubernetes.io/unreachable';
   const tolerations = [{ key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 1 }];
-  const stale = await runsOnFirst('stale', { tolerations });
-  const kept = await runsOnFirst('kept');
+  const stale = await startOnFirstNode('stale', { tolerations });
+  const kept = await startOnFirstNode('kept');
   const node = await cluster.pidOf('node');
   process.kill(node, 'SIGSTOP');
   try {
@@ -138,7 +138,7 @@ test("a pod is evicted from a lost node, and its containers are stopped when the
     const ready = pod.status.conditions.find(({ type }: any) => type === 'Ready');
     expect([pod.metadata.deletionTimestamp, ready.status]).toEqual([undefined, 'False']);
     await cluster.client.delete('pods', 'stale', { gracePeriodSeconds: 0 });
-    await isGone('stale');
+    await untilDeleted('stale');
     expect(await containerPids(cluster.directory, stale.metadata.uid!)).not.toEqual([]);
   } finally {
     process.kill(node, 'SIGCONT');

@@ -10,7 +10,7 @@ import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { podNamed } from '../support/kernel-world.ts';
-import { MachineOf } from '../support/machines.ts';
+import { AgentMachine } from '../support/machines.ts';
 import { until } from '../support/real-cluster.ts';
 
 jest.setTimeout(60_000);
@@ -44,15 +44,15 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-const around = { cluster: CLUSTER, clock, random, of: (name: string) => worlds.get(name)! };
+const machineOptions = { cluster: CLUSTER, clock, random, of: (name: string) => worlds.get(name)! };
 
 test("only one machine holds a node name at a time, and the replaced machine terminates its containers", async () => {
-  const [first, second] = [new MachineOf(around, 'first'), new MachineOf(around, 'second')];
+  const [first, second] = [new AgentMachine(machineOptions, 'first'), new AgentMachine(machineOptions, 'second')];
   await first.start('n1');
   await first.agent!.ready;
   await client.create(podNamed('web', { nodeName: 'n1' }));
-  const isRunning = { withinMs: 45_000 };
-  const before = await client.pod('web').until(({ status }) => status?.phase === 'Running', isRunning);
+  const timeout = { withinMs: 45_000 };
+  const before = await client.pod('web').until(({ status }) => status?.phase === 'Running', timeout);
   expect(before.status!.hostIP).toBe('192.0.2.5');
 
   await second.start('n1');

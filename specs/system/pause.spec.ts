@@ -23,12 +23,12 @@ afterEach(async () => {
 });
 
 // Polls /proc, since there is no notification when another process changes state.
-async function until(child: ChildProcess, holds: (status: Map<string, string>) => boolean): Promise<void> {
+async function until(child: ChildProcess, predicate: (status: Map<string, string>) => boolean): Promise<void> {
   const deadline = performance.now() + 30_000;
   for (;;) {
     const text = await readFile(`/proc/${child.pid}/status`, 'utf8');
     const status = new Map(text.split('\n').map((line) => line.split(':\t') as [string, string]));
-    if (holds(status)) return;
+    if (predicate(status)) return;
     if (performance.now() > deadline) throw new Error(`pause did not get there; last seen:\n${text}`);
   }
 }

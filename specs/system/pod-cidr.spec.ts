@@ -18,12 +18,12 @@ test("after a pod CIDR change only the new range is used, and the bridge keeps i
       const written = await readFile(join(cniConfDir(directory), '10-troupe.conflist'), 'utf8');
       expect(written.match(/10\.251\.\d+\.0\/24/g)).toEqual([`10.251.${part}.0/24`]);
     }
-    const place = `/sys/class/net/${bridge}/address`;
-    const before = await readFile(place, 'utf8');
-    const cable = ['type', 'veth', 'peer', 'name', 'troupe-mac-pod'];
-    const pod = ['link', 'add', 'troupe-mac', 'address', '02:00:00:00:00:01', 'master', bridge, ...cable];
+    const macFile = `/sys/class/net/${bridge}/address`;
+    const before = await readFile(macFile, 'utf8');
+    const vethArgs = ['type', 'veth', 'peer', 'name', 'troupe-mac-pod'];
+    const pod = ['link', 'add', 'troupe-mac', 'address', '02:00:00:00:00:01', 'master', bridge, ...vethArgs];
     expect(await runProgram('ip', pod)).toMatchObject({ exitCode: 0, stderr: '' });
-    expect(await readFile(place, 'utf8')).toBe(before);
+    expect(await readFile(macFile, 'utf8')).toBe(before);
   } finally {
     await runProgram('ip', ['link', 'delete', 'troupe-mac']);
     await removePodNetwork({ directory, bridge });

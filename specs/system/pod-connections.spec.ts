@@ -5,32 +5,32 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { untilTaken } from '../../actors/node/agent/network/proxy/arrivals.ts';
+import { waitUntilAccepted } from '../../actors/node/agent/network/proxy/arrivals.ts';
 import { ipamDir } from '../../actors/node/drivers/network/cni.ts';
-import { refuseWhereLeft } from '../../actors/node/drivers/network/left-addresses.ts';
+import { rejectReleasedAddresses } from '../../actors/node/drivers/network/left-addresses.ts';
 import { realArrivals } from '../../actors/node/drivers/network/real-arrivals.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';
-import { ADDRESS, BRIDGE, type KernelWorld, kernelWorld, OWN, PORT } from '../support/packet-world.ts';
+import { ADDRESS, BRIDGE, type NetnsPacketWorld, netnsPacketWorld, OWN_POD_CIDR, PORT } from '../support/packet-world.ts';
 import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';
 
 jest.setTimeout(60_000);
 
 const CLUSTER_IP = '10.96.0.20';
-let world: KernelWorld;
+let world: NetnsPacketWorld;
 
 beforeAll(async () => {
-  world = await kernelWorld();
+  world = await netnsPacketWorld();
 });
 afterAll(() => world.close());
 
 const node = (script: string) => [process.execPath, ['-e', script]] as const;
 
 /** Makes this pod the only endpoint of the Service `web`. */
-const lead = (pod: 'p1' | 'p2') => {
+const routeTo = (pod: 'p1' | 'p2') => {
   const targets = [{ ip: ADDRESS[pod], port: PORT, isLocal: true }];
-  return world.rules.keep(OWN, routesById([portRoute('web', { clusterIP: CLUSTER_IP, targets })]));
+  return world.rules.keep(OWN_POD_CIDR, routesById([portRoute('web', { clusterIP: CLUSTER_IP, targets })]));
 };
 
 describe("draining the connections of a pod", () => {
@@ -48,7 +48,7 @@ socket.write('?');`;
   let server: ChildProcess;
 
   beforeAll(async () => {
-    await lead('p1');
+    await routeTo('p1');
     server = world.spawnAt('p1', ...node(SERVER));
     await once(server.stdout!, 'data');
   });
@@ -58,33 +58,33 @@ socket.write('?');`;
     const arrivals = realArrivals(world.run);
     const { signal } = new AbortController();
     const pod = { ip: ADDRESS.p1, pid: server.pid! };
-    const ask = () => world.runAt('outside', ...node(CLIENT));
-    expect((await ask()).stdout).toBe('taken');
+    const connectOnce = () => world.runAt('outside', ...node(CLIENT));
+    expect((await connectOnce()).stdout).toBe('taken');
     expect(await arrivals.areAwaited(pod)).toBe(false);
 
     server.kill('SIGSTOP');
-    const asked = Array.from({ length: 5 }, ask);
+    const connections = Array.from({ length: 5 }, connectOnce);
     await until('somebody finds no room', async () => {
       const { stdout } = await world.run('conntrack', ['-L', '-p', 'tcp', '--state', 'SYN_SENT']);
       return stdout.includes(`src=${ADDRESS.p1}`) || undefined;
     });
     expect(await arrivals.areAwaited(pod)).toBe(true);
     const since = clock.monotonic();
-    await untilTaken(arrivals, pod, { clock, mostMs: 300, signal });
+    await waitUntilAccepted(arrivals, pod, { clock, maxMs: 300, signal });
     expect(clock.monotonic() - since).toBeGreaterThanOrEqual(300);
 
     server.kill('SIGCONT');
-    await untilTaken(arrivals, pod, { clock, mostMs: 30_000, signal });
+    await waitUntilAccepted(arrivals, pod, { clock, maxMs: 30_000, signal });
     server.kill('SIGTERM');
-    const answers = (await Promise.all(asked)).map(({ stdout }) => stdout);
+    const answers = (await Promise.all(connections)).map(({ stdout }) => stdout);
     expect(answers).toEqual(Array.from({ length: 5 }, () => 'taken'));
   });
 });
 
 describe("the IP of a deleted pod", () => {
-  const SOURCE = 40_000;
+  const SOURCE_PORT = 40_000;
   const CONNECT = `require('node:net').connect({
-  host: '${CLUSTER_IP}', port: 80, localPort: ${SOURCE}, allowHalfOpen: true,
+  host: '${CLUSTER_IP}', port: 80, localPort: ${SOURCE_PORT}, allowHalfOpen: true,
 })`;
   /** Prints the server's reply, and closes its side of the connection on input from stdin. */
   const SLOW = `const socket = ${CONNECT};
@@ -92,7 +92,7 @@ socket.pipe(process.stdout);
 socket.on('error', () => {});
 process.stdin.once('data', () => socket.end(() => process.exit()));`;
   const QUICK = `${CONNECT}.on('error', ({ code }) => console.log(code)).on('end', () => process.exit()).pipe(process.stdout);`;
-  const ending = new AbortController();
+  const stop = new AbortController();
   let directory: string;
 
   beforeAll(async () => {
@@ -100,34 +100,34 @@ process.stdin.once('data', () => socket.end(() => process.exit()));`;
     const folder = ipamDir(directory, BRIDGE);
     await mkdir(folder, { recursive: true });
     await writeFile(join(folder, ADDRESS.p1), '');
-    void refuseWhereLeft({
+    void rejectReleasedAddresses({
       directory,
       bridge: BRIDGE,
       clock,
       trace: silentTrace,
-      signal: ending.signal,
+      signal: stop.signal,
       run: world.run,
     });
   });
   afterAll(async () => {
-    ending.abort();
+    stop.abort();
     await rm(directory, { recursive: true, force: true });
   });
 
-  const refused = async () => (await world.run('nft', ['list', 'table', 'ip', `${BRIDGE}-left`])).stdout;
+  const rejectTable = async () => (await world.run('nft', ['list', 'table', 'ip', `${BRIDGE}-left`])).stdout;
 
   test("rejects traffic, so that a reused client port is routed to a new endpoint", async () => {
-    await until('the table is there', async () => (await refused()) || undefined);
-    await lead('p1');
+    await until('the table is there', async () => (await rejectTable()) || undefined);
+    await routeTo('p1');
     const client = world.spawnAt('outside', ...node(SLOW));
     const [answer] = await once(client.stdout!, 'data');
     expect(JSON.parse(String(answer)).name).toBe('p1');
 
     // The pod is removed before the client has closed its side.
     await world.run('ip', ['link', 'set', 'p1', 'down']);
-    await lead('p2');
+    await routeTo('p2');
     await rm(join(ipamDir(directory, BRIDGE), ADDRESS.p1));
-    await until('it is refused', async () => (await refused()).includes(ADDRESS.p1) || undefined);
+    await until('it is refused', async () => (await rejectTable()).includes(ADDRESS.p1) || undefined);
     client.stdin!.write('close\n');
     await once(client, 'exit');
     const next = await until('the port is free', async () => {
@@ -139,9 +139,9 @@ process.stdin.once('data', () => socket.end(() => process.exit()));`;
 
   test("accepts traffic again as soon as it is allocated to a new pod", async () => {
     await writeFile(join(ipamDir(directory, BRIDGE), ADDRESS.p1), '');
-    await until('it is not refused', async () => !(await refused()).includes(ADDRESS.p1) || undefined);
+    await until('it is not refused', async () => !(await rejectTable()).includes(ADDRESS.p1) || undefined);
     await world.run('ip', ['link', 'set', 'p1', 'up']);
-    await lead('p1');
+    await routeTo('p1');
     expect(await world.ask({ from: 'outside', to: CLUSTER_IP, port: 80 })).toMatchObject([{ by: 'p1' }]);
   });
 });

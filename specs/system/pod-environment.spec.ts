@@ -7,7 +7,7 @@ import { busybox, type RealCluster, startRealCluster, until } from '../support/r
 
 const CANARY = 'c4n4ry-5f1e';
 const CANARY64 = Buffer.from(CANARY).toString('base64');
-const tells = (text: string) => text.includes(CANARY) || text.includes(CANARY64);
+const containsCanary = (text: string) => text.includes(CANARY) || text.includes(CANARY64);
 
 let cluster: RealCluster;
 const facts: string[] = [];
@@ -32,12 +32,12 @@ function podOf(name: string, command: string, container: object, spec: object = 
   return pod;
 }
 
-async function said(name: string): Promise<string[]> {
-  const ended = await cluster.client
+async function outputOf(name: string): Promise<string[]> {
+  const finished = await cluster.client
     .pod(name)
     .until((pod) => ['Succeeded', 'Failed'].includes(pod.status?.phase ?? ''), { withinMs: 30_000 });
   const { stdout } = await cluster.troupe('logs', name);
-  expect({ name, phase: ended.status?.phase, stdout }).toMatchObject({ phase: 'Succeeded' });
+  expect({ name, phase: finished.status?.phase, stdout }).toMatchObject({ phase: 'Succeeded' });
   return stdout.trimEnd().split('\n');
 }
 
@@ -69,7 +69,7 @@ test("the environment has the pod IP, ConfigMap and Secret keys and a resource l
       resources: { limits: { cpu: '250m' } },
     }),
   );
-  const lines = await said('told');
+  const lines = await outputOf('told');
   const { podIP } = (await cluster.client.pod('told').get()).status!;
   expect(lines).toEqual([podIP, 'fast', CANARY.slice(0, 6), '250', 'P_a.b=c', 'arg fast $(NONE) $(MODE)']);
 });
@@ -84,42 +84,42 @@ test("sets the hostname, FQDN and resolver settings", async () => {
   const names = 'hostname; hostname -f; cat /etc/resolv.conf';
   await cluster.client.create(podOf('names', names, {}, { ...named, dnsPolicy: 'None', dnsConfig }));
   await cluster.client.create(podOf('whole', 'hostname', {}, { ...named, setHostnameAsFQDN: true }));
-  expect(await said('names')).toEqual([
+  expect(await outputOf('names')).toEqual([
     'front',
     'front.shop.default.svc.cluster.local',
     'search a.b',
     'nameserver 192.0.2.53',
     'options ndots:3',
   ]);
-  expect(await said('whole')).toEqual(['front.shop.default.svc.cluster.local']);
+  expect(await outputOf('whole')).toEqual(['front.shop.default.svc.cluster.local']);
 });
 
 test("a pod waits for a missing ConfigMap, and starts once it is created", async () => {
   const source = { configMapKeyRef: { name: 'late', key: 'k' } };
   await cluster.client.create(podOf('waits', 'echo $A', { env: [{ name: 'A', valueFrom: source }] }));
-  const waits = await cluster.client
+  const waitingPod = await cluster.client
     .pod('waits')
     .until(
       (pod) => pod.status?.containerStatuses?.[0]?.state?.waiting?.reason === 'CreateContainerConfigError',
     );
-  expect(waits.status?.containerStatuses?.[0]?.state?.waiting?.message).toBe('configmap "late" not found');
-  const made = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'late' }, data: { k: 'v' } };
-  await cluster.client.create(made);
-  expect(await said('waits')).toEqual(['v']);
+  expect(waitingPod.status?.containerStatuses?.[0]?.state?.waiting?.message).toBe('configmap "late" not found');
+  const configMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'late' }, data: { k: 'v' } };
+  await cluster.client.create(configMap);
+  expect(await outputOf('waits')).toEqual(['v']);
   expect((await cluster.troupe('describe', 'pod', 'waits')).stdout).toContain(
     'Error: configmap "late" not found',
   );
 });
 
 /** The files below a directory that contain the Secret's value. */
-async function filesThatTell(directory: string): Promise<string[]> {
+async function filesWithCanary(directory: string): Promise<string[]> {
   const entries = await readdir(directory, { withFileTypes: true, recursive: true });
   const found = await Promise.all(
     entries
       .filter((entry) => entry.isFile())
       .map(async ({ parentPath, name }) => {
         const file = path.join(parentPath, name);
-        return tells(await readFile(file, 'latin1').catch(() => '')) ? [path.relative(directory, file)] : [];
+        return containsCanary(await readFile(file, 'latin1').catch(() => '')) ? [path.relative(directory, file)] : [];
       }),
   );
   return found.flat();
@@ -138,15 +138,15 @@ test("a Secret's value appears in no fact, Event, process log, command line or P
   const events = JSON.stringify((await cluster.client.list('events')).items);
   const pods = JSON.stringify((await cluster.client.list('pods')).items);
   const described = (await cluster.troupe('describe', 'pods,secrets')).stdout;
-  expect([...facts, events, pods, described].filter(tells)).toEqual([]);
+  expect([...facts, events, pods, described].filter(containsCanary)).toEqual([]);
   const processes: string[] = [];
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
     processes.push(await readFile(`/proc/${pid}/cmdline`, 'latin1').catch(() => ''));
   }
-  expect(processes.filter(tells)).toEqual([]);
+  expect(processes.filter(containsCanary)).toEqual([]);
   // The store holds the Secret itself, and containerd holds container specs. The first pod's log has only a prefix of
   // the value.
-  const all = await filesThatTell(cluster.directory);
+  const all = await filesWithCanary(cluster.directory);
   expect(all.filter((file) => !/^(nats|node\/containerd)\//.test(file))).toEqual([]);
   await cluster.client.pod('holds').delete({ gracePeriodSeconds: 0 });
 });

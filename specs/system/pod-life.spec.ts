@@ -20,9 +20,9 @@ function pod(name: string, container: object, spec: object = {}): object {
   };
 }
 
-const told = (name: string) =>
+const loggingScript = (name: string) =>
   `trap "echo ${name} ends; sleep 0.3; exit 0" TERM; echo ${name} runs; while true; do sleep 0.05; done`;
-const beside = (name: string, script: string, more: object = {}) => ({
+const extraContainer = (name: string, script: string, more: object = {}) => ({
   name,
   image: 'busybox',
   imagePullPolicy: 'IfNotPresent',
@@ -61,7 +61,7 @@ beforeAll(async () => {
       readinessProbe: { grpc: { port: 9090 }, ...quick },
     }),
     pod('hooked', {
-      command: sh(told('main')),
+      command: sh(loggingScript('main')),
       lifecycle: {
         postStart: { exec: { command: sh('sleep 0.5; echo postStart > /proc/1/fd/1') } },
         preStop: { exec: { command: sh('echo preStop > /proc/1/fd/1; sleep 0.5') } },
@@ -78,27 +78,27 @@ beforeAll(async () => {
     ),
     pod(
       'crew',
-      { command: sh(told('main')) },
+      { command: sh(loggingScript('main')) },
       {
         initContainers: [
-          beside('first', 'echo first; sleep 0.3'),
-          beside('proxy', told('proxy'), {
+          extraContainer('first', 'echo first; sleep 0.3'),
+          extraContainer('proxy', loggingScript('proxy'), {
             restartPolicy: 'Always',
             startupProbe: { exec: { command: ['true'] }, periodSeconds: 1 },
           }),
-          beside('second', 'echo second'),
-          beside('log', told('log'), { restartPolicy: 'Always' }),
+          extraContainer('second', 'echo second'),
+          extraContainer('log', loggingScript('log'), { restartPolicy: 'Always' }),
         ],
       },
     ),
     pod(
       'job',
       { command: sh('sleep 0.5; echo done') },
-      { restartPolicy: 'Never', initContainers: [beside('proxy', FOREVER, { restartPolicy: 'Always' })] },
+      { restartPolicy: 'Never', initContainers: [extraContainer('proxy', FOREVER, { restartPolicy: 'Always' })] },
     ),
     pod('gated', { command: sh(FOREVER) }, { readinessGates: [{ conditionType: 'example.com/traffic' }] }),
   ] as never);
-  firstRestart = when(
+  firstRestart = untilPod(
     'ill',
     (one) => main(one)?.restartCount === 1 && main(one).state?.running !== undefined,
   );
@@ -119,20 +119,20 @@ function kill(pid: number): void {
   }
 }
 
-const when = (name: string, holds: (pod: Pod) => boolean) =>
-  cluster.client.pod(`default/${name}`).until((one) => holds(one as Pod), WITHIN) as Promise<Pod>;
+const untilPod = (name: string, predicate: (pod: Pod) => boolean) =>
+  cluster.client.pod(`default/${name}`).until((one) => predicate(one as Pod), WITHIN) as Promise<Pod>;
 const main = ({ status }: Pod) => status?.containerStatuses?.[0] as ContainerStatus;
 const isReady = ({ status }: Pod) =>
   status?.conditions?.some(({ type, status: value }) => type === 'Ready' && value === 'True') ?? false;
-const described = async (name: string, text: string | RegExp) =>
+const untilDescribed = async (name: string, text: string | RegExp) =>
   until(`${name} is described with ${text}`, async () => {
     const { stdout } = await cluster.troupe('describe', 'pod', name);
     return (typeof text === 'string' ? stdout.includes(text) : text.test(stdout)) ? stdout : undefined;
   });
 
 /** Deletes a pod while following its containers' logs. Returns all lines in timestamp order. */
-async function lastWords(name: string, ...containers: string[]): Promise<string[]> {
-  const streams = containers.map((container) => followed(name, container));
+async function logsDuringDeletion(name: string, ...containers: string[]): Promise<string[]> {
+  const streams = containers.map((container) => followLog(name, container));
   await Promise.all(streams.map(({ begun }) => begun));
   const { code, stderr } = await cluster.troupe('delete', 'pod', name);
   expect([code, stderr]).toEqual([0, '']);
@@ -141,64 +141,64 @@ async function lastWords(name: string, ...containers: string[]): Promise<string[
   return lines.map((line) => line.slice(line.indexOf(' ') + 1));
 }
 
-function followed(name: string, container: string): { begun: Promise<unknown>; text: Promise<string> } {
+function followLog(name: string, container: string): { begun: Promise<unknown>; text: Promise<string> } {
   const log = cluster.client.pod(`default/${name}`).logs({ container, follow: true, timestamps: true });
   const chunks = log[Symbol.asyncIterator]();
   const begun = chunks.next();
   const text = begun.then(async (first) => {
     const decoder = new TextDecoder();
-    let whole = '';
-    for (let now = first; !now.done; now = await chunks.next()) whole += decoder.decode(now.value);
-    return whole;
+    let output = '';
+    for (let now = first; !now.done; now = await chunks.next()) output += decoder.decode(now.value);
+    return output;
   });
   return { begun, text };
 }
 
 test("a pod is started and then ready by tcp and http probes, and a failed readiness probe causes no restart", async () => {
-  const before = await when('web', (one) => main(one)?.started === true);
+  const before = await untilPod('web', (one) => main(one)?.started === true);
   expect(main(before)).toMatchObject({ ready: false, started: true });
-  const after = await when('web', isReady);
+  const after = await untilPod('web', isReady);
   expect(main(after)).toMatchObject({ ready: true, restartCount: 0 });
-  await described('web', 'Readiness probe failed: HTTP probe failed with statuscode: 404');
+  await untilDescribed('web', 'Readiness probe failed: HTTP probe failed with statuscode: 404');
 }, 60_000);
 
 test("a failed liveness probe restarts the container and records an Event", async () => {
   const again = await firstRestart;
   expect(main(again).lastState?.terminated).toMatchObject({ exitCode: 0, reason: 'Completed' });
-  await described('ill', /Unhealthy.*Liveness probe failed: cat: can't open '\/tmp\/well'/);
-  await described('ill', 'Container main failed liveness probe, will be restarted');
+  await untilDescribed('ill', /Unhealthy.*Liveness probe failed: cat: can't open '\/tmp\/well'/);
+  await untilDescribed('ill', 'Container main failed liveness probe, will be restarted');
 }, 60_000);
 
 test("a gRPC probe passes against a healthy server and fails against a non-gRPC server", async () => {
-  await when('serving', isReady);
-  await described('mute', /Readiness probe failed: (error: failed to connect service|timeout: health rpc)/);
-  expect(main(await when('mute', (one) => main(one)?.started === true)).ready).toBe(false);
+  await untilPod('serving', isReady);
+  await untilDescribed('mute', /Readiness probe failed: (error: failed to connect service|timeout: health rpc)/);
+  expect(main(await untilPod('mute', (one) => main(one)?.started === true)).ready).toBe(false);
 }, 60_000);
 
 test("postStart runs after the container starts, and preStop runs before SIGTERM", async () => {
-  await when('hooked', isReady);
-  expect(await lastWords('hooked', 'main')).toEqual(['main runs', 'postStart', 'preStop', 'main ends']);
+  await untilPod('hooked', isReady);
+  expect(await logsDuringDeletion('hooked', 'main')).toEqual(['main runs', 'postStart', 'preStop', 'main ends']);
 }, 60_000);
 
 test("a failing postStart hook kills the container and causes CrashLoopBackOff", async () => {
-  const one = await when('unhooked', (now) => main(now)?.state?.waiting?.reason === 'CrashLoopBackOff');
+  const one = await untilPod('unhooked', (now) => main(now)?.state?.waiting?.reason === 'CrashLoopBackOff');
   expect(main(one)).toMatchObject({ ready: false, started: false });
-  await described('unhooked', /FailedPostStartHook.*PostStartHook failed\n/);
+  await untilDescribed('unhooked', /FailedPostStartHook.*PostStartHook failed\n/);
 }, 60_000);
 
 test("--grace-period=2 kills a container that ignores SIGTERM after two seconds", async () => {
-  await when('deaf', isReady);
+  await untilPod('deaf', isReady);
   const since = performance.now();
   const { code } = await cluster.troupe('delete', 'pod', 'deaf', '--grace-period=2');
-  const took = performance.now() - since;
+  const elapsedMs = performance.now() - since;
   expect(code).toBe(0);
-  expect(took).toBeGreaterThan(2_000);
+  expect(elapsedMs).toBeGreaterThan(2_000);
   // The pod's own grace period of 300 s would outlast this test.
   await expect(cluster.client.pod('deaf').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 }, 60_000);
 
 test("init containers and sidecars start in order, and sidecars terminate last in reverse order", async () => {
-  const running = await when('crew', isReady);
+  const running = await untilPod('crew', isReady);
   expect(
     running.status?.initContainerStatuses?.map(({ ready, restartCount }) => [ready, restartCount]),
   ).toEqual([
@@ -207,7 +207,7 @@ test("init containers and sidecars start in order, and sidecars terminate last i
     [true, 0],
     [true, 0],
   ]);
-  expect(await lastWords('crew', 'first', 'proxy', 'second', 'log', 'main')).toEqual([
+  expect(await logsDuringDeletion('crew', 'first', 'proxy', 'second', 'log', 'main')).toEqual([
     'first',
     'proxy runs',
     'second',
@@ -220,16 +220,16 @@ test("init containers and sidecars start in order, and sidecars terminate last i
 }, 60_000);
 
 test('a job with a sidecar completes', async () => {
-  const done = await when('job', ({ status }) => status?.phase === 'Succeeded');
+  const done = await untilPod('job', ({ status }) => status?.phase === 'Succeeded');
   expect(main(done).state?.terminated?.exitCode).toBe(0);
   expect(done.status?.initContainerStatuses?.[0]?.state?.terminated).toBeDefined();
 }, 60_000);
 
 test("a status patch satisfies a readiness gate", async () => {
-  const before = await when('gated', (one) => main(one)?.ready === true);
+  const before = await untilPod('gated', (one) => main(one)?.ready === true);
   expect(isReady(before)).toBe(false);
   const condition = { conditions: [{ type: 'example.com/traffic', status: 'True' }] };
-  const words = [
+  const args = [
     'patch',
     'pod',
     'gated',
@@ -237,12 +237,12 @@ test("a status patch satisfies a readiness gate", async () => {
     '-p',
     JSON.stringify({ status: condition }),
   ];
-  expect(await cluster.troupe(...words)).toEqual({ code: 0, stdout: 'pod/gated patched\n', stderr: '' });
-  await when('gated', isReady);
+  expect(await cluster.troupe(...args)).toEqual({ code: 0, stdout: 'pod/gated patched\n', stderr: '' });
+  await untilPod('gated', isReady);
 }, 60_000);
 
 test("after the agent is killed, containers keep their processes and never lose readiness", async () => {
-  const before = await when('web', isReady);
+  const before = await untilPod('web', isReady);
   const pids = await containerPids(cluster.directory, before.metadata.uid!);
   const seen: boolean[] = [];
   const watching = new AbortController();
@@ -254,12 +254,12 @@ test("after the agent is killed, containers keep their processes and never lose 
   const killed = await cluster.kill('node');
   await cluster.restarted('node', killed);
   // Restarting a container that was killed externally proves that the new agent is working.
-  const gated = await when('gated', isReady);
+  const gated = await untilPod('gated', isReady);
   const victims = await containerPids(cluster.directory, gated.metadata.uid!);
   for (const pid of victims) kill(pid);
-  const again = await when('gated', (one) => main(one)?.restartCount === 1 && main(one).ready);
+  const again = await untilPod('gated', (one) => main(one)?.restartCount === 1 && main(one).ready);
   expect(main(again).lastState?.terminated).toMatchObject({ exitCode: 137 });
-  const after = await when('web', isReady);
+  const after = await untilPod('web', isReady);
   watching.abort();
   await watch.catch(() => {});
   // httpd forks a child per connection, so compare only the first process.

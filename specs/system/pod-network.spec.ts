@@ -2,7 +2,7 @@
 // and the CLI.
 import { get } from 'node:http';
 import { hostname } from 'node:os';
-import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
+import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const WITHIN = { withinMs: 30_000 };
@@ -28,14 +28,14 @@ function pair(name: string, script: string, spec: object = {}) {
 const running = (name: string) =>
   cluster.client.pod(name).until(({ status }) => status?.phase === 'Running', WITHIN);
 
-async function logOf(name: string, container: string, words: RegExp): Promise<string> {
-  return until(`${container} of ${name} says ${words}`, async () => {
+async function logOf(name: string, container: string, pattern: RegExp): Promise<string> {
+  return until(`${container} of ${name} says ${pattern}`, async () => {
     const { stdout } = await cluster.troupe('logs', name, '-c', container);
-    return words.test(stdout) ? stdout : undefined;
+    return pattern.test(stdout) ? stdout : undefined;
   });
 }
 
-function page(host: string, port: number): Promise<string> {
+function fetchPage(host: string, port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const request = get({ host, port, path: '/', agent: false, timeout: 5_000 }, (response) => {
       let text = '';
@@ -50,8 +50,8 @@ function page(host: string, port: number): Promise<string> {
 }
 
 test('containers of a pod reach each other on localhost, and do not see each other’s processes', async () => {
-  const ask = 'wget -q -O - http://127.0.0.1:8080/ 2>/dev/null';
-  const script = `until ${ask}; do sleep 0.1; done; ps | grep -c [h]ttpd; exec sleep 99`;
+  const fetchCommand = 'wget -q -O - http://127.0.0.1:8080/ 2>/dev/null';
+  const script = `until ${fetchCommand}; do sleep 0.1; done; ps | grep -c [h]ttpd; exec sleep 99`;
   await cluster.client.create(pair('local', script));
   await running('local');
   expect(await logOf('local', 'peer', /\d\n$/)).toBe('page\n0\n');
@@ -69,24 +69,24 @@ test("a hostNetwork pod uses the host's IP, hostname and ports", async () => {
   const command = ['sh', '-c', `hostname; ${SERVE} 18080`];
   await cluster.client.create(busybox('onhost', command, { hostNetwork: true }));
   const { status } = await running('onhost');
-  const { address } = await machineFacts();
+  const { address } = await readMachineInfo();
   expect(status).toMatchObject({ podIP: address, hostIP: address });
   expect(await logOf('onhost', 'main', /\n/)).toBe(`${hostname()}\n`);
-  expect(await until('the page comes', () => page(address, 18_080).catch(() => undefined))).toBe('page\n');
+  expect(await until('the page comes', () => fetchPage(address, 18_080).catch(() => undefined))).toBe('page\n');
 }, 60_000);
 
 test("a hostPort routes to the pod, and a second pod with the same hostPort is Unschedulable until it is free", async () => {
   const ports = [{ containerPort: 8080, hostPort: 18_081 }];
-  const wanting = (name: string) => {
+  const podWithHostPort = (name: string) => {
     const pod = busybox(name, ['sh', '-c', `${SERVE} 8080`]);
     Object.assign((pod.spec as { containers: object[] }).containers[0]!, { ports });
     return pod;
   };
-  await cluster.client.create(wanting('port-a'));
+  await cluster.client.create(podWithHostPort('port-a'));
   await running('port-a');
-  const { address } = await machineFacts();
-  expect(await until('the page comes', () => page(address, 18_081).catch(() => undefined))).toBe('page\n');
-  await cluster.client.create(wanting('port-b'));
+  const { address } = await readMachineInfo();
+  expect(await until('the page comes', () => fetchPage(address, 18_081).catch(() => undefined))).toBe('page\n');
+  await cluster.client.create(podWithHostPort('port-b'));
   const waiting = await cluster.client
     .pod('port-b')
     .until(
@@ -98,7 +98,7 @@ test("a hostPort routes to the pod, and a second pod with the same hostPort is U
   );
   await cluster.client.pod('port-a').delete();
   await running('port-b');
-  expect(await until('the page comes', () => page(address, 18_081).catch(() => undefined))).toBe('page\n');
+  expect(await until('the page comes', () => fetchPage(address, 18_081).catch(() => undefined))).toBe('page\n');
 }, 90_000);
 
 test("a finalizer keeps a terminated pod until a patch removes the finalizer", async () => {
@@ -108,11 +108,11 @@ test("a finalizer keeps a terminated pod until a patch removes the finalizer", a
   await running('held');
   const deleting = await cluster.troupe('delete', 'pod', 'held', '--wait=false');
   expect(deleting).toMatchObject({ code: 0, stdout: expect.stringContaining('pod "held" deleted') });
-  const ended = await cluster.client
+  const terminated = await cluster.client
     .pod('held')
     .until(({ status }) => status?.containerStatuses?.[0]?.state?.terminated !== undefined, WITHIN);
   // As in kubectl, a terminated pod shows its final status, and only a running pod shows Terminating.
-  expect(ended.metadata.deletionTimestamp).toBeDefined();
+  expect(terminated.metadata.deletionTimestamp).toBeDefined();
   expect((await cluster.troupe('get', 'pod', 'held')).stdout).toMatch(/held +0\/1 +(Error|Completed)/);
   await cluster.client.patch('pods', 'default/held', { metadata: { finalizers: null } });
   await cluster.client.pod('held').untilGone(WITHIN);
@@ -132,8 +132,8 @@ test("a force-deleted pod with a finalizer also reports its terminated state", a
 }, 60_000);
 
 test("--force deletes a pod immediately and leaves nothing on the machine", async () => {
-  const stubborn = ['sh', '-c', 'trap "" TERM; while true; do sleep 1; done'];
-  await cluster.client.create(busybox('stuck', stubborn, { terminationGracePeriodSeconds: 600 }));
+  const ignoresSigterm = ['sh', '-c', 'trap "" TERM; while true; do sleep 1; done'];
+  await cluster.client.create(busybox('stuck', ignoresSigterm, { terminationGracePeriodSeconds: 600 }));
   await running('stuck');
   const { code, stdout, stderr } = await cluster.troupe(
     'delete',

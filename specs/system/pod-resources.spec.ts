@@ -3,12 +3,12 @@ import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
-import { namesOf } from '../../daemon/place.ts';
+import { nodeResourceNames } from '../../daemon/place.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
-import { hasEnded, podOf, said } from '../support/said.ts';
+import { isPodFinished, scriptPod, runScriptPod } from '../support/said.ts';
 
 const MEBIBYTE = 2 ** 20;
 let cluster: RealCluster;
@@ -18,7 +18,7 @@ beforeAll(async () => {
   // Started early for the last test, since the runtime measures a container's writable layer only every ten seconds.
   const writer = 'dd if=/dev/zero of=/big bs=1M count=3; sleep 600';
   const resources = { limits: { 'ephemeral-storage': '1Mi' } };
-  await cluster.client.create(podOf('writer', writer, { container: { resources } }));
+  await cluster.client.create(scriptPod('writer', writer, { container: { resources } }));
 }, 60_000);
 
 afterAll(async () => {
@@ -26,12 +26,12 @@ afterAll(async () => {
 }, 60_000);
 
 const running = ({ status }: Pod) => status?.phase === 'Running';
-const groupOf = ({ metadata }: Pod) => `${namesOf(cluster.directory).cgroupRoot}/pod${metadata.uid}`;
+const cgroupOf = ({ metadata }: Pod) => `${nodeResourceNames(cluster.directory).cgroupRoot}/pod${metadata.uid}`;
 
 /** Reads a number from a cgroup v1 file of the pod's container. */
-async function fileOf(pod: Pod, name: string): Promise<number> {
+async function readCgroupFile(pod: Pod, name: string): Promise<number> {
   const id = pod.status!.containerStatuses![0]!.containerID!.replace('containerd://', '');
-  for (const folder of await cgroupFolders(`${groupOf(pod)}/${id}`)) {
+  for (const folder of await cgroupFolders(`${cgroupOf(pod)}/${id}`)) {
     const text = await readFile(path.join(folder, name), 'utf8').catch(() => undefined);
     if (text !== undefined) return Number(text.trim());
   }
@@ -40,23 +40,23 @@ async function fileOf(pod: Pod, name: string): Promise<number> {
 
 test("requests and limits are applied to the cgroups of the container and the pod", async () => {
   const resources = { requests: { cpu: '100m', memory: '16Mi' }, limits: { cpu: '250m', memory: '48Mi' } };
-  await cluster.client.create(podOf('bounded', 'sleep 600', { container: { resources } }));
-  await cluster.client.create(podOf('free', 'sleep 600'));
+  await cluster.client.create(scriptPod('bounded', 'sleep 600', { container: { resources } }));
+  await cluster.client.create(scriptPod('free', 'sleep 600'));
   const [bounded, free] = await Promise.all(
     ['bounded', 'free'].map((name) => cluster.client.pod(name).until(running)),
   );
   expect(bounded!.status!.qosClass).toBe('Burstable');
-  expect(await podCgroups().boundsOf(groupOf(bounded!))).toEqual({
+  expect(await podCgroups().boundsOf(cgroupOf(bounded!))).toEqual({
     cpuShares: 102,
     cpuQuotaMicros: 25_000,
     memoryBytes: 48 * MEBIBYTE,
     processes: 200,
   });
-  expect(await fileOf(bounded!, 'cpu.shares')).toBe(102);
-  expect(await fileOf(bounded!, 'cpu.cfs_quota_us')).toBe(25_000);
-  expect(await fileOf(bounded!, 'memory.limit_in_bytes')).toBe(48 * MEBIBYTE);
+  expect(await readCgroupFile(bounded!, 'cpu.shares')).toBe(102);
+  expect(await readCgroupFile(bounded!, 'cpu.cfs_quota_us')).toBe(25_000);
+  expect(await readCgroupFile(bounded!, 'memory.limit_in_bytes')).toBe(48 * MEBIBYTE);
   expect(free!.status!.qosClass).toBe('BestEffort');
-  expect(await podCgroups().boundsOf(groupOf(free!))).toEqual({
+  expect(await podCgroups().boundsOf(cgroupOf(free!))).toEqual({
     cpuShares: 2,
     cpuQuotaMicros: undefined,
     memoryBytes: undefined,
@@ -67,7 +67,7 @@ test("requests and limits are applied to the cgroups of the container and the po
   );
   await Promise.all(['bounded', 'free'].map((name) => cluster.client.pod(name).untilGone()));
   await until('their groups are gone', async () => {
-    const left = [...(await cgroupFolders(groupOf(bounded!))), ...(await cgroupFolders(groupOf(free!)))];
+    const left = [...(await cgroupFolders(cgroupOf(bounded!))), ...(await cgroupFolders(cgroupOf(free!)))];
     return left.length === 0 ? true : undefined;
   });
 }, 60_000);
@@ -76,32 +76,32 @@ test("sets oom_score_adj according to the QoS class", async () => {
   const adjust = 'cat /proc/self/oom_score_adj';
   const node = (await cluster.client.get('nodes', 'n1')) as Node;
   const memory = bytesOf(node.status!.capacity!.memory!);
-  const asked = Math.floor(memory / 20);
+  const requestedBytes = Math.floor(memory / 20);
   const pid = await cluster.pidOf('containerd');
   // Without permission to lower the score, it cannot go below that of containerd, or of its shims, which is one higher.
-  const least = Number(await readFile(`/proc/${pid}/oom_score_adj`, 'utf8'));
+  const minScore = Number(await readFile(`/proc/${pid}/oom_score_adj`, 'utf8'));
   const exact = { limits: { cpu: '100m', memory: '32Mi' } };
   const [bestEffort, burstable, guaranteed] = await Promise.all([
-    said(cluster.client, 'best-effort', adjust),
-    said(cluster.client, 'burstable', adjust, {
-      container: { resources: { requests: { memory: `${asked}` } } },
+    runScriptPod(cluster.client, 'best-effort', adjust),
+    runScriptPod(cluster.client, 'burstable', adjust, {
+      container: { resources: { requests: { memory: `${requestedBytes}` } } },
     }),
-    said(cluster.client, 'guaranteed', adjust, { container: { resources: exact } }),
+    runScriptPod(cluster.client, 'guaranteed', adjust, { container: { resources: exact } }),
   ]);
   expect(bestEffort).toBe('1000');
-  expect(Number(burstable)).toBe(1_000 - Math.floor((1_000 * asked) / memory));
-  expect(Number(guaranteed)).toBeGreaterThanOrEqual(Math.max(-997, least));
-  expect(Number(guaranteed)).toBeLessThanOrEqual(Math.max(-997, least + 1));
+  expect(Number(burstable)).toBe(1_000 - Math.floor((1_000 * requestedBytes) / memory));
+  expect(Number(guaranteed)).toBeGreaterThanOrEqual(Math.max(-997, minScore));
+  expect(Number(guaranteed)).toBeLessThanOrEqual(Math.max(-997, minScore + 1));
 }, 60_000);
 
 test("a container over its memory limit is OOMKilled, and restarted according to its restartPolicy", async () => {
   const greedy = 'x=$(head -c 67108864 /dev/zero | tr "\\0" x); echo done; sleep 600';
   const resources = { limits: { memory: '32Mi' } };
-  await cluster.client.create(podOf('once', greedy, { container: { resources } }));
+  await cluster.client.create(scriptPod('once', greedy, { container: { resources } }));
   await cluster.client.create(
-    podOf('again', greedy, { container: { resources }, spec: { restartPolicy: 'Always' } }),
+    scriptPod('again', greedy, { container: { resources }, spec: { restartPolicy: 'Always' } }),
   );
-  const once = await cluster.client.pod('once').until(hasEnded);
+  const once = await cluster.client.pod('once').until(isPodFinished);
   const killed = { terminated: { reason: 'OOMKilled', exitCode: 137 } };
   expect(once.status).toMatchObject({ phase: 'Failed', containerStatuses: [{ state: killed }] });
   const again = await cluster.client
@@ -113,7 +113,7 @@ test("a container over its memory limit is OOMKilled, and restarted according to
 
 test("top reports resource usage as a table and as metrics objects", async () => {
   const resources = { limits: { cpu: '200m', memory: '64Mi' } };
-  await cluster.client.create(podOf('busy', 'while :; do :; done', { container: { resources } }));
+  await cluster.client.create(scriptPod('busy', 'while :; do :; done', { container: { resources } }));
   await cluster.client.pod('busy').until(running);
   const table = await cluster.troupe('top', 'pods', 'busy', '--containers');
   expect([table.code, table.stderr]).toEqual([0, '']);
@@ -141,7 +141,7 @@ test("metrics list a restarted container only once", async () => {
   const script = 'if [ -e /d/x ]; then sleep 600; fi; touch /d/x; exit 1';
   const volume = { container: { volumeMounts: [{ name: 'd', mountPath: '/d' }] } };
   const spec = { restartPolicy: 'Always', volumes: [{ name: 'd', emptyDir: {} }] };
-  await cluster.client.create(podOf('restarted', script, { ...volume, spec }));
+  await cluster.client.create(scriptPod('restarted', script, { ...volume, spec }));
   await cluster.client.pod('restarted').until(({ status }) => {
     const [main] = status?.containerStatuses ?? [];
     return main?.restartCount === 1 && main.ready;
@@ -159,7 +159,7 @@ test("metrics list a restarted container only once", async () => {
 
 test("a pod that requests an extended resource that no node has is Unschedulable", async () => {
   const resources = { limits: { 'example.com/gpu': '1' } };
-  await cluster.client.create(podOf('special', 'true', { container: { resources } }));
+  await cluster.client.create(scriptPod('special', 'true', { container: { resources } }));
   const scheduled = ({ status }: Pod) => status?.conditions?.find(({ type }) => type === 'PodScheduled');
   const pod = await cluster.client.pod('special').until((one) => scheduled(one)?.message !== undefined);
   expect(scheduled(pod)).toMatchObject({
@@ -172,7 +172,7 @@ test("a pod that requests an extended resource that no node has is Unschedulable
 }, 60_000);
 
 test("a pod whose writable layer exceeds its ephemeral-storage limit is evicted", async () => {
-  const pod = await cluster.client.pod('writer').until(hasEnded, { withinMs: 60_000 });
+  const pod = await cluster.client.pod('writer').until(isPodFinished, { withinMs: 60_000 });
   expect(pod.status).toMatchObject({
     phase: 'Failed',
     reason: 'Evicted',

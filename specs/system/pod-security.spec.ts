@@ -5,7 +5,7 @@ import path from 'node:path';
 import { imageOf, pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
-import { podOf, type Saying, said, waitingOf } from '../support/said.ts';
+import { scriptPod, type ScriptPodOptions, runScriptPod, waitingStateOf } from '../support/said.ts';
 
 const PROFILE = {
   defaultAction: 'SCMP_ACT_ALLOW',
@@ -41,15 +41,15 @@ async function pushUserImage(url: string): Promise<void> {
   }
 }
 
-let pods = 0;
+let podCount = 0;
 /**
  * Runs a script in a new pod and returns its output. `security` is the container's securityContext, and
  * `more.spec.securityContext` is the pod's.
  */
-function tell(script: string, security: object = {}, more: Saying = {}): Promise<string> {
-  pods += 1;
+function runScript(script: string, security: object = {}, more: ScriptPodOptions = {}): Promise<string> {
+  podCount += 1;
   const container = { securityContext: security, ...more.container };
-  return said(cluster.client, `says-${pods}`, script, { ...more, container });
+  return runScriptPod(cluster.client, `says-${podCount}`, script, { ...more, container });
 }
 
 const status = (field: string) => `grep ^${field}: /proc/self/status | cut -f2`;
@@ -58,10 +58,10 @@ const IDS = 'echo $(id -u) $(id -g) $(id -G)';
 test("sets user and groups from numeric IDs, from the image, and from runAsGroup alone", async () => {
   const spec = { securityContext: { supplementalGroups: [3_000], fsGroup: 4_000 } };
   const [numbers, group, named, namedGroup] = await Promise.all([
-    tell(IDS, { runAsUser: 1_000, runAsGroup: 2_000 }, { spec }),
-    tell(IDS, { runAsGroup: 2_000 }),
-    tell(IDS, {}, { container: { image: 'named' } }),
-    tell(IDS, { runAsGroup: 2_000 }, { container: { image: 'named' } }),
+    runScript(IDS, { runAsUser: 1_000, runAsGroup: 2_000 }, { spec }),
+    runScript(IDS, { runAsGroup: 2_000 }),
+    runScript(IDS, {}, { container: { image: 'named' } }),
+    runScript(IDS, { runAsGroup: 2_000 }, { container: { image: 'named' } }),
   ]);
   expect(numbers).toMatch(/^1000 2000 .*3000 4000/);
   expect(group).toMatch(/^0 2000/);
@@ -71,21 +71,21 @@ test("sets user and groups from numeric IDs, from the image, and from runAsGroup
 
 test("runAsNonRoot rejects root and non-numeric users, and runs other users", async () => {
   const refused = async (name: string, security: object, container: object = {}) => {
-    await cluster.client.create(podOf(name, IDS, { container: { securityContext: security, ...container } }));
-    const pod = await cluster.client.pod(name).until((one) => waitingOf(one)?.message !== undefined);
-    return waitingOf(pod);
+    await cluster.client.create(scriptPod(name, IDS, { container: { securityContext: security, ...container } }));
+    const pod = await cluster.client.pod(name).until((one) => waitingStateOf(one)?.message !== undefined);
+    return waitingStateOf(pod);
   };
-  const place = /\(pod: "[a-z-]+_default\([0-9a-f-]+\)", container: main\)$/;
+  const podSuffix = /\(pod: "[a-z-]+_default\([0-9a-f-]+\)", container: main\)$/;
   const [root, user, name, other] = await Promise.all([
     refused('image-root', { runAsNonRoot: true }),
     refused('user-root', { runAsNonRoot: true, runAsUser: 0 }),
     refused('named-user', { runAsNonRoot: true }, { image: 'named' }),
-    tell(IDS, { runAsUser: 65_534 }, { spec: { securityContext: { runAsNonRoot: true } } }),
+    runScript(IDS, { runAsUser: 65_534 }, { spec: { securityContext: { runAsNonRoot: true } } }),
   ]);
   for (const waiting of [root, user, name]) {
     expect(waiting).toMatchObject({
       reason: 'CreateContainerConfigError',
-      message: expect.stringMatching(place),
+      message: expect.stringMatching(podSuffix),
     });
   }
   expect(root!.message).toMatch(/^container has runAsNonRoot and image will run as root /);
@@ -97,15 +97,15 @@ test("runAsNonRoot rejects root and non-numeric users, and runs other users", as
 }, 60_000);
 
 test("readOnlyRootFilesystem makes the root file system read-only", async () => {
-  expect(await tell('touch /x 2>&1', { readOnlyRootFilesystem: true })).toContain('Read-only file system');
+  expect(await runScript('touch /x 2>&1', { readOnlyRootFilesystem: true })).toContain('Read-only file system');
 }, 60_000);
 
 test("adds and drops capabilities, with or without the CAP_ prefix, and runs privileged containers", async () => {
   const [none, few, standard, privileged] = await Promise.all([
-    tell(status('CapEff'), { capabilities: { drop: ['ALL'] } }),
-    tell(status('CapEff'), { capabilities: { drop: ['ALL'], add: ['CAP_CHOWN', 'NET_BIND_SERVICE'] } }),
-    tell(status('CapEff')),
-    tell(`${status('CapEff')}; ${status('Seccomp')}; test -e /dev/kmsg && echo devices`, {
+    runScript(status('CapEff'), { capabilities: { drop: ['ALL'] } }),
+    runScript(status('CapEff'), { capabilities: { drop: ['ALL'], add: ['CAP_CHOWN', 'NET_BIND_SERVICE'] } }),
+    runScript(status('CapEff')),
+    runScript(`${status('CapEff')}; ${status('Seccomp')}; test -e /dev/kmsg && echo devices`, {
       privileged: true,
     }),
   ]);
@@ -122,23 +122,23 @@ test("applies the RuntimeDefault, Unconfined and Localhost seccomp profiles", as
     seccompProfile: { type, localhostProfile },
   });
   const [standard, named, none, own] = await Promise.all([
-    tell(status('Seccomp')),
-    tell(status('Seccomp'), profile('RuntimeDefault')),
-    tell(status('Seccomp'), profile('Unconfined')),
-    tell('mkdir /tmp/x 2>&1; touch /tmp/y && echo touched', profile('Localhost', 'no-mkdir.json')),
+    runScript(status('Seccomp')),
+    runScript(status('Seccomp'), profile('RuntimeDefault')),
+    runScript(status('Seccomp'), profile('Unconfined')),
+    runScript('mkdir /tmp/x 2>&1; touch /tmp/y && echo touched', profile('Localhost', 'no-mkdir.json')),
   ]);
   expect([standard, named, none]).toEqual(['2', '2', '0']);
   expect(own).toMatch(/Operation not permitted\ntouched$/);
-  const absent = podOf('no-profile', 'true', {
+  const absent = scriptPod('no-profile', 'true', {
     container: { securityContext: profile('Localhost', 'absent.json') },
   });
   await cluster.client.create(absent);
-  const pod = await cluster.client.pod('no-profile').until((one) => waitingOf(one)?.message !== undefined);
-  expect(waitingOf(pod)).toMatchObject({
+  const pod = await cluster.client.pod('no-profile').until((one) => waitingStateOf(one)?.message !== undefined);
+  expect(waitingStateOf(pod)).toMatchObject({
     reason: 'CreateContainerError',
     message: expect.stringContaining('cannot load seccomp profile "absent.json": no such file in '),
   });
-  const outside = podOf('escape', 'true', {
+  const outside = scriptPod('escape', 'true', {
     container: { securityContext: profile('Localhost', '../node.json') },
   });
   await expect(cluster.client.create(outside)).rejects.toMatchObject({
@@ -151,8 +151,8 @@ test("applies the RuntimeDefault, Unconfined and Localhost seccomp profiles", as
 
 test("allowPrivilegeEscalation: false sets no_new_privs", async () => {
   const [off, on] = await Promise.all([
-    tell(status('NoNewPrivs'), { allowPrivilegeEscalation: false }),
-    tell(status('NoNewPrivs')),
+    runScript(status('NoNewPrivs'), { allowPrivilegeEscalation: false }),
+    runScript(status('NoNewPrivs')),
   ]);
   expect([off, on]).toEqual(['1', '0']);
 }, 60_000);
@@ -160,8 +160,8 @@ test("allowPrivilegeEscalation: false sets no_new_privs", async () => {
 test("masks sensitive /proc and /sys paths and makes /proc/sys read-only, unless privileged", async () => {
   const script = 'wc -c < /proc/interrupts; echo 1 > /proc/sys/kernel/panic; ls /sys/firmware | wc -l';
   const [masked, privileged] = await Promise.all([
-    tell(`(${script}) 2>&1`),
-    tell('grep -c " /proc/interrupts " /proc/mounts', { privileged: true }),
+    runScript(`(${script}) 2>&1`),
+    runScript('grep -c " /proc/interrupts " /proc/mounts', { privileged: true }),
   ]);
   expect(masked.split('\n')).toEqual(['0', expect.stringContaining('Read-only file system'), '0']);
   expect(privileged).toBe('0');
@@ -171,13 +171,13 @@ test("sets safe sysctls, and rejects a pod with an unsafe one", async () => {
   const sysctls = (name: string, value: string) => ({
     spec: { securityContext: { sysctls: [{ name, value }] } },
   });
-  const safe = await tell(
+  const safe = await runScript(
     'cat /proc/sys/net/ipv4/ip_local_port_range',
     {},
     sysctls('net.ipv4.ip_local_port_range', '20000 30000'),
   );
   expect(safe.split(/\s+/)).toEqual(['20000', '30000']);
-  await cluster.client.create(podOf('unsafe', 'true', sysctls('kernel.msgmax', '1000')));
+  await cluster.client.create(scriptPod('unsafe', 'true', sysctls('kernel.msgmax', '1000')));
   const pod = await cluster.client.pod('unsafe').until(({ status: one }) => one?.phase === 'Failed');
   expect(pod.status).toMatchObject({
     reason: 'SysctlForbidden',
@@ -188,9 +188,9 @@ test("sets safe sysctls, and rejects a pod with an unsafe one", async () => {
 test("hostPID and hostIPC share the node's PID and IPC namespaces", async () => {
   const own = readlinkSync('/proc/self/ns/ipc');
   const [pid, ipc, neither] = await Promise.all([
-    tell('readlink /proc/self/ns/pid', {}, { spec: { hostPID: true } }),
-    tell('readlink /proc/self/ns/ipc', {}, { spec: { hostIPC: true } }),
-    tell('readlink /proc/self/ns/ipc; readlink /proc/self/ns/pid'),
+    runScript('readlink /proc/self/ns/pid', {}, { spec: { hostPID: true } }),
+    runScript('readlink /proc/self/ns/ipc', {}, { spec: { hostIPC: true } }),
+    runScript('readlink /proc/self/ns/ipc; readlink /proc/self/ns/pid'),
   ]);
   expect(pid).toBe(readlinkSync('/proc/self/ns/pid'));
   expect(ipc).toBe(own);

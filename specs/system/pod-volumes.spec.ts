@@ -11,10 +11,10 @@ import { containerPids, type RealCluster, startRealCluster, until } from '../sup
 
 const WITHIN = { withinMs: 45_000 };
 const base64 = (text: string) => Buffer.from(text).toString('base64');
-const ended = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
+const hasFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 const running = ({ status }: Pod) =>
   status?.phase === 'Running' && status.containerStatuses!.every(({ state }) => state?.running);
-const wordsOf = (pod: Pod, index = 0) => pod.status?.containerStatuses?.[index]?.state?.terminated?.message;
+const terminationMessageOf = (pod: Pod, index = 0) => pod.status?.containerStatuses?.[index]?.state?.terminated?.message;
 
 let cluster: RealCluster;
 let volumesFolder: string;
@@ -50,7 +50,7 @@ function podOf(name: string, containers: object[], spec: object = {}, metadata: 
   } as unknown as KubeObject;
 }
 
-const made = (kind: 'ConfigMap' | 'Secret', name: string, data: Record<string, string>) =>
+const applyData = (kind: 'ConfigMap' | 'Secret', name: string, data: Record<string, string>) =>
   cluster.client.apply(
     JSON.stringify({
       apiVersion: 'v1',
@@ -61,22 +61,22 @@ const made = (kind: 'ConfigMap' | 'Secret', name: string, data: Record<string, s
     }),
   );
 
-async function gone(name: string): Promise<void> {
+async function deletePod(name: string): Promise<void> {
   await cluster.client.pod(name).delete({ gracePeriodSeconds: 0 });
   await cluster.client.pod(name).untilGone(WITHIN);
 }
 
 /** Runs the pod to completion, deletes it, and returns its final state. */
-async function ran(pod: KubeObject): Promise<Pod> {
+async function runToCompletion(pod: KubeObject): Promise<Pod> {
   const { name } = pod.metadata;
   await cluster.client.create(pod);
-  const result = await cluster.client.pod(name).until(ended, WITHIN);
-  await gone(name);
+  const result = await cluster.client.pod(name).until(hasFinished, WITHIN);
+  await deletePod(name);
   return result;
 }
 
 /** Reads a file in the first of the pod's containers that has it. */
-async function seen(uid: string, file: string): Promise<string | undefined> {
+async function readInPod(uid: string, file: string): Promise<string | undefined> {
   for (const pid of await containerPids(cluster.directory, uid)) {
     const text = await readFile(`/proc/${pid}/root${file}`, 'utf8').catch(() => undefined);
     if (text !== undefined) return text;
@@ -84,12 +84,12 @@ async function seen(uid: string, file: string): Promise<string | undefined> {
   return undefined;
 }
 
-async function described(name: string): Promise<string> {
+async function describePod(name: string): Promise<string> {
   return (await cluster.troupe('describe', 'pod', name)).stdout;
 }
 
 /** The mounts and pod directories that remain below the node's volumes directory. */
-async function left(): Promise<string[]> {
+async function remainingVolumes(): Promise<string[]> {
   const mounts = (await mountsBelow(volumesFolder)).map((point) => point.slice(volumesFolder.length));
   const folders = await Promise.all(
     ['pods', 'memory'].map((one) => readdir(path.join(volumesFolder, one)).catch(() => [])),
@@ -98,12 +98,12 @@ async function left(): Promise<string[]> {
 }
 
 /** Waits for the cleanup, since a force-deleted pod leaves the API before the node has removed it. */
-async function nothingLeft(): Promise<void> {
+async function expectCleanedUp(): Promise<void> {
   let found: string[] = [];
   await until(
     'nothing is left',
     async () => {
-      found = await left();
+      found = await remainingVolumes();
       return found.length === 0 ? true : undefined;
     },
     10_000,
@@ -113,7 +113,7 @@ async function nothingLeft(): Promise<void> {
 test.each(['crun', 'runc'])(
   "%s: two containers share an emptyDir, and its memory sizeLimit and readOnly are enforced",
   async (runtime) => {
-    await made('ConfigMap', 'plain', { a: '1' });
+    await applyData('ConfigMap', 'plain', { a: '1' });
     const volumeMounts = [
       { name: 'disk', mountPath: '/disk' },
       { name: 'memory', mountPath: '/memory' },
@@ -127,7 +127,7 @@ test.each(['crun', 'runc'])(
       'while ! [ -s /disk/f ]; do sleep 0.05; done; { cat /disk/f; touch /disk/g; touch /cfg/b; stat -c "%a %F" /disk; } > /dev/termination-log 2>&1',
       { volumeMounts: volumeMounts.map((mount) => ({ ...mount, readOnly: true })) },
     );
-    const pod = await ran(
+    const pod = await runToCompletion(
       podOf(`share-${runtime}`, [writer, reader], {
         runtimeClassName: runtime,
         volumes: [
@@ -137,21 +137,21 @@ test.each(['crun', 'runc'])(
         ],
       }),
     );
-    expect(wordsOf(pod, 0)).toBe('No space left on device\n1048576\n');
-    expect(wordsOf(pod, 1)).toBe(
+    expect(terminationMessageOf(pod, 0)).toBe('No space left on device\n1048576\n');
+    expect(terminationMessageOf(pod, 1)).toBe(
       'hello\ntouch: /disk/g: Read-only file system\ntouch: /cfg/b: Read-only file system\n777 directory\n',
     );
-    await nothingLeft();
+    await expectCleanedUp();
   },
   60_000,
 );
 
 test("a Secret volume has its file modes and fsGroup, is readable by the pod's user, and is on tmpfs", async () => {
-  await made('Secret', 'key', { token: 's3cr3t', other: 'x' });
-  const look = 'cat token; echo; stat -L -c "%a %u %g" token other .';
+  await applyData('Secret', 'key', { token: 's3cr3t', other: 'x' });
+  const inspect = 'cat token; echo; stat -L -c "%a %u %g" token other .';
   const use = 'cd /data; echo mine > f; stat -c "%a %u %g" . f; id -G; stat -f -c %T /key';
-  const check = `cd /key; { ${look}; ${use}; } > /dev/termination-log 2>&1`;
-  const pod = await ran(
+  const check = `cd /key; { ${inspect}; ${use}; } > /dev/termination-log 2>&1`;
+  const pod = await runToCompletion(
     podOf(
       'secret',
       [
@@ -181,7 +181,7 @@ test("a Secret volume has its file modes and fsGroup, is readable by the pod's u
       },
     ),
   );
-  expect(wordsOf(pod)?.split('\n')).toEqual([
+  expect(terminationMessageOf(pod)?.split('\n')).toEqual([
     's3cr3t',
     '640 0 2000',
     '440 0 2000',
@@ -216,8 +216,8 @@ test("hostPath mounts each type, and reports FailedMount when the type check fai
   });
   const check =
     'cd /v; { stat -c "%n %F" *; cat file; echo here > dir/here; echo there > madefile; cat any/here; } > /dev/termination-log 2>&1';
-  const pod = await ran(podOf('paths', [script('main', check, mountsOf(good))], volumesOf(good)));
-  expect(wordsOf(pod)).toBe(
+  const pod = await runToCompletion(podOf('paths', [script('main', check, mountsOf(good))], volumesOf(good)));
+  expect(terminationMessageOf(pod)).toBe(
     `${[
       'any directory',
       'char character special file',
@@ -248,19 +248,19 @@ test("hostPath mounts each type, and reports FailedMount when the type check fai
     failed('noblock', '/dev/null', 'block device'),
   ];
   const text = await until('all five are told', async () => {
-    const now = await described('badpaths');
+    const now = await describePod('badpaths');
     return wanted.every((one) => now.includes(one)) ? now : undefined;
   });
   expect(text).toMatch(/Warning +FailedMount/);
   const { status } = await cluster.client.pod('badpaths').get();
   expect(status!.containerStatuses![0]!.state).toEqual({ waiting: { reason: 'ContainerCreating' } });
-  await gone('badpaths');
+  await deletePod('badpaths');
   expect(await readFile(at('file'), 'utf8')).toBe('of the machine');
   expect(existsSync(at('dir/here'))).toBe(true);
 }, 60_000);
 
 test("a ConfigMap update reaches its files atomically, and never reaches subPath mounts", async () => {
-  await made('ConfigMap', 'live', { a: '0', b: '0' });
+  await applyData('ConfigMap', 'live', { a: '0', b: '0' });
   const watch =
     'while :; do cd /cfg/..data && a=$(cat a) && b=$(cat b) && [ "$a" != "$b" ] && echo "half: $a $b" >> /out/half; done 2> /dev/null';
   const { metadata } = await cluster.client.create(
@@ -286,15 +286,15 @@ test("a ConfigMap update reaches its files atomically, and never reaches subPath
   await cluster.client.pod('live').until(running, WITHIN);
   for (let round = 1; round <= 10; round += 1) {
     const value = String(round);
-    await made('ConfigMap', 'live', { a: value, b: value });
+    await applyData('ConfigMap', 'live', { a: value, b: value });
     await until(`round ${round} is seen`, async () =>
-      (await seen(metadata.uid!, '/cfg/a')) === value ? true : undefined,
+      (await readInPod(metadata.uid!, '/cfg/a')) === value ? true : undefined,
     );
   }
-  expect(await seen(metadata.uid!, '/out/half')).toBeUndefined();
-  expect(await seen(metadata.uid!, '/part')).toBe('0');
-  await gone('live');
-  await nothingLeft();
+  expect(await readInPod(metadata.uid!, '/out/half')).toBeUndefined();
+  expect(await readInPod(metadata.uid!, '/part')).toBe('0');
+  await deletePod('live');
+  await expectCleanedUp();
 }, 60_000);
 
 test("a label change updates its downwardAPI file", async () => {
@@ -305,12 +305,12 @@ test("a label change updates its downwardAPI file", async () => {
     podOf('labelled', [main], spec, { labels: { app: 'old' } }),
   );
   await cluster.client.pod('labelled').until(({ status }) => status?.phase === 'Running', WITHIN);
-  expect(await seen(metadata.uid!, '/self/labels')).toBe('app="old"');
+  expect(await readInPod(metadata.uid!, '/self/labels')).toBe('app="old"');
   await cluster.client.patch('pods', 'default/labelled', { metadata: { labels: { app: 'new' } } });
   await until('the file follows', async () =>
-    (await seen(metadata.uid!, '/self/labels')) === 'app="new"' ? true : undefined,
+    (await readInPod(metadata.uid!, '/self/labels')) === 'app="new"' ? true : undefined,
   );
-  await gone('labelled');
+  await deletePod('labelled');
 }, 60_000);
 
 test("a projected volume waits for a missing source, skips an optional one, and combines all sources", async () => {
@@ -340,7 +340,7 @@ test("a projected volume waits for a missing source, skips an optional one, and 
   };
   await cluster.client.create(podOf('projected', [main], spec, { labels: { app: 'web', tier: 'x' } }));
   await until('the missing ConfigMap is told', async () =>
-    (await described('projected')).includes(
+    (await describePod('projected')).includes(
       'MountVolume.SetUp failed for volume "all" : configmap "later" not found',
     )
       ? true
@@ -348,15 +348,15 @@ test("a projected volume waits for a missing source, skips an optional one, and 
   );
   const { status } = await cluster.client.pod('projected').get();
   expect(status!.containerStatuses![0]!.state).toEqual({ waiting: { reason: 'ContainerCreating' } });
-  await made('ConfigMap', 'later', { a: 'at last\n' });
-  const pod = await cluster.client.pod('projected').until(ended, WITHIN);
-  const words = wordsOf(pod)!;
-  expect(words).toContain(
+  await applyData('ConfigMap', 'later', { a: 'at last\n' });
+  const pod = await cluster.client.pod('projected').until(hasFinished, WITHIN);
+  const report = terminationMessageOf(pod)!;
+  expect(report).toContain(
     'cpu\ndeep\nlabels\nat last\napp="web"\ntier="x"\n500\n# Kubernetes-managed hosts file.\n',
   );
-  expect(words).toMatch(/^10\.[\d.]+\tprojected$/m);
-  expect(words).toContain('# Entries added by HostAliases.\n10.1.2.3\tdb\tdb.local\n');
-  await gone('projected');
+  expect(report).toMatch(/^10\.[\d.]+\tprojected$/m);
+  expect(report).toContain('# Entries added by HostAliases.\n10.1.2.3\tdb\tdb.local\n');
+  await deletePod('projected');
 }, 60_000);
 
 test("a container cannot use a symlink to make a subPath escape its volume", async () => {
@@ -391,9 +391,9 @@ test("a container cannot use a symlink to make a subPath escape its volume", asy
   expect(stateOf(pod, 'up')!.waiting!.message).toBe(
     'failed to prepare subPath for volumeMount "d" of container "up": subPath "up/etc" is not within the volume: a symlink points outside it',
   );
-  await gone('escape');
+  await deletePod('escape');
   expect(await readFile(path.join(hostFolder, 'precious'), 'utf8')).toBe('hands off');
-  await nothingLeft();
+  await expectCleanedUp();
 }, 60_000);
 
 test("the termination message comes from terminationMessagePath or the end of the log", async () => {
@@ -402,8 +402,8 @@ test("the termination message comes from terminationMessagePath or the end of th
     terminationMessagePolicy: 'FallbackToLogsOnError',
   });
   const long = script('long', 'head -c 9000 /dev/zero | tr "\\0" x > /dev/termination-log');
-  const pod = await ran(podOf('words', [file, log, long]));
-  expect([wordsOf(pod, 0), wordsOf(pod, 1), wordsOf(pod, 2)]).toEqual([
+  const pod = await runToCompletion(podOf('words', [file, log, long]));
+  expect([terminationMessageOf(pod, 0), terminationMessageOf(pod, 1), terminationMessageOf(pod, 2)]).toEqual([
     'mine\n',
     'first\nlast\n',
     'x'.repeat(4_096),
@@ -412,24 +412,24 @@ test("the termination message comes from terminationMessagePath or the end of th
 
 test("a privileged container's mounts follow mountPropagation, and are removed with the pod", async () => {
   const volumeMounts = (mountPropagation: string) => [{ name: 'd', mountPath: '/d', mountPropagation }];
-  const awaits = (file: string) => `while ! [ -e ${file} ]; do sleep 0.05; done`;
-  const words = '{ cat /d/m/f || echo nothing; } > /dev/termination-log 2> /dev/null';
+  const waitForFile = (file: string) => `while ! [ -e ${file} ]; do sleep 0.05; done`;
+  const report = '{ cat /d/m/f || echo nothing; } > /dev/termination-log 2> /dev/null';
   // The other two containers are running before the mount is created.
-  const make = 'mkdir /d/m && mount -t tmpfs none /d/m && echo through > /d/m/f && touch /d/made';
-  const maker = script(
+  const mountScript = 'mkdir /d/m && mount -t tmpfs none /d/m && echo through > /d/m/f && touch /d/made';
+  const mounter = script(
     'maker',
-    `${awaits('/d/seer')}; ${awaits('/d/blind')}; ${make}; ${awaits('/d/seen')}; ${awaits('/d/missed')}`,
+    `${waitForFile('/d/seer')}; ${waitForFile('/d/blind')}; ${mountScript}; ${waitForFile('/d/seen')}; ${waitForFile('/d/missed')}`,
     { volumeMounts: volumeMounts('Bidirectional'), securityContext: { privileged: true } },
   );
-  const seer = script('seer', `touch /d/seer; ${awaits('/d/made')}; ${words}; touch /d/seen`, {
+  const propagated = script('seer', `touch /d/seer; ${waitForFile('/d/made')}; ${report}; touch /d/seen`, {
     volumeMounts: volumeMounts('HostToContainer'),
   });
-  const blind = script('blind', `touch /d/blind; ${awaits('/d/made')}; ${words}; touch /d/missed`, {
+  const isolated = script('blind', `touch /d/blind; ${waitForFile('/d/made')}; ${report}; touch /d/missed`, {
     volumeMounts: volumeMounts('None'),
   });
-  const pod = await ran(podOf('propagate', [seer, blind, maker], { volumes: [{ name: 'd', emptyDir: {} }] }));
-  expect([wordsOf(pod, 0), wordsOf(pod, 1)]).toEqual(['through\n', 'nothing\n']);
-  await nothingLeft();
+  const pod = await runToCompletion(podOf('propagate', [propagated, isolated, mounter], { volumes: [{ name: 'd', emptyDir: {} }] }));
+  expect([terminationMessageOf(pod, 0), terminationMessageOf(pod, 1)]).toEqual(['through\n', 'nothing\n']);
+  await expectCleanedUp();
 }, 60_000);
 
 test("a pod is evicted when its emptyDir exceeds its sizeLimit", async () => {
@@ -439,15 +439,15 @@ test("a pod is evicted when its emptyDir exceeds its sizeLimit", async () => {
       volumes: [{ name: 'd', emptyDir: { sizeLimit: '1Mi' } }],
     }),
   );
-  const pod = await cluster.client.pod('full').until(ended, WITHIN);
+  const pod = await cluster.client.pod('full').until(hasFinished, WITHIN);
   const message = 'Usage of EmptyDir volume "d" exceeds the limit "1Mi".';
   expect(pod.status).toMatchObject({ phase: 'Failed', reason: 'Evicted', message });
-  expect(await described('full')).toContain(message);
-  await gone('full');
+  expect(await describePod('full')).toContain(message);
+  await deletePod('full');
 }, 60_000);
 
 test("volumes keep working and updating after kill -9 of the agent and containerd, and are cleaned up", async () => {
-  await made('ConfigMap', 'kept', { a: '1' });
+  await applyData('ConfigMap', 'kept', { a: '1' });
   const main = script(
     'main',
     'echo run >> /memory/runs; while ! [ -e /memory/end ]; do sleep 0.1; done; rm /memory/end',
@@ -469,10 +469,10 @@ test("volumes keep working and updating after kill -9 of the agent and container
   );
   await cluster.client.pod('kept').until(running, WITHIN);
   const node = await cluster.kill('node');
-  await made('ConfigMap', 'kept', { a: '2' });
+  await applyData('ConfigMap', 'kept', { a: '2' });
   await cluster.restarted('node', node);
   await until('the change is seen', async () =>
-    (await seen(metadata.uid!, '/cfg/a')) === '2' ? true : undefined,
+    (await readInPod(metadata.uid!, '/cfg/a')) === '2' ? true : undefined,
   );
   const containerd = await cluster.kill('containerd');
   await cluster.restarted('containerd', containerd);
@@ -480,12 +480,12 @@ test("volumes keep working and updating after kill -9 of the agent and container
   await cluster.client
     .pod('kept')
     .until((one) => running(one) && one.status!.containerStatuses![0]!.restartCount === 1, WITHIN);
-  expect(await seen(metadata.uid!, '/memory/runs')).toBe('run\nrun\n');
-  expect(await seen(metadata.uid!, '/cfg/a')).toBe('2');
+  expect(await readInPod(metadata.uid!, '/memory/runs')).toBe('run\nrun\n');
+  expect(await readInPod(metadata.uid!, '/cfg/a')).toBe('2');
   // Also kills the agent during the teardown.
   await cluster.client.pod('kept').delete({ gracePeriodSeconds: 1 });
   await cluster.kill('node');
   await cluster.client.pod('kept').untilGone(WITHIN);
-  await nothingLeft();
+  await expectCleanedUp();
   await rm(hostFolder, { recursive: true, force: true });
 }, 90_000);

@@ -5,11 +5,11 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { endProcess } from '../../actors/node/drivers/runtime/containerd.ts';
+import { terminateContainerd } from '../../actors/node/drivers/runtime/containerd.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
 import { commandLine, killAndWait } from '../../actors/node/drivers/runtime/processes.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
-import { endProcesses } from '../../daemon/roles.ts';
+import { terminateProcesses } from '../../daemon/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { isExiting, isRunning } from '../../messaging/system/process-state.ts';
@@ -31,8 +31,8 @@ afterEach(() => {
   rmSync(directory, { recursive: true });
 });
 
-async function listener(argv0 = 'node', ...words: string[]) {
-  const child = spawn(process.execPath, ['-e', LISTENER, ...words], { argv0 });
+async function listener(argv0 = 'node', ...args: string[]) {
+  const child = spawn(process.execPath, ['-e', LISTENER, ...args], { argv0 });
   children.push(child);
   const [port] = await once(child.stdout, 'data');
   return { pid: child.pid!, port: Number(String(port)) };
@@ -55,9 +55,9 @@ test('a killed process counts as exiting until its port is free, and as exited b
 });
 
 test.each([
-  ['a cluster process', (pid: number) => endProcesses([pid], { clock, withinMs: 30_000 })],
+  ['a cluster process', (pid: number) => terminateProcesses([pid], { clock, withinMs: 30_000 })],
   ['a shim or lab process', (pid: number) => killAndWait([pid], clock, 30_000)],
-  ['containerd', (pid: number) => endProcess(containerdPaths(directory), pid, clock)],
+  ['containerd', (pid: number) => terminateContainerd(containerdPaths(directory), pid, clock)],
 ])('terminating %s waits until its port is free', async (_, terminate) => {
   const { pid, port } = await listener('containerd', containerdPaths(directory).config);
   await terminate(pid);

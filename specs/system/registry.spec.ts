@@ -56,8 +56,8 @@ test('three images are served with the right digests, and nothing is left after 
       const layer = gunzipSync((await blob(layers[0].digest)).bytes);
       expect(digestOf(layer)).toBe(stored.rootfs.diff_ids[0]);
     }
-    const made = (await readdir(directory)).find((name) => name.startsWith('registry-'))!;
-    expect((await stat(join(directory, made))).mode & 0o777).toBe(0o700);
+    const dataDirectory = (await readdir(directory)).find((name) => name.startsWith('registry-'))!;
+    expect((await stat(join(directory, dataDirectory))).mode & 0o777).toBe(0o700);
     expect(lines).toContain('building image nginx from Debian’s package');
     await cachedRun(cache, served.images.at(-1)!.digest);
   } finally {

@@ -148,8 +148,8 @@ test.each([
   }
   const { bucket, view } = first.hosts[0]!.kernel;
   await eventually(async () => expect(await bucket.history('secrets.default.o297')).toHaveLength(1));
-  const contents = (of: typeof view) =>
-    [...of.all('secrets'), ...of.all('configmaps')].map(({ key, revision }) => `${key}@${revision}`).sort();
+  const contents = (source: typeof view) =>
+    [...source.all('secrets'), ...source.all('configmaps')].map(({ key, revision }) => `${key}@${revision}`).sort();
   expect(contents(view)).toHaveLength(43);
   await first.close();
   await server.kill();

@@ -6,17 +6,17 @@ import path from 'node:path';
 import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { startContainerd } from '../../actors/node/drivers/runtime/containerd.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
-import { endingLostSandboxes } from '../../actors/node/drivers/runtime/lost-sandboxes.ts';
-import { commandLine, holdsWithin, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
+import { withLostSandboxRecovery } from '../../actors/node/drivers/runtime/lost-sandboxes.ts';
+import { commandLine, pollUntilTrue, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { endStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
+import { reapStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
 import type { SandboxConfig } from '../../actors/node/ports/runtime.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 
 const FORWARDING = '/proc/sys/net/ipv4/ip_forward';
 const HOST_PORT = 39_180;
-const BOUND_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 function podOf(real: RealRuntime, name: string, hostPort?: number): SandboxConfig {
   return {
@@ -49,9 +49,9 @@ async function runSleeper(real: RealRuntime, name: string, hostPort?: number): P
  * Deletes the OCI runtime's state for a sandbox, as happens when deleting a task takes longer than containerd's
  * timeout.
  */
-async function forget(real: RealRuntime, sandbox: string): Promise<void> {
-  const [program, ...words] = real.containerd.enter(['rm', '-r', `/run/containerd/runc/k8s.io/${sandbox}`]);
-  expect(await runProgram(program!, words)).toMatchObject({ exitCode: 0, stderr: '' });
+async function deleteRuntimeState(real: RealRuntime, sandbox: string): Promise<void> {
+  const [program, ...argv] = real.containerd.enter(['rm', '-r', `/run/containerd/runc/k8s.io/${sandbox}`]);
+  expect(await runProgram(program!, argv)).toMatchObject({ exitCode: 0, stderr: '' });
 }
 
 /** portmap's chains exist only while some node on this machine uses a host port. */
@@ -67,11 +67,11 @@ test(
   async () => {
     const real = await startRealRuntime();
     try {
-      const runtime = endingLostSandboxes(real.runtime, real.containerd.socket);
+      const runtime = withLostSandboxRecovery(real.runtime, real.containerd.socket);
       const id = await runSleeper(real, 'forgotten');
       const { pid = 0 } = await runtime.containerStatus(id);
       const [sandbox] = await runtime.listPodSandbox();
-      await forget(real, sandbox!.id);
+      await deleteRuntimeState(real, sandbox!.id);
       const failure = { code: 'RUNTIME', message: expect.stringContaining(sandbox!.id) };
       await expect(runtime.stopPodSandbox(sandbox!.id)).rejects.toMatchObject(failure);
       const removed = async () => {
@@ -79,7 +79,7 @@ test(
         await runtime.removePodSandbox(sandbox!.id);
         return true;
       };
-      expect(await holdsWithin(real.clock, 30_000, () => removed().catch(() => false))).toBe(true);
+      expect(await pollUntilTrue(real.clock, 30_000, () => removed().catch(() => false))).toBe(true);
       expect(await runtime.listPodSandbox()).toEqual([]);
       expect(commandLine(pid)).toEqual([]);
       expect(shimsOf(real.containerd.socket)).toEqual([]);
@@ -87,35 +87,35 @@ test(
       expect(await real.remove()).toEqual([]);
     }
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test(
   "terminates a shim without a sandbox, and keeps shims that have one",
   async () => {
     const real = await startRealRuntime();
-    const ending = new AbortController();
+    const stop = new AbortController();
     try {
       const { runtime, clock, containerd } = real;
       const { pid = 0 } = await runtime.containerStatus(await runSleeper(real, 'served'));
       const serving = shimsOf(containerd.socket);
-      const words = ['-c', 'sleep 3600 & wait', '-id', 'f'.repeat(64), '-address', containerd.socket];
-      const stray = spawn('/bin/sh', words, { argv0: 'containerd-shim-runc-v2', stdio: 'ignore' });
-      const ended = new Promise((resolve) => stray.once('exit', (_code, by) => resolve(by)));
-      const said: string[] = [];
-      const log = (line: string) => said.push(line);
+      const argv = ['-c', 'sleep 3600 & wait', '-id', 'f'.repeat(64), '-address', containerd.socket];
+      const stray = spawn('/bin/sh', argv, { argv0: 'containerd-shim-runc-v2', stdio: 'ignore' });
+      const exitSignal = new Promise((resolve) => stray.once('exit', (_code, by) => resolve(by)));
+      const logged: string[] = [];
+      const log = (line: string) => logged.push(line);
       const { socket } = containerd;
-      void endStrayShims({ runtime, socket, clock, signal: ending.signal, log, lookMs: 100 });
-      expect(await ended).toBe('SIGKILL');
-      expect(said).toEqual([`terminating shim ${stray.pid}, which no longer has a sandbox`]);
+      void reapStrayShims({ runtime, socket, clock, signal: stop.signal, log, lookMs: 100 });
+      expect(await exitSignal).toBe('SIGKILL');
+      expect(logged).toEqual([`terminating shim ${stray.pid}, which no longer has a sandbox`]);
       expect(shimsOf(socket)).toEqual(serving);
       expect(commandLine(pid)).not.toEqual([]);
     } finally {
-      ending.abort();
+      stop.abort();
       expect(await real.remove()).toEqual([]);
     }
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test(
@@ -144,16 +144,16 @@ test(
 
       await again.stop();
       await again.exited;
-      const anew = await real.revive();
-      expect(anew.adopted).toBe(false);
-      expect(await readlink(`/proc/${anew.pid}/ns/mnt`)).toBe(
-        await readlink(`/proc/${shimsOf(anew.socket)[0]}/ns/mnt`),
+      const restarted = await real.revive();
+      expect(restarted.adopted).toBe(false);
+      expect(await readlink(`/proc/${restarted.pid}/ns/mnt`)).toBe(
+        await readlink(`/proc/${shimsOf(restarted.socket)[0]}/ns/mnt`),
       );
     } finally {
       expect(await real.remove()).toEqual([]);
     }
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test(
@@ -171,7 +171,7 @@ test(
     }
     await expectNoIdleChains();
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test(
@@ -187,7 +187,7 @@ test(
     }
     await expectNoIdleChains();
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test(
@@ -215,7 +215,7 @@ test(
       expect(await real.remove()).toEqual([]);
     }
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test(
@@ -243,7 +243,7 @@ test(
       expect(await real.remove()).toEqual([]);
     }
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test(
@@ -313,7 +313,7 @@ test(
       expect(await real.remove()).toEqual([]);
     }
   },
-  BOUND_MS,
+  TIMEOUT_MS,
 );
 
 test("removeCgroup rejects the root cgroup and ignores a missing one", async () => {

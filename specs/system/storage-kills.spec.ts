@@ -12,7 +12,7 @@ import { removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { LOOP } from '../../actors/node/ports/storage.ts';
 import { relayDriver } from '../support/csi-relay.ts';
 import { until } from '../support/real-cluster.ts';
-import { attachment, made, NAME, storageParts } from '../support/storage-process.ts';
+import { attachment, provisionTestVolume, NAME, storageParts } from '../support/storage-process.ts';
 
 const HOOK = join(import.meta.dirname, '../support/typescript-hook.cjs');
 const SCRIPT = join(import.meta.dirname, '../support/storage-process.ts');
@@ -64,13 +64,13 @@ async function stepsTaken(): Promise<string[]> {
 }
 
 /** The volume's remaining mounts and loop devices. */
-async function taken(): Promise<string[]> {
+async function leakedResources(): Promise<string[]> {
   const mounts = (await mountsBelow(root)).filter((point) => /\/(claims|staged)\//.test(point));
   const { stdout } = await runProgram('losetup', ['--noheadings', '--output', 'BACK-FILE']);
   return [...mounts, ...stdout.split('\n').filter((line) => line.includes(root))];
 }
 
-async function killedAfter(count: number, provisioner: string): Promise<void> {
+async function expectRecoveryAfter(count: number, provisioner: string): Promise<void> {
   const all = STEPS[provisioner]!;
   expect(await runUntil(count, provisioner)).toBe('SIGKILL');
   const steps = await stepsTaken();
@@ -78,7 +78,7 @@ async function killedAfter(count: number, provisioner: string): Promise<void> {
 
   const parts = await storageParts(root);
   const { storage, machine, volumes, files } = parts;
-  const volume = await made(parts, provisioner);
+  const volume = await provisionTestVolume(parts, provisioner);
   const read = (pod: string) =>
     readFile(join(volumes.absolute(`claims/${pod}/data`), 'file'), 'utf8').catch(() => undefined);
   const wasWritten = steps.includes('written');
@@ -89,7 +89,7 @@ async function killedAfter(count: number, provisioner: string): Promise<void> {
   await storage.attach(attachment('second', volume));
   expect(await read('second')).toBe(isKept ? 'kept' : undefined);
   await storage.release('second');
-  expect([await taken(), await files.list('storage')]).toEqual([[], []]);
+  expect([await leakedResources(), await files.list('storage')]).toEqual([[], []]);
   await machine.unprovision({ name: NAME, provisioner, source: volume.source });
   machine.close();
 }
@@ -98,17 +98,17 @@ const numbered = (provisioner: string) =>
   STEPS[provisioner]!.map((step, index) => [index + 1, step] as const);
 
 test.each(numbered(LOOP))("recovers when the agent is killed after step %i, %s", async (count) => {
-  await killedAfter(count, LOOP);
+  await expectRecoveryAfter(count, LOOP);
   expect(await readdir(join(root, 'persistent/loop'))).toEqual([]);
 });
 
 describe('with a CSI driver', () => {
-  let places: string;
+  let driverRoot: string;
   let driver: ChildProcess;
 
   beforeAll(async () => {
-    places = await mkdtemp(join(tmpdir(), 'troupe-kills-csi-'));
-    const [data, registry] = [join(places, 'data'), join(places, 'registry')];
+    driverRoot = await mkdtemp(join(tmpdir(), 'troupe-kills-csi-'));
+    const [data, registry] = [join(driverRoot, 'data'), join(driverRoot, 'registry')];
     await mkdir(registry);
     const args = [HOOK, EXAMPLE, '--data', data, '--registry', registry, '--node', 'n1'];
     driver = spawn(process.execPath, args, { stdio: 'inherit' });
@@ -118,7 +118,7 @@ describe('with a CSI driver', () => {
   afterAll(async () => {
     driver.kill();
     await once(driver, 'exit');
-    await rm(places, { recursive: true });
+    await rm(driverRoot, { recursive: true });
   });
 
   /** Kills the agent after the driver has completed the step with this number, before the agent gets the reply. */
@@ -127,7 +127,7 @@ describe('with a CSI driver', () => {
     await mkdir(registry);
     return relayDriver({
       name: DRIVER,
-      driver: join(places, 'data/csi.sock'),
+      driver: join(driverRoot, 'data/csi.sock'),
       registry,
       async onDone(call) {
         if (!agent || !STEPS[DRIVER]!.includes(call)) return;
@@ -138,12 +138,12 @@ describe('with a CSI driver', () => {
   }
 
   test.each(numbered(DRIVER))("recovers when the agent is killed after step %i, %s", async (count) => {
-    const end = await relayUntil(count);
+    const stopRelay = await relayUntil(count);
     try {
-      await killedAfter(count, DRIVER);
-      expect(await readdir(join(places, 'data'))).toEqual(['csi.sock']);
+      await expectRecoveryAfter(count, DRIVER);
+      expect(await readdir(join(driverRoot, 'data'))).toEqual(['csi.sock']);
     } finally {
-      end();
+      stopRelay();
     }
   });
 });

@@ -14,55 +14,55 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const sha = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex');
 
 let cluster: RealCluster;
-let place: string;
+let tempDirectory: string;
 
 const SERVER = 'mkdir /www; echo hello > /www/index.html; httpd -p 80 -h /www; echo serving';
 
 beforeAll(async () => {
-  place = mkdtempSync(join(tmpdir(), 'troupe-streams-'));
+  tempDirectory = mkdtempSync(join(tmpdir(), 'troupe-streams-'));
   cluster = await startRealCluster({ runtime: 'containerd' });
   await cluster.client.create(busybox('web', ['sh', '-c', `${SERVER}; exec sleep 3600`]));
   await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 40_000 });
   // Kills a client without notifying the node. A later test checks that its command was terminated.
-  const running = begin('exec', 'web', '--', 'sleep', '1234');
-  await until('the command runs', async () => (await orphanLives()) || undefined);
+  const running = startCli('exec', 'web', '--', 'sleep', '1234');
+  await until('the command runs', async () => (await isOrphanRunning()) || undefined);
   running.child.kill('SIGKILL');
 }, 90_000);
 
 afterAll(async () => {
-  rmSync(place, { recursive: true, force: true });
+  rmSync(tempDirectory, { recursive: true, force: true });
   expect(await cluster.remove()).toEqual([]);
 }, 60_000);
 
-interface Running {
+interface RunningProcess {
   readonly child: ChildProcessByStdio<Writable, Readable, Readable>;
   readonly out: Promise<Buffer>;
   readonly code: Promise<number>;
   err: string;
-  said: string;
+  stdoutText: string;
 }
 
 /** Starts the CLI and leaves its stdin open. */
-function begin(...args: string[]): Running {
+function startCli(...args: string[]): RunningProcess {
   const child = spawn(
     process.execPath,
-    [MAIN, '--context-file', placeOf(cluster.directory).context, ...args],
+    [MAIN, '--context-file', statePaths(cluster.directory).context, ...args],
     {
       stdio: ['pipe', 'pipe', 'pipe'],
     },
   );
   child.stdin.on('error', () => {});
   const pieces: Buffer[] = [];
-  const running: Running = {
+  const running: RunningProcess = {
     child,
     err: '',
-    said: '',
+    stdoutText: '',
     out: new Promise((resolve) => child.stdout.on('close', () => resolve(Buffer.concat(pieces)))),
     code: new Promise((resolve) => child.once('close', (code) => resolve(code ?? 128))),
   };
@@ -71,21 +71,21 @@ function begin(...args: string[]): Running {
   });
   child.stdout.on('data', (piece: Buffer) => {
     pieces.push(piece);
-    if (running.said.length < 100_000) running.said += piece.toString();
+    if (running.stdoutText.length < 100_000) running.stdoutText += piece.toString();
   });
   return running;
 }
 
 async function exec(args: readonly string[], input: Uint8Array | string = '') {
-  const running = begin('exec', ...args);
+  const running = startCli('exec', ...args);
   running.child.stdin.end(input);
   return { out: await running.out, code: await running.code, err: running.err };
 }
 
 /** Whether the command of the killed client is still running. */
-async function orphanLives(): Promise<boolean> {
-  const look = 'cat /proc/[0-9]*/cmdline | tr "\\0" " " | grep -q "[s]leep 1234"';
-  return (await exec(['web', '--', 'sh', '-c', look])).code === 0;
+async function isOrphanRunning(): Promise<boolean> {
+  const check = 'cat /proc/[0-9]*/cmdline | tr "\\0" " " | grep -q "[s]leep 1234"';
+  return (await exec(['web', '--', 'sh', '-c', check])).code === 0;
 }
 
 test("exec exits with the command's exit code", async () => {
@@ -100,48 +100,48 @@ test("exec forwards the end of stdin", async () => {
 });
 
 test("20 MiB pass through a command unchanged", async () => {
-  const much = randomBytes(20 * 1024 * 1024);
-  const { out, code } = await exec(['-i', 'web', '--', 'cat'], much);
-  expect([out.length, sha(out), code]).toEqual([much.length, sha(much), 0]);
+  const payload = randomBytes(20 * 1024 * 1024);
+  const { out, code } = await exec(['-i', 'web', '--', 'cat'], payload);
+  expect([out.length, sha(out), code]).toEqual([payload.length, sha(payload), 0]);
 }, 60_000);
 
 /** Polls for a terminal size, since a resize arrives asynchronously and separately from stdin. */
-const sized = (size: string) => `until stty size 2> /dev/null | grep '${size}'; do sleep 0.05; done`;
+const waitForSize = (size: string) => `until stty size 2> /dev/null | grep '${size}'; do sleep 0.05; done`;
 
 test("a TTY gets its initial size and later resizes", async () => {
-  const command = ['sh', '-c', `${sized('41 101')}; ${sized('33 99')}`];
+  const command = ['sh', '-c', `${waitForSize('41 101')}; ${waitForSize('33 99')}`];
   const remote = await cluster.client.exec('web', command, { stdin: true, tty: true });
-  let said = '';
+  let output = '';
   const reading = (async () => {
-    for await (const bytes of remote.stdout) said += Buffer.from(bytes).toString();
+    for await (const bytes of remote.stdout) output += Buffer.from(bytes).toString();
   })();
   await remote.resize({ columns: 101, rows: 41 });
-  await until('the first size', () => said.includes('41 101') || undefined);
+  await until('the first size', () => output.includes('41 101') || undefined);
   await remote.resize({ columns: 99, rows: 33 });
   await reading;
-  expect([/33 99/.test(said), await remote.exit]).toEqual([true, 0]);
+  expect([/33 99/.test(output), await remote.exit]).toEqual([true, 0]);
 });
 
 test("exec -it forwards the local terminal's size and resizes, and returns the exit code", async () => {
-  const flag = join(place, 'narrower');
-  const remote = `${sized('40 100')}; ${sized('31 91')}; exit 5`;
+  const flag = join(tempDirectory, 'narrower');
+  const remote = `${waitForSize('40 100')}; ${waitForSize('31 91')}; exit 5`;
   const lines = [
     'stty rows 40 cols 100',
     `(until [ -e ${flag} ]; do sleep 0.05; done; stty -F /dev/tty rows 31 cols 91) &`,
-    `exec ${process.execPath} ${MAIN} --context-file ${placeOf(cluster.directory).context} exec -it web -- sh -c "${remote}"`,
+    `exec ${process.execPath} ${MAIN} --context-file ${statePaths(cluster.directory).context} exec -it web -- sh -c "${remote}"`,
   ];
   // script(1) gives the command a terminal and forwards its exit code.
   const child = spawn('script', ['-qec', lines.join('\n'), '/dev/null'], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
-  let said = '';
+  let output = '';
   child.stdout.on('data', (piece: Buffer) => {
-    said += piece;
+    output += piece;
   });
-  const ended = new Promise((resolve) => child.once('close', resolve));
-  await until('the first size', () => /40 100/.test(said) || undefined);
+  const exited = new Promise((resolve) => child.once('close', resolve));
+  await until('the first size', () => /40 100/.test(output) || undefined);
   writeFileSync(flag, '');
-  expect([await ended, /31 91/.test(said)]).toEqual([5, true]);
+  expect([await exited, /31 91/.test(output)]).toEqual([5, true]);
 }, 60_000);
 
 test("exec reports an unknown pod, container or program, and a missing command", async () => {
@@ -160,10 +160,10 @@ test("exec reports an unknown pod, container or program, and a missing command",
 }, 60_000);
 
 test("cp copies files and directories in both directions", async () => {
-  const source = join(place, 'tree');
+  const source = join(tempDirectory, 'tree');
   mkdirSync(join(source, 'deep'), { recursive: true });
-  const much = randomBytes(5_000_000);
-  writeFileSync(join(source, 'deep', 'much'), much, { mode: 0o750 });
+  const payload = randomBytes(5_000_000);
+  writeFileSync(join(source, 'deep', 'much'), payload, { mode: 0o750 });
   symlinkSync('deep/much', join(source, 'link'));
   expect(await cluster.troupe('cp', source, 'web:/tmp/copied')).toMatchObject({ code: 0, stderr: '' });
   const seen = await exec([
@@ -173,16 +173,16 @@ test("cp copies files and directories in both directions", async () => {
     '-c',
     'cd /tmp/copied; sha256sum < link; readlink link; ls -l deep/much | cut -c 1-10',
   ]);
-  expect(seen.out.toString()).toBe(`${sha(much)}  -\ndeep/much\n-rwxr-x---\n`);
-  expect(await cluster.troupe('cp', 'default/web:/tmp/copied', join(place, 'back'))).toMatchObject({
+  expect(seen.out.toString()).toBe(`${sha(payload)}  -\ndeep/much\n-rwxr-x---\n`);
+  expect(await cluster.troupe('cp', 'default/web:/tmp/copied', join(tempDirectory, 'back'))).toMatchObject({
     code: 0,
     stderr: '',
   });
-  expect(sha(readFileSync(join(place, 'back/deep/much')))).toBe(sha(much));
-  expect(readlinkSync(join(place, 'back/link'))).toBe('deep/much');
-  expect(await cluster.troupe('cp', 'web:/www/index.html', place)).toMatchObject({ code: 0 });
-  expect(readFileSync(join(place, 'index.html'), 'utf8')).toBe('hello\n');
-  const absent = await cluster.troupe('cp', 'web:/nosuch', join(place, 'x'));
+  expect(sha(readFileSync(join(tempDirectory, 'back/deep/much')))).toBe(sha(payload));
+  expect(readlinkSync(join(tempDirectory, 'back/link'))).toBe('deep/much');
+  expect(await cluster.troupe('cp', 'web:/www/index.html', tempDirectory)).toMatchObject({ code: 0 });
+  expect(readFileSync(join(tempDirectory, 'index.html'), 'utf8')).toBe('hello\n');
+  const absent = await cluster.troupe('cp', 'web:/nosuch', join(tempDirectory, 'x'));
   expect([absent.code, absent.stderr]).toEqual([1, expect.stringContaining('nosuch')]);
 }, 60_000);
 
@@ -194,13 +194,13 @@ test("cp skips a symlink that points outside the copied tree", async () => {
     '-c',
     'mkdir -p /tmp/trap; echo x > /tmp/trap/x; ln -s /etc/passwd /tmp/trap/link',
   ]);
-  const { code, stderr } = await cluster.troupe('cp', 'web:/tmp/trap', join(place, 'trap'));
+  const { code, stderr } = await cluster.troupe('cp', 'web:/tmp/trap', join(tempDirectory, 'trap'));
   expect([code, stderr]).toEqual([0, expect.stringContaining('warning: skipping "./trap/link"')]);
-  expect(readFileSync(join(place, 'trap/x'), 'utf8')).toBe('x\n');
-  expect(() => readlinkSync(join(place, 'trap/link'))).toThrow('ENOENT');
+  expect(readFileSync(join(tempDirectory, 'trap/x'), 'utf8')).toBe('x\n');
+  expect(() => readlinkSync(join(tempDirectory, 'trap/link'))).toThrow('ENOENT');
 });
 
-function page(port: number): Promise<string> {
+function fetchPage(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const request = get({ host: '127.0.0.1', port, path: '/', timeout: 10_000, agent: false }, (response) => {
       let text = '';
@@ -215,9 +215,9 @@ function page(port: number): Promise<string> {
 }
 
 async function forward(pod: string, remote: number) {
-  const running = begin('port-forward', pod, `:${remote}`);
+  const running = startCli('port-forward', pod, `:${remote}`);
   const port = await until('port-forward listens', () => {
-    const found = /Forwarding from 127\.0\.0\.1:(\d+) -> /.exec(running.said);
+    const found = /Forwarding from 127\.0\.0\.1:(\d+) -> /.exec(running.stdoutText);
     return found ? Number(found[1]) : undefined;
   });
   return { running, port };
@@ -225,11 +225,11 @@ async function forward(pod: string, remote: number) {
 
 test("port-forward handles ten concurrent connections, and reports a closed port", async () => {
   const { running, port } = await forward('pod/web', 80);
-  expect(await Promise.all(Array.from({ length: 10 }, () => page(port)))).toEqual(Array(10).fill('hello\n'));
+  expect(await Promise.all(Array.from({ length: 10 }, () => fetchPage(port)))).toEqual(Array(10).fill('hello\n'));
   running.child.kill('SIGINT');
   expect(await running.code).toBe(130);
   const closed = await forward('web', 81);
-  await expect(page(closed.port)).rejects.toThrow();
+  await expect(fetchPage(closed.port)).rejects.toThrow();
   await until(
     'the refusal is told',
     () => /forwarding .* -> 81: .*connection refused/.test(closed.running.err) || undefined,
@@ -248,7 +248,7 @@ test("port-forward exits with an error when the pod is deleted", async () => {
 });
 
 test("a command is terminated when its client is killed with -9", async () => {
-  await until('the command is gone', async () => !(await orphanLives()) || undefined, 25_000);
+  await until('the command is gone', async () => !(await isOrphanRunning()) || undefined, 25_000);
 }, 60_000);
 
 function rssBytes(pid: number): number {
@@ -275,10 +275,10 @@ test("a slow reader of a large log neither grows the agent's memory nor blocks o
 }, 60_000);
 
 test("exec and logs exit with an error when the agent is killed", async () => {
-  const logs = begin('logs', '-f', 'web');
-  const command = begin('exec', 'web', '--', 'sh', '-c', 'echo begun; sleep 1235');
-  await until('the command runs', () => /begun/.test(command.said) || undefined);
-  await until('the log is followed', () => /serving/.test(logs.said) || undefined);
+  const logs = startCli('logs', '-f', 'web');
+  const command = startCli('exec', 'web', '--', 'sh', '-c', 'echo begun; sleep 1235');
+  await until('the command runs', () => /begun/.test(command.stdoutText) || undefined);
+  await until('the log is followed', () => /serving/.test(logs.stdoutText) || undefined);
   const former = await cluster.kill('node');
   expect([await command.code, await logs.code]).toEqual([1, 1]);
   const text = /^error: the node of the pod stopped responding: no message for \d+ ms\n$/;

@@ -63,19 +63,19 @@ test.each(Object.entries(EXAMPLES))(
   "the example %s behaves as described",
   async (name, { shows, logs = {}, beside = [] }) => {
     const file = path.join(FOLDER, `${name}.yaml`);
-    const made = [...beside, `pod/${name}`];
-    const stdout = made.map((one) => `${one} created\n`).join('');
+    const created = [...beside, `pod/${name}`];
+    const stdout = created.map((one) => `${one} created\n`).join('');
     const applied = await cluster.troupe('apply', '-f', file, '--validate=strict');
     expect(applied).toEqual({ code: 0, stdout, stderr: '' });
     await cluster.client.pod(name).until(shows, WITHIN);
     for (const [container, text] of Object.entries(logs)) {
       await until(`${container} says ${JSON.stringify(text)}`, async () => {
-        const said = await cluster.troupe('logs', name, '-c', container);
-        return said.stdout === text ? text : undefined;
+        const result = await cluster.troupe('logs', name, '-c', container);
+        return result.stdout === text ? text : undefined;
       });
     }
     const deleted = await cluster.troupe('delete', '-f', file);
-    for (const one of made) expect(deleted.stdout).toContain(one.replace(/(.*)\/(.*)/, '$1 "$2" deleted'));
+    for (const one of created) expect(deleted.stdout).toContain(one.replace(/(.*)\/(.*)/, '$1 "$2" deleted'));
   },
   90_000,
 );

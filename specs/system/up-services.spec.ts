@@ -2,7 +2,7 @@
 // service` create the Services. They are reached by IP, by `port-forward svc/` and over a NATS subject. A host with
 // different ranges is rejected.
 import { spawn } from 'node:child_process';
-import { placeOf } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/place.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 const POOL = '192.0.2.0/30';
@@ -40,8 +40,8 @@ test("allocates IPs and node ports from the ranges given to `up`", async () => {
     stdout: 'service/web exposed\n',
     stderr: '',
   });
-  const made = await cluster.troupe('create', 'service', 'loadbalancer', 'front', '--tcp=80:8080');
-  expect(made).toMatchObject({ code: 0, stdout: 'service/front created\n' });
+  const created = await cluster.troupe('create', 'service', 'loadbalancer', 'front', '--tcp=80:8080');
+  expect(created).toMatchObject({ code: 0, stdout: 'service/front created\n' });
   const rows = await until('front has an address outside', async () => {
     const { stdout } = await cluster.troupe('get', 'services', '--no-headers');
     return stdout.includes('<pending>') ? undefined : stdout;
@@ -55,27 +55,27 @@ test("the cluster IP and the node port route to the pod", async () => {
   await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
   const { clusterIP, ports } = ((await cluster.client.get('services', 'web')) as any).spec;
   const { addresses } = ((await cluster.client.get('nodes', 'n1')) as any).status;
-  for (const place of [`${clusterIP}:80`, `${addresses[0].address}:${ports[0].nodePort}`]) {
-    expect(await until(`${place} answers`, () => pageAt(`http://${place}/`))).toBe('hello\n');
+  for (const endpoint of [`${clusterIP}:80`, `${addresses[0].address}:${ports[0].nodePort}`]) {
+    expect(await until(`${endpoint} answers`, () => pageAt(`http://${endpoint}/`))).toBe('hello\n');
   }
 }, 90_000);
 
 test("port-forward to a Service reaches its pod through a named target port", async () => {
-  const words = ['--context-file', placeOf(cluster.directory).context, 'port-forward', '--address=127.0.0.1'];
-  const forward = spawn(process.execPath, [MAIN, ...words, 'svc/web', ':80'], {
+  const args = ['--context-file', statePaths(cluster.directory).context, 'port-forward', '--address=127.0.0.1'];
+  const forward = spawn(process.execPath, [MAIN, ...args, 'svc/web', ':80'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  const ended = new Promise((resolve) => forward.once('exit', resolve));
+  const exited = new Promise((resolve) => forward.once('exit', resolve));
   try {
-    let said = '';
+    let output = '';
     forward.stdout.setEncoding('utf8').on('data', (text: string) => {
-      said += text;
+      output += text;
     });
-    const port = await until('it listens', () => /127\.0\.0\.1:(\d+) -> 8080/.exec(said)?.[1]);
+    const port = await until('it listens', () => /127\.0\.0\.1:(\d+) -> 8080/.exec(output)?.[1]);
     expect(await until('the pod answers', () => pageAt(`http://127.0.0.1:${port}/`))).toBe('hello\n');
   } finally {
     forward.kill('SIGINT');
-    await ended;
+    await exited;
   }
 }, 90_000);
 
@@ -86,8 +86,8 @@ test("healthCheckNodePort reports the node's local endpoints", async () => {
   const { addresses } = ((await cluster.client.get('nodes', 'n1')) as any).status;
   const url = `http://${addresses[0].address}:${front.spec.healthCheckNodePort}/healthz`;
   const answer = await until('the node has its pod', async () => {
-    const heard = await fetch(url).catch(() => undefined);
-    return heard?.status === 200 ? heard.json() : undefined;
+    const response = await fetch(url).catch(() => undefined);
+    return response?.status === 200 ? response.json() : undefined;
   });
   expect(answer).toMatchObject({ service: { namespace: 'default', name: 'front' }, localEndpoints: 1 });
 }, 60_000);
@@ -97,15 +97,15 @@ test("a request to the NATS subject of an annotated Service is proxied to the po
     code: 0,
   });
   const { bus } = cluster.nats;
-  const ask = (rest: string) =>
+  const request = (rest: string) =>
     bus.request(`troupe.spec.svc.default.web${rest}`, new Uint8Array(), { timeoutMs: 10_000 });
   // The pod is running, but its server may not be listening yet.
   const answer = await until('its node listens, and its server', async () => {
-    const heard = await ask('').catch(() => undefined);
-    return heard?.headers['Troupe-Status'] === undefined ? undefined : heard;
+    const response = await request('').catch(() => undefined);
+    return response?.headers['Troupe-Status'] === undefined ? undefined : response;
   });
   expect([answer.headers['Troupe-Status'], Buffer.from(answer.data).toString()]).toEqual(['200', 'hello\n']);
-  const missing = await ask('.no.such.page');
+  const missing = await request('.no.such.page');
   expect([missing.headers['Troupe-Status'], missing.headers['Nats-Service-Error-Code']]).toEqual([
     '404',
     '404',
@@ -118,16 +118,16 @@ test("a request to the NATS subject of an annotated Service is proxied to the po
 }, 60_000);
 
 test("rejects a host whose ranges differ from the cluster's", async () => {
-  const context = placeOf(cluster.directory).context;
-  const words = ['host', '--name', 'other', '--context-file', context, '--service-cluster-ip-range'];
-  const { code, stderr } = await troupe([...words, '10.98.0.0/24']);
-  const why =
+  const context = statePaths(cluster.directory).context;
+  const args = ['host', '--name', 'other', '--context-file', context, '--service-cluster-ip-range'];
+  const { code, stderr } = await troupe([...args, '10.98.0.0/24']);
+  const reason =
     'Invalid value: "10.98.0.0/24": cluster "spec" was created with 10.97.0.0/24, which cannot be changed';
   expect([code, stderr.trim().split('\n').at(-1)]).toEqual([
     1,
-    `Error from server (Conflict): service-cluster-ip-range: ${why}`,
+    `Error from server (Conflict): service-cluster-ip-range: ${reason}`,
   ]);
-  expect(await troupe([...words, '10.98.0.0/33'])).toMatchObject({
+  expect(await troupe([...args, '10.98.0.0/33'])).toMatchObject({
     code: 1,
     stderr: expect.stringContaining(
       'invalid argument "10.98.0.0/33" for "--service-cluster-ip-range" flag: must be',

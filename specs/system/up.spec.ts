@@ -5,7 +5,7 @@ import path from 'node:path';
 import { fetchPage } from '../../cli/demo/page.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
-import { namesOf, placeOf } from '../../daemon/place.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/place.ts';
 import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { encode } from '../../messaging/envelope.ts';
 import type { Bus } from '../../messaging/ports.ts';
@@ -105,10 +105,10 @@ test("clusters on one machine get separate pod CIDRs, and one can share another'
     expect(third).toBe(first);
     await untilDrained(clusters[2]!.nats.bus, 'guest');
     left.push(await clusters.pop()!.remove());
-    const stays = await clusters[0]!.client.pod('web').get();
-    expect([stays.status?.phase, stays.status?.containerStatuses?.[0]?.restartCount]).toEqual(['Running', 0]);
+    const survivor = await clusters[0]!.client.pod('web').get();
+    expect([survivor.status?.phase, survivor.status?.containerStatuses?.[0]?.restartCount]).toEqual(['Running', 0]);
     const page = await fetchPage(
-      `http://${stays.status!.podIP}/`,
+      `http://${survivor.status!.podIP}/`,
       systemClock(),
       new AbortController().signal,
     );
@@ -149,7 +149,7 @@ test("with the user's own NATS, data stays there and no password is in a command
       env,
     });
     try {
-      expect(serverProcesses(placeOf(cluster.directory).nats)).toEqual([]);
+      expect(serverProcesses(statePaths(cluster.directory).nats)).toEqual([]);
       await cluster.client.create(busybox('web', ['sleep', '3600']));
       await cluster.client.pod('web').until(running);
       const pids = roleProcesses(cluster.directory).map(({ pid }) => pid);
@@ -157,7 +157,7 @@ test("with the user's own NATS, data stays there and no password is in a command
       const lines = [...pids.flatMap(commandLineOf), ...(await Promise.all(environments))];
       const isSecret = (text: string) => text.includes(pass) || text.includes(system.pass);
       expect(lines.filter(isSecret)).toEqual([]);
-      expect((await loadContext(placeOf(cluster.directory).context))?.system).toEqual(system);
+      expect((await loadContext(statePaths(cluster.directory).context))?.system).toEqual(system);
       for (const name of await readdir(cluster.directory)) {
         if (!name.endsWith('.log') && name !== 'up.json') continue;
         expect([name, isSecret(await readFile(path.join(cluster.directory, name), 'utf8'))]).toEqual([
@@ -205,16 +205,16 @@ test("a new supervisor adopts the processes of a killed one, and down --keep-dat
     const host = await cluster.kill('host');
     expect(await cluster.restarted('host', host)).not.toBe(host);
 
-    const made = await cluster.client.create(busybox('web', ['sleep', '3600']));
+    const created = await cluster.client.create(busybox('web', ['sleep', '3600']));
     await cluster.client.pod('web').until(running);
     const down = await troupe(['down', '--directory', cluster.directory, '--keep-data']);
     expect(down.code).toBe(0);
     expect(roleProcesses(cluster.directory)).toEqual([]);
-    expect(serverProcesses(placeOf(cluster.directory).nats)).toEqual([]);
+    expect(serverProcesses(statePaths(cluster.directory).nats)).toEqual([]);
     const { code, stderr } = await cluster.up();
     expect(code === 0 || stderr).toBe(true);
     const got = await cluster.troupe('get', 'pod', 'web', '-o', 'json');
-    expect(JSON.parse(got.stdout).metadata.uid).toBe(made.metadata.uid);
+    expect(JSON.parse(got.stdout).metadata.uid).toBe(created.metadata.uid);
   } finally {
     expect(await cluster.remove()).toEqual([]);
   }
@@ -224,15 +224,15 @@ test("Ctrl-C stops all processes of a foreground up and keeps the data", async (
   const directory = await mkdtemp('/tmp/troupe-spec-');
   try {
     let interrupt: (signal: NodeJS.Signals) => void = () => {};
-    const ended = troupe(['up', '--directory', directory, '--runtime', 'simulated'], (kill) => {
+    const exited = troupe(['up', '--directory', directory, '--runtime', 'simulated'], (kill) => {
       interrupt = kill;
     });
     await until('a node process runs', () => roleProcesses(directory).find(({ role }) => role === 'node'));
     interrupt('SIGINT');
-    const { code } = await ended;
+    const { code } = await exited;
     expect([0, 130]).toContain(code);
     expect(roleProcesses(directory)).toEqual([]);
-    expect(serverProcesses(placeOf(directory).nats)).toEqual([]);
+    expect(serverProcesses(statePaths(directory).nats)).toEqual([]);
   } finally {
     await troupe(['down', '--directory', directory]);
     await rm(directory, { recursive: true, force: true });
@@ -256,11 +256,11 @@ test("up reports invalid options with a fix, and leaves nothing behind", async (
     1,
     'error: invalid --registry-mirror "docker.io=ftp://x": use NAME=URL, such as docker.io=http://127.0.0.1:5000',
   ]);
-  const nowhere = await mkdtemp('/tmp/troupe-spec-');
-  const args = ['up', '--detach', '--directory', nowhere, '--runtime', 'simulated', '--wait', '2s'];
-  const away = await troupe([...args, '--server', 'nats://127.0.0.1:1', '--cluster', 'spec']);
-  expect(away.code).toBe(1);
-  expect(away.stderr).toContain('not ready within 2 s, still waiting for nats-server');
-  expect(await leftovers(nowhere)).toEqual([]);
-  expect(namesOf(nowhere).bridge).toMatch(/^troupe[0-9a-f]{9}$/);
+  const emptyDirectory = await mkdtemp('/tmp/troupe-spec-');
+  const args = ['up', '--detach', '--directory', emptyDirectory, '--runtime', 'simulated', '--wait', '2s'];
+  const unreachable = await troupe([...args, '--server', 'nats://127.0.0.1:1', '--cluster', 'spec']);
+  expect(unreachable.code).toBe(1);
+  expect(unreachable.stderr).toContain('not ready within 2 s, still waiting for nats-server');
+  expect(await leftovers(emptyDirectory)).toEqual([]);
+  expect(nodeResourceNames(emptyDirectory).bridge).toMatch(/^troupe[0-9a-f]{9}$/);
 }, 120_000);

@@ -31,8 +31,8 @@ const pageAt = (url: string): Promise<string> =>
   );
 
 /** Runs the CLI, and returns the last line of stdout, or stderr if it fails. */
-async function said(...words: string[]) {
-  const { code, stdout, stderr } = await cluster.troupe(...words);
+async function lastLineOf(...args: string[]) {
+  const { code, stdout, stderr } = await cluster.troupe(...args);
   return code === 0 ? stdout.trim().split('\n').at(-1) : stderr;
 }
 
@@ -47,25 +47,25 @@ test("a Deployment rolls out and back without a failed request, scales, and is d
   const service = { apiVersion: 'v1', kind: 'Service', metadata, spec: { selector: { app: 'web' }, ports } };
   const { clusterIP } = (await client.create(service as any)).spec as { clusterIP: string };
   const url = `http://${clusterIP}/`;
-  expect(await said('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
   await until('the Service answers', async () => ((await pageAt(url)) === 'one' ? true : undefined));
 
-  const heard = new Set<string>();
-  let isAsking = true;
-  const asking = (async () => {
-    while (isAsking) heard.add(await pageAt(url));
+  const responses = new Set<string>();
+  let isRequesting = true;
+  const requests = (async () => {
+    while (isRequesting) responses.add(await pageAt(url));
   })();
   await client.patch('deploy', 'web', { spec: { template: templateOf('two') } });
-  expect(await said('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
-  expect(await said('rollout', 'undo', 'deploy/web')).toBe('deployment.apps/web rolled back');
-  expect(await said('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
-  isAsking = false;
-  await asking;
-  expect([...heard].sort()).toEqual(['one', 'two']);
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  expect(await lastLineOf('rollout', 'undo', 'deploy/web')).toBe('deployment.apps/web rolled back');
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  isRequesting = false;
+  await requests;
+  expect([...responses].sort()).toEqual(['one', 'two']);
 
-  expect(await said('scale', 'deploy/web', '--replicas=1')).toBe('deployment.apps/web scaled');
-  expect(await said('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
-  expect(await said('delete', 'deploy/web', '--cascade=foreground')).toBe('deployment.apps "web" deleted');
+  expect(await lastLineOf('scale', 'deploy/web', '--replicas=1')).toBe('deployment.apps/web scaled');
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  expect(await lastLineOf('delete', 'deploy/web', '--cascade=foreground')).toBe('deployment.apps "web" deleted');
   const left = await Promise.all(['rs', 'pods'].map((kind) => client.list(kind, { namespace: 'default' })));
   expect(left.flatMap(({ items }) => items)).toEqual([]);
 }, 120_000);
@@ -75,17 +75,17 @@ test("the manifests of the workloads guide behave as described", async () => {
   const manifests = [...guide.matchAll(/^```yaml\n([\s\S]*?)^```$/gm)].map(([, text]) => text);
   const file = path.join(cluster.directory, 'guide.yaml');
   writeFileSync(file, manifests.join('---\n'));
-  expect(await said('apply', '-f', file)).toMatch(/created$/);
+  expect(await lastLineOf('apply', '-f', file)).toMatch(/created$/);
   const rolled = /^partitioned roll out complete: 2 new pods/;
-  expect(await said('rollout', 'status', 'sts/peer', '--timeout=30s')).toMatch(rolled);
+  expect(await lastLineOf('rollout', 'status', 'sts/peer', '--timeout=30s')).toMatch(rolled);
   const name = 'peer-1.peers.default.svc.cluster.local';
-  expect(await said('exec', 'peer-0', '--', 'nslookup', name)).toMatch(/^Address: 10\.244\./);
+  expect(await lastLineOf('exec', 'peer-0', '--', 'nslookup', name)).toMatch(/^Address: 10\.244\./);
   await cluster.client.delete('pods', 'peer-1');
   await until('peer-1 finds what it wrote before', async () => {
     const { stdout } = await cluster.troupe('logs', 'peer-1');
     return stdout === 'peer-1\npeer-1\n' || undefined;
   });
-  expect(await said('rollout', 'status', 'ds/watch', '--timeout=30s')).toBe(
+  expect(await lastLineOf('rollout', 'status', 'ds/watch', '--timeout=30s')).toBe(
     'daemon set "watch" successfully rolled out',
   );
   const { status } = await until('the Job is complete', async () => {
@@ -95,6 +95,6 @@ test("the manifests of the workloads guide behave as described", async () => {
   expect(status).toMatchObject({ succeeded: 3, completedIndexes: '0-2' });
   const { stdout } = await cluster.troupe('logs', '-l', 'job-name=squares');
   expect(stdout.trim().split('\n').sort()).toEqual(['0', '1', '4']);
-  expect(await said('delete', '-f', file, '--cascade=foreground')).toMatch(/deleted$/);
+  expect(await lastLineOf('delete', '-f', file, '--cascade=foreground')).toMatch(/deleted$/);
   for (const pod of ['peer-0', 'peer-1']) await cluster.client.delete('pvc', `data-${pod}`);
 }, 60_000);

@@ -10,7 +10,7 @@ import { acceptStream, type ByteStream, openStream } from '../../messaging/strea
 const TOPIC = 'streams.open';
 const text = (value: string) => Buffer.from(value);
 
-function stage() {
+function setup() {
   const clock = new ManualClock();
   let fate: (subject: string, count: number) => MessageFate = () => 'deliver';
   let count = 0;
@@ -24,18 +24,18 @@ function stage() {
     clock,
     client,
     node,
-    fates(next: typeof fate) {
+    setFate(next: typeof fate) {
       fate = next;
       count = 0;
     },
     async pair() {
-      let far: ByteStream | undefined;
+      let nodeEnd: ByteStream | undefined;
       node.subscribe(TOPIC, (message) => {
-        far = accept(node, clock, message);
-        far.accept();
+        nodeEnd = accept(node, clock, message);
+        nodeEnd.accept();
       });
-      const near = await clock.until(open(client, clock));
-      return { near, far: far! };
+      const clientEnd = await clock.until(open(client, clock));
+      return { clientEnd, nodeEnd: nodeEnd! };
     },
   };
 }
@@ -55,78 +55,78 @@ const open = (bus: Bus, clock: ManualClock) =>
     limits: { windowBytes: 1_000 },
   });
 
-async function all(source: AsyncIterable<Uint8Array>): Promise<string> {
+async function readAll(source: AsyncIterable<Uint8Array>): Promise<string> {
   let whole = '';
-  for await (const piece of source) whole += Buffer.from(piece).toString();
+  for await (const chunk of source) whole += Buffer.from(chunk).toString();
   return whole;
 }
 
 test("a lost message breaks the stream on both sides, and the error names it", async () => {
-  const { pair, fates, clock } = stage();
-  const { near, far } = await pair();
-  const out = all(near.read('out'));
-  fates((_subject, count) => (count === 2 ? 'drop' : 'deliver'));
-  for (const word of ['one', 'two', 'three']) await far.write('out', text(word));
+  const { pair, setFate, clock } = setup();
+  const { clientEnd, nodeEnd } = await pair();
+  const out = readAll(clientEnd.read('out'));
+  setFate((_subject, count) => (count === 2 ? 'drop' : 'deliver'));
+  for (const word of ['one', 'two', 'three']) await nodeEnd.write('out', text(word));
   const broken = { code: 'STREAM_BROKEN', message: 'messages 3 to 3 from the node did not arrive' };
   await expect(clock.until(out)).rejects.toMatchObject(broken);
-  await expect(clock.until(far.done)).rejects.toMatchObject(broken);
+  await expect(clock.until(nodeEnd.done)).rejects.toMatchObject(broken);
 });
 
 test("the next keep-alive detects a lost last message", async () => {
-  const { pair, fates, clock } = stage();
-  const { near, far } = await pair();
-  fates(() => 'drop');
-  await far.write('out', text('lost'));
-  fates(() => 'deliver');
+  const { pair, setFate, clock } = setup();
+  const { clientEnd, nodeEnd } = await pair();
+  setFate(() => 'drop');
+  await nodeEnd.write('out', text('lost'));
+  setFate(() => 'deliver');
   await clock.advance(5_000);
-  await expect(near.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
-  await expect(far.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
+  await expect(clientEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
+  await expect(nodeEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
 test("ignores duplicated messages", async () => {
-  const { pair, fates, clock } = stage();
-  const { near, far } = await pair();
-  fates(() => ({ copies: 3, delayMs: 2 }));
-  const out = all(near.read('out'));
+  const { pair, setFate, clock } = setup();
+  const { clientEnd, nodeEnd } = await pair();
+  setFate(() => ({ copies: 3, delayMs: 2 }));
+  const out = readAll(clientEnd.read('out'));
   for (const word of ['one', 'two', 'three']) {
-    await far.write('out', text(word));
+    await nodeEnd.write('out', text(word));
     await clock.advance(3);
   }
-  await far.end();
+  await nodeEnd.end();
   expect(await clock.until(out)).toBe('onetwothree');
 });
 
 test("a reordered message breaks the stream", async () => {
-  const { pair, fates, clock } = stage();
-  const { near, far } = await pair();
-  fates((_subject, count) => (count === 1 ? { delayMs: 5 } : 'deliver'));
-  for (const word of ['one', 'two']) await far.write('out', text(word));
+  const { pair, setFate, clock } = setup();
+  const { clientEnd, nodeEnd } = await pair();
+  setFate((_subject, count) => (count === 1 ? { delayMs: 5 } : 'deliver'));
+  for (const word of ['one', 'two']) await nodeEnd.write('out', text(word));
   await clock.advance(10);
-  await expect(near.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
+  await expect(clientEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
 test("both sides time out after 15 s without messages", async () => {
-  const { pair, fates, clock } = stage();
-  const { near, far } = await pair();
-  fates(() => 'drop');
+  const { pair, setFate, clock } = setup();
+  const { clientEnd, nodeEnd } = await pair();
+  setFate(() => 'drop');
   await clock.advance(14_999);
-  expect([near.signal.aborted, far.signal.aborted]).toEqual([false, false]);
+  expect([clientEnd.signal.aborted, nodeEnd.signal.aborted]).toEqual([false, false]);
   await clock.advance(5_001);
-  await expect(near.done).rejects.toMatchObject({
+  await expect(clientEnd.done).rejects.toMatchObject({
     message: expect.stringContaining('stopped responding'),
   });
-  await expect(far.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
+  await expect(nodeEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
   expect(clock.armed).toBe(0);
 });
 
 test("an unanswered open request fails with TIMEOUT", async () => {
-  const { node, client, clock } = stage();
+  const { node, client, clock } = setup();
   node.subscribe(TOPIC, () => {});
   await expect(clock.until(open(client, clock))).rejects.toMatchObject({ code: 'TIMEOUT' });
 });
 
 test("waits for a slow open while the peer sends keep-alives", async () => {
-  const { node, client, clock } = stage();
+  const { node, client, clock } = setup();
   node.subscribe(TOPIC, (message) => {
     const end = accept(node, clock, message);
     clock.after(60_000, () => end.accept());
@@ -136,15 +136,15 @@ test("waits for a slow open while the peer sends keep-alives", async () => {
 });
 
 describe("a misbehaving peer", () => {
-  async function attacked(frames: readonly (readonly [Headers, string])[]) {
-    const { node, client, clock } = stage();
+  async function receiveFrames(frames: readonly (readonly [Headers, string])[]) {
+    const { node, client, clock } = setup();
     node.subscribe(TOPIC, (message) => {
       message.respond(text(''), { 'Troupe-Sequence': '1', 'Troupe-Window': '1000' });
       for (const [headers, data] of frames) message.respond(text(data), headers);
     });
-    const near = await clock.until(open(client, clock));
+    const clientEnd = await clock.until(open(client, clock));
     await clock.advance(1);
-    return near.done;
+    return clientEnd.done;
   }
 
   const bytes = (sequence: number, more: Headers = {}): Headers => ({
@@ -162,7 +162,7 @@ describe("a misbehaving peer", () => {
       ],
       /without credit/,
     ],
-    ['sends in a channel of its own', [[bytes(2, { 'Troupe-Channel': 'other' }), 'x']], /channel other/],
+    ['sends on an unknown channel', [[bytes(2, { 'Troupe-Channel': 'other' }), 'x']], /channel other/],
     [
       'sends after the end of a channel',
       [
@@ -171,28 +171,28 @@ describe("a misbehaving peer", () => {
       ],
       /closed/,
     ],
-    ['numbers in words', [[{ ...bytes(2), 'Troupe-Sequence': 'two' }, 'x']], /Troupe-Sequence/],
-    ['says nothing understandable', [[{}, 'x']], /Troupe-Sequence/],
-    ['ends in words', [[{ 'Troupe-Sequence': '2', 'Troupe-End': 'because' }, '']], /because/],
+    ['sends a non-numeric sequence', [[{ ...bytes(2), 'Troupe-Sequence': 'two' }, 'x']], /Troupe-Sequence/],
+    ['sends no headers', [[{}, 'x']], /Troupe-Sequence/],
+    ['sends an invalid end header', [[{ 'Troupe-Sequence': '2', 'Troupe-End': 'because' }, '']], /because/],
   ] as const)("breaks the stream when it %s", async (_what, frames, message) => {
-    await expect(attacked(frames)).rejects.toMatchObject({ message: expect.stringMatching(message) });
+    await expect(receiveFrames(frames)).rejects.toMatchObject({ message: expect.stringMatching(message) });
   });
 
   test("cannot grant credit for bytes that were never sent", async () => {
-    const { node, client, clock } = stage();
-    let came = 0;
+    const { node, client, clock } = setup();
+    let receivedBytes = 0;
     node.subscribe(TOPIC, (message) => {
       node.subscribe(`${message.reply}.in`, ({ data }) => {
-        came += data.length;
+        receivedBytes += data.length;
       });
       message.respond(text(''), { 'Troupe-Sequence': '1', 'Troupe-Window': '10' });
       message.respond(text(''), { 'Troupe-Last': '1', 'Troupe-Channel': 'in', 'Troupe-Credit': '999999' });
     });
-    const near = await clock.until(open(client, clock));
-    void near.write('in', Buffer.alloc(100)).catch(() => {});
+    const clientEnd = await clock.until(open(client, clock));
+    void clientEnd.write('in', Buffer.alloc(100)).catch(() => {});
     await clock.advance(1);
-    expect(came).toBe(10);
-    near.leave();
+    expect(receivedBytes).toBe(10);
+    clientEnd.cancel();
   });
 });
 
@@ -221,22 +221,22 @@ test("frames round-trip through messages", () => {
 });
 
 test("caps the window of a client that advertises a huge one", async () => {
-  const { client, node, clock } = stage();
-  let far: ByteStream | undefined;
+  const { client, node, clock } = setup();
+  let nodeEnd: ByteStream | undefined;
   node.subscribe(TOPIC, (message) => {
-    far = accept(node, clock, message);
-    far.accept();
+    nodeEnd = accept(node, clock, message);
+    nodeEnd.accept();
   });
-  let heardBytes = 0;
+  let deliveredBytes = 0;
   client.subscribe('greedy', ({ data }) => {
-    heardBytes += data.length;
+    deliveredBytes += data.length;
   });
   client.publish(TOPIC, text('{}'), { 'Troupe-Window': '9000000000000000' }, 'greedy');
   await clock.advance(1);
-  const piece = new Uint8Array(512 * 1024);
-  const written = [1, 2, 3, 4].map(() => far!.write('out', piece));
+  const chunk = new Uint8Array(512 * 1024);
+  const written = [1, 2, 3, 4].map(() => nodeEnd!.write('out', chunk));
   await clock.advance(1);
-  expect(heardBytes).toBe(1024 * 1024);
-  far!.leave();
+  expect(deliveredBytes).toBe(1024 * 1024);
+  nodeEnd!.cancel();
   await clock.until(Promise.all(written));
 });

@@ -9,14 +9,14 @@ import { referencedKeys } from './references.ts';
 
 const CLAIMS = 'persistentvolumeclaims';
 
-interface Bound {
+interface BoundPod {
   readonly node: string;
   readonly uid: string | undefined;
   readonly keys: readonly string[];
 }
 
 export class BoundPods {
-  private readonly pods = new Map<string, Bound>();
+  private readonly pods = new Map<string, BoundPod>();
   /** The number of pods that reference an object, by node and then by object key. */
   private readonly counts = new Map<string, Map<string, number>>();
 
@@ -34,12 +34,12 @@ export class BoundPods {
   }
 
   /** True if a pod bound to the node references the object with this key. */
-  isReferred(node: string, key: string): boolean {
+  isReferenced(node: string, key: string): boolean {
     return (this.counts.get(node)?.get(key) ?? 0) > 0;
   }
 
   /** True if the pod with this key and UID is bound to the node and references the object. */
-  refers(node: string, pod: { readonly key: string; readonly uid: string }, key: string): boolean {
+  podReferences(node: string, pod: { readonly key: string; readonly uid: string }, key: string): boolean {
     const bound = this.pods.get(pod.key);
     return bound?.node === node && bound.uid === pod.uid && bound.keys.includes(key);
   }
@@ -60,11 +60,11 @@ export class BoundPods {
     this.count(bound, 1);
   }
 
-  private count({ node, keys }: Bound, step: 1 | -1): void {
+  private count({ node, keys }: BoundPod, step: 1 | -1): void {
     const counts = this.counts.get(node) ?? new Map<string, number>();
     for (const key of keys) {
-      const left = (counts.get(key) ?? 0) + step;
-      if (left > 0) counts.set(key, left);
+      const count = (counts.get(key) ?? 0) + step;
+      if (count > 0) counts.set(key, count);
       else counts.delete(key);
     }
     if (counts.size > 0) this.counts.set(node, counts);

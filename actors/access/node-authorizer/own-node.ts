@@ -11,7 +11,7 @@ import { applyDocument } from '../../kernel/api/merge.ts';
 import { forbidden } from './words.ts';
 
 /** Labels in the Kubernetes domains that a kubelet may set. */
-const KUBELETS: ReadonlySet<string> = new Set([
+const KUBELET_LABELS: ReadonlySet<string> = new Set([
   'kubernetes.io/hostname',
   'kubernetes.io/arch',
   'kubernetes.io/os',
@@ -27,7 +27,7 @@ const KUBERNETES_DOMAIN = /(^|\.)(kubernetes|k8s)\.io$/;
 const KUBELET_DOMAIN = /(^|\.)(kubelet|node)\.kubernetes\.io$/;
 
 /** A node's write to its own object: the full object at creation, and later a patch or an `apply` document. */
-export interface Written {
+export interface NodeWrite {
   readonly verb: string;
   readonly body: unknown;
 }
@@ -36,41 +36,41 @@ export interface Written {
 export function checkOwnNode(
   node: string,
   id: ActorId,
-  written: Written,
+  write: NodeWrite,
   before: KubeObject | undefined,
 ): void {
   // The API rejects a body that is nested too deeply, and merging it here would be unsafe.
-  if (isTooDeep(written.body)) return;
-  const after = outcomeOf(written, before);
-  const [had, has] = [before?.metadata?.labels ?? {}, (after.metadata?.labels ?? {}) as Labels];
-  const keys = [...new Set([...Object.keys(had), ...Object.keys(has)])];
-  const refused = keys.filter((key) => !mayLabel(key) && had[key] !== has[key]);
+  if (isTooDeep(write.body)) return;
+  const after = applyWrite(write, before);
+  const [oldLabels, newLabels] = [before?.metadata?.labels ?? {}, (after.metadata?.labels ?? {}) as Labels];
+  const keys = [...new Set([...Object.keys(oldLabels), ...Object.keys(newLabels)])];
+  const refused = keys.filter((key) => !isAllowedNodeLabel(key) && oldLabels[key] !== newLabels[key]);
   if (refused.length > 0) {
     const list = refused.sort().join(', ');
     throw forbidden(id, `node "${node}" is not allowed to set the following labels: ${list}`);
   }
-  const [was, is] = [before?.spec, after.spec] as (NodeSpec | undefined)[];
-  if (!sameJson(was?.podCIDR ?? '', is?.podCIDR ?? '') || !sameJson(was?.podCIDRs ?? [], is?.podCIDRs ?? []))
+  const [oldSpec, newSpec] = [before?.spec, after.spec] as (NodeSpec | undefined)[];
+  if (!sameJson(oldSpec?.podCIDR ?? '', newSpec?.podCIDR ?? '') || !sameJson(oldSpec?.podCIDRs ?? [], newSpec?.podCIDRs ?? []))
     throw forbidden(id, `node "${node}" is not allowed to modify podCIDR`);
   // A dangling owner would get the Node deleted, and the node could then recreate itself with different taints.
   if (!sameJson(before?.metadata.ownerReferences ?? [], after.metadata?.ownerReferences ?? []))
     throw forbidden(id, `node "${node}" is not allowed to modify ownerReferences`);
   if (!before) return;
-  if (!sameJson(was?.taints ?? [], is?.taints ?? []))
+  if (!sameJson(oldSpec?.taints ?? [], newSpec?.taints ?? []))
     throw forbidden(id, `node "${node}" is not allowed to modify taints`);
 }
 
 type Labels = Readonly<Record<string, unknown>>;
 
-function outcomeOf({ verb, body }: Written, before: KubeObject | undefined): Partial<KubeObject> {
+function applyWrite({ verb, body }: NodeWrite, before: KubeObject | undefined): Partial<KubeObject> {
   if (!before) return (body ?? {}) as Partial<KubeObject>;
   if (verb === 'apply') return applyDocument(before, { metadata: {}, ...(body as object) } as KubeObject);
   return (mergePatch(before, body) ?? {}) as Partial<KubeObject>;
 }
 
 /** Whether a node may set this label on itself. */
-export function mayLabel(key: string): boolean {
+export function isAllowedNodeLabel(key: string): boolean {
   const domain = key.includes('/') ? key.slice(0, key.indexOf('/')) : '';
   if (/(^|\.)node-restriction\.kubernetes\.io$/.test(domain)) return false;
-  return !KUBERNETES_DOMAIN.test(domain) || KUBELET_DOMAIN.test(domain) || KUBELETS.has(key);
+  return !KUBERNETES_DOMAIN.test(domain) || KUBELET_DOMAIN.test(domain) || KUBELET_LABELS.has(key);
 }

@@ -10,7 +10,7 @@ import { findObject } from '../../kernel/admission/objects.ts';
 import type { AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
 import type { View } from '../../kernel/store/view.ts';
 import {
-  accountOf,
+  serviceAccountNameOf,
   addAutomount,
   isAutomounted,
   PROVISIONAL_VOLUME,
@@ -28,7 +28,7 @@ export const serviceAccountAdmission: AdmissionPlugin<Pod> = {
     const { id, object, oldObject, subresource } = request;
     if (!object.spec || subresource) return undefined;
     if (oldObject) return keepAdmitted(oldObject.spec!, object.spec);
-    const account = { plural: 'serviceaccounts', namespace: id.namespace, name: accountOf(object.spec) };
+    const account = { plural: 'serviceaccounts', namespace: id.namespace, name: serviceAccountNameOf(object.spec) };
     const seen = host.view.get(keyOf(account))?.record.object;
     if (seen || account.name === DEFAULT_ACCOUNT) return admit(request, seen, host.view);
     return findObject(host, account).then((stored) => admit(request, stored, host.view));
@@ -37,7 +37,7 @@ export const serviceAccountAdmission: AdmissionPlugin<Pod> = {
 
 function admit(request: AdmissionRequest<Pod>, account: ServiceAccount | undefined, view: View): void {
   const spec = request.object.spec!;
-  const name = accountOf(spec);
+  const name = serviceAccountNameOf(spec);
   spec.serviceAccountName = name;
   spec.serviceAccount = name;
   // The namespace is about to create its default account.
@@ -59,7 +59,7 @@ function mountToken(request: AdmissionRequest<Pod>, volumeName: string): void {
   const volume = spec.volumes?.find(isAutomounted) ?? tokenVolume(volumeName);
   const mounts: [string, VolumeMount][] = [];
   for (const { name, volumeMounts = [] } of [...(spec.initContainers ?? []), ...(spec.containers ?? [])]) {
-    if (volumeMounts.some(({ mountPath }) => resolved(mountPath) === resolved(TOKEN_PATH))) continue;
+    if (volumeMounts.some(({ mountPath }) => normalizeMountPath(mountPath) === normalizeMountPath(TOKEN_PATH))) continue;
     const parent = volumeMounts.find((mount) => isReadOnlyParent(mount, spec));
     if (parent)
       request.warn(`container "${name}" gets no API token: it mounts ${parent.mountPath} read-only`);
@@ -73,13 +73,13 @@ function mountToken(request: AdmissionRequest<Pod>, volumeName: string): void {
  * there, and the container would not start.
  */
 function isReadOnlyParent({ name, mountPath, readOnly }: VolumeMount, spec: PodSpec): boolean {
-  if (!resolved(TOKEN_PATH).startsWith(`${resolved(mountPath)}/`)) return false;
+  if (!normalizeMountPath(TOKEN_PATH).startsWith(`${normalizeMountPath(mountPath)}/`)) return false;
   const { secret, configMap, projected, downwardAPI } = spec.volumes?.find((one) => one.name === name) ?? {};
   return Boolean(readOnly || secret || configMap || projected || downwardAPI);
 }
 
 /** In most images `/var/run` is a link to `/run`. */
-function resolved(path = ''): string {
+function normalizeMountPath(path = ''): string {
   return posix.resolve('/', path).replace(/^\/run(?=\/|$)/, '/var/run');
 }
 

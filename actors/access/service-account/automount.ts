@@ -21,7 +21,7 @@ export interface Automount {
 
 // COMPAT(0.1.0): reads pods without `serviceAccountName`.
 /** Pods stored by Troupe 0.1.0 may name no account. */
-export function accountOf(spec: PodSpec | undefined): string {
+export function serviceAccountNameOf(spec: PodSpec | undefined): string {
   return spec?.serviceAccountName || DEFAULT_ACCOUNT;
 }
 

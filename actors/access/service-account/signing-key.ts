@@ -4,7 +4,7 @@ import type { JWK, KeyLike } from 'jose';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { VerbHost } from '../../kernel/registry/definition.ts';
-import { keptRecord, readKept, writeKept } from '../../kernel/store/kept.ts';
+import { plainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/kept.ts';
 import type { View } from '../../kernel/store/view.ts';
 
 export const ALGORITHM = 'ES256';
@@ -21,8 +21,8 @@ export interface SigningKey {
 const imported = new WeakMap<View, SigningKey>();
 
 /** Undefined until the cluster has issued a token. */
-export async function storedKey({ view, bucket }: TokenHost): Promise<SigningKey | undefined> {
-  const stored = view.get(keyOf(ID)) ?? (await readKept(bucket, ID));
+export async function readSigningKey({ view, bucket }: TokenHost): Promise<SigningKey | undefined> {
+  const stored = view.get(keyOf(ID)) ?? (await readPlainRecord(bucket, ID));
   if (!stored) return undefined;
   const jwk = stored.record.object.spec as unknown as JWK;
   if (imported.get(view)?.id !== jwk.kid) {
@@ -38,18 +38,18 @@ export async function storedKey({ view, bucket }: TokenHost): Promise<SigningKey
 }
 
 /** The key comes from the system's generator, never from a cluster's seed. */
-export async function ensureKey(host: TokenHost): Promise<SigningKey> {
-  const stored = await storedKey(host);
+export async function ensureSigningKey(host: TokenHost): Promise<SigningKey> {
+  const stored = await readSigningKey(host);
   if (stored) return stored;
   const { calculateJwkThumbprint, exportJWK, generateKeyPair } = await import('jose');
   const jwk = await exportJWK((await generateKeyPair(ALGORITHM, { extractable: true })).privateKey);
   const spec = { ...jwk, kid: await calculateJwkThumbprint(jwk) };
   const object = { apiVersion: 'troupe.dev/v1', kind: 'SigningKey', metadata: { name: ID.name }, spec };
   try {
-    await writeKept(host.bucket, ID, keptRecord(object), 0);
+    await writePlainRecord(host.bucket, ID, plainRecord(object), 0);
   } catch (error) {
     // Another request created it first.
     if (!hasCode(error, 'STALE_REVISION')) throw error;
   }
-  return (await storedKey(host))!;
+  return (await readSigningKey(host))!;
 }

@@ -11,10 +11,10 @@ import {
 } from '../../../schemas/service-account.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
-import type { OwnVerb } from '../../kernel/registry/definition.ts';
-import { AUTOMOUNT_SECONDS, accountOf } from './automount.ts';
+import type { KindVerb } from '../../kernel/registry/definition.ts';
+import { AUTOMOUNT_SECONDS, serviceAccountNameOf } from './automount.ts';
 import type { TokenHost } from './signing-key.ts';
-import { type Binding, currentObject, ISSUER, named, signToken } from './tokens.ts';
+import { type TokenBinding, currentObject, ISSUER, nameAndUid, signToken } from './tokens.ts';
 
 const DEFAULT_SECONDS = 3_600;
 const MIN_SECONDS = 600;
@@ -30,7 +30,7 @@ export function tokenSpecOf(body: unknown): TokenRequestSpec {
   return decodeOrThrow(tokenRequestSpec, spec, 'the spec of a TokenRequest');
 }
 
-export const requestToken: OwnVerb = async (id, body, host, { options }): Promise<TokenRequest> => {
+export const requestToken: KindVerb = async (id, body, host, { options }): Promise<TokenRequest> => {
   const { audiences: given = [], expirationSeconds = DEFAULT_SECONDS, boundObjectRef } = tokenSpecOf(body);
   if (expirationSeconds < MIN_SECONDS || expirationSeconds > MAX_SECONDS) {
     const limit = expirationSeconds < MIN_SECONDS ? 'less than 10 minutes' : 'larger than 2^32 seconds';
@@ -41,7 +41,7 @@ export const requestToken: OwnVerb = async (id, body, host, { options }): Promis
   if (!account) throw notFound(id);
   const { namespace, name } = id;
   const bound = boundObjectRef && (await boundObject(host, id, boundObjectRef));
-  const binding = { namespace, serviceaccount: named(account), ...bound };
+  const binding = { namespace, serviceaccount: nameAndUid(account), ...bound };
   const audiences = given.length > 0 ? given : [ISSUER];
   const isExtended = bound?.pod && given.length === 0 && expirationSeconds === AUTOMOUNT_SECONDS;
   const seconds = isExtended ? EXTENDED_SECONDS : expirationSeconds;
@@ -62,7 +62,7 @@ async function boundObject(
   host: TokenHost,
   account: ActorId,
   { kind = '', name, uid }: NonNullable<TokenRequestSpec['boundObjectRef']>,
-): Promise<Pick<Binding, 'pod' | 'secret' | 'node'>> {
+): Promise<Pick<TokenBinding, 'pod' | 'secret' | 'node'>> {
   if (!['Pod', 'Secret', 'Node'].includes(kind) || !name) {
     throw new TroupeError('BAD_REQUEST', 'spec.boundObjectRef must name a Pod, a Secret or a Node');
   }
@@ -73,12 +73,12 @@ async function boundObject(
     const text = `the UID in the bound object reference (${uid}) does not match the UID of ${kind} "${name}"`;
     throw new TroupeError('CONFLICT', text);
   }
-  if (kind !== 'Pod') return { [kind.toLowerCase()]: named(object) };
+  if (kind !== 'Pod') return { [kind.toLowerCase()]: nameAndUid(object) };
   const { spec } = object as Pod;
-  if (accountOf(spec) !== account.name) {
-    const text = `cannot bind a token for serviceaccount "${account.name}" to a pod that runs as "${accountOf(spec)}"`;
+  if (serviceAccountNameOf(spec) !== account.name) {
+    const text = `cannot bind a token for serviceaccount "${account.name}" to a pod that runs as "${serviceAccountNameOf(spec)}"`;
     throw new TroupeError('BAD_REQUEST', text);
   }
   const node = host.view.get(keyOf({ plural: 'nodes', namespace: '', name: spec?.nodeName ?? '' }));
-  return { pod: named(object), node: node && named(node.record.object) };
+  return { pod: nameAndUid(object), node: node && nameAndUid(node.record.object) };
 }

@@ -11,7 +11,7 @@ import type { Watch } from '../../kernel/dispatch/watch.ts';
 import type { EffectScope } from '../../kernel/registry/definition.ts';
 import type { View } from '../../kernel/store/view.ts';
 import { rootCaOf } from './root-ca.ts';
-import { ISSUER, named, signToken } from './tokens.ts';
+import { ISSUER, nameAndUid, signToken } from './tokens.ts';
 
 const ACCOUNT_NAME = 'kubernetes.io/service-account.name';
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
@@ -43,13 +43,13 @@ export async function fillToken(_params: unknown, scope: EffectScope): Promise<u
   if (!account) return;
   const secret = entry.record.object;
   const bucket = await world.store.bucket(bucketsOf(cluster).objects);
-  const binding = { namespace: self.namespace, serviceaccount: named(account), secret: named(secret) };
+  const binding = { namespace: self.namespace, serviceaccount: nameAndUid(account), secret: nameAndUid(secret) };
   const token = await signToken({ view, bucket, world }, binding, [ISSUER]);
   const others = (secret.metadata.ownerReferences ?? []).filter(({ uid }) => uid !== account.metadata.uid);
   const body = {
     metadata: {
       annotations: { [ACCOUNT_UID]: account.metadata.uid },
-      ownerReferences: [...others, { apiVersion: 'v1', kind: 'ServiceAccount', ...named(account) }],
+      ownerReferences: [...others, { apiVersion: 'v1', kind: 'ServiceAccount', ...nameAndUid(account) }],
     },
     stringData: { token, namespace: self.namespace, 'ca.crt': rootCaOf(view) },
   };

@@ -5,8 +5,8 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { readKept } from '../../kernel/store/kept.ts';
-import { ALGORITHM, ensureKey, storedKey, type TokenHost } from './signing-key.ts';
+import { readPlainRecord } from '../../kernel/store/kept.ts';
+import { ALGORITHM, ensureSigningKey, readSigningKey, type TokenHost } from './signing-key.ts';
 
 /** The issuer of all tokens, and the audience of those that the API accepts. */
 export const ISSUER = 'https://kubernetes.default.svc.cluster.local';
@@ -14,34 +14,34 @@ export const ISSUER = 'https://kubernetes.default.svc.cluster.local';
 const LEEWAY_SECONDS = 60;
 const EXTRA = 'authentication.kubernetes.io';
 
-export interface Named {
+export interface NameAndUid {
   readonly name: string;
   readonly uid?: string;
 }
 
 /** The `kubernetes.io` claim. With `pod`, `node` is informational. */
-export interface Binding {
+export interface TokenBinding {
   readonly namespace: string;
-  readonly serviceaccount: Named;
-  readonly pod?: Named;
-  readonly secret?: Named;
-  readonly node?: Named;
+  readonly serviceaccount: NameAndUid;
+  readonly pod?: NameAndUid;
+  readonly secret?: NameAndUid;
+  readonly node?: NameAndUid;
 }
 
-type Claims = JWTPayload & { readonly 'kubernetes.io': Binding };
+type Claims = JWTPayload & { readonly 'kubernetes.io': TokenBinding };
 
-export function named({ metadata: { name, uid } }: KubeObject): Named {
+export function nameAndUid({ metadata: { name, uid } }: KubeObject): NameAndUid {
   return { name, uid };
 }
 
 /** Without `seconds` the token does not expire. */
 export async function signToken(
   host: TokenHost,
-  binding: Binding,
+  binding: TokenBinding,
   audiences: readonly string[],
   seconds?: number,
 ): Promise<string> {
-  const [{ SignJWT }, key] = await Promise.all([import('jose'), ensureKey(host)]);
+  const [{ SignJWT }, key] = await Promise.all([import('jose'), ensureSigningKey(host)]);
   const now = Math.floor(host.world.clock.now() / 1_000);
   const claims: Claims = {
     aud: [...audiences],
@@ -84,11 +84,11 @@ export async function currentObject(
   uid?: string,
 ): Promise<KubeObject | undefined> {
   const seen = view.get(keyOf(id))?.record.object;
-  return seen && (!uid || seen.metadata.uid === uid) ? seen : (await readKept(bucket, id))?.record.object;
+  return seen && (!uid || seen.metadata.uid === uid) ? seen : (await readPlainRecord(bucket, id))?.record.object;
 }
 
 async function verifiedClaims(token: string, host: TokenHost): Promise<Claims> {
-  const [{ jwtVerify, errors }, key] = await Promise.all([import('jose'), storedKey(host)]);
+  const [{ jwtVerify, errors }, key] = await Promise.all([import('jose'), readSigningKey(host)]);
   if (!key) throw invalid('invalid bearer token');
   try {
     const { payload } = await jwtVerify<Claims>(token, key.publicKey, {
@@ -109,7 +109,7 @@ async function checkExists(
   host: TokenHost,
   plural: string,
   namespace: string,
-  { name, uid }: Named,
+  { name, uid }: NameAndUid,
 ): Promise<void> {
   const metadata = (await currentObject(host, { plural, namespace, name }, uid))?.metadata;
   const deletedAt = metadata?.deletionTimestamp ? Date.parse(metadata.deletionTimestamp) : Infinity;

@@ -48,7 +48,7 @@ export function addedCapabilities(subject: Subject, allowed: readonly string[]):
   const found = inContainerContexts(subject, ({ capabilities }) =>
     capabilities?.add?.filter((one) => !allowed.includes(one)),
   );
-  return found && `${found.who} must not include ${quoted(found.values)} in securityContext.capabilities.add`;
+  return found && `${found.subjects} must not include ${quoted(found.values)} in securityContext.capabilities.add`;
 }
 
 /** The checks, in the order in which their messages are reported. */
@@ -59,10 +59,10 @@ export const BASELINE = {
     const annotations = badAnnotations(subject, applies, /^$|^runtime\/default$|^localhost\//);
     const values = [...(fields?.values ?? []), ...annotations];
     if (values.length === 0) return undefined;
-    const who = [fields?.who, annotations.length > 0 && plural('annotation', annotations)].filter(Boolean);
+    const subjects = [fields?.subjects, annotations.length > 0 && plural('annotation', annotations)].filter(Boolean);
     return [
       plural('forbidden AppArmor profile', values),
-      `${who.join(' and ')} must not set AppArmor profile type to ${quoted(values)}`,
+      `${subjects.join(' and ')} must not set AppArmor profile type to ${quoted(values)}`,
     ];
   },
   capabilities(subject) {
@@ -77,7 +77,7 @@ export const BASELINE = {
   },
   volumes({ spec }) {
     const found = offence('volume', spec.volumes, ({ hostPath }) => hostPath !== undefined);
-    return found && ['hostPath volumes', found.who];
+    return found && ['hostPath volumes', found.subjects];
   },
   hostPorts({ containers }) {
     const found = offence('container', containers, ({ ports }) =>
@@ -86,7 +86,7 @@ export const BASELINE = {
     return (
       found && [
         'hostPort',
-        `${found.who} ${found.uses} ${plural('hostPort', found.values)} ${found.values.join(', ')}`,
+        `${found.subjects} ${found.uses} ${plural('hostPort', found.values)} ${found.values.join(', ')}`,
       ]
     );
   },
@@ -100,17 +100,17 @@ export const BASELINE = {
     );
     const reason = 'probe or lifecycle host';
     return (
-      found && [reason, `${found.who} ${found.uses} ${plural(reason, found.values)} ${quoted(found.values)}`]
+      found && [reason, `${found.subjects} ${found.uses} ${plural(reason, found.values)} ${quoted(found.values)}`]
     );
   },
   privileged(subject) {
     const found = inContainerContexts(subject, ({ privileged }) => privileged);
-    return found && ['privileged', `${found.who} must not set securityContext.privileged=true`];
+    return found && ['privileged', `${found.subjects} must not set securityContext.privileged=true`];
   },
   procMount(subject) {
     const found = inContainerContexts(subject, ({ procMount }) => procMount !== 'Default' && procMount);
     return (
-      found && ['procMount', `${found.who} must not set securityContext.procMount to ${quoted(found.values)}`]
+      found && ['procMount', `${found.subjects} must not set securityContext.procMount to ${quoted(found.values)}`]
     );
   },
   seLinux(subject) {
@@ -128,7 +128,7 @@ export const BASELINE = {
     if (types) details.unshift(`${plural('type', types)} ${quoted(types)}`);
     return [
       'seLinuxOptions',
-      `${found.who} set forbidden securityContext.seLinuxOptions: ${details.join('; ')}`,
+      `${found.subjects} set forbidden securityContext.seLinuxOptions: ${details.join('; ')}`,
     ];
   },
   seccomp(subject) {
@@ -137,7 +137,7 @@ export const BASELINE = {
       return (
         found && [
           'seccompProfile',
-          `${found.who} must not set securityContext.seccompProfile.type to ${quoted(found.values)}`,
+          `${found.subjects} must not set securityContext.seccompProfile.type to ${quoted(found.values)}`,
         ]
       );
     }
@@ -160,7 +160,7 @@ export const BASELINE = {
   hostProcess(subject) {
     const found = inAllContexts(subject, ({ windowsOptions }) => windowsOptions?.hostProcess === true);
     return (
-      found && ['hostProcess', `${found.who} must not set securityContext.windowsOptions.hostProcess=true`]
+      found && ['hostProcess', `${found.subjects} must not set securityContext.windowsOptions.hostProcess=true`]
     );
   },
 } satisfies Record<string, Check>;

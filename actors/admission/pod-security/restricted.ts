@@ -23,7 +23,7 @@ export const RESTRICTED: readonly RestrictedCheck[] = [
       return (
         found && [
           'allowPrivilegeEscalation != false',
-          `${found.who} must set securityContext.allowPrivilegeEscalation=false`,
+          `${found.subjects} must set securityContext.allowPrivilegeEscalation=false`,
         ]
       );
     },
@@ -34,7 +34,7 @@ export const RESTRICTED: readonly RestrictedCheck[] = [
     check(subject) {
       const kept = inContainerContexts(subject, ({ capabilities }) => !capabilities?.drop?.includes('ALL'));
       const details = [
-        kept && `${kept.who} must set securityContext.capabilities.drop=["ALL"]`,
+        kept && `${kept.subjects} must set securityContext.capabilities.drop=["ALL"]`,
         addedCapabilities(subject, ['NET_BIND_SERVICE']),
       ].filter(Boolean);
       return details.length > 0 ? ['unrestricted capabilities', details.join('; ')] : undefined;
@@ -48,10 +48,10 @@ export const RESTRICTED: readonly RestrictedCheck[] = [
         VOLUME_SOURCES.filter((source) => source in volume && !ALLOWED_VOLUMES.includes(source)),
       );
       if (!found) return undefined;
-      const { who, uses, values } = found;
+      const { subjects, uses, values } = found;
       return [
         'restricted volume types',
-        `${who} ${uses} ${plural('restricted volume type', values)} ${quoted(values)}`,
+        `${subjects} ${uses} ${plural('restricted volume type', values)} ${quoted(values)}`,
       ];
     },
   },
@@ -60,17 +60,17 @@ export const RESTRICTED: readonly RestrictedCheck[] = [
     check(subject) {
       const reason = 'runAsNonRoot != true';
       const root = inAllContexts(subject, ({ runAsNonRoot }) => runAsNonRoot === false);
-      if (root) return [reason, `${root.who} must not set securityContext.runAsNonRoot=false`];
+      if (root) return [reason, `${root.subjects} must not set securityContext.runAsNonRoot=false`];
       if (subject.spec.securityContext?.runAsNonRoot) return undefined;
       const unset = inContainerContexts(subject, ({ runAsNonRoot }) => !runAsNonRoot);
-      return unset && [reason, `pod or ${unset.who} must set securityContext.runAsNonRoot=true`];
+      return unset && [reason, `pod or ${unset.subjects} must set securityContext.runAsNonRoot=true`];
     },
   },
   {
     since: 23,
     check(subject) {
       const found = inAllContexts(subject, ({ runAsUser }) => runAsUser === 0);
-      return found && ['runAsUser=0', `${found.who} must not set runAsUser=0`];
+      return found && ['runAsUser=0', `${found.subjects} must not set runAsUser=0`];
     },
   },
   {
@@ -83,7 +83,7 @@ export const RESTRICTED: readonly RestrictedCheck[] = [
       return (
         unset && [
           'seccompProfile',
-          `pod or ${unset.who} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
+          `pod or ${unset.subjects} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
         ]
       );
     },

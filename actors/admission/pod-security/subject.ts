@@ -16,7 +16,7 @@ export type Check = (subject: Subject) => Violation | undefined;
 
 /** The parts of a pod that set forbidden values, such as `pod and container "a"`, and those values, sorted. */
 export interface Offence {
-  readonly who: string;
+  readonly subjects: string;
   readonly uses: 'uses' | 'use';
   readonly values: readonly string[];
 }
@@ -38,17 +38,17 @@ export function offence<T extends { readonly name: string }>(
   ofPod?: Found,
 ): Offence | undefined {
   const values = valuesOf(ofPod);
-  const who = values.length > 0 ? ['pod'] : [];
+  const subjects = values.length > 0 ? ['pod'] : [];
   const names: string[] = [];
   for (const item of items ?? []) {
     const found = valuesOf(find(item));
     if (found.length > 0) names.push(item.name);
     values.push(...found);
   }
-  if (names.length > 0) who.push(`${plural(noun, names)} ${quoted(names)}`);
-  if (who.length === 0) return undefined;
+  if (names.length > 0) subjects.push(`${plural(noun, names)} ${quoted(names)}`);
+  if (subjects.length === 0) return undefined;
   return {
-    who: who.join(' and '),
+    subjects: subjects.join(' and '),
     uses: names.length === 1 ? 'uses' : 'use',
     values: [...new Set(values)].sort(),
   };

@@ -29,7 +29,7 @@ import { passiveActor } from '../../kernel/registry/passive.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { matchedVersion, matchesSelectors } from '../matching.ts';
 import { sortedEntriesIn } from '../namespaced.ts';
-import { reviewOf } from '../webhooks/review.ts';
+import { buildReviewRequest } from '../webhooks/review.ts';
 import { type Violation, violationsOf } from './policy-evaluation.ts';
 
 type PolicySpec = NonNullable<AdmissionPolicy['spec']>;
@@ -95,7 +95,7 @@ async function enforceAll(request: AdmissionRequest, host: AdmissionHost): Promi
       if (policy.failurePolicy === 'Ignore') continue;
       throw denial(request, source, { message: `failed to configure binding: ${parameters}` });
     }
-    const { object, oldObject, ...attributes } = await reviewOf(request, version);
+    const { object, oldObject, ...attributes } = await buildReviewRequest(request, version);
     const namespace = { plural: 'namespaces', namespace: '', name: request.id.namespace };
     const namespaceObject = (namespace.name && (await findObject(host, namespace))) || null;
     for (const params of parameters) {

@@ -4,7 +4,7 @@ import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { stateOf } from '../../kernel/store/record.ts';
 import { QUOTA_ADMISSION } from './admission.ts';
 import { QuotaEvent, QuotaReserve } from './events.ts';
-import { answerTo, type QuotaContext, totalOf } from './ledger.ts';
+import { decideReservation, type QuotaContext, totalQuotaUsage } from './ledger.ts';
 import { quotaMachine } from './machine.ts';
 import { LIMITED_OBJECTS, observeUsage } from './observe.ts';
 
@@ -16,7 +16,7 @@ export const ResourceQuota = defineKind({
   observe: observeUsage,
   plugins: QUOTA_ADMISSION,
   status: ({ context: { object, count, reservations } }) =>
-    count && object.spec?.hard ? { hard: object.spec.hard, used: totalOf(count, reservations) } : {},
+    count && object.spec?.hard ? { hard: object.spec.hard, used: totalQuotaUsage(count, reservations) } : {},
   answer: (event, record) =>
-    QuotaReserve.is(event) ? answerTo(event, stateOf(record).context as QuotaContext) : undefined,
+    QuotaReserve.is(event) ? decideReservation(event, stateOf(record).context as QuotaContext) : undefined,
 });

@@ -10,14 +10,14 @@ import type { AdmissionHost, AdmissionPlugin, AdmissionRequest } from '../../ker
 import { type Amounts, increase } from '../amounts.ts';
 import { sortedEntriesIn } from '../namespaced.ts';
 import type { QuotaReserve, ReserveAnswer } from './events.ts';
-import { excessOf } from './ledger.ts';
+import { quotaExceededMessage } from './ledger.ts';
 import { chargeOf, isInScope, kindsLimitedBy, QUOTAS, storedUsage, usageOf } from './usage.ts';
 
 /** How long a write waits for quotas that are busy, and for the outcome of writes that hold the remaining units. */
 const BUSY_MS = 10_000;
 const CONTENDED_MS = 2_000;
 const FIRST_RETRY_MS = 5;
-const MOST_RETRY_MS = 250;
+const MAX_RETRY_MS = 250;
 const SENDER = { from: 'host' };
 
 interface Charge {
@@ -57,7 +57,7 @@ function chargesOf(
     if (!kindsLimitedBy(entry).has(id.plural) || quota.metadata.deletionTimestamp) return [];
     const [spec, usage] = [quota.spec!, usageOf(id.plural, object)];
     const missing =
-      id.plural === 'pods' && !oldObject && isInScope(usage, spec) && unspecified(object, quota);
+      id.plural === 'pods' && !oldObject && isInScope(usage, spec) && missingResources(object, quota);
     if (missing) throw forbidden(id, `failed quota: ${quota.metadata.name}: must specify ${missing}`);
     const before = oldObject ? chargeOf(usageOf(id.plural, oldObject), spec, nowMs) : {};
     const amounts = increase(before, chargeOf(usage, spec, nowMs));
@@ -65,7 +65,7 @@ function chargesOf(
   });
 }
 
-function unspecified({ spec }: Pod, quota: ResourceQuota): string {
+function missingResources({ spec }: Pod, quota: ResourceQuota): string {
   const containers = [...spec!.containers, ...(spec!.initContainers ?? [])];
   return Object.keys(quota.spec!.hard!)
     .sort()
@@ -86,7 +86,7 @@ async function checkStored(request: AdmissionRequest, host: AdmissionHost): Prom
   const { view, bucket, world } = host;
   await view.reach(await bucket.lastRevision());
   for (const { quota, amounts } of chargesOf(request, host)) {
-    const exceeded = excessOf(quota, storedUsage(view, quota, world.clock.now()).used, amounts);
+    const exceeded = quotaExceededMessage(quota, storedUsage(view, quota, world.clock.now()).used, amounts);
     if (exceeded) throw forbidden(request.id, exceeded);
   }
 }
@@ -95,9 +95,9 @@ async function reserve(request: AdmissionRequest, host: AdmissionHost): Promise<
   const { clock, random } = host.world;
   const token = random.token(12);
   const granted = new Set<string>();
-  const asked = new Set<string>();
+  const contacted = new Set<string>();
   const release = () => {
-    for (const key of asked) {
+    for (const key of contacted) {
       // A reservation that is not released expires.
       host.router.ask(idOfKey(key), { type: 'quota.release', tokens: [token] }, SENDER).catch(() => {});
     }
@@ -107,8 +107,8 @@ async function reserve(request: AdmissionRequest, host: AdmissionHost): Promise<
   try {
     // All writes take quotas in the same order, so they cannot block each other.
     for (let charge = next(), refusals = 0; charge; charge = next()) {
-      asked.add(charge.key);
-      const { granted: isGranted, exceeded } = await ask(charge, token, request, host);
+      contacted.add(charge.key);
+      const { granted: isGranted, exceeded } = await requestReservation(charge, token, request, host);
       const waitedMs = clock.monotonic() - since;
       if (waitedMs >= BUSY_MS) {
         throw new TroupeError('UNAVAILABLE', `status unknown for quota: ${charge.quota.metadata.name}`);
@@ -117,11 +117,11 @@ async function reserve(request: AdmissionRequest, host: AdmissionHost): Promise<
         granted.add(charge.key);
         continue;
       }
-      asked.delete(charge.key);
+      contacted.delete(charge.key);
       // The quota may not have counted a deletion yet, and the writes that it has granted may still fail.
       if (exceeded) await checkStored(request, host);
       if (exceeded && waitedMs >= CONTENDED_MS) throw forbidden(request.id, exceeded);
-      await clock.sleep(backOff(refusals++, FIRST_RETRY_MS, MOST_RETRY_MS));
+      await clock.sleep(backOff(refusals++, FIRST_RETRY_MS, MAX_RETRY_MS));
     }
   } catch (error) {
     release();
@@ -130,7 +130,7 @@ async function reserve(request: AdmissionRequest, host: AdmissionHost): Promise<
   request.afterCommit((result) => result !== 'unsure' && release());
 }
 
-async function ask(
+async function requestReservation(
   { key, quota, amounts }: Charge,
   token: string,
   { id, revision: replaces = 0, requestId }: AdmissionRequest,

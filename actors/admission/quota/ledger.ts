@@ -23,16 +23,16 @@ export interface QuotaContext {
 type Write = Pick<Reservation, 'key' | 'replaces' | 'amounts'>;
 
 /** Only one of the writes that replace the same revision can succeed, so a retry is not charged twice. */
-export function totalOf(count: Count, writes: readonly Write[]): Amounts {
-  const rivals = new Map<string, Amounts>();
+export function totalQuotaUsage(count: Count, writes: readonly Write[]): Amounts {
+  const competing = new Map<string, Amounts>();
   for (const { key, replaces, amounts } of writes) {
     const target = `${key}@${replaces}`;
-    rivals.set(target, largest([rivals.get(target), amounts]));
+    competing.set(target, largest([competing.get(target), amounts]));
   }
-  return sum([count.used, ...rivals.values()]);
+  return sum([count.used, ...competing.values()]);
 }
 
-export function answerTo(
+export function decideReservation(
   request: QuotaReserve,
   { object, count, reservations }: QuotaContext,
 ): ReserveAnswer {
@@ -40,17 +40,17 @@ export function answerTo(
   const isCurrent =
     request.generation === object.metadata.generation && request.generation === count?.generation;
   if (!isCurrent || reservations.length >= MAX_RESERVATIONS) return { granted: false };
-  const exceeded = excessOf(
+  const exceeded = quotaExceededMessage(
     object,
-    totalOf(count, reservations),
+    totalQuotaUsage(count, reservations),
     request.amounts,
-    totalOf(count, [...reservations, request]),
+    totalQuotaUsage(count, [...reservations, request]),
   );
   return { granted: exceeded === undefined, exceeded };
 }
 
 /** Returns why `requested` exceeds the quota, or undefined if it fits. */
-export function excessOf(
+export function quotaExceededMessage(
   { metadata, spec }: ResourceQuota,
   used: Amounts,
   requested: Amounts,

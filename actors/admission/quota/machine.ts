@@ -2,7 +2,7 @@
 import { assign, setup } from 'xstate';
 import { machineTypes } from '../../kernel/registry/machine-types.ts';
 import type { QuotaEvent } from './events.ts';
-import { answerTo, type QuotaContext } from './ledger.ts';
+import { decideReservation, type QuotaContext } from './ledger.ts';
 
 export const quotaMachine = setup({ types: machineTypes<QuotaContext, QuotaEvent>() }).createMachine({
   id: 'resourcequota',
@@ -15,7 +15,7 @@ export const quotaMachine = setup({ types: machineTypes<QuotaContext, QuotaEvent
         'quota.reserve': {
           guard: ({ context, event }) =>
             context.reservations.every(({ token }) => token !== event.token) &&
-            answerTo(event, context).granted,
+            decideReservation(event, context).granted,
           actions: assign(({ context, event: { token, key, replaces, requestId, amounts, at } }) => ({
             reservations: [...context.reservations, { token, key, replaces, requestId, amounts, at }],
           })),

@@ -39,7 +39,7 @@ const COUNT_NAMES = new Map(
   KINDS.map((kind) => [kind.plural, `count/${[kind.plural, groupOf(kind)].filter(Boolean).join('.')}`]),
 );
 const COUNTED_KINDS = new Map([...COUNT_NAMES].map(([plural, name]) => [name, plural]));
-const ENDED_POD: Amounts = { 'count/pods': '1' };
+const TERMINATED_POD_USAGE: Amounts = { 'count/pods': '1' };
 
 /** The kinds that a quota limits. */
 export function limitedKinds({ hard = {} }: QuotaSpec = {}): Set<string> {
@@ -75,7 +75,7 @@ function podUsage({ metadata, spec: given, status }: Pod, amounts: Record<string
     PriorityClass: spec.priorityClassName ?? '',
     CrossNamespacePodAffinity: crossesNamespaces(spec),
   };
-  if (isTerminalPhase(status?.phase)) return { amounts: ENDED_POD, scopes };
+  if (isTerminalPhase(status?.phase)) return { amounts: TERMINATED_POD_USAGE, scopes };
   for (const [name, amount] of Object.entries(sum([podTotal(spec, 'requests'), spec.overhead]))) {
     amounts[`requests.${name}`] = amount;
     if (!name.includes('/')) amounts[name] = amount;
@@ -119,20 +119,20 @@ function serviceAmounts({ spec }: Service): Amounts {
 }
 
 export function isInScope({ scopes: own = {} }: Usage, { scopes = [], scopeSelector }: QuotaSpec): boolean {
-  const holds = ({ scopeName, operator, values = [] }: ScopeRequirement) => {
+  const isMatch = ({ scopeName, operator, values = [] }: ScopeRequirement) => {
     const value = own[scopeName];
     if (value === undefined) return false;
     if (operator === 'In' || operator === 'NotIn')
       return values.includes(String(value)) === (operator === 'In');
     return Boolean(value) === (operator === 'Exists');
   };
-  return scopes.every((scope) => own[scope]) && (scopeSelector?.matchExpressions ?? []).every(holds);
+  return scopes.every((scope) => own[scope]) && (scopeSelector?.matchExpressions ?? []).every(isMatch);
 }
 
 /** The part of an object's usage that a quota limits. */
 export function chargeOf(usage: Usage, spec: QuotaSpec, nowMs: number): Amounts {
   if (!isInScope(usage, spec)) return {};
-  const amounts = usage.freedAt !== undefined && usage.freedAt <= nowMs ? ENDED_POD : usage.amounts;
+  const amounts = usage.freedAt !== undefined && usage.freedAt <= nowMs ? TERMINATED_POD_USAGE : usage.amounts;
   return Object.fromEntries(Object.entries(amounts).filter(([name]) => spec.hard?.[name] !== undefined));
 }
 

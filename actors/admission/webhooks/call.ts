@@ -16,10 +16,10 @@ import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { View } from '../../kernel/store/view.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 
-export type Caller = Pick<AdmissionHost, 'world' | 'view' | 'cluster'>;
+export type ExtensionCaller = Pick<AdmissionHost, 'world' | 'view' | 'cluster'>;
 type ServiceReference = NonNullable<ClientConfig['service']>;
 
-interface Call {
+interface CallOptions {
   readonly timeoutSeconds: number;
   /** Sent as JSON in a POST. Without a body, the request is a GET. */
   readonly body?: unknown;
@@ -35,7 +35,7 @@ const isSimulatedNode = summarize(({ record }: ViewEntry<Node>) => {
  * Returns the reason if the server cannot exist because it is simulated. Every node must be simulated: otherwise a
  * single node that reports itself as simulated could disable a policy.
  */
-export function whySimulated({ service }: ClientConfig, { world, view }: Caller): string | undefined {
+export function whySimulated({ service }: ClientConfig, { world, view }: ExtensionCaller): string | undefined {
   if (world.isSimulated) return 'a simulation calls no servers';
   if (!service || view.count('nodes') === 0) return undefined;
   for (const node of view.all('nodes')) if (!isSimulatedNode(node)) return undefined;
@@ -44,10 +44,10 @@ export function whySimulated({ service }: ClientConfig, { world, view }: Caller)
   return `the pods of service ${service.namespace}/${service.name} are simulated and run no server`;
 }
 
-export async function call(
+export async function callServer(
   config: ClientConfig,
-  { timeoutSeconds, body, isUnverified }: Call,
-  caller: Caller,
+  { timeoutSeconds, body, isUnverified }: CallOptions,
+  caller: ExtensionCaller,
 ): Promise<{ status: number; text: string }> {
   const { fetchText } = await import('../../../messaging/system/http.ts');
   const { service, caBundle } = config;
@@ -82,16 +82,16 @@ export async function sendReview(
   config: ClientConfig,
   { request, ...type }: { apiVersion: string; kind: string; request: object },
   timeoutSeconds: number,
-  caller: Caller,
+  caller: ExtensionCaller,
 ): Promise<Record<string, Untyped>> {
   const uid = caller.world.random.uuid();
-  const { status, text } = await call(
+  const { status, text } = await callServer(
     config,
     { timeoutSeconds, body: { ...type, request: { uid, ...request } } },
     caller,
   );
   if (status < 200 || status > 299) throw new Error(`the server responded with status ${status}`);
-  const { response, apiVersion, kind } = parsed(text, 'the response') ?? {};
+  const { response, apiVersion, kind } = parseJsonQuietly(text, 'the response') ?? {};
   if (!response) throw new Error('webhook response was absent');
   if (!type.apiVersion.endsWith('/v1')) return response;
   if (apiVersion !== type.apiVersion || kind !== type.kind)
@@ -101,7 +101,7 @@ export async function sendReview(
 }
 
 /** Hides the parser's own error, because it quotes the text, which can contain a Secret. */
-export function parsed(text: string, what: string): Untyped {
+export function parseJsonQuietly(text: string, what: string): Untyped {
   try {
     return JSON.parse(text);
   } catch {
@@ -111,7 +111,7 @@ export function parsed(text: string, what: string): Untyped {
 
 async function connect(
   service: ServiceReference,
-  { world, view, cluster }: Caller,
+  { world, view, cluster }: ExtensionCaller,
   signal: AbortSignal,
 ): Promise<HttpTarget['to']> {
   const backends = backendsIn(view, service);

@@ -13,11 +13,11 @@ const DENIALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'INTERNAL', 'TOO_
 const MAX_MESSAGE = 4_096;
 
 /** Builds the review request. `kind` is the API version that the webhook receives. */
-export async function reviewOf(request: AdmissionRequest, kind: Kind): Promise<Record<string, unknown>> {
+export async function buildReviewRequest(request: AdmissionRequest, kind: Kind): Promise<Record<string, unknown>> {
   const { id, operation, subresource, object, oldObject, resourceVersion, dryRun } = request;
   // The object of a subresource can be of another kind, such as Scale.
   const isOwn = object.kind === kind.kind;
-  const shown = async (one: KubeObject) => {
+  const toReviewObject = async (one: KubeObject) => {
     if (!isOwn) return one;
     const metadata = { ...one.metadata, resourceVersion: resourceVersion?.toString() };
     return converted({ ...one, metadata }, kind);
@@ -36,8 +36,8 @@ export async function reviewOf(request: AdmissionRequest, kind: Kind): Promise<R
     namespace: id.plural === 'namespaces' ? id.name : id.namespace || undefined,
     operation,
     userInfo: request.user ?? senderOf(request),
-    object: operation === 'DELETE' ? null : await shown(object),
-    oldObject: oldObject ? await shown(oldObject) : null,
+    object: operation === 'DELETE' ? null : await toReviewObject(object),
+    oldObject: oldObject ? await toReviewObject(oldObject) : null,
     dryRun,
     options: optionsOf(request),
   };
@@ -75,7 +75,7 @@ export function isWebhookError(error: unknown): boolean {
   );
 }
 
-export function denial(webhook: string, status: Record<string, unknown> | undefined): TroupeError {
+export function webhookDenial(webhook: string, status: Record<string, unknown> | undefined): TroupeError {
   const code = DENIALS.find((one) => ERRORS[one].http === status?.code) ?? 'BAD_REQUEST';
   const reason = String(status?.message || status?.reason || '').slice(0, MAX_MESSAGE);
   const message = `admission webhook "${webhook}" denied the request${reason ? `: ${reason}` : ' without explanation'}`;

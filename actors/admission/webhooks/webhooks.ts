@@ -27,8 +27,8 @@ import type { ActorDefinition } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { matchedVersion, matchesConditions, matchesSelectors } from '../matching.ts';
-import { parsed, sendReview, whySimulated } from './call.ts';
-import { denial, reviewOf } from './review.ts';
+import { parseJsonQuietly, sendReview, whySimulated } from './call.ts';
+import { webhookDenial, buildReviewRequest } from './review.ts';
 
 const webhooksIn = summarize(({ record }: ViewEntry<WebhookConfiguration>) => record.object.webhooks ?? []);
 
@@ -152,7 +152,7 @@ async function invoke(
 ): Promise<Invoked | undefined> {
   const { name, clientConfig, timeoutSeconds, failurePolicy } = hook;
   if (!(await matchesSelectors(hook, request, host))) return undefined;
-  const review = await reviewOf(request, matchedVersion(hook, request)!);
+  const review = await buildReviewRequest(request, matchedVersion(hook, request)!);
   const skip = (why: string) => void request.warn(`admission webhook "${name}" was skipped: ${why}`);
   // `failurePolicy` applies when a condition fails to evaluate, but not when the host is overloaded.
   const matched = await paced(host.world.clock, hook, () =>
@@ -174,7 +174,7 @@ async function invoke(
     throw internal(`failed calling webhook "${name}"`, error);
   }
   for (const warning of [response.warnings ?? []].flat()) request.warn(String(warning));
-  if (response.allowed !== true) throw denial(name, response.status);
+  if (response.allowed !== true) throw webhookDenial(name, response.status);
   return { sent: review.object, patch };
 }
 
@@ -183,7 +183,7 @@ function patchIn(
   { reinvocationPolicy }: Webhook,
 ): unknown[] {
   if (!patch) return [];
-  const operations = parsed(Buffer.from(String(patch), 'base64').toString(), 'response.patch') ?? [];
+  const operations = parseJsonQuietly(Buffer.from(String(patch), 'base64').toString(), 'response.patch') ?? [];
   if (patchType !== 'JSONPatch' || !Array.isArray(operations))
     throw new Error('response.patch is not a JSONPatch');
   // Only a mutating webhook has this field.

@@ -4,13 +4,13 @@ import { assign, setup } from 'xstate';
 import type { APIService } from '../../../schemas/extension/api-service.ts';
 import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
 
-export const Checked = t.type({
+export const ApiServiceChecked = t.type({
   type: t.literal('apiservice.checked'),
   isAvailable: t.boolean,
   reason: t.string,
   message: t.string,
 });
-export type Availability = Omit<t.TypeOf<typeof Checked>, 'type'>;
+export type Availability = Omit<t.TypeOf<typeof ApiServiceChecked>, 'type'>;
 
 interface Context {
   readonly object: APIService;
@@ -18,7 +18,7 @@ interface Context {
 }
 
 export const apiServiceMachine = setup({
-  types: machineTypes<Context, t.TypeOf<typeof Checked> | { type: 'apiservice.check' }>(),
+  types: machineTypes<Context, t.TypeOf<typeof ApiServiceChecked> | { type: 'apiservice.check' }>(),
   actions: { check: effect<undefined>() },
 }).createMachine({
   id: 'apiservice',

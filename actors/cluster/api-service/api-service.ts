@@ -8,11 +8,11 @@ import { endpointsKind } from '../../../schemas/service/endpoints.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { METRICS_VERSION } from '../../../schemas/usage.ts';
-import { type Caller, call, whySimulated } from '../../admission/webhooks/call.ts';
+import { type ExtensionCaller, callServer, whySimulated } from '../../admission/webhooks/call.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
-import { type Availability, apiServiceMachine, Checked } from './api-service-machine.ts';
+import { type Availability, apiServiceMachine, ApiServiceChecked } from './api-service-machine.ts';
 
 const CHECK_MS = 30_000;
 const RETRY_MS = 5_000;
@@ -32,7 +32,7 @@ const versionsIn = summarize(({ record }: ViewEntry<CustomResourceDefinition>) =
 export const APIService = defineKind({
   schema: apiServiceKind,
   machine: apiServiceMachine,
-  events: Checked,
+  events: ApiServiceChecked,
   watches: [serviceKind, endpointsKind].map((kind) => ({
     kind,
     references: ({ spec }: ServiceObject) => (spec!.service ? [spec!.service] : []),
@@ -57,7 +57,7 @@ export const APIService = defineKind({
       name: 'UnusedAPIServiceWarning',
       kinds: [apiServiceKind.plural],
       validate({ object, warn }, host) {
-        const known = object.spec.service && withoutCall(object, host);
+        const known = object.spec.service && staticAvailability(object, host);
         if (known) warn(`spec.service receives no requests: ${known.message}`);
       },
     },
@@ -65,7 +65,7 @@ export const APIService = defineKind({
 });
 
 /** The availability of an APIService whose server is never called. Undefined if the server must be checked. */
-function withoutCall({ spec }: ServiceObject, caller: Caller): Availability | undefined {
+function staticAvailability({ spec }: ServiceObject, caller: ExtensionCaller): Availability | undefined {
   const apiVersion = `${spec!.group}/${spec!.version}`;
   const custom = [...caller.view.all(definitionKind.plural)].flatMap(versionsIn);
   if (!spec!.service || BUILT_IN.has(apiVersion) || custom.includes(apiVersion)) {
@@ -75,13 +75,13 @@ function withoutCall({ spec }: ServiceObject, caller: Caller): Availability | un
   return message ? { isAvailable: false, reason: 'Simulated', message } : undefined;
 }
 
-async function check(object: ServiceObject, caller: Caller): Promise<Availability> {
-  const known = withoutCall(object, caller);
+async function check(object: ServiceObject, caller: ExtensionCaller): Promise<Availability> {
+  const known = staticAvailability(object, caller);
   if (known) return known;
   const { group, version, service, caBundle, insecureSkipTLSVerify: isUnverified } = object.spec!;
   const path = `/apis/${group}/${version}`;
   try {
-    const { status } = await call(
+    const { status } = await callServer(
       { service: { ...service!, path }, caBundle },
       { timeoutSeconds: TIMEOUT_SECONDS, isUnverified },
       caller,

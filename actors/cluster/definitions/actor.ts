@@ -22,7 +22,7 @@ import type { View } from '../../kernel/store/view.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { definitionMachine } from './machine.ts';
 
-const specIn = summarize(({ record }: ViewEntry<Definition>) => {
+const namesSummary = summarize(({ record }: ViewEntry<Definition>) => {
   const { group, names } = record.object.spec!;
   return { group, kind: names.kind, plural: names.plural };
 });
@@ -80,7 +80,7 @@ export const CustomResourceDefinition = defineKind({
 function checkNamesFree({ metadata, spec }: Definition, view: View): void {
   const taken = [
     ...KINDS.map((kind) => ({ ...kind, group: groupOf(kind) })),
-    ...[...view.all(definitionKind.plural)].map(specIn).filter(({ plural }) => plural !== spec!.names.plural),
+    ...[...view.all(definitionKind.plural)].map(namesSummary).filter(({ plural }) => plural !== spec!.names.plural),
   ];
   const findings = new Findings();
   for (const field of ['plural', 'kind'] as const) {

@@ -8,13 +8,13 @@ import { checkAnnotations, checkLabels } from '../../../schemas/metadata-rules.t
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
-import { type Caller, sendReview, whySimulated } from '../../admission/webhooks/call.ts';
+import { type ExtensionCaller, sendReview, whySimulated } from '../../admission/webhooks/call.ts';
 
 /** Shorter than a client's timeout per attempt, so that a failed read reports the webhook as the cause. */
 const TIMEOUT_SECONDS = 4;
 
 /** Adds conversion by webhook to one version of a custom kind. */
-export function withConversion(kind: Kind, webhook: ConversionWebhook | undefined, caller: Caller): Kind {
+export function withConversion(kind: Kind, webhook: ConversionWebhook | undefined, caller: ExtensionCaller): Kind {
   if (!webhook) return kind;
   const { apiVersion } = kind;
   return {
@@ -42,7 +42,7 @@ async function convert(
   objects: KubeObject[],
   kind: Kind,
   webhook: ConversionWebhook,
-  caller: Caller,
+  caller: ExtensionCaller,
 ): Promise<KubeObject[]> {
   const version = webhook.conversionReviewVersions.find((one) => REVIEW_VERSIONS.includes(one));
   const request = { desiredAPIVersion: kind.apiVersion, objects };
@@ -57,11 +57,11 @@ async function convert(
     throw new Error(result?.message || 'response.result.status is not "Success"');
   if (convertedObjects?.length !== objects.length)
     throw new Error(`returned ${convertedObjects?.length ?? 0} objects, expected ${objects.length}`);
-  return objects.map((object, index) => checked(convertedObjects[index], object, kind));
+  return objects.map((object, index) => validateConverted(convertedObjects[index], object, kind));
 }
 
 /** Validates a converted object. In the metadata, a webhook may change only labels and annotations. */
-function checked(result: KubeObject | undefined, { metadata }: KubeObject, kind: Kind): KubeObject {
+function validateConverted(result: KubeObject | undefined, { metadata }: KubeObject, kind: Kind): KubeObject {
   if (result?.apiVersion !== kind.apiVersion || result.kind !== kind.kind)
     throw new Error(`returned an object that is not ${kind.apiVersion}, Kind=${kind.kind}`);
   const { object } = orThrow(decodeObject(result, { strict: false, kind }));

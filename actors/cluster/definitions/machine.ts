@@ -17,7 +17,7 @@ export const definitionMachine = setup({
   types: machineTypes<DefinitionContext, { type: 'definition.drained'; isEmpty: boolean }>(),
   actions: {
     deleteObjects: effect(),
-    noteStorageVersion: assign(({ context: { object, storedVersions } }) => {
+    recordStorageVersion: assign(({ context: { object, storedVersions } }) => {
       const { name } = object.spec!.versions.find(({ storage }) => storage)!;
       return { storedVersions: [...new Set([...storedVersions, name])] };
     }),
@@ -31,8 +31,8 @@ export const definitionMachine = setup({
     established: {
       tags: 'settled',
       on: {
-        'object.created': { actions: 'noteStorageVersion' },
-        'object.changed': { actions: 'noteStorageVersion' },
+        'object.created': { actions: 'recordStorageVersion' },
+        'object.changed': { actions: 'recordStorageVersion' },
         'object.deleted': 'terminating',
       },
     },

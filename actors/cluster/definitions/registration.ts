@@ -6,14 +6,14 @@ import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
-import type { Caller } from '../../admission/webhooks/call.ts';
+import type { ExtensionCaller } from '../../admission/webhooks/call.ts';
 import type { Host } from '../../kernel/host.ts';
 import type { ActorDefinition } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
 import { scale } from '../../workload/scale.ts';
 import { withConversion } from './conversion.ts';
 
-export function registerCustomKinds(host: Caller & Pick<Host, 'registry' | 'hostedKind'>): void {
+export function registerCustomKinds(host: ExtensionCaller & Pick<Host, 'registry' | 'hostedKind'>): void {
   const { view, registry, hostedKind } = host;
   view.onEach([definitionKind.plural], ({ key, now }) => {
     const plural = storagePlural(idOfKey(key).name);
@@ -27,7 +27,7 @@ export function registerCustomKinds(host: Caller & Pick<Host, 'registry' | 'host
 function definitionFor(
   definition: CustomResourceDefinition,
   revision: number,
-  caller: Caller,
+  caller: ExtensionCaller,
 ): ActorDefinition {
   const convertible = (kind: Kind) => withConversion(kind, definition.spec!.conversion?.webhook, caller);
   const stored = convertible(customKind(definition));

@@ -7,7 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { keptRecord } from '../../kernel/store/kept.ts';
+import { plainRecord } from '../../kernel/store/kept.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { JoinRole, TokenSpec } from './token.ts';
 
@@ -32,7 +32,7 @@ export const memberKey = (role: string, name: string): ActorId => ({
 
 export function memberRecord(spec: MemberSpec, now: number): ActorRecord {
   const metadata = { name: `${spec.role}-${spec.name}`, creationTimestamp: timestamp(now) };
-  return keptRecord({ apiVersion: 'troupe.dev/v1', kind: 'Member', metadata, spec: { ...spec } });
+  return plainRecord({ apiVersion: 'troupe.dev/v1', kind: 'Member', metadata, spec: { ...spec } });
 }
 
 export function memberOf({ object }: ActorRecord): MemberSpec {
@@ -102,13 +102,13 @@ export function readTokenRequest(value: unknown): TokenRequest {
 }
 
 /** Time allowed for a node to become Ready after its credential is issued. */
-const STARTING_MS = 60_000;
+const NODE_STARTUP_MS = 60_000;
 
 /**
  * Throws ALREADY_EXISTS unless the name is unused, belongs to the same key, or belongs to a machine that is no longer
  * alive. `node` is the Node with that name, if one exists.
  */
-export function checkFree(
+export function checkMemberNameFree(
   { role, name, publicKey }: JoinRequest,
   before: MemberSpec | undefined,
   node: KubeObject | undefined,
@@ -116,9 +116,9 @@ export function checkFree(
 ): void {
   if (before?.publicKey === publicKey) return;
   const { expiresAt = 0, credentialMs = 0 } = before ?? {};
-  const isStarting = now < expiresAt - credentialMs + STARTING_MS;
-  const isLiving = role === 'node' ? isStarting || (node !== undefined && isReady(node)) : expiresAt > now;
-  if (isLiving) throw new TroupeError('ALREADY_EXISTS', `${role} "${name}" already exists`);
+  const isStarting = now < expiresAt - credentialMs + NODE_STARTUP_MS;
+  const isAlive = role === 'node' ? isStarting || (node !== undefined && isReady(node)) : expiresAt > now;
+  if (isAlive) throw new TroupeError('ALREADY_EXISTS', `${role} "${name}" already exists`);
 }
 
 function isReady({ status }: Node): boolean {

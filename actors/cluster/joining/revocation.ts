@@ -2,11 +2,11 @@
 // record, from which the NATS servers' list is rebuilt on every change. Pure.
 import type { ActorId } from '../../../messaging/identity.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { keptRecord } from '../../kernel/store/kept.ts';
+import { plainRecord } from '../../kernel/store/kept.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { MemberSpec } from './member.ts';
 
-export interface Revoked {
+export interface RevocationEntry {
   readonly role: string;
   readonly name: string;
   readonly publicKey: string;
@@ -21,8 +21,8 @@ export type Revocable = Omit<MemberSpec, 'role'> & { readonly role: string };
 
 export const revokedKey: ActorId = { plural: 'revocations', namespace: '', name: 'users' };
 
-export function revokedIn(record: ActorRecord | undefined): readonly Revoked[] {
-  return ((record?.object.spec as { users?: readonly Revoked[] } | undefined)?.users ?? []) as Revoked[];
+export function revocationsOf(record: ActorRecord | undefined): readonly RevocationEntry[] {
+  return ((record?.object.spec as { users?: readonly RevocationEntry[] } | undefined)?.users ?? []) as RevocationEntry[];
 }
 
 /** Returns the record with one more revocation, and without those whose credentials have expired. */
@@ -33,9 +33,9 @@ export function withRevoked(
 ): ActorRecord {
   // The credential may have been signed by another host whose clock is ahead.
   const upTo = Math.ceil(Math.max(now, expiresAt - credentialMs) / 1_000);
-  const others = revokedIn(record).filter((one) => one.publicKey !== publicKey && one.until > now);
+  const others = revocationsOf(record).filter((one) => one.publicKey !== publicKey && one.until > now);
   const users = [...others, { role, name, publicKey, upTo, until: expiresAt }];
   const creationTimestamp = record?.object.metadata.creationTimestamp ?? timestamp(now);
   const metadata = { name: revokedKey.name, creationTimestamp };
-  return keptRecord({ apiVersion: 'troupe.dev/v1', kind: 'Revocations', metadata, spec: { users } });
+  return plainRecord({ apiVersion: 'troupe.dev/v1', kind: 'Revocations', metadata, spec: { users } });
 }

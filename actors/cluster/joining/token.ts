@@ -3,7 +3,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { keptRecord } from '../../kernel/store/kept.ts';
+import { plainRecord } from '../../kernel/store/kept.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 
 export type JoinRole = 'node' | 'host';
@@ -31,7 +31,7 @@ export const tokenKey = (id: string): ActorId => ({ plural: 'tokens', namespace:
 
 export function tokenRecord(id: string, spec: TokenSpec, now: number): ActorRecord {
   const metadata = { name: id, creationTimestamp: timestamp(now) };
-  return keptRecord({
+  return plainRecord({
     apiVersion: 'troupe.dev/v1',
     kind: 'Token',
     metadata,
@@ -48,7 +48,7 @@ export function tokenOf({ object }: ActorRecord): Token {
 }
 
 /** Returns the record with its use count incremented. */
-export function usedOnce(record: ActorRecord): ActorRecord {
+export function withUseCounted(record: ActorRecord): ActorRecord {
   const { used } = tokenOf(record);
   return { ...record, object: { ...record.object, status: { used: used + 1 } } };
 }
@@ -57,11 +57,11 @@ export function usedOnce(record: ActorRecord): ActorRecord {
  * Throws UNAUTHORIZED, with the reason, unless the token permits a join in this role. `isRetry` marks a retry by a
  * machine whose use has already been counted.
  */
-export function checkToken(token: Token | undefined, role: string, now: number, again = false): Token {
+export function checkToken(token: Token | undefined, role: string, now: number, isRetry = false): Token {
   const refuse = (why: string) => new TroupeError('UNAUTHORIZED', `the token ${why}: ask for a new one`);
   if (!token) throw refuse('was revoked');
   if (token.expiresAt <= now) throw refuse(`expired at ${timestamp(token.expiresAt)}`);
-  if (token.used >= token.uses && !again)
+  if (token.used >= token.uses && !isRetry)
     throw refuse(token.uses === 1 ? 'was used' : `was used ${token.uses} times`);
   if (token.role !== role) throw refuse(`is for a ${token.role} and not for a ${role}`);
   return token;

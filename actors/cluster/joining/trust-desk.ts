@@ -4,13 +4,13 @@ import { asTroupeError, decode, encode, respondError } from '../../../messaging/
 import type { Message, Subscription } from '../../../messaging/ports.ts';
 import { parseTrust } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { type Credential, credentialIn, credentialKey, isCredentialId } from '../../access/credentials.ts';
-import { deleteKept, readKept, writeKept } from '../../kernel/store/kept.ts';
-import type { SigningDesk } from './desk.ts';
+import { type Credential, credentialFromRecord, credentialKey, isCredentialId } from '../../access/credentials.ts';
+import { deletePlainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/kept.ts';
+import type { SigningOptions } from './desk.ts';
 import { type MemberSpec, memberKey, memberOf, readTokenRequest } from './member.ts';
-import { receive } from './reception.ts';
+import { serveAddressedRequests } from './reception.ts';
 import { tokenKey, tokenRecord } from './token.ts';
-import { makeVoid } from './voiding.ts';
+import { applyRevocation } from './voiding.ts';
 
 /** Reply to a token request. */
 export interface SignedToken {
@@ -19,45 +19,45 @@ export interface SignedToken {
 }
 
 /** Reply to a revocation request: the NATS servers that applied it. */
-export interface RevokedAt {
+export interface RevocationReply {
   readonly servers: readonly string[];
 }
 
-export class TrustDesk {
-  private readonly options: SigningDesk;
-  private readonly open: Pick<Subscription, 'unsubscribe'>;
+export class TrustHandler {
+  private readonly options: SigningOptions;
+  private readonly subscription: Pick<Subscription, 'unsubscribe'>;
 
-  constructor(options: SigningDesk) {
+  constructor(options: SigningOptions) {
     this.options = options;
     const { bus, subjects } = options;
-    this.open = receive(bus, subjects.trusts, options.host, (message) => this.serve(message));
+    this.subscription = serveAddressedRequests(bus, subjects.trusts, options.host, (message) => this.serve(message));
   }
 
   stop(): void {
-    this.open.unsubscribe();
+    this.subscription.unsubscribe();
   }
 
   private async serve(message: Message): Promise<void> {
     try {
-      message.respond(encode(await this.answer(parseTrust(message.subject), decode(message.data))));
+      message.respond(encode(await this.handle(parseTrust(message.subject), decode(message.data))));
     } catch (error) {
       respondError(message, asTroupeError(error));
     }
   }
 
-  private answer(verb: string, asked: unknown): Promise<SignedToken | RevokedAt> {
-    if (verb === 'token') return this.token(asked);
-    if (verb === 'user') return this.user(asked);
-    if (verb === 'revoke') return this.revoke(asked);
+  private handle(verb: string, body: unknown): Promise<SignedToken | RevocationReply> {
+    if (verb === 'token') return this.signToken(body);
+    if (verb === 'user') return this.signUser(body);
+    if (verb === 'revoke') return this.revoke(body);
     throw new TroupeError('BAD_REQUEST', `trust: unknown verb "${verb}": use token, user or revoke`);
   }
 
-  private async token(asked: unknown): Promise<SignedToken> {
+  private async signToken(body: unknown): Promise<SignedToken> {
     const { bucket, clock, sign, servers, trace } = this.options;
-    const { id, publicKey, spec } = readTokenRequest(asked);
+    const { id, publicKey, spec } = readTokenRequest(body);
     const jwt = await sign({ role: 'token', name: id }, publicKey, spec.expiresAt);
     try {
-      await writeKept(bucket, tokenKey(id), tokenRecord(id, spec, clock.now()), 0);
+      await writePlainRecord(bucket, tokenKey(id), tokenRecord(id, spec, clock.now()), 0);
       trace.log('info', 'created a join token', { token: id, role: spec.role });
     } catch (error) {
       // A retry after a lost reply has the same ID, since the ID is derived from the public key.
@@ -67,39 +67,39 @@ export class TrustDesk {
   }
 
   /** The JWT is useless without the credential's record, which the administrator stores. */
-  private async user(asked: unknown): Promise<SignedToken> {
+  private async signUser(body: unknown): Promise<SignedToken> {
     const { sign, servers } = this.options;
-    const { id, publicKey, expiresAt } = (asked ?? {}) as Partial<Credential>;
+    const { id, publicKey, expiresAt } = (body ?? {}) as Partial<Credential>;
     if (!isCredentialId(id) || typeof publicKey !== 'string' || typeof expiresAt !== 'number')
       throw new TroupeError('BAD_REQUEST', 'a user credential needs a valid id, publicKey and expiresAt');
     return { jwt: await sign({ role: 'user', name: id }, publicKey, expiresAt), servers };
   }
 
-  private async revokeUser(name: string): Promise<RevokedAt> {
-    const kept = await readKept(this.options.bucket, credentialKey(name));
-    const { publicKey, expiresAt = 0, issuedAt = 0 } = kept ? credentialIn(kept.record) : {};
+  private async revokeUser(name: string): Promise<RevocationReply> {
+    const stored = await readPlainRecord(this.options.bucket, credentialKey(name));
+    const { publicKey, expiresAt = 0, issuedAt = 0 } = stored ? credentialFromRecord(stored.record) : {};
     if (!publicKey) throw new TroupeError('NOT_FOUND', `no NATS credential has the ID "${name}"`);
     const user = { role: 'user', name, publicKey, expiresAt, credentialMs: expiresAt - issuedAt };
-    return { servers: await makeVoid(this.options, user) };
+    return { servers: await applyRevocation(this.options, user) };
   }
 
   /**
    * Updates the revocation list, then the servers, then deletes the member record that allows renewal. Each step is
    * safe to retry.
    */
-  private async revoke(asked: unknown): Promise<RevokedAt> {
+  private async revoke(body: unknown): Promise<RevocationReply> {
     const { bucket, trace } = this.options;
-    const { role, name } = (asked ?? {}) as Partial<Record<'role' | 'name', string>>;
+    const { role, name } = (body ?? {}) as Partial<Record<'role' | 'name', string>>;
     if (role === 'user' && isCredentialId(name)) return this.revokeUser(name);
     const missing = `no ${role} "${name}" has joined`;
     if ((role !== 'node' && role !== 'host') || typeof name !== 'string') {
       throw new TroupeError('BAD_REQUEST', 'a credential is named node/<name> or host/<name>');
     }
-    const kept = await readKept(bucket, memberKey(role, name));
-    if (!kept) throw new TroupeError('NOT_FOUND', missing);
-    const member: MemberSpec = memberOf(kept.record);
-    const servers = await makeVoid(this.options, member);
-    await deleteKept(bucket, memberKey(role, name), missing);
+    const stored = await readPlainRecord(bucket, memberKey(role, name));
+    if (!stored) throw new TroupeError('NOT_FOUND', missing);
+    const member: MemberSpec = memberOf(stored.record);
+    const servers = await applyRevocation(this.options, member);
+    await deletePlainRecord(bucket, memberKey(role, name), missing);
     trace.log('info', `the credential of ${role} "${name}" was revoked`, { servers: servers.length });
     return { servers };
   }

@@ -12,7 +12,7 @@ import type { Registry } from '../registry/registry.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
-import type { Mail } from './mailbox.ts';
+import type { ActorMessage } from './mailbox.ts';
 import type { Effect, Stepper } from './step.ts';
 
 /** The state shared by all activations of one kind. */
@@ -43,11 +43,11 @@ export interface ActivationHost extends AdmissionHost {
   /** False once the host has given up the actor's shard. */
   owns(id: ActorId): boolean;
   /** False if the shard's previous owner released it with no work in flight, so effects need not be requested again. */
-  asksAgain(id: ActorId): boolean;
+  mustResumeEffects(id: ActorId): boolean;
   /** Called when an activation has no queued messages and no effects in flight. */
-  rested(activation: ActiveActor): void;
+  onIdle(activation: ActiveActor): void;
   /** The newest record version of a kind that every running host can read. */
-  readableByAll(plural: string): number;
+  newestCommonVersion(plural: string): number;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
   /** Called after a commit or a load, so that the host can index the record's deadlines. */
@@ -60,6 +60,6 @@ export interface ActivationHost extends AdmissionHost {
     revision: number,
   ): Promise<void> | undefined;
   /** Publishes an unprocessable message as a dead letter. */
-  dead(id: ActorId, mail: Mail, error: TroupeError): void;
-  quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void;
+  deadLetter(id: ActorId, mail: ActorMessage, error: TroupeError): void;
+  quarantined(activation: ActiveActor, record: ActorRecord, mail: ActorMessage, error: Error): void;
 }

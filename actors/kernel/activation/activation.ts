@@ -33,17 +33,17 @@ import type { VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import { Reconciler } from '../dispatch/reconciler.ts';
 import { withFacts } from '../events/fact-outbox.ts';
-import { type ActorDefinition, tellable } from '../registry/definition.ts';
-import { type ActorRecord, present, stateOf } from '../store/record.ts';
+import { type ActorDefinition, redactError } from '../registry/definition.ts';
+import { type ActorRecord, withResourceVersion, stateOf } from '../store/record.ts';
 import { commitAttributes, messageSpan, withTrace } from '../telemetry/actor-spans.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
-import { announcement, DEADLINE, type Decision, decide, decideVerb, isVerb, type Loaded } from './decide.ts';
+import { factEffect, DEADLINE, type Decision, decide, decideVerb, isVerb, type LoadedRecord } from './decide.ts';
 import { Fences } from './fences.ts';
-import { HeldRecord } from './held-record.ts';
-import { type Mail, Mailbox } from './mailbox.ts';
-import { quarantined } from './quarantine.ts';
-import { awaitsOutcome, Requests } from './requests.ts';
-import { LostCommit, moved, unstored } from './retry-errors.ts';
+import { CachedRecord } from './held-record.ts';
+import { type ActorMessage, Mailbox } from './mailbox.ts';
+import { withQuarantine } from './quarantine.ts';
+import { awaitsOutcome, RequestDeduplicator } from './requests.ts';
+import { LostCommit, actorMovedError, commitFailedError } from './retry-errors.ts';
 import { Supervision } from './supervision.ts';
 
 export class Activation {
@@ -54,14 +54,14 @@ export class Activation {
   usedAt: number;
   span: Span | undefined;
   /** The number of effects in flight. */
-  private underWay = 0;
+  private pendingEffects = 0;
   private readonly kind: ActorKind;
   private readonly host: ActivationHost;
   private readonly mailbox: Mailbox;
   private readonly supervision: Supervision;
   private readonly fences = new Fences();
-  private readonly held: HeldRecord;
-  private readonly requests: Requests;
+  private readonly cache: CachedRecord;
+  private readonly requests: RequestDeduplicator;
   private reconciler: Reconciler | undefined;
   private working = false;
   private wasLoaded = false;
@@ -73,8 +73,8 @@ export class Activation {
     this.definition = kind.definition;
     this.kind = kind;
     this.host = host;
-    this.held = new HeldRecord(id, this.key, kind.definition, host);
-    this.requests = new Requests(this, this.held, host);
+    this.cache = new CachedRecord(id, this.key, kind.definition, host);
+    this.requests = new RequestDeduplicator(this, this.cache, host);
     this.mailbox = new Mailbox(kind.limits.mailbox);
     this.supervision = new Supervision(kind.limits);
     this.usedAt = host.world.clock.monotonic();
@@ -82,166 +82,166 @@ export class Activation {
 
   /** True if no message is queued or being processed and no effect is in flight. */
   get idle(): boolean {
-    return !this.working && this.mailbox.depth === 0 && this.underWay === 0;
+    return !this.working && this.mailbox.depth === 0 && this.pendingEffects === 0;
   }
 
   /** True if the cached record is in a settled state, or if no record is cached. */
   get settled(): boolean {
-    return this.held.now?.record.actor.settled ?? true;
+    return this.cache.current?.record.actor.settled ?? true;
   }
 
   get workload(): { mailbox: number; effects: number; failures: number } {
     const failures = this.supervision.recentFailures(this.host.world.clock.monotonic());
-    return { mailbox: this.mailbox.depth, effects: this.underWay, failures };
+    return { mailbox: this.mailbox.depth, effects: this.pendingEffects, failures };
   }
 
   /** Counts an effect as in flight until the returned function is called. */
   begin(): () => void {
-    this.underWay += 1;
+    this.pendingEffects += 1;
     return () => {
-      this.underWay -= 1;
-      if (this.idle) this.host.rested(this);
+      this.pendingEffects -= 1;
+      if (this.idle) this.host.onIdle(this);
     };
   }
 
-  deliver(mail: Mail): void {
+  deliver(message: ActorMessage): void {
     if (this.closed) {
-      mail.answer({ ok: false, error: moved(this.key) });
+      message.answer({ ok: false, error: actorMovedError(this.key) });
       return;
     }
     this.usedAt = this.host.world.clock.monotonic();
-    const logged = this.host.inspector.log?.received(this.key, mail, this.held);
-    if (this.mailbox.push(logged ?? mail) && !this.working) void this.work();
+    const logged = this.host.inspector.log?.received(this.key, message, this.cache);
+    if (this.mailbox.push(logged ?? message) && !this.working) void this.drainMailbox();
   }
 
   /** Reports a revision of this record from the view. A higher one than the cached one means another host wrote it. */
-  noticed(revision: number): void {
-    this.held.noticed(revision);
-    if (!this.working) this.held.forgetOld();
+  observeRevision(revision: number): void {
+    this.cache.observeRevision(revision);
+    if (!this.working) this.cache.invalidateIfStale();
   }
 
   /** Deactivates. Queued messages fail with UNAVAILABLE, so that their senders retry with the new owner. */
   close(): void {
     this.closed = true;
-    for (const mail of this.mailbox.empty()) mail.answer({ ok: false, error: moved(this.key) });
+    for (const message of this.mailbox.takeAll()) message.answer({ ok: false, error: actorMovedError(this.key) });
   }
 
-  private async work(): Promise<void> {
+  private async drainMailbox(): Promise<void> {
     this.working = true;
-    for (let mail = this.mailbox.shift(); mail; mail = this.mailbox.shift()) {
+    for (let message = this.mailbox.shift(); message; message = this.mailbox.shift()) {
       this.kind.counts.messages += 1;
-      this.span = messageSpan(this.host.world, this.id, mail);
+      this.span = messageSpan(this.host.world, this.id, message);
       try {
-        await this.process(mail);
+        await this.process(message);
       } catch (error) {
         this.span?.fail(error);
         if (!(error instanceof TroupeError)) {
-          this.held.forget();
-          const fault = tellable(this.definition, error);
-          const fields = { key: this.key, event: mail.event.type, message: String(fault) };
+          this.cache.invalidate();
+          const fault = redactError(this.definition, error);
+          const fields = { key: this.key, event: message.event.type, message: String(fault) };
           this.host.world.trace.log('error', 'message failed', fields);
         }
-        mail.answer({ ok: false, error: asTroupeError(error) });
+        message.answer({ ok: false, error: asTroupeError(error) });
       }
       this.span?.end();
-      this.held.forgetOld();
+      this.cache.invalidateIfStale();
     }
     this.working = false;
-    if (this.idle) this.host.rested(this);
+    if (this.idle) this.host.onIdle(this);
   }
 
   /** Processes a message, and decides again each time its commit loses the compare-and-set. */
-  private async process(mail: Mail): Promise<void> {
+  private async process(message: ActorMessage): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
-      this.checkWanted(mail);
-      const isPresumed = !this.held.isKnown && attempt === 1 && this.held.presumeAbsent(mail);
-      if (!this.held.isKnown) await this.load(attempt === 1);
+      this.checkProcessable(message);
+      const isPresumed = !this.cache.isLoaded && attempt === 1 && this.cache.presumeAbsent(message);
+      if (!this.cache.isLoaded) await this.load(attempt === 1);
       try {
-        if (await this.attempt(mail)) return;
+        if (await this.attempt(message)) return;
       } catch (error) {
         if (!(error instanceof LostCommit)) throw error;
         this.kind.counts.conflicts += 1;
-        if (attempt >= this.host.limits.commitAttempts) throw unstored(this.key, error.cause);
+        if (attempt >= this.host.limits.commitAttempts) throw commitFailedError(this.key, error.cause);
       } finally {
         // Only a commit confirms that the key was absent.
-        if (isPresumed && !this.held.now) this.held.forget();
+        if (isPresumed && !this.cache.current) this.cache.invalidate();
       }
     }
   }
 
   /** Answers the message from the loaded record. Returns false if its step failed and is to be retried. */
-  private async attempt(received: Mail): Promise<boolean> {
-    const { held, requests } = this;
+  private async attempt(received: ActorMessage): Promise<boolean> {
+    const { cache, requests } = this;
     const earlier = requests.earlierReply(received);
     if (earlier) {
       received.answer(await earlier);
       return true;
     }
-    let mail = received;
+    let message = received;
     let decision: Decision;
     try {
-      this.fences.check(mail, held.now?.record);
-      if (mail.event.type === RECONCILE) {
+      this.fences.check(message, cache.current?.record);
+      if (message.event.type === RECONCILE) {
         this.reconciler ??= new Reconciler(this, this.host);
-        mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
+        message = this.reconciler.observe(message, cache.current, this.host.world.clock.now());
       }
-      decision = isVerb(mail.event)
-        ? await admitOnce(this, mail, held.now, this.host, (outcome) => this.decide(mail, outcome))
-        : this.decide(mail);
+      decision = isVerb(message.event)
+        ? await admitOnce(this, message, cache.current, this.host, (outcome) => this.decide(message, outcome))
+        : this.decide(message);
     } catch (error) {
-      if (!(error instanceof TroupeError)) return !(await this.judge(mail, tellable(this.definition, error)));
-      throw isRefusal(error) && awaitsOutcome(mail)
-        ? await this.write(() => requests.refused(mail, error))
+      if (!(error instanceof TroupeError)) return !(await this.supervise(message, redactError(this.definition, error)));
+      throw isRefusal(error) && awaitsOutcome(message)
+        ? await this.write(() => requests.recordRefusal(message, error))
         : error;
     }
-    if (decision.record) this.follow(mail, decision, await this.commit(mail, decision));
+    if (decision.record) this.applyCommitted(message, decision, await this.commit(message, decision));
     else {
-      if (awaitsOutcome(mail)) await this.write(() => requests.unchanged(mail, decision));
-      this.answerUnchanged(mail, decision);
+      if (awaitsOutcome(message)) await this.write(() => requests.recordUnchanged(message, decision));
+      this.answerUnchanged(message, decision);
     }
     return true;
   }
 
   /** Throws if this host no longer owns the actor or the message has expired. */
-  private checkWanted(mail: Mail): void {
-    if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
-    if (mail.untilMs !== undefined && mail.untilMs < this.host.world.clock.monotonic()) {
+  private checkProcessable(message: ActorMessage): void {
+    if (this.closed || !this.host.owns(this.id)) throw actorMovedError(this.key);
+    if (message.untilMs !== undefined && message.untilMs < this.host.world.clock.monotonic()) {
       throw new TroupeError('TIMEOUT', `the request to "${this.key}" expired before it was processed`);
     }
   }
 
   /** `outcome` is the result of admission, for a write verb. */
-  private decide(mail: Mail, outcome?: VerbOutcome): Decision {
+  private decide(message: ActorMessage, outcome?: VerbOutcome): Decision {
     const { bus, clock } = this.host.world;
-    const { id, definition, kind, held } = this;
+    const { id, definition, kind, cache } = this;
     const context = { id, definition, stepper: kind.stepper, nowMs: clock.now() };
-    const decision = outcome ? decideVerb(outcome, mail, held.now, context) : decide(mail, held.now, context);
-    if (decision.object && mail.event.type !== 'object.delete') {
-      checkObjectSize(id, this.held.now?.record.object, decision.object, bus.maxPayloadBytes);
+    const decision = outcome ? decideVerb(outcome, message, cache.current, context) : decide(message, cache.current, context);
+    if (decision.object && message.event.type !== 'object.delete') {
+      checkObjectSize(id, this.cache.current?.record.object, decision.object, bus.maxPayloadBytes);
     }
-    const record = decision.record && held.versioned(decision.record);
+    const record = decision.record && cache.versioned(decision.record);
     return record === decision.record ? decision : Object.assign({}, decision, { record });
   }
 
   /** Reads the record and resumes the effects of an unsettled one, since its previous host may have crashed. */
   private async load(resume: boolean): Promise<void> {
-    const revision = await this.held.load();
-    const record = this.held.now?.record;
+    const revision = await this.cache.load();
+    const record = this.cache.current?.record;
     this.host.committed(this, record, revision);
     if (!record) return;
-    const isAsked = !this.wasLoaded && !this.host.asksAgain(this.id);
+    const isHandedOver = !this.wasLoaded && !this.host.mustResumeEffects(this.id);
     this.wasLoaded = true;
-    if (resume && !isAsked) this.resumeEffects(record, revision);
+    if (resume && !isHandedOver) this.resumeEffects(record, revision);
   }
 
-  private async commit(mail: Mail, decision: Decision): Promise<number> {
+  private async commit(message: ActorMessage, decision: Decision): Promise<number> {
     const record = decision.record!;
-    const request = this.requests.entryFor(mail, decision);
+    const request = this.requests.entryFor(message, decision);
     try {
       return await this.write(() =>
         decision.remove
-          ? this.held.remove(mail.id, record.actor.user, request)
-          : this.held.store(withTrace(withFacts(record, decision, this.host.view), this.span), request),
+          ? this.cache.remove(message.id, record.actor.user, request)
+          : this.cache.store(withTrace(withFacts(record, decision, this.host.view), this.span), request),
       );
     } catch (error) {
       for (const listener of decision.afterCommit ?? [])
@@ -254,50 +254,50 @@ export class Activation {
   private async write<T>(send: () => Promise<T>): Promise<T> {
     try {
       // Loading and admission take time: this host may have been paused meanwhile.
-      if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
+      if (this.closed || !this.host.owns(this.id)) throw actorMovedError(this.key);
       return await send();
     } catch (error) {
-      this.held.forget();
+      this.cache.invalidate();
       throw hasCode(error, 'STALE_REVISION') ? new LostCommit(error.message, { cause: error }) : error;
     }
   }
 
-  private follow(mail: Mail, decision: Decision, revision: number): void {
+  private applyCommitted(message: ActorMessage, decision: Decision, revision: number): void {
     const record = decision.record!;
-    this.held.follow(decision.remove ? undefined : record, revision);
+    this.cache.set(decision.remove ? undefined : record, revision);
     if (decision.remove) this.fences.clear();
     this.kind.counts.commits += 1;
-    this.span?.set(commitAttributes(this.held.now?.record, revision));
-    this.host.committed(this, this.held.now?.record, revision);
+    this.span?.set(commitAttributes(this.cache.current?.record, revision));
+    this.host.committed(this, this.cache.current?.record, revision);
     if (decision.afterCommit) for (const listener of decision.afterCommit) listener(revision);
-    this.answer(mail, decision, revision);
+    this.answer(message, decision, revision);
     // The reply is sent first, because the sender is waiting. The effects start in the same turn, before the next
     // message is processed.
-    const effects = decision.fact ? [announcement(decision.fact), ...decision.effects] : decision.effects;
+    const effects = decision.fact ? [factEffect(decision.fact), ...decision.effects] : decision.effects;
     if (effects.length === 0) return;
     queueMicrotask(() => this.perform(effects, { record, revision }, true));
   }
 
-  private perform(effects: Decision['effects'], { record, revision }: Loaded, isCommitted: boolean): void {
+  private perform(effects: Decision['effects'], { record, revision }: LoadedRecord, isCommitted: boolean): void {
     for (const effect of effects) {
       const work = this.host.perform(this, effect, record, revision);
       this.reconciler?.track(effect, work, isCommitted);
     }
   }
 
-  private answer(mail: Mail, decision: Decision, revision = this.held.now?.revision ?? 0): void {
+  private answer(message: ActorMessage, decision: Decision, revision = this.cache.current?.revision ?? 0): void {
     const { object } = decision;
-    const version = this.held.now?.record.actor.objectRevision ?? revision;
-    const value = object && version > 0 ? present(object, version) : (object ?? decision.value);
-    mail.answer({ ok: true, value, headers: decision.headers });
+    const version = this.cache.current?.record.actor.objectRevision ?? revision;
+    const value = object && version > 0 ? withResourceVersion(object, version) : (object ?? decision.value);
+    message.answer({ ok: true, value, headers: decision.headers });
   }
 
-  private answerUnchanged(mail: Mail, decision: Decision): void {
-    const { now } = this.held;
+  private answerUnchanged(message: ActorMessage, decision: Decision): void {
+    const { current: now } = this.cache;
     // The deadline is not due or no longer exists, so correct the deadline index.
-    if (now && mail.event.type === DEADLINE) this.host.committed(this, now.record, now.revision);
+    if (now && message.event.type === DEADLINE) this.host.committed(this, now.record, now.revision);
     if (now) this.perform(decision.effects, now, false);
-    this.answer(mail, decision);
+    this.answer(message, decision);
   }
 
   private resumeEffects(record: ActorRecord, revision: number): void {
@@ -306,33 +306,33 @@ export class Activation {
   }
 
   /** Applies supervision to a failed step. Returns true if the message should be retried. */
-  private async judge(mail: Mail, error: Error): Promise<boolean> {
+  private async supervise(message: ActorMessage, error: Error): Promise<boolean> {
     const { world } = this.host;
-    const verdict = this.supervision.failed(world.clock.monotonic());
-    const fields = { key: this.key, event: mail.event.type, message: error.message, verdict: verdict.type };
+    const verdict = this.supervision.recordFailure(world.clock.monotonic());
+    const fields = { key: this.key, event: message.event.type, message: error.message, verdict: verdict.type };
     world.trace.log('error', 'step failed', fields);
     if (verdict.type === 'retry') {
       await world.clock.sleep(verdict.delayMs);
-      this.held.forget();
+      this.cache.invalidate();
       return true;
     }
-    this.supervision.forgive();
-    const fault = new TroupeError('QUARANTINED', `${mail.event.type}: ${error.message}`, { cause: error });
-    if (this.held.now) await this.quarantine(mail, error);
+    this.supervision.reset();
+    const fault = new TroupeError('QUARANTINED', `${message.event.type}: ${error.message}`, { cause: error });
+    if (this.cache.current) await this.quarantine(message, error);
     this.span?.fail(fault);
     this.kind.counts.deadLetters += 1;
-    this.host.dead(this.id, mail, fault);
-    mail.answer({ ok: false, error: fault });
+    this.host.deadLetter(this.id, message, fault);
+    message.answer({ ok: false, error: fault });
     return false;
   }
 
-  private async quarantine(mail: Mail, error: Error): Promise<void> {
+  private async quarantine(message: ActorMessage, error: Error): Promise<void> {
     const nowMs = this.host.world.clock.now();
-    const record = this.held.versioned(quarantined(this.held.now!.record, mail, error.message, nowMs));
-    const written = await this.write(() => this.held.store(record));
-    this.held.follow(record, written);
+    const record = this.cache.versioned(withQuarantine(this.cache.current!.record, message, error.message, nowMs));
+    const written = await this.write(() => this.cache.store(record));
+    this.cache.set(record, written);
     this.host.committed(this, record, written);
     this.kind.counts.quarantines += 1;
-    this.host.quarantined(this, record, mail, error);
+    this.host.quarantined(this, record, message, error);
   }
 }

@@ -15,7 +15,7 @@ import { Stepper } from './step.ts';
 /** The interval between checks for idle activations. */
 const SWEEP_MS = 15_000;
 /** Settled activations that a burst may leave in memory. Older ones are loaded again when needed. */
-const MAX_RESTING = 1_000;
+const MAX_IDLE_ACTIVATIONS = 1_000;
 
 export class Catalog {
   private readonly host: ActivationHost;
@@ -25,9 +25,9 @@ export class Catalog {
   /** The activations by shard, so that releasing all shards visits each activation once. */
   private readonly byShard = new Map<number, Set<Activation>>();
   /** By shard, the callback of a pending {@link untilIdle}. */
-  private readonly waiting = new Map<number, () => void>();
+  private readonly idleWaiters = new Map<number, () => void>();
   private sweeper: Timer | undefined;
-  private trimAtSize = 2 * MAX_RESTING;
+  private trimAtSize = 2 * MAX_IDLE_ACTIVATIONS;
 
   constructor(host: ActivationHost, clock: Clock, registry: Registry) {
     this.host = host;
@@ -36,7 +36,7 @@ export class Catalog {
     registry.onChange((plural) => {
       // Senders of queued messages retry, and reach an activation of the new definition.
       for (const activation of this.activations.values())
-        if (activation.id.plural === plural) this.end(activation);
+        if (activation.id.plural === plural) this.deactivate(activation);
       const definition = registry.get(plural);
       if (definition) this.register(definition);
       else this.kinds.delete(plural);
@@ -87,14 +87,14 @@ export class Catalog {
     if (this.activations.size >= this.trimAtSize) this.trim();
     const activation = new Activation(id, kind, this.host);
     this.activations.set(key, activation);
-    this.shardmates(activation).add(activation);
+    this.activationsInShardOf(activation).add(activation);
     this.sweeper ??= this.clock.after(SWEEP_MS, () => this.sweep());
     return activation;
   }
 
   /** Immediately deactivates every actor of a shard. */
   dropShard(shard: number): void {
-    for (const activation of this.byShard.get(shard) ?? []) this.end(activation);
+    for (const activation of this.byShard.get(shard) ?? []) this.deactivate(activation);
   }
 
   /** True if no activation of the shard has queued messages or effects in flight. */
@@ -105,31 +105,31 @@ export class Catalog {
   /** Resolves when the shard is idle, or after `withinMs`. */
   async untilIdle(shard: number, withinMs: number): Promise<void> {
     if (this.isIdle(shard)) return;
-    const over = new AbortController();
-    this.waiting.set(shard, () => this.isIdle(shard) && over.abort());
-    await this.clock.sleep(withinMs, over.signal);
-    this.waiting.delete(shard);
+    const wait = new AbortController();
+    this.idleWaiters.set(shard, () => this.isIdle(shard) && wait.abort());
+    await this.clock.sleep(withinMs, wait.signal);
+    this.idleWaiters.delete(shard);
   }
 
   /** Called when an activation becomes idle. */
-  rested({ id }: Pick<Activation, 'id'>): void {
-    if (this.waiting.size > 0) this.waiting.get(shardOf(id, this.host.limits.shards))?.();
+  onIdle({ id }: Pick<Activation, 'id'>): void {
+    if (this.idleWaiters.size > 0) this.idleWaiters.get(shardOf(id, this.host.limits.shards))?.();
   }
 
-  private end(activation: Activation): void {
+  private deactivate(activation: Activation): void {
     this.activations.delete(activation.key);
-    this.shardmates(activation).delete(activation);
+    this.activationsInShardOf(activation).delete(activation);
     activation.close();
   }
 
-  private shardmates({ id }: Activation): Set<Activation> {
+  private activationsInShardOf({ id }: Activation): Set<Activation> {
     const shard = shardOf(id, this.host.limits.shards);
-    let mates = this.byShard.get(shard);
-    if (!mates) {
-      mates = new Set();
-      this.byShard.set(shard, mates);
+    let activations = this.byShard.get(shard);
+    if (!activations) {
+      activations = new Set();
+      this.byShard.set(shard, activations);
     }
-    return mates;
+    return activations;
   }
 
   stop(): void {
@@ -141,20 +141,20 @@ export class Catalog {
 
   /** Deactivates the least recently used settled activations. */
   private trim(): void {
-    const resting = [...this.activations.values()].filter(({ idle, settled }) => idle && settled);
-    resting.sort((left, right) => right.usedAt - left.usedAt);
-    for (const activation of resting.slice(MAX_RESTING)) this.end(activation);
-    this.trimAtSize = this.activations.size + MAX_RESTING;
+    const candidates = [...this.activations.values()].filter(({ idle, settled }) => idle && settled);
+    candidates.sort((left, right) => right.usedAt - left.usedAt);
+    for (const activation of candidates.slice(MAX_IDLE_ACTIVATIONS)) this.deactivate(activation);
+    this.trimAtSize = this.activations.size + MAX_IDLE_ACTIVATIONS;
   }
 
   private sweep(): void {
-    this.trimAtSize = 2 * MAX_RESTING;
+    this.trimAtSize = 2 * MAX_IDLE_ACTIVATIONS;
     this.sweeper = undefined;
     const now = this.clock.monotonic();
     for (const activation of this.activations.values()) {
       const { idleMs } = this.kinds.get(activation.id.plural)!.limits;
       if (!activation.idle || !activation.settled || now - activation.usedAt < idleMs) continue;
-      this.end(activation);
+      this.deactivate(activation);
     }
     if (this.activations.size > 0) this.sweeper = this.clock.after(SWEEP_MS, () => this.sweep());
   }

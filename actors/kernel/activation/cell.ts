@@ -29,7 +29,7 @@ export class Cell<Context> {
     const first = options.stepper.start(options.context);
     this.current = first;
     this.busy = true;
-    this.take(first);
+    this.applyStep(first);
     this.busy = false;
     this.drain();
   }
@@ -57,14 +57,14 @@ export class Cell<Context> {
     this.busy = true;
     try {
       for (let event = this.queue.shift(); event && !this.stopped; event = this.queue.shift()) {
-        this.take(this.options.stepper.step(this.current, event));
+        this.applyStep(this.options.stepper.step(this.current, event));
       }
     } finally {
       this.busy = false;
     }
   }
 
-  private take(step: ReturnType<Stepper<Context>['step']>): void {
+  private applyStep(step: ReturnType<Stepper<Context>['step']>): void {
     this.current = { value: step.value, context: step.context };
     for (const id of step.disarm) {
       this.timers.get(id)?.cancel();

@@ -2,12 +2,12 @@
 //
 // An unacknowledged write may be stored already, or be stored later. Its outcome is certain only when the key has a
 // newer revision. So the same bytes are sent again, and the request is never decided a second time meanwhile.
-import { NEVER, staleRevision } from '../../../messaging/buckets.ts';
+import { NO_ENTRY, staleRevision } from '../../../messaging/buckets.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 
-export interface Write {
+export interface CommitWrite {
   readonly bucket: Bucket;
   readonly key: string;
   /** Unique to this commit, because it holds the ID of its message. */
@@ -21,14 +21,14 @@ export interface Write {
 }
 
 /** Returns the new revision. Errors: `TIMEOUT` if it may be stored; any other proves that it never will be. */
-export function commit(write: Write): Promise<number> {
-  return write.send(write.base || NEVER).catch((error: unknown) => {
+export function commit(write: CommitWrite): Promise<number> {
+  return write.send(write.base || NO_ENTRY).catch((error: unknown) => {
     if (!hasCode(error, 'UNSURE')) throw error;
-    return settle(write, error);
+    return resolveUnacknowledged(write, error);
   });
 }
 
-async function settle(write: Write, unsure: TroupeError): Promise<number> {
+async function resolveUnacknowledged(write: CommitWrite, unsure: TroupeError): Promise<number> {
   const { bucket, key, base } = write;
   let last: unknown = unsure;
   for (let attempt = 1; ; attempt += 1) {
@@ -37,7 +37,7 @@ async function settle(write: Write, unsure: TroupeError): Promise<number> {
     if (found === 'lost') throw staleRevision(bucket.name, key, base, undefined);
     if (found === 'unknown' || attempt >= write.attempts || !write.isOwner()) break;
     try {
-      return await write.send(base || NEVER);
+      return await write.send(base || NO_ENTRY);
     } catch (error) {
       last = error;
     }
@@ -52,7 +52,7 @@ async function findWrite({
   key,
   value,
   base,
-}: Write): Promise<number | 'lost' | 'pending' | 'unknown'> {
+}: CommitWrite): Promise<number | 'lost' | 'pending' | 'unknown'> {
   const isOurs = (entry: Entry) => entry.revision > base && Buffer.compare(entry.value, value) === 0;
   const newest = await bucket.get(key);
   if (!newest || newest.revision <= base) return 'pending';

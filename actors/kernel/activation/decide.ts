@@ -15,11 +15,11 @@ import { notFound, type VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { type ActorRecord, type ActorState, fencesAfter, stateOf } from '../store/record.ts';
-import { deadlinesHere, isAhead } from '../timers/set-clocks.ts';
-import { type Mail, usernameOf } from './mailbox.ts';
+import { localDeadlines, isClockAhead } from '../timers/set-clocks.ts';
+import { type ActorMessage, usernameOf } from './mailbox.ts';
 import type { Effect, State, Step, Stepper } from './step.ts';
 
-export interface Loaded {
+export interface LoadedRecord {
   readonly record: ActorRecord;
   readonly revision: number;
 }
@@ -73,7 +73,7 @@ const FACTS = {
 } as const;
 
 /** The kernel effect that publishes a fact. */
-export function announcement(fact: string): Effect {
+export function factEffect(fact: string): Effect {
   return { type: 'announce', params: { fact } };
 }
 
@@ -85,7 +85,7 @@ export function isVerb(event: AnyEventObject): boolean {
 
 /** True for a write verb, or an event that a client or another actor sent to a user's actor. */
 export function isRequest(
-  { event, from, identity, isObserved }: Mail,
+  { event, from, identity, isObserved }: ActorMessage,
   { isHosted }: ActorDefinition,
 ): boolean {
   return identity !== undefined || isVerb(event) || (isHosted === true && from !== undefined && !isObserved);
@@ -96,53 +96,53 @@ export function verbOf(event: AnyEventObject): Verb | undefined {
 }
 
 /** Decides on any message except a write verb. */
-export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
-  if (mail.event.type === RECONCILE) return nothing(undefined);
+export function decide(message: ActorMessage, loaded: LoadedRecord | undefined, context: DecideContext): Decision {
+  if (message.event.type === RECONCILE) return noChange(undefined);
   // Ignore the result of an effect of an earlier object with this name.
-  if (mail.uid !== undefined && mail.uid !== loaded?.record.object.metadata.uid)
-    return nothing({ accepted: false });
-  if (mail.event.type === REFUSED) throw fromStatus(mail.event.status ?? {});
+  if (message.uid !== undefined && message.uid !== loaded?.record.object.metadata.uid)
+    return noChange({ accepted: false });
+  if (message.event.type === REFUSED) throw fromStatus(message.event.status ?? {});
   if (!loaded) {
     const { absent } = context.definition;
     if (!absent) throw notFound(context.id);
-    return { record: undefined, remove: false, effects: [], object: undefined, value: absent(mail.event) };
+    return { record: undefined, remove: false, effects: [], object: undefined, value: absent(message.event) };
   }
-  const held = loaded.record.actor.quarantine;
-  if (held)
+  const quarantine = loaded.record.actor.quarantine;
+  if (quarantine)
     throw new TroupeError(
       'QUARANTINED',
-      `the actor has been quarantined since ${held.since}: ${held.message}`,
+      `the actor has been quarantined since ${quarantine.since}: ${quarantine.message}`,
     );
-  if (mail.event.type === WAKE) return nothing(undefined);
-  if (mail.event.type === DEADLINE) return decideDeadline(mail, loaded, context);
+  if (message.event.type === WAKE) return noChange(undefined);
+  if (message.event.type === DEADLINE) return decideDeadline(message, loaded, context);
   const { isHosted } = context.definition;
-  if (mail.isObserved && mail.event.digest && mail.event.digest === loaded.record.actor.observed)
-    return nothing(undefined);
+  if (message.isObserved && message.event.digest && message.event.digest === loaded.record.actor.observed)
+    return noChange(undefined);
   // Only the result of the actor's own effect carries a uid.
   const internal =
-    mail.isObserved || (isHosted && mail.uid !== undefined) || KERNEL_EVENTS.has(mail.event.type);
-  const event = internal ? mail.event : context.definition.decodeEvent(mail.event);
+    message.isObserved || (isHosted && message.uid !== undefined) || KERNEL_EVENTS.has(message.event.type);
+  const event = internal ? message.event : context.definition.decodeEvent(message.event);
   const state = stateOf(loaded.record);
   const step = context.stepper.step(state, { ...event, at: context.nowMs });
-  if (isHosted) return userDecision(loaded.record, step, mail, context);
-  if (mail.isObserved && isSameState(state, step)) return { ...nothing(undefined), effects: step.effects };
+  if (isHosted) return userDecision(loaded.record, step, message, context);
+  if (message.isObserved && isSameState(state, step)) return { ...noChange(undefined), effects: step.effects };
   const value = context.definition.answer?.(event, loaded.record, step.context) ?? { accepted: step.changed };
-  if (!step.changed) return nothing(value);
-  return { ...settle(loaded.record, step, mail, context), object: undefined, value };
+  if (!step.changed) return noChange(value);
+  return { ...decisionFromStep(loaded.record, step, message, context), object: undefined, value };
 }
 
 /** A user's actor answers each event with its object. */
-function userDecision(before: ActorRecord, step: Step, mail: Mail, context: DecideContext): Decision {
+function userDecision(before: ActorRecord, step: Step, message: ActorMessage, context: DecideContext): Decision {
   if (step.changed)
-    return { ...settle(before, step, mail, context), headers: { [HEADER.result]: 'configured' } };
-  if (mail.options?.mustHandle) {
+    return { ...decisionFromStep(before, step, message, context), headers: { [HEADER.result]: 'configured' } };
+  if (message.options?.mustHandle) {
     const { kind, metadata } = before.object;
     throw new TroupeError(
       'CONFLICT',
-      `${kind} "${metadata.name}" does not handle "${mail.event.type}" in state ${JSON.stringify(step.value)}`,
+      `${kind} "${metadata.name}" does not handle "${message.event.type}" in state ${JSON.stringify(step.value)}`,
     );
   }
-  return { ...nothing(undefined), object: before.object, headers: { [HEADER.result]: 'unchanged' } };
+  return { ...noChange(undefined), object: before.object, headers: { [HEADER.result]: 'unchanged' } };
 }
 
 /** A commit triggers the next reconcile, so a reconcile that changes nothing must not commit. */
@@ -151,57 +151,57 @@ function isSameState(before: State, step: Step): boolean {
   return !step.changed || (sameJson(before.value, step.value) && sameJson(before.context, step.context));
 }
 
-function nothing(value: unknown): Decision {
+function noChange(value: unknown): Decision {
   return { record: undefined, remove: false, effects: [], object: undefined, value };
 }
 
 /** Decides on a write verb that has passed admission. */
 export function decideVerb(
   outcome: VerbOutcome,
-  mail: Mail,
-  loaded: Loaded | undefined,
+  message: ActorMessage,
+  loaded: LoadedRecord | undefined,
   context: DecideContext,
 ): Decision {
-  const headers = headersOf(outcome);
+  const headers = resultHeaders(outcome);
   const { object } = outcome;
-  const isEnding = object.metadata.deletionTimestamp !== undefined;
-  if (loaded?.record.actor.quarantine && isEnding && (mail.event.type === 'object.delete' || outcome.event)) {
-    return { ...end(object, loaded.record, mail), headers };
+  const isDeleting = object.metadata.deletionTimestamp !== undefined;
+  if (loaded?.record.actor.quarantine && isDeleting && (message.event.type === 'object.delete' || outcome.event)) {
+    return { ...deleteQuarantined(object, loaded.record, message), headers };
   }
-  if (outcome.event === undefined) return { ...nothing(undefined), object, headers };
+  if (outcome.event === undefined) return { ...noChange(undefined), object, headers };
   const settled =
     outcome.event === 'object.created'
-      ? begin(object, mail, context)
-      : hear(object, outcome.event, loaded!.record, mail, context);
+      ? decideCreate(object, message, context)
+      : decideUpdate(object, outcome.event, loaded!.record, message, context);
   // The machine can restore what the write removed, such as its own finalizer or taint.
   if (loaded && sameJson(loaded.record.object, settled.object)) headers[HEADER.result] = 'unchanged';
   return { headers, ...settled, fact: settled.remove ? 'deleted' : FACTS[outcome.event] };
 }
 
 /** Deletes a quarantined object without running its faulty machine. Only finalizers can block the deletion. */
-function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
+function deleteQuarantined(object: KubeObject, before: ActorRecord, message: ActorMessage): Decision {
   const remove = (object.metadata.finalizers?.length ?? 0) === 0;
   const actor = {
     ...before.actor,
-    applied: mail.id,
-    user: usernameOf(mail),
-    ...fencesOf(before.actor, mail),
+    applied: message.id,
+    user: usernameOf(message),
+    ...fencesOf(before.actor, message),
   };
   const fact = remove ? 'deleted' : 'deleting';
-  return { ...nothing(undefined), record: { object, actor }, remove, object, fact };
+  return { ...noChange(undefined), record: { object, actor }, remove, object, fact };
 }
 
-export function headersOf({
+export function resultHeaders({
   result,
   warnings,
 }: Pick<VerbOutcome, 'warnings'> & { result?: string }): Record<string, string> {
   const headers: Record<string, string> = result ? { [HEADER.result]: result } : {};
-  if (warnings.length > 0) headers[HEADER.warning] = JSON.stringify(fewOf(warnings));
+  if (warnings.length > 0) headers[HEADER.warning] = JSON.stringify(truncateWarnings(warnings));
   return headers;
 }
 
 /** Truncates the warnings to fit in a header. */
-function fewOf(warnings: readonly string[]): readonly string[] {
+function truncateWarnings(warnings: readonly string[]): readonly string[] {
   let length = 0;
   const few = warnings.filter((text) => {
     length += text.length;
@@ -211,62 +211,62 @@ function fewOf(warnings: readonly string[]): readonly string[] {
   return left === 0 ? few : [...few, `and ${left} more`];
 }
 
-function begin(object: KubeObject, mail: Mail, context: DecideContext): Decision {
+function decideCreate(object: KubeObject, message: ActorMessage, context: DecideContext): Decision {
   const first = context.stepper.start({ object });
-  if (!context.stepper.hears('object.created')) return settle(undefined, first, mail, context);
+  if (!context.stepper.handles('object.created')) return decisionFromStep(undefined, first, message, context);
   const step = context.stepper.step(first, { type: 'object.created', at: context.nowMs });
-  const joined = step.changed ? join(first, step) : first;
-  return settle(undefined, joined, mail, context);
+  const joined = step.changed ? mergeSteps(first, step) : first;
+  return decisionFromStep(undefined, joined, message, context);
 }
 
 /** Merges two steps into one decision, so the intermediate state is never stored. */
-function join(first: Step, second: Step): Step {
+function mergeSteps(first: Step, second: Step): Step {
   const arm = new Map(first.arm);
   for (const id of second.disarm) arm.delete(id);
   for (const [id, delay] of second.arm) arm.set(id, delay);
   return { ...second, changed: true, effects: [...first.effects, ...second.effects], arm };
 }
 
-function hear(
+function decideUpdate(
   object: KubeObject,
   type: string,
   before: ActorRecord,
-  mail: Mail,
+  message: ActorMessage,
   context: DecideContext,
 ): Decision {
   const state = stateOf({ ...before, object });
   const step = context.stepper.step(state, { type, at: context.nowMs });
-  if (!before.actor.quarantine) return settle(before, { ...step, changed: true }, mail, context);
+  if (!before.actor.quarantine) return decisionFromStep(before, { ...step, changed: true }, message, context);
   // Leaving quarantine: the deadlines were dropped and no effects have run since, so request both again.
-  return settle(before, join(context.stepper.resume(step), step), mail, context);
+  return decisionFromStep(before, mergeSteps(context.stepper.resume(step), step), message, context);
 }
 
-function decideDeadline(mail: Mail, loaded: Loaded, context: DecideContext): Decision {
+function decideDeadline(message: ActorMessage, loaded: LoadedRecord, context: DecideContext): Decision {
   const { actor, object } = loaded.record;
-  if (isAhead(actor.storedAt, context.nowMs)) {
+  if (isClockAhead(actor.storedAt, context.nowMs)) {
     // Convert the deadlines to this host's clock before any of them fires.
-    const deadlines = deadlinesHere(actor, context.nowMs);
-    const here = { ...actor, deadlines, storedAt: context.nowMs, applied: mail.id, user: undefined };
-    return { ...nothing({ accepted: true }), record: { object, actor: here } };
+    const deadlines = localDeadlines(actor, context.nowMs);
+    const rebased = { ...actor, deadlines, storedAt: context.nowMs, applied: message.id, user: undefined };
+    return { ...noChange({ accepted: true }), record: { object, actor: rebased } };
   }
   const { deadlines } = actor;
-  const id = String(mail.event.deadline);
+  const id = String(message.event.deadline);
   const at = Object.hasOwn(deadlines, id) ? deadlines[id] : undefined;
-  if (at === undefined || at > context.nowMs) return nothing({ accepted: false });
+  if (at === undefined || at > context.nowMs) return noChange({ accepted: false });
   const { [id]: _fired, ...rest } = deadlines;
   const before = { object, actor: { ...actor, deadlines: rest } };
   const step = context.stepper.step(stateOf(before), { type: id, at: context.nowMs });
   return {
-    ...settle(before, { ...step, changed: true }, mail, context),
+    ...decisionFromStep(before, { ...step, changed: true }, message, context),
     object: undefined,
     value: { accepted: true },
   };
 }
 
 /** Builds the record after a step: the context, deadlines as absolute times, and the recomputed status. */
-function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context: DecideContext): Decision {
+function decisionFromStep(before: ActorRecord | undefined, step: Step, message: ActorMessage, context: DecideContext): Decision {
   const { object: given, ...own } = step.context as { object: KubeObject } & Record<string, unknown>;
-  const deadlines = { ...(before && deadlinesHere(before.actor, context.nowMs)) };
+  const deadlines = { ...(before && localDeadlines(before.actor, context.nowMs)) };
   for (const id of step.disarm) delete deadlines[id];
   for (const [id, delayMs] of step.arm) deadlines[id] = context.nowMs + delayMs;
   const status = context.definition.status?.({ value: step.value, context: step.context }) ?? given.status;
@@ -281,17 +281,17 @@ function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context
       deadlines,
       ...(Object.keys(deadlines).length > 0 && { storedAt: context.nowMs }),
       settled: step.settled,
-      ...(isHosted && userState(before, step, mail)),
-      createdBy: before?.actor.createdBy ?? mail.id,
-      applied: mail.id,
-      user: usernameOf(mail),
-      ...fencesOf(before?.actor, mail),
+      ...(isHosted && userState(before, step, message)),
+      createdBy: before?.actor.createdBy ?? message.id,
+      applied: message.id,
+      user: usernameOf(message),
+      ...fencesOf(before?.actor, message),
     },
   };
   // A user's object outlives a final state, and can be deleted without reaching one.
   const isDeleted = object.metadata.deletionTimestamp !== undefined;
-  const isOver = isHosted ? isDeleted && (step.done || !record.actor.isCleaningUp) : step.done;
-  const remove = isOver && finalizers === 0 && before !== undefined;
+  const isFinished = isHosted ? isDeleted && (step.done || !record.actor.isCleaningUp) : step.done;
+  const remove = isFinished && finalizers === 0 && before !== undefined;
   const fact = remove ? 'deleted' : undefined;
   return { record, remove, fact, effects: step.effects, object, value: undefined };
 }
@@ -299,7 +299,7 @@ function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context
 function userState(
   before: ActorRecord | undefined,
   step: Step,
-  { event, isObserved }: Mail,
+  { event, isObserved }: ActorMessage,
 ): Partial<ActorState> {
   const isSame = sameJson(before?.actor.value, step.value);
   const observed = isObserved ? event.digest : isSame ? before?.actor.observed : undefined;
@@ -310,7 +310,7 @@ function userState(
 }
 
 /** The senders' fences after this message, which are used to reject late messages. */
-function fencesOf(before: ActorState | undefined, { from, fence }: Mail): Pick<ActorState, 'fences'> {
+function fencesOf(before: ActorState | undefined, { from, fence }: ActorMessage): Pick<ActorState, 'fences'> {
   const isFenced = from !== undefined && fence !== undefined;
   const fences = isFenced ? fencesAfter(before, from, fence) : before?.fences;
   return fences ? { fences } : {};

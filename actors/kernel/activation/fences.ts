@@ -2,10 +2,10 @@
 // and is rejected. Fences are stored in the record, and kept here for senders whose messages changed nothing.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord } from '../store/record.ts';
-import type { Mail } from './mailbox.ts';
+import type { ActorMessage } from './mailbox.ts';
 
 /** The number of senders kept in memory, in addition to those in the record. The least recently seen is evicted. */
-const REMEMBERED = 256;
+const MAX_SENDERS = 256;
 
 export class Fences {
   private readonly seen = new Map<string, number>();
@@ -15,7 +15,7 @@ export class Fences {
   }
 
   /** Errors: `STALE_FENCE`. */
-  check({ from, fence }: Mail, record: ActorRecord | undefined): void {
+  check({ from, fence }: ActorMessage, record: ActorRecord | undefined): void {
     if (from === undefined || fence === undefined) return;
     const { fences = {} } = record?.actor ?? {};
     const stored = Object.hasOwn(fences, from) ? fences[from]! : 0;
@@ -28,6 +28,6 @@ export class Fences {
     }
     this.seen.delete(from);
     this.seen.set(from, fence);
-    if (this.seen.size > REMEMBERED) this.seen.delete(this.seen.keys().next().value!);
+    if (this.seen.size > MAX_SENDERS) this.seen.delete(this.seen.keys().next().value!);
   }
 }

@@ -6,10 +6,10 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
-import { downgraded, newestVersion, upgraded, versionOf } from '../registry/versions.ts';
+import { downgradeRecord, newestVersion, upgradeRecord, versionOf } from '../registry/versions.ts';
 import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
-import { withoutLeader } from '../store/freshness.ts';
-import { type CurrentRequest, committed, fromRequestIds, type Outcomes, pruned } from '../store/outcomes.ts';
+import { throwNoLeader } from '../store/freshness.ts';
+import { type CurrentRequest, outcomesAtRevision, fromRequestIds, type Outcomes, pruneOutcomes } from '../store/outcomes.ts';
 import {
   type ActorRecord,
   decodeRecord,
@@ -20,8 +20,8 @@ import {
 } from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { commit } from './commit.ts';
-import type { Loaded } from './decide.ts';
-import type { Mail } from './mailbox.ts';
+import type { LoadedRecord } from './decide.ts';
+import type { ActorMessage } from './mailbox.ts';
 
 /** The pause before a stale read is repeated. It doubles each time. */
 const STALE_READ_MS = 25;
@@ -30,15 +30,15 @@ const MAX_STALE_READ_MS = 1_000;
 /** Room in a NATS message for headers and for encryption. */
 const HEADER_BYTES = 2_048;
 
-export class HeldRecord {
+export class CachedRecord {
   private readonly id: ActorId;
   private readonly key: string;
   private readonly definition: ActorDefinition;
   private readonly host: ActivationHost;
-  private held: Loaded | undefined;
+  private cached: LoadedRecord | undefined;
   /** The cached object of a user's kind, as JSON, because its machine may change the context in place. */
   private objectJson: string | undefined;
-  private known = false;
+  private loaded = false;
   /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
   private revision = 0;
   /** The newest revision that the view has shown. */
@@ -56,19 +56,19 @@ export class HeldRecord {
   }
 
   /** Undefined if the record does not exist or is not loaded. */
-  get now(): Loaded | undefined {
-    return this.held;
+  get current(): LoadedRecord | undefined {
+    return this.cached;
   }
 
-  get isKnown(): boolean {
-    return this.known;
+  get isLoaded(): boolean {
+    return this.loaded;
   }
 
   /** Reads from the stream's leader. Returns the revision of the record or of its deletion. */
   async load(): Promise<number> {
     await this.read();
     // A deposed or newly elected leader can lack an acknowledged write.
-    for (let pauseMs = STALE_READ_MS; this.isOld && pauseMs < MAX_STALE_READ_MS; pauseMs *= 2) {
+    for (let pauseMs = STALE_READ_MS; this.isStale && pauseMs < MAX_STALE_READ_MS; pauseMs *= 2) {
       await this.host.world.clock.sleep(pauseMs);
       await this.read();
     }
@@ -78,15 +78,15 @@ export class HeldRecord {
   private async read(): Promise<void> {
     const entry = await this.host.bucket.get(this.key);
     const stored = entry?.operation === 'put' ? decodeRecord(entry.value, this.key) : undefined;
-    const record = stored && upgraded(stored, this.definition, this.key);
+    const record = stored && upgradeRecord(stored, this.definition, this.key);
     this.storedVersion = stored ? versionOf(stored) : 1;
-    this.follow(record, entry?.revision ?? 0);
+    this.set(record, entry?.revision ?? 0);
     this.outcomes = entry ? outcomesIn(entry, stored) : this.compactedOutcomes();
     // The tombstone that the view reported may have been compacted since.
     if (!entry) this.newest = 0;
     // A former leader that has not yet noticed the election can return a stale value.
-    this.noticed(this.host.view.get(this.key)?.revision ?? 0);
-    this.known = true;
+    this.observeRevision(this.host.view.get(this.key)?.revision ?? 0);
+    this.loaded = true;
   }
 
   /** A key without an entry may have had a tombstone that was compacted, along with its outcome table. */
@@ -100,11 +100,11 @@ export class HeldRecord {
    * Skips the read when creating a key that this host has not seen: the compare-and-set fails if the key exists. A kind
    * that allocates addresses reads first, since a needless allocation would have to be released.
    */
-  presumeAbsent({ event, options }: Mail): boolean {
+  presumeAbsent({ event, options }: ActorMessage): boolean {
     const isCreation = event.type === 'object.create' && !options?.dryRun;
     if (!isCreation || this.definition.claim || this.host.hasSeen(this.key)) return false;
-    this.known = true;
-    this.follow(undefined, 0);
+    this.loaded = true;
+    this.set(undefined, 0);
     this.outcomes = this.compactedOutcomes();
     return true;
   }
@@ -112,17 +112,17 @@ export class HeldRecord {
   /** Checks with a quorum that the record in memory is current. Errors: `STALE_REVISION`, `UNAVAILABLE`. */
   async confirm(): Promise<void> {
     const { bucket } = this.host;
-    const { revision = 0 } = (await bucket.get(this.key, { confirmed: true }).catch(withoutLeader)) ?? {};
+    const { revision = 0 } = (await bucket.get(this.key, { confirmed: true }).catch(throwNoLeader)) ?? {};
     if (revision !== this.revision) throw staleRevision(bucket.name, this.key, this.revision, revision);
   }
 
   /** The record to store next. An unchanged object keeps its resourceVersion. */
   versioned(record: ActorRecord): ActorRecord {
     const { object, actor } = record;
-    const { held, objectJson } = this;
+    const { cached, objectJson } = this;
     const isSame =
-      held && (objectJson ? objectJson === JSON.stringify(object) : sameJson(held.record.object, object));
-    const objectRevision = isSame ? objectRevisionOf(held) : undefined;
+      cached && (objectJson ? objectJson === JSON.stringify(object) : sameJson(cached.record.object, object));
+    const objectRevision = isSame ? objectRevisionOf(cached) : undefined;
     return objectRevision === actor.objectRevision
       ? record
       : { object, actor: Object.assign({}, actor, { objectRevision }) };
@@ -131,9 +131,9 @@ export class HeldRecord {
   /** Stores the record in the newest version that every running host can read. Errors: those of {@link commit}. */
   async store(record: ActorRecord, current?: CurrentRequest): Promise<number> {
     const { host, key, definition } = this;
-    const readable = host.readableByAll(this.id.plural);
+    const readable = host.newestCommonVersion(this.id.plural);
     const version = Math.min(Math.max(this.storedVersion, readable), newestVersion(definition));
-    const { object, actor } = downgraded(record, definition, version);
+    const { object, actor } = downgradeRecord(record, definition, version);
     const recordWith = (outcomes: Outcomes | undefined): ActorRecord => ({
       object,
       actor: Object.assign({}, actor, { outcomes, requests: undefined }),
@@ -152,7 +152,7 @@ export class HeldRecord {
       return write;
     });
     this.storedVersion = version;
-    this.outcomes = committed(stored.actor.outcomes, revision);
+    this.outcomes = outcomesAtRevision(stored.actor.outcomes, revision);
     return revision;
   }
 
@@ -167,12 +167,12 @@ export class HeldRecord {
     const revision = await this.write(value, (expected) =>
       this.host.bucket.delete(this.key, expected, user, value),
     );
-    this.outcomes = committed(outcomes, revision);
+    this.outcomes = outcomesAtRevision(outcomes, revision);
     return revision;
   }
 
   private outcomesWith(current: CurrentRequest | undefined, maxSessions?: number): Outcomes | undefined {
-    const table = pruned(this.outcomes, this.host.world.clock.now(), maxSessions);
+    const table = pruneOutcomes(this.outcomes, this.host.world.clock.now(), maxSessions);
     return current ? Object.assign({}, table, { current }) : table;
   }
 
@@ -191,29 +191,29 @@ export class HeldRecord {
   }
 
   /** Caches the record that was stored; undefined if it was deleted. */
-  follow(record: ActorRecord | undefined, revision: number): void {
-    this.held = record && { record, revision };
+  set(record: ActorRecord | undefined, revision: number): void {
+    this.cached = record && { record, revision };
     if (this.definition.isHosted) this.objectJson = JSON.stringify(record?.object);
     this.revision = revision;
   }
 
-  noticed(revision: number): void {
+  observeRevision(revision: number): void {
     this.newest = Math.max(this.newest, revision);
   }
 
   /** True if the view has shown a newer revision than the cached one. */
-  get isOld(): boolean {
-    return this.known && this.newest > this.revision;
+  get isStale(): boolean {
+    return this.loaded && this.newest > this.revision;
   }
 
   /** Invalidates the cache if another host has written a newer revision. */
-  forgetOld(): void {
-    if (this.isOld) this.forget();
+  invalidateIfStale(): void {
+    if (this.isStale) this.invalidate();
   }
 
-  forget(): void {
-    this.known = false;
-    this.held = undefined;
+  invalidate(): void {
+    this.loaded = false;
+    this.cached = undefined;
   }
 }
 
@@ -223,5 +223,5 @@ function outcomesIn(
 ): Outcomes | undefined {
   const { requests, outcomes } = record?.actor ?? { requests: undefined, ...decodeTombstone(value) };
   // COMPAT(0.2.0): reads records that have `requests` instead of `outcomes`.
-  return requests ? fromRequestIds(requests, revision, createdAt) : committed(outcomes, revision);
+  return requests ? fromRequestIds(requests, revision, createdAt) : outcomesAtRevision(outcomes, revision);
 }

@@ -6,35 +6,35 @@ import { asTroupeError, decode, encode, HEADER, respondError } from '../../../me
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Message, Trace } from '../../../messaging/ports.ts';
 import { userOf } from '../../../messaging/user-header.ts';
-import { asksDryRun } from '../../../messaging/verb-options.ts';
+import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { identityOf, idOf, numberOf, optionsOf, senderOf } from '../api/requests.ts';
+import { requestIdentityOf, messageIdOf, parseNumberHeader, parseOptionsHeader, senderOf } from '../api/requests.ts';
 import { DEADLINE, EFFECT_FAILED, isVerb, WAKE } from './decide.ts';
-import type { Answer, Mail } from './mailbox.ts';
+import type { ActorReply, ActorMessage } from './mailbox.ts';
 
 /** Events that only the kernel sends. They are rejected on the bus. */
-const INWARD: ReadonlySet<string> = new Set([WAKE, DEADLINE, EFFECT_FAILED]);
+const INTERNAL_EVENTS: ReadonlySet<string> = new Set([WAKE, DEADLINE, EFFECT_FAILED]);
 
 /** Errors: `BAD_REQUEST` if the body is not an event, or is an internal event. */
-export function mailOf(
+export function decodeActorMessage(
   message: Message,
-  answer: (answer: Answer) => void,
+  answer: (answer: ActorReply) => void,
   newId: () => string,
   monotonicMs: number,
-): Mail {
+): ActorMessage {
   const { headers } = message;
-  const timeoutMs = numberOf(headers[HEADER.timeout]);
-  const [event, from, options] = [eventOf(message), senderOf(headers), optionsOf(headers)];
+  const timeoutMs = parseNumberHeader(headers[HEADER.timeout]);
+  const [event, from, options] = [eventOf(message), senderOf(headers), parseOptionsHeader(headers)];
   // COMPAT(0.2.0): accepts writes without a session header.
   // Hosts of older releases send writes without a session.
-  const isWrite = (from === 'api' || isVerb(event)) && !asksDryRun(options);
+  const isWrite = (from === 'api' || isVerb(event)) && !requestsDryRun(options);
   return {
     event,
-    id: idOf(headers) ?? newId(),
-    identity: isWrite || headers[HEADER.session] ? identityOf(headers) : undefined,
+    id: messageIdOf(headers) ?? newId(),
+    identity: isWrite || headers[HEADER.session] ? requestIdentityOf(headers) : undefined,
     from,
     user: userOf(headers),
-    fence: numberOf(headers[HEADER.fence]),
+    fence: parseNumberHeader(headers[HEADER.fence]),
     traceparent: headers[HEADER.traceparent],
     untilMs: timeoutMs === undefined ? undefined : monotonicMs + timeoutMs,
     options,
@@ -44,7 +44,7 @@ export function mailOf(
 }
 
 /** Replies if the sender expects it. A reply that cannot be sent is replaced by an error with the reason. */
-export function respond(message: Message, given: Answer, trace: Trace): void {
+export function respond(message: Message, given: ActorReply, trace: Trace): void {
   if (message.reply === undefined) return;
   try {
     if (given.ok) message.respond(encode(given.value), given.headers);
@@ -62,7 +62,7 @@ function eventOf(message: Message): AnyEventObject {
   if (typeof event?.type !== 'string') {
     throw new TroupeError('BAD_REQUEST', 'a message to an actor needs a "type"');
   }
-  if (INWARD.has(event.type)) {
+  if (INTERNAL_EVENTS.has(event.type)) {
     throw new TroupeError(
       'BAD_REQUEST',
       `"${event.type}" is an internal event that only the actor's own host may send`,

@@ -7,11 +7,11 @@ import { ADMINISTRATOR, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** The reply to the sender. It is sent once, after the commit. */
-export type Answer =
+export type ActorReply =
   | { readonly ok: true; readonly value: unknown; readonly headers?: Headers }
   | { readonly ok: false; readonly error: TroupeError };
 
-export interface Mail {
+export interface ActorMessage {
   readonly event: AnyEventObject;
   /** Identifies the message. A retry has the same ID. */
   readonly id: string;
@@ -32,11 +32,11 @@ export interface Mail {
   readonly sizeBytes?: number;
   /** The event comes from the kind's own `observe`, not from the wire. */
   readonly isObserved?: boolean;
-  answer(answer: Answer): void;
+  answer(answer: ActorReply): void;
 }
 
 /** The user who sent this API request. Undefined for controllers and nodes. */
-export function usernameOf({ user, from }: Mail): string | undefined {
+export function usernameOf({ user, from }: ActorMessage): string | undefined {
   return user?.username ?? (from === 'api' ? ADMINISTRATOR.username : undefined);
 }
 
@@ -44,7 +44,7 @@ const MAX_BYTES = 16 * 1024 * 1024;
 
 export class Mailbox {
   private readonly limit: number;
-  private waiting: Mail[] = [];
+  private queue: ActorMessage[] = [];
   private bytes = 0;
 
   constructor(limit: number) {
@@ -52,31 +52,31 @@ export class Mailbox {
   }
 
   get depth(): number {
-    return this.waiting.length;
+    return this.queue.length;
   }
 
   /** Queues the message, or rejects it with TOO_MANY_REQUESTS. */
-  push(mail: Mail): boolean {
-    if (this.waiting.length >= this.limit || this.bytes + (mail.sizeBytes ?? 0) > MAX_BYTES) {
-      const message = `the mailbox is full (${this.depth} messages queued)`;
-      mail.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', message) });
+  push(message: ActorMessage): boolean {
+    if (this.queue.length >= this.limit || this.bytes + (message.sizeBytes ?? 0) > MAX_BYTES) {
+      const text = `the mailbox is full (${this.depth} messages queued)`;
+      message.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', text) });
       return false;
     }
-    this.waiting.push(mail);
-    this.bytes += mail.sizeBytes ?? 0;
+    this.queue.push(message);
+    this.bytes += message.sizeBytes ?? 0;
     return true;
   }
 
-  shift(): Mail | undefined {
-    const mail = this.waiting.shift();
-    this.bytes -= mail?.sizeBytes ?? 0;
-    return mail;
+  shift(): ActorMessage | undefined {
+    const message = this.queue.shift();
+    this.bytes -= message?.sizeBytes ?? 0;
+    return message;
   }
 
   /** Removes and returns all queued messages, in order. */
-  empty(): Mail[] {
-    const all = this.waiting;
-    this.waiting = [];
+  takeAll(): ActorMessage[] {
+    const all = this.queue;
+    this.queue = [];
     this.bytes = 0;
     return all;
   }

@@ -7,33 +7,33 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
-import { asksDryRun } from '../../../messaging/verb-options.ts';
+import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import { epochOf } from '../api/node-rules.ts';
-import { Facts } from '../events/facts.ts';
-import type { Notes } from '../events/notes.ts';
+import { nodeEpoch } from '../api/node-rules.ts';
+import { FactPublisher } from '../events/facts.ts';
+import type { EventRecorder } from '../events/notes.ts';
 import type { EffectScope } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
-import type { Asking } from '../sharding/asking.ts';
+import type { ActorRequester } from '../sharding/asking.ts';
 import type { Router } from '../sharding/router.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import { effectSpan } from '../telemetry/actor-spans.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import { CHILD_QUARANTINED, EFFECT_FAILED } from './decide.ts';
-import type { Mail } from './mailbox.ts';
+import type { ActorMessage } from './mailbox.ts';
 import type { Effect } from './step.ts';
 
-export interface PerformerOptions {
+export interface EffectRunnerOptions {
   readonly world: World;
   readonly cluster: string;
   readonly name: string;
   readonly subjects: Subjects;
   readonly view: View;
   readonly router: Router;
-  readonly asking: Asking;
-  readonly notes: Notes;
+  readonly asking: ActorRequester;
+  readonly notes: EventRecorder;
   /** Aborted when the host stops. */
   readonly signal: AbortSignal;
   /** Delivers the result of an effect to the actor with that uid. */
@@ -44,15 +44,15 @@ export interface PerformerOptions {
   readonly inspector: ActivationHost['inspector'];
 }
 
-export class Performer {
-  private readonly options: PerformerOptions;
-  private readonly facts: Facts;
+export class EffectRunner {
+  private readonly options: EffectRunnerOptions;
+  private readonly facts: FactPublisher;
 
-  constructor(options: PerformerOptions) {
+  constructor(options: EffectRunnerOptions) {
     this.options = options;
     const { world, cluster, name, subjects } = options;
     const { bus, clock } = world;
-    this.facts = new Facts({ bus, clock, subjects, source: `troupe/${cluster}/${name}` });
+    this.facts = new FactPublisher({ bus, clock, subjects, source: `troupe/${cluster}/${name}` });
   }
 
   perform(
@@ -64,7 +64,7 @@ export class Performer {
     if (effect.type === 'announce') {
       const { fact, ...more } = effect.params as { fact: string };
       this.options.inspector.log?.add('fact', activation.key, '', fact);
-      this.tell(activation.key, () => this.facts.announce(activation.id, fact, record, revision, more));
+      this.tryPublish(activation.key, () => this.facts.announce(activation.id, fact, record, revision, more));
       return;
     }
     const perform = activation.definition.effects[effect.type];
@@ -129,32 +129,32 @@ export class Performer {
       cluster: this.options.cluster,
       view: this.options.view,
       ask: (to, event, how) => {
-        const identity = how?.id === undefined || asksDryRun(how.options) ? undefined : 'effect';
-        return this.options.asking.askBetween(id, to, event, { ...sender, ...how, identity });
+        const identity = how?.id === undefined || requestsDryRun(how.options) ? undefined : 'effect';
+        return this.options.asking.askFromActor(id, to, event, { ...sender, ...how, identity });
       },
       askNode: (node, verb, body, how) => {
         this.options.inspector.log?.add('request', key, `node/${node}`, verb);
         return this.options.router.askNode(node, verb, body, {
-          epoch: epochOf(this.options.view, node),
+          epoch: nodeEpoch(this.options.view, node),
           ...sender,
           ...how,
         });
       },
-      note: (occurrence) => this.options.notes.note(involved(record), occurrence),
+      note: (occurrence) => this.options.notes.note(involvedObject(record), occurrence),
     };
   }
 
   /** Publishes a dead letter. For a confidential kind it contains only the event's type. */
-  dead(id: ActorId, mail: Mail, error: TroupeError, kind: Kind | undefined): void {
-    const event = kind?.confidential ? { type: mail.event.type } : mail.event;
-    const letter = { event, id: mail.id, from: mail.from, reason: statusOf(error) };
-    this.tell(keyOf(id), () =>
-      this.options.world.bus.publish(this.options.subjects.dead(id), encode(letter)),
+  deadLetter(id: ActorId, failed: ActorMessage, error: TroupeError, kind: Kind | undefined): void {
+    const event = kind?.confidential ? { type: failed.event.type } : failed.event;
+    const deadLetter = { event, id: failed.id, from: failed.from, reason: statusOf(error) };
+    this.tryPublish(keyOf(id), () =>
+      this.options.world.bus.publish(this.options.subjects.dead(id), encode(deadLetter)),
     );
   }
 
   /** Publishes a best-effort notification. A failure is only logged. */
-  private tell(key: string, publish: () => void): void {
+  private tryPublish(key: string, publish: () => void): void {
     try {
       publish();
     } catch (error) {
@@ -163,11 +163,11 @@ export class Performer {
   }
 
   /** Reports a quarantine with a fact, a Kubernetes Event and a message to each owner. */
-  quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void {
-    const why = { event: mail.event.type, message: error.message };
-    this.tell(activation.key, () => this.facts.announce(activation.id, 'quarantined', record, 0, why));
-    const message = `quarantined after repeated failures on ${mail.event.type}: ${error.message}`;
-    this.options.notes.note(involved(record), { type: 'Warning', reason: 'Quarantined', message });
+  quarantined(activation: ActiveActor, record: ActorRecord, failed: ActorMessage, error: Error): void {
+    const why = { event: failed.event.type, message: error.message };
+    this.tryPublish(activation.key, () => this.facts.announce(activation.id, 'quarantined', record, 0, why));
+    const message = `quarantined after repeated failures on ${failed.event.type}: ${error.message}`;
+    this.options.notes.note(involvedObject(record), { type: 'Warning', reason: 'Quarantined', message });
     const { namespace = '', ownerReferences = [] } = record.object.metadata;
     for (const owner of ownerReferences) {
       const { plural, namespaced } = this.options.registry.ofType(owner)?.kind ?? {};
@@ -184,7 +184,7 @@ export class Performer {
   }
 }
 
-function involved({ object }: ActorRecord) {
+function involvedObject({ object }: ActorRecord) {
   const { namespace = '', name, uid = '' } = object.metadata;
   return { kind: object.kind, apiVersion: object.apiVersion, namespace, name, uid };
 }

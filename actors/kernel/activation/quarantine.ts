@@ -1,17 +1,17 @@
 // The record of a quarantined actor.
 import { timestamp } from '../../../schemas/time.ts';
 import type { ActorRecord } from '../store/record.ts';
-import type { Mail } from './mailbox.ts';
+import type { ActorMessage } from './mailbox.ts';
 
 /** Marks a record as quarantined. It keeps the state, and stores the reason in the actor and as a condition. */
-export function quarantined(record: ActorRecord, mail: Mail, message: string, nowMs: number): ActorRecord {
+export function withQuarantine(record: ActorRecord, failed: ActorMessage, message: string, nowMs: number): ActorRecord {
   const since = timestamp(nowMs);
   const status = (record.object.status ?? {}) as { conditions?: { type: string }[] };
   const condition = {
     type: 'Quarantined',
     status: 'True',
     reason: 'StepFailed',
-    message: `${mail.event.type}: ${message}`,
+    message: `${failed.event.type}: ${message}`,
     lastTransitionTime: since,
   };
   const conditions = [...(status.conditions ?? []).filter(({ type }) => type !== 'Quarantined'), condition];
@@ -20,9 +20,9 @@ export function quarantined(record: ActorRecord, mail: Mail, message: string, no
     actor: {
       ...record.actor,
       deadlines: {},
-      applied: mail.id,
+      applied: failed.id,
       user: undefined,
-      quarantine: { since, event: mail.event.type, message },
+      quarantine: { since, event: failed.event.type, message },
     },
   };
 }

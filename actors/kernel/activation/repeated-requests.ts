@@ -10,7 +10,7 @@ import type { CurrentRequest, Outcome } from '../store/outcomes.ts';
 import { type ActorRecord, decodeRecord, decodeTombstone, presentRecord } from '../store/record.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import { REFUSED } from './decide.ts';
-import type { Answer, Mail } from './mailbox.ts';
+import type { ActorReply, ActorMessage } from './mailbox.ts';
 
 /** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */
 const MAX_REFUSAL_LENGTH = 1_536;
@@ -32,12 +32,12 @@ export function storedRefusal(refusal: TroupeError): Status {
 export async function repeatedReply(
   host: ActivationHost,
   { key, definition }: ActiveActor,
-  mail: Mail,
+  message: ActorMessage,
   { revision, isRefusal }: Outcome,
-): Promise<Answer> {
-  const event = mail.event.type === REFUSED ? { type: String(mail.event.eventType) } : mail.event;
+): Promise<ActorReply> {
+  const event = message.event.type === REFUSED ? { type: String(message.event.eventType) } : message.event;
   const found = await versionAt(host, key, revision);
-  const { request, record } = found?.applied === mail.id ? found : ({} as Version);
+  const { request, record } = found?.applied === message.id ? found : ({} as Version);
   if (isRefusal) {
     const text = `an earlier request to "${key}" with this ID was refused`;
     const refusal = request?.refusal ? fromStatus(request.refusal) : new TroupeError('CONFLICT', text);
@@ -57,11 +57,11 @@ export async function repeatedReply(
 /** The reply to the message whose commit stored `record`. */
 export function storedReply(
   definition: ActorDefinition,
-  { event }: Pick<Mail, 'event'>,
+  { event }: Pick<ActorMessage, 'event'>,
   record: ActorRecord,
   revision: number,
   { result, warning }: CurrentRequest = {},
-): Answer {
+): ActorReply {
   const value =
     definition.isHosted || event.type.startsWith('object.')
       ? presentRecord(record, revision)

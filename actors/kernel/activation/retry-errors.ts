@@ -3,13 +3,13 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** Every compare-and-set failed, because of other writers or a leader without a quorum. The client can retry. */
-export function unstored(key: string, cause: unknown): TroupeError {
+export function commitFailedError(key: string, cause: unknown): TroupeError {
   const text = `"${key}" cannot be stored right now: ${asTroupeError(cause).message}`;
   return new TroupeError('UNAVAILABLE', text, { cause });
 }
 
 /** A former owner can still be subscribed, so this does not prove that the new owner missed the message. */
-export function moved(key: string): TroupeError {
+export function actorMovedError(key: string): TroupeError {
   return new TroupeError('UNAVAILABLE', `"${key}" has moved to another host`, { details: { moved: true } });
 }
 

@@ -57,7 +57,7 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
   private readonly scope: AnyActorScope;
   private readonly resolved = new Map<string, AnyMachineSnapshot>();
   private first: State<Context> | undefined;
-  private asked: RequestedAction[] = [];
+  private requested: RequestedAction[] = [];
 
   constructor(machine: AnyStateMachine, check?: CheckStep) {
     this.check = check;
@@ -74,7 +74,7 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
       defer: () => {},
       stopChild: () => {},
       emit: () => {},
-      actionExecutor: (action: RequestedAction) => this.asked.push(action),
+      actionExecutor: (action: RequestedAction) => this.requested.push(action),
     };
   }
 
@@ -86,11 +86,11 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
       value: this.first.value,
       context: { ...this.first.context, ...context },
     });
-    return this.read(snapshot, true, hasInput ? this.asked : entryActions(snapshot));
+    return this.toStep(snapshot, true, hasInput ? this.requested : entryActions(snapshot));
   }
 
   private initial(input: Partial<Context>): State<Context> {
-    this.asked = [];
+    this.requested = [];
     const { status, error, value, context } = this.machine.getInitialSnapshot(this.scope, input);
     if (status === 'error') throw error;
     return { value, context };
@@ -99,22 +99,22 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
   /** Handles one event. If the machine throws, the error propagates and the given state remains valid. */
   step(state: State<Context>, event: Event): Step<Context> {
     const before = this.resolve(state);
-    if (before.status === 'done') return this.read(before, false, []);
-    this.asked = [];
+    if (before.status === 'done') return this.toStep(before, false, []);
+    this.requested = [];
     const after = this.machine.transition(before, event, this.scope) as AnyMachineSnapshot;
     if (after.status === 'error') throw after.error;
-    return this.read(after, after !== before || this.asked.length > 0, this.asked);
+    return this.toStep(after, after !== before || this.requested.length > 0, this.requested);
   }
 
   /** True if any state of the machine handles this event type. */
-  hears(type: string): boolean {
+  handles(type: string): boolean {
     return this.machine.events.some((known) => known === type || known === '*');
   }
 
   /** Requests the state's entry effects and delays again, for a record that is loaded after a crash. */
   resume(state: State<Context>): Step<Context> {
     const snapshot = this.resolve(state);
-    return this.read(snapshot, false, entryActions(snapshot));
+    return this.toStep(snapshot, false, entryActions(snapshot));
   }
 
   /** Snapshots with the same state value differ only in their context, so each value is resolved once. */
@@ -128,16 +128,16 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
     return { ...resolved, context } as AnyMachineSnapshot;
   }
 
-  private read(
+  private toStep(
     snapshot: AnyMachineSnapshot,
     changed: boolean,
-    asked: readonly RequestedAction[],
+    requested: readonly RequestedAction[],
   ): Step<Context> {
-    if (changed) this.check?.(snapshot.context, asked);
+    if (changed) this.check?.(snapshot.context, requested);
     const effects: Effect[] = [];
     const arm = new Map<string, number>();
     const disarm: string[] = [];
-    for (const action of asked) {
+    for (const action of requested) {
       if (action.type === 'xstate.raise') {
         if (action.params?.delay !== undefined) arm.set(action.params.id, action.params.delay);
       } else if (action.type === 'xstate.cancel') {
@@ -163,25 +163,25 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
 
 /** The declared entry actions of all active states, in document order, with their parameters evaluated. */
 function entryActions(snapshot: AnyMachineSnapshot): RequestedAction[] {
-  const asked: RequestedAction[] = [];
+  const requested: RequestedAction[] = [];
   const input = { context: snapshot.context, event: { type: 'record.loaded' } };
   for (const node of snapshot._nodes as Untyped[]) {
     for (const action of node.entry) {
       // A named assign or enqueueActions already ran in the step that entered the state.
       if ((snapshot.machine.implementations.actions[action.type ?? action] as Untyped)?.resolve) continue;
-      if (typeof action === 'string') asked.push({ type: action });
+      if (typeof action === 'string') requested.push({ type: action });
       else if (typeof action === 'object') {
         const params = typeof action.params === 'function' ? action.params(input) : action.params;
-        asked.push({ type: action.type, params });
+        requested.push({ type: action.type, params });
       } else if (action.type === 'xstate.raise' && action.delay !== undefined) {
-        asked.push({
+        requested.push({
           type: 'xstate.raise',
           params: { id: action.id, event: action.event, delay: delayOf(snapshot, action.delay) },
         });
       }
     }
   }
-  return asked;
+  return requested;
 }
 
 function delayOf(snapshot: AnyMachineSnapshot, delay: unknown): number {

@@ -5,10 +5,10 @@
 import { backOff } from '../../../schemas/back-off.ts';
 import type { ActorLimits } from '../registry/definition.ts';
 
-export type Verdict = { readonly type: 'retry'; readonly delayMs: number } | { readonly type: 'quarantine' };
+export type SupervisionVerdict = { readonly type: 'retry'; readonly delayMs: number } | { readonly type: 'quarantine' };
 
 const FIRST_RETRY_MS = 10;
-const MOST_RETRY_MS = 1_000;
+const MAX_RETRY_MS = 1_000;
 
 export class Supervision {
   private readonly limits: Pick<ActorLimits, 'intensity' | 'periodMs'>;
@@ -19,18 +19,18 @@ export class Supervision {
   }
 
   /** Records a failure at `nowMs` (monotonic), and chooses between retry and quarantine. */
-  failed(nowMs: number): Verdict {
+  recordFailure(nowMs: number): SupervisionVerdict {
     this.failures = this.failures.filter((at) => nowMs - at < this.limits.periodMs);
     this.failures.push(nowMs);
     if (this.failures.length > this.limits.intensity) return { type: 'quarantine' };
-    return { type: 'retry', delayMs: backOff(this.failures.length - 1, FIRST_RETRY_MS, MOST_RETRY_MS) };
+    return { type: 'retry', delayMs: backOff(this.failures.length - 1, FIRST_RETRY_MS, MAX_RETRY_MS) };
   }
 
   recentFailures(nowMs: number): number {
     return this.failures.filter((at) => nowMs - at < this.limits.periodMs).length;
   }
 
-  forgive(): void {
+  reset(): void {
     this.failures = [];
   }
 }

@@ -3,7 +3,7 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
-import { pluginOf } from '../registry/admission.ts';
+import { specAdmissionPlugin } from '../registry/admission.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import type { AdmissionHost, AdmissionPlugin, AdmissionRequest, Operation } from './plugin.ts';
 import { WEBHOOK_ORDER } from './plugin.ts';
@@ -13,14 +13,14 @@ const WRITES: readonly Operation[] = ['CREATE', 'UPDATE'];
 /** The pipeline replaces the object of a request as it proceeds. */
 export type PendingRequest = AdmissionRequest & { object: KubeObject };
 
-export function chainOf(
+export function admissionChain(
   definitions: readonly ActorDefinition[],
   plural: string,
   operation: Operation,
 ): AdmissionPlugin[] {
   return definitions
     .flatMap(({ kind, admission, plugins = [] }) =>
-      admission ? [pluginOf(kind, admission), ...plugins] : plugins,
+      admission ? [specAdmissionPlugin(kind, admission), ...plugins] : plugins,
     )
     .filter(
       ({ kinds, operations = WRITES }) => operations.includes(operation) && (kinds?.includes(plural) ?? true),

@@ -2,7 +2,7 @@
 import { type ActorId, fromToken, keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { readKept } from '../store/kept.ts';
+import { readPlainRecord } from '../store/kept.ts';
 import type { AdmissionHost } from './plugin.ts';
 
 /** Reads the view first and then the store, because the object may have been created a moment ago. */
@@ -10,7 +10,7 @@ export async function findObject(
   { view, bucket }: Pick<AdmissionHost, 'view' | 'bucket'>,
   id: ActorId,
 ): Promise<KubeObject | undefined> {
-  return (view.get(keyOf(id)) ?? (await readKept(bucket, id)))?.record.object;
+  return (view.get(keyOf(id)) ?? (await readPlainRecord(bucket, id)))?.record.object;
 }
 
 /** `pods "web" is forbidden: <reason>`. */

@@ -7,8 +7,8 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { converted, inVersion, type Kind } from '../../../schemas/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { ActivationHost, ActiveActor } from '../activation/activation-host.ts';
-import { type Decision, type Loaded, verbOf } from '../activation/decide.ts';
-import type { Mail } from '../activation/mailbox.ts';
+import { type Decision, type LoadedRecord, verbOf } from '../activation/decide.ts';
+import type { ActorMessage } from '../activation/mailbox.ts';
 import { withManagedFields } from '../api/ownership/managed-fields.ts';
 import { performVerb, type VerbOutcome } from '../api/verbs.ts';
 import { objectRevisionOf } from '../store/record.ts';
@@ -22,13 +22,13 @@ type Step = (outcome: VerbOutcome) => Decision;
 /** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
 export async function admit(
   actor: Actor,
-  mail: Mail,
-  loaded: Loaded | undefined,
+  message: ActorMessage,
+  loaded: LoadedRecord | undefined,
   host: ActivationHost,
   step: Step,
 ): Promise<Decision> {
   const { id, definition } = actor;
-  const { verb, body, options, dryRun, kind } = writeOf(mail, definition.kind);
+  const { verb, body, options, dryRun, kind } = writeOf(message, definition.kind);
   const before = loaded?.record.object;
   const stored = definition.kind;
   const oldObject = before && (kind.convertAll ? await converted(before, kind) : inVersion(before, kind));
@@ -46,9 +46,9 @@ export async function admit(
     oldObject,
     revision: loaded?.revision,
     resourceVersion: loaded && objectRevisionOf(loaded),
-    user: mail.user,
-    from: mail.from,
-    requestId: mail.id,
+    user: message.user,
+    from: message.from,
+    requestId: message.id,
     body,
     options,
     dryRun,
@@ -84,10 +84,10 @@ export async function admit(
 }
 
 /** The write that `mail` requests. `kind` is the version of the stored kind that the client uses. */
-function writeOf(mail: Mail, stored: Kind) {
-  const verb = verbOf(mail.event)!;
-  const { options = {} } = mail;
-  const body: unknown = options.patchType ? mail.event.patch : mail.event.body;
+function writeOf(message: ActorMessage, stored: Kind) {
+  const verb = verbOf(message.event)!;
+  const { options = {} } = message;
+  const body: unknown = options.patchType ? message.event.patch : message.event.body;
   const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(body, options) : options);
   const kind = stored.versions?.find(({ apiVersion }) => apiVersion === options.version) ?? stored;
   return { verb, body, options, dryRun, kind };
@@ -120,7 +120,7 @@ function startVerb(
 
 function decide(step: Step, outcome: VerbOutcome, { dryRun, options }: PendingRequest): Decision {
   try {
-    return dryRun ? orRefuse(() => step(outcome)) : step(outcome);
+    return dryRun ? withRequestErrors(() => step(outcome)) : step(outcome);
   } catch (error) {
     // As in Kubernetes, an update that fits only without managedFields is stored without them.
     if (!hasCode(error, 'TOO_LARGE') || options.serverSide) throw error;
@@ -129,11 +129,11 @@ function decide(step: Step, outcome: VerbOutcome, { dryRun, options }: PendingRe
 }
 
 function resume<T>(steps: Generator<unknown, unknown, unknown>, value?: unknown): T {
-  return orRefuse(() => steps.next(value).value as T);
+  return withRequestErrors(() => steps.next(value).value as T);
 }
 
 /** Turns an exception into a failed request. Only a machine fault in a real write counts towards quarantine. */
-function orRefuse<T>(work: () => T): T {
+function withRequestErrors<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {

@@ -5,7 +5,7 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import type { AnyType, UntypedObject } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { Notes } from '../events/notes.ts';
+import type { EventRecorder } from '../events/notes.ts';
 import type { Router } from '../sharding/router.ts';
 import type { View } from '../store/view.ts';
 
@@ -21,7 +21,7 @@ export interface AdmissionHost {
   readonly bucket: Bucket;
   readonly registry: { readonly all: readonly { readonly kind: Kind }[] };
   /** Records Kubernetes Events. */
-  readonly notes: Notes;
+  readonly notes: EventRecorder;
   /** Do not send a request to the actor that is being written: its mailbox is blocked until the plugin returns. */
   readonly router: Router;
 }

@@ -7,7 +7,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 const BATCH_BYTES = 1024 * 1024;
 const MAX_BYTES = 16 * BATCH_BYTES;
 
-interface Waiting {
+interface QueuedEvent {
   readonly object: KubeObject;
   readonly bytes: number;
   readonly send: (converted: KubeObject) => void;
@@ -17,7 +17,7 @@ export class ConversionQueue {
   /** Resolves when the queue has drained; undefined while it is empty. */
   draining: Promise<void> | undefined;
   bytes = 0;
-  private readonly waiting: Waiting[] = [];
+  private readonly waiting: QueuedEvent[] = [];
   private readonly convert: ConvertAll;
   private readonly fail: (error: TroupeError) => void;
 
@@ -26,7 +26,7 @@ export class ConversionQueue {
     this.fail = fail;
   }
 
-  push(object: KubeObject, send: Waiting['send']): void {
+  push(object: KubeObject, send: QueuedEvent['send']): void {
     const bytes = JSON.stringify(object).length;
     this.bytes += bytes;
     this.waiting.push({ object, bytes, send });

@@ -1,7 +1,7 @@
 // The NATS API: a stateless NATS micro service that serves the API verbs in JSON. Any host serves any request. It sends
 // writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
 
-import { sharedEnding } from '../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../messaging/ending.ts';
 import {
   asTroupeError,
   decode,
@@ -25,7 +25,7 @@ import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { VERSION } from '../../../schemas/version.ts';
 import type { ActivationHost } from '../activation/activation-host.ts';
-import { headersOf } from '../activation/decide.ts';
+import { resultHeaders } from '../activation/decide.ts';
 import { admitAction } from '../admission/actions.ts';
 import { writeNodeEvent } from '../events/node-events.ts';
 import { isPastRead, PastReads } from '../history/past-reads.ts';
@@ -34,20 +34,20 @@ import type { VerbHost } from '../registry/definition.ts';
 import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
 import { ApiTelemetry } from '../telemetry/api-telemetry.ts';
 import { asBatch } from './list-batch.ts';
-import { criteriaOf } from './listing.ts';
+import { parseListCriteria } from './listing.ts';
 import type { NodeRules } from './node-rules.ts';
-import { Reads, type Reply } from './reads.ts';
-import { settleRefusal } from './refusals.ts';
-import { apiOptionsOf, identityOf, idOf, numberOf, type Options } from './requests.ts';
+import { ReadHandler, type ApiReply } from './reads.ts';
+import { finalizeRefusal } from './refusals.ts';
+import { apiOptionsOf, requestIdentityOf, messageIdOf, parseNumberHeader, type Options } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
-import { streamOrder } from './streams.ts';
+import { resolveStreamTarget } from './streams.ts';
 import { usageReply } from './usage.ts';
 import { VERBS } from './verb-request.ts';
 import { checkDepth } from './verbs.ts';
-import { EVENT_VERBS, write } from './writes.ts';
+import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withJsonBody } from './yaml-body.ts';
 
-export interface DoorOptions {
+export interface ApiServiceOptions {
   readonly host: VerbHost & ActivationHost;
   readonly events: Bucket;
   readonly inspector: Inspector;
@@ -58,30 +58,30 @@ export interface DoorOptions {
 const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect'] as const;
 const STREAMS = ['logs', 'exec', 'attach', 'portforward'] as const;
 /** Verbs that can address a collection. */
-const MANY = new Set(['list', 'watch', 'usage', 'inspect']);
+const COLLECTION_VERBS = new Set(['list', 'watch', 'usage', 'inspect']);
 /** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
 const SMALL_REQUEST_BYTES = 16 * 1024;
 
-export class Door {
+export class ApiService {
   readonly telemetry: ApiTelemetry;
   private readonly verbs: readonly string[];
-  private readonly options: DoorOptions;
+  private readonly options: ApiServiceOptions;
   /** Verbs that only some kinds have. */
-  private readonly own: ReadonlySet<string>;
-  private readonly closing = sharedEnding();
-  private readonly reads: Reads;
+  private readonly kindVerbs: ReadonlySet<string>;
+  private readonly closing = sharedAbortController();
+  private readonly reads: ReadHandler;
   private readonly past: PastReads;
   private service: Subscription | undefined;
   /** Requests in flight, excluding streams. */
-  private readonly underWay = new Set<Promise<void>>();
+  private readonly inFlight = new Set<Promise<void>>();
   private requestBytes = 0;
 
-  constructor(options: DoorOptions) {
+  constructor(options: ApiServiceOptions) {
     this.options = options;
-    this.reads = new Reads(options.host, options.events);
+    this.reads = new ReadHandler(options.host, options.events);
     this.past = new PastReads(options.host);
-    this.own = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
-    this.verbs = [...VERBS, ...READS, ...STREAMS, ...this.own, ...EVENT_VERBS];
+    this.kindVerbs = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
+    this.verbs = [...VERBS, ...READS, ...STREAMS, ...this.kindVerbs, ...EVENT_VERBS];
     this.telemetry = new ApiTelemetry(options.host, this.verbs);
   }
 
@@ -102,14 +102,14 @@ export class Door {
           ...(this.options.nodeRules ? [{ name: 'from-nodes', subject: host.subjects.fromNodes.api }] : []),
         ],
       },
-      (message) => this.begin(message),
+      (message) => this.accept(message),
     );
   }
 
   /** Stops accepting requests, and resolves when all pending ones are answered. Watches continue until `close`. */
   async drain(): Promise<void> {
     await this.service?.drain();
-    while (this.underWay.size > 0) await Promise.all(this.underWay);
+    while (this.inFlight.size > 0) await Promise.all(this.inFlight);
   }
 
   close(): void {
@@ -118,7 +118,7 @@ export class Door {
     this.reads.close();
   }
 
-  private begin(message: Message): void {
+  private accept(message: Message): void {
     const bytes = message.data.length;
     const limit = this.options.host.limits.requestBytes * (bytes > SMALL_REQUEST_BYTES ? 1 : 2);
     if (this.requestBytes + bytes > limit) {
@@ -130,9 +130,9 @@ export class Door {
     this.requestBytes += bytes;
     const answered = this.receive(message).finally(() => {
       this.requestBytes -= bytes;
-      this.underWay.delete(answered);
+      this.inFlight.delete(answered);
     });
-    if (!isStreamed(message.subject)) this.underWay.add(answered);
+    if (!isStreamed(message.subject)) this.inFlight.add(answered);
   }
 
   private async receive(message: Message): Promise<void> {
@@ -159,7 +159,7 @@ export class Door {
   /** Replies with an error. Never throws, because no caller could handle the exception. */
   private refuse(message: Message, fault: TroupeError): void {
     try {
-      if (isStreamed(message.subject)) message.respond(new Uint8Array(), endOf(fault));
+      if (isStreamed(message.subject)) message.respond(new Uint8Array(), streamErrorHeaders(fault));
       else respondError(message, fault);
     } catch (error) {
       const fields = { subject: message.subject, message: String(error) };
@@ -171,7 +171,7 @@ export class Door {
     given: ApiAddress,
     message: Message,
     traceparent?: string,
-  ): Promise<Reply | undefined> {
+  ): Promise<ApiReply | undefined> {
     const { host, events } = this.options;
     // The view may not show a new CustomResourceDefinition yet.
     if (!servedKind(host.registry, given.plural)) await host.view.freshness.confirm();
@@ -187,14 +187,14 @@ export class Door {
     if (node !== undefined) {
       // The node authorization rules interpret every patch as a merge patch.
       if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
-      const epoch = numberOf(message.headers[HEADER.epoch]);
-      const asked = { ...address, options, body: decode(message.data), epoch };
-      await this.options.nodeRules!.mayAsk(node, asked);
+      const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
+      const nodeRequest = { ...address, options, body: decode(message.data), epoch };
+      await this.options.nodeRules!.authorizeRequest(node, nodeRequest);
       if (isPast) throw new TroupeError('FORBIDDEN', `node "${node}" can only read the current version`);
       if (kind.plural === 'events' && address.verb !== 'get') {
         checkedOptions('events', options);
         checkKindSize(address, message.data.length);
-        return { value: await writeNodeEvent(events, node, asked) };
+        return { value: await writeNodeEvent(events, node, nodeRequest) };
       }
     }
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
@@ -215,7 +215,7 @@ export class Door {
       case 'list':
         return this.list(kind, address, options, message.headers[HEADER.batch] !== undefined);
       case 'watch': {
-        const criteria = criteriaOf(kind, address.namespace, options, address.name);
+        const criteria = parseListCriteria(kind, address.namespace, options, address.name);
         await this.reads.watch(kind, criteria, options, { message, signal: this.closing.signal });
         return undefined;
       }
@@ -228,8 +228,8 @@ export class Door {
       case 'usage':
         return usageReply(this.options.host, kind, address, options);
       default:
-        if (this.own.has(address.verb)) return this.performOwn(address, message, options, user, traceparent);
-        await write(host, { kind, address, message, options, user, traceparent, events });
+        if (this.kindVerbs.has(address.verb)) return this.performKindVerb(address, message, options, user, traceparent);
+        await handleWrite(host, { kind, address, message, options, user, traceparent, events });
         return undefined;
     }
   }
@@ -239,8 +239,8 @@ export class Door {
     { namespace, name }: ApiAddress,
     options: Options,
     acceptsBatch: boolean,
-  ): Promise<Reply> {
-    const criteria = criteriaOf(kind, namespace, options, name);
+  ): Promise<ApiReply> {
+    const criteria = parseListCriteria(kind, namespace, options, name);
     const reply = isPastRead('list', options)
       ? { value: await this.past.list(kind, criteria, options) }
       : await this.reads.list(kind, criteria, options);
@@ -250,7 +250,7 @@ export class Door {
   }
 
   /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
-  private async get(kind: Kind, address: ApiAddress, options: Options): Promise<Reply> {
+  private async get(kind: Kind, address: ApiAddress, options: Options): Promise<ApiReply> {
     try {
       const reply = await this.reads.get(address, options);
       return { ...reply, value: inVersion(reply.value as KubeObject, kind) };
@@ -269,27 +269,27 @@ export class Door {
     if (!kind.namespaced && namespace !== '') {
       throw new TroupeError('BAD_REQUEST', `${plural} are not namespaced: the namespace must be "_"`);
     }
-    const one = !MANY.has(verb);
-    if (one && kind.namespaced && namespace === '') {
+    const isSingleObject = !COLLECTION_VERBS.has(verb);
+    if (isSingleObject && kind.namespaced && namespace === '') {
       throw new TroupeError(
         'BAD_REQUEST',
         'an empty namespace may not be set when a resource name is provided',
       );
     }
-    if (one && name === '' && verb !== 'create') {
+    if (isSingleObject && name === '' && verb !== 'create') {
       throw new TroupeError('BAD_REQUEST', 'resource name may not be empty');
     }
     return kind;
   }
 
   /** Performs a kind-specific verb, which the kind's definition must declare. */
-  private async performOwn(
+  private async performKindVerb(
     { verb, ...id }: ApiAddress,
     message: Message,
     options: Options,
     user?: UserInfo,
     traceparent?: string,
-  ): Promise<Reply> {
+  ): Promise<ApiReply> {
     const { host } = this.options;
     const perform = host.registry.get(id.plural)?.verbs?.[verb];
     if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} do not support ${verb}`);
@@ -298,16 +298,16 @@ export class Door {
     const warnings: string[] = [];
     const warn = (text: string) => void warnings.push(text);
     const read = () => perform(id, undefined, host, {});
-    const identity = isMutation(verb, body, options) ? identityOf(message.headers) : undefined;
-    const request = { id: idOf(message.headers), identity, options, user, traceparent };
+    const identity = isMutation(verb, body, options) ? requestIdentityOf(message.headers) : undefined;
+    const request = { id: messageIdOf(message.headers), identity, options, user, traceparent };
     const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host).catch(
       async (error: unknown) => {
-        await settleRefusal(host.router, id, verb, request, error);
+        await finalizeRefusal(host.router, id, verb, request, error);
         throw appliedWithoutResult(`its retry was refused: ${asTroupeError(error).message}`);
       },
     );
     const value = await perform(id, admitted, host, request);
-    return { value, headers: headersOf({ warnings }) };
+    return { value, headers: resultHeaders({ warnings }) };
   }
 
   /** Forwards a stream request to the pod's node, which streams directly to the client. */
@@ -316,7 +316,7 @@ export class Door {
     const { verb, plural } = address;
     if (plural !== 'pods')
       throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only pods do`);
-    const { node, body } = streamOrder(verb, await this.reads.object(address), decode(message.data));
+    const { node, body } = resolveStreamTarget(verb, await this.reads.object(address), decode(message.data));
     await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
     host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
   }
@@ -327,6 +327,6 @@ function isStreamed(subject: string): boolean {
 }
 
 /** The headers that close a stream with an error. */
-export function endOf(error: TroupeError): Headers {
+export function streamErrorHeaders(error: TroupeError): Headers {
   return { ...errorHeaders(error), [HEADER.end]: JSON.stringify(statusOf(error)) };
 }

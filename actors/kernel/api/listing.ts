@@ -15,7 +15,7 @@ import {
 } from '../../../schemas/selector.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 
-export interface Criteria {
+export interface ListCriteria {
   /** Empty: all namespaces. */
   readonly namespace: string;
   readonly labels: Selector | undefined;
@@ -25,12 +25,12 @@ export interface Criteria {
 }
 
 /** Reads the options of a list or watch; throws BAD_REQUEST for selectors that do not parse or do not fit the kind. */
-export function criteriaOf(
+export function parseListCriteria(
   kind: Kind,
   namespace: string,
   options: Record<string, unknown>,
   name = '',
-): Criteria {
+): ListCriteria {
   const { labelSelector, fieldSelector } = options;
   const fields =
     typeof fieldSelector === 'string' && fieldSelector
@@ -45,7 +45,7 @@ export function criteriaOf(
   };
 }
 
-export function passes(object: KubeObject, { labels, fields }: Criteria): boolean {
+export function matchesCriteria(object: KubeObject, { labels, fields }: ListCriteria): boolean {
   if (labels && !matches(labels, object.metadata.labels ?? {})) return false;
   return !fields || matchesFields(fields, object);
 }
@@ -55,17 +55,17 @@ export function inNamespace(key: string, namespace: string): boolean {
 }
 
 /** The matching objects in key order. Values are decoded only for selectors. */
-export function selected(
+export function selectEntries(
   source: { all(plural: string): Iterable<ViewEntry> },
   plural: string,
-  criteria: Criteria,
+  criteria: ListCriteria,
 ): ViewEntry[] {
   const found: ViewEntry[] = [];
   const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
-  for (const seen of source.all(plural)) {
-    if (!inNamespace(seen.key, criteria.namespace)) continue;
-    if (!hasSelector || passes(seen.record.object, criteria)) found.push(seen);
-    seen.compact();
+  for (const entry of source.all(plural)) {
+    if (!inNamespace(entry.key, criteria.namespace)) continue;
+    if (!hasSelector || matchesCriteria(entry.record.object, criteria)) found.push(entry);
+    entry.compact();
   }
   return found.sort((left, right) => (left.key < right.key ? -1 : 1));
 }

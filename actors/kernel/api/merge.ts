@@ -11,32 +11,32 @@ import { isTooDeep } from '../../../schemas/validate.ts';
 export { LAST_APPLIED };
 
 /** Kubernetes' limit on annotations. A larger manifest is recorded without values, since only keys decide removals. */
-const MAX_NOTED_BYTES = 256 * 1024;
+const MAX_ANNOTATION_BYTES = 256 * 1024;
 
 /**
  * Returns the object after `apply`: sets the manifest's fields, and removes those that only the previous manifest had.
  * `recorded` is the form of the manifest to store in the annotation. Only its keys decide what is removed.
  */
-export function applyDocument(current: KubeObject, document: KubeObject, noted = document): KubeObject {
+export function applyDocument(current: KubeObject, document: KubeObject, recorded = document): KubeObject {
   const kind = kindOf(current);
   const last = lastApplied(current);
-  const wanted = bare(document);
+  const wanted = withoutServerFields(document);
   // The annotation lists the keys of a Secret's `stringData` under `data`.
-  if (noted !== document && isPlainObject(noted.data)) {
+  if (recorded !== document && isPlainObject(recorded.data)) {
     const data = document.data ?? {};
-    wanted.data = isPlainObject(data) ? { ...noted.data, ...data } : data;
+    wanted.data = isPlainObject(data) ? { ...recorded.data, ...data } : data;
   }
   wanted.status = document.status;
   const merged = threeWayMerge(
     current,
-    last && bare(last),
+    last && withoutServerFields(last),
     wanted,
     kind && descriptionOf(kind),
   ) as KubeObject;
   const text = current.metadata.annotations?.[LAST_APPLIED];
-  const isNoted =
-    last && sameJson(bare(last), bare(noted)) && merged.metadata.annotations?.[LAST_APPLIED] === text;
-  return isNoted ? merged : withLastApplied(merged, noted);
+  const isRecorded =
+    last && sameJson(withoutServerFields(last), withoutServerFields(recorded)) && merged.metadata.annotations?.[LAST_APPLIED] === text;
+  return isRecorded ? merged : withLastApplied(merged, recorded);
 }
 
 /** Stores the manifest in the object's last-applied annotation, for the next `apply`. */
@@ -45,14 +45,14 @@ export function withLastApplied(object: KubeObject, document: KubeObject): KubeO
   if (!isPlainObject(object.metadata.annotations ?? {})) return object;
   const annotations = {
     ...object.metadata.annotations,
-    [LAST_APPLIED]: `${noteOf(bare(document))}\n`,
+    [LAST_APPLIED]: `${annotationText(withoutServerFields(document))}\n`,
   };
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-function noteOf(document: KubeObject): string {
+function annotationText(document: KubeObject): string {
   const text = kubectlJson(document);
-  if (Buffer.byteLength(text) <= MAX_NOTED_BYTES) return text;
+  if (Buffer.byteLength(text) <= MAX_ANNOTATION_BYTES) return text;
   const keysOf = (values: unknown) =>
     isPlainObject(values) ? Object.fromEntries(Object.keys(values).map((key) => [key, ''])) : values;
   return JSON.stringify({
@@ -77,7 +77,7 @@ function kubectlJson(document: KubeObject): string {
 }
 
 /** The manifest without the fields that an export adds. It always has annotations, so a merge keeps existing ones. */
-function bare({ status: _status, ...document }: KubeObject): KubeObject {
+function withoutServerFields({ status: _status, ...document }: KubeObject): KubeObject {
   const given = document.metadata?.annotations ?? {};
   const annotations = isPlainObject(given) ? { ...given, [LAST_APPLIED]: undefined } : given;
   const metadata = {

@@ -7,41 +7,41 @@ import type { KubeObject } from '../../../schemas/object.ts';
 /** Kubernetes' lengths: the maximum name, the maximum generated prefix, and the random suffix. */
 const MAX_NAME = 253;
 const MAX_PREFIX = 58;
-const TAIL = 5;
+const SUFFIX_LENGTH = 5;
 
-/** `randomTail` generates the suffix for a request that has no ID. */
-export function named(
+/** `randomSuffix` generates the suffix for a request that has no ID. */
+export function resolveName(
   verb: string,
   { name }: { readonly name: string },
   body: unknown,
   id: string | undefined,
-  randomTail: (length: number) => string,
+  randomSuffix: (length: number) => string,
 ): { name: string; body: unknown } {
   if (name !== '' || verb !== 'create') return { name, body };
   const document = (body ?? {}) as Partial<KubeObject>;
-  const own = textOf(document, 'name');
+  const own = metadataString(document, 'name');
   if (own) {
     if (own.length > MAX_NAME) {
       throw new TroupeError('INVALID', `metadata.name: Too long: may not be more than ${MAX_NAME} bytes`);
     }
     return { name: own, body };
   }
-  const prefix = textOf(document, 'generateName');
+  const prefix = metadataString(document, 'generateName');
   if (!prefix) {
     const text = 'name or generateName is required';
     throw new TroupeError('INVALID', `metadata.name: Required value: ${text}`);
   }
-  const made = id === undefined ? prefix.slice(0, MAX_PREFIX) + randomTail(TAIL) : generatedName(prefix, id);
-  return { name: made, body: { ...document, metadata: { ...document.metadata, name: made } } };
+  const generated = id === undefined ? prefix.slice(0, MAX_PREFIX) + randomSuffix(SUFFIX_LENGTH) : generatedName(prefix, id);
+  return { name: generated, body: { ...document, metadata: { ...document.metadata, name: generated } } };
 }
 
 /** Generates a name deterministically from the request ID. */
 export function generatedName(prefix: string, id: string): string {
-  const tail = (hashOf(id) % 36 ** TAIL).toString(36).padStart(TAIL, '0');
-  return prefix.slice(0, MAX_PREFIX) + tail;
+  const suffix = (hashOf(id) % 36 ** SUFFIX_LENGTH).toString(36).padStart(SUFFIX_LENGTH, '0');
+  return prefix.slice(0, MAX_PREFIX) + suffix;
 }
 
-function textOf({ metadata }: Partial<KubeObject>, field: 'name' | 'generateName'): string | undefined {
+function metadataString({ metadata }: Partial<KubeObject>, field: 'name' | 'generateName'): string | undefined {
   const value: unknown = metadata?.[field];
   if (value === undefined || value === null || typeof value === 'string') return value ?? undefined;
   throw new TroupeError('INVALID', `metadata.${field}: Invalid value: must be a string`);

@@ -2,12 +2,12 @@
 // node's pods, and answers requests for the cluster's configuration. Any host serves any node.
 import { asTroupeError, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Bus, Message, Subscription, Trace } from '../../../messaging/ports.ts';
-import { parseNodeFact, parseNodeQuestion, type Subjects } from '../../../messaging/subjects.ts';
+import { parseNodeFact, parseNodeRequestSubject, type Subjects } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { NodeRules } from './node-rules.ts';
 
 /** The queue group that spreads these messages over the hosts. */
-const GROUP = 'q';
+const QUEUE_GROUP = 'q';
 
 /** The address ranges of a cluster, in CIDR notation. */
 export interface ClusterNetworks {
@@ -24,7 +24,7 @@ export interface ClusterShape {
   readonly networks?: ClusterNetworks;
 }
 
-export interface NodeDeskOptions {
+export interface NodeRequestHandlerOptions {
   readonly bus: Bus;
   readonly trace: Trace;
   readonly subjects: Subjects;
@@ -32,34 +32,34 @@ export interface NodeDeskOptions {
   readonly shape: ClusterShape;
 }
 
-export class NodeDesk {
-  private readonly options: NodeDeskOptions;
-  private open: Subscription[] = [];
+export class NodeRequestHandler {
+  private readonly options: NodeRequestHandlerOptions;
+  private subscriptions: Subscription[] = [];
 
-  constructor(options: NodeDeskOptions) {
+  constructor(options: NodeRequestHandlerOptions) {
     this.options = options;
   }
 
   start(): void {
     const { bus, subjects } = this.options;
     const { facts, cluster } = subjects.fromNodes;
-    this.open = [
-      bus.subscribe(facts, (message) => void this.passOn(message), { queue: GROUP }),
-      bus.subscribe(cluster, (message) => this.answer(message), { queue: GROUP }),
+    this.subscriptions = [
+      bus.subscribe(facts, (message) => void this.forwardFact(message), { queue: QUEUE_GROUP }),
+      bus.subscribe(cluster, (message) => this.answer(message), { queue: QUEUE_GROUP }),
     ];
   }
 
   stop(): void {
-    for (const subscription of this.open) subscription.unsubscribe();
-    this.open = [];
+    for (const subscription of this.subscriptions) subscription.unsubscribe();
+    this.subscriptions = [];
   }
 
   /** Drops a fact about another node's pod without an error reply, since facts have no reply subject. */
-  private async passOn(message: Message): Promise<void> {
+  private async forwardFact(message: Message): Promise<void> {
     const { bus, rules, subjects, trace } = this.options;
     try {
       const { node, id, fact } = parseNodeFact(message.subject);
-      await rules.mayAnnounce(node, id, fact);
+      await rules.authorizeFact(node, id, fact);
       bus.publish(subjects.fact(id, fact), message.data);
     } catch (error) {
       trace.log('warn', 'failed to forward a fact from a node', { message: asTroupeError(error).message });
@@ -68,7 +68,7 @@ export class NodeDesk {
 
   private answer(message: Message): void {
     try {
-      const { verb } = parseNodeQuestion(message.subject);
+      const { verb } = parseNodeRequestSubject(message.subject);
       if (verb !== 'shape') throw new TroupeError('UNSUPPORTED', `unknown node request "${verb}"`);
       message.respond(encode(this.options.shape));
     } catch (error) {

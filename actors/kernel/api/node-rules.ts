@@ -5,11 +5,11 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import type { View } from '../store/view.ts';
 
 /** The parts of an API request that the rules inspect. */
-export interface Asked extends ActorId {
+export interface NodeApiRequest extends ActorId {
   readonly verb: string;
   readonly options: Readonly<Record<string, unknown>>;
   readonly body: unknown;
-  /** The epoch that the node sent; see {@link epochOf}. */
+  /** The epoch that the node sent; see {@link nodeEpoch}. */
   readonly epoch?: number;
 }
 
@@ -18,22 +18,22 @@ export interface Asked extends ActorId {
  * machine has since registered with the node's name.
  */
 export interface NodeRules {
-  mayAsk(node: string, asked: Asked): Promise<void>;
+  authorizeRequest(node: string, request: NodeApiRequest): Promise<void>;
   /** Returns a promise only if a lookup is needed. Other events are checked synchronously, which keeps their order. */
-  mayTell(
+  authorizeEvent(
     node: string,
     id: ActorId,
     event: { readonly type: string },
     epoch: number | undefined,
   ): Promise<void> | undefined;
-  mayAnnounce(node: string, id: ActorId, fact: string): Promise<void>;
+  authorizeFact(node: string, id: ActorId, fact: string): Promise<void>;
 }
 
 /** Creates the rules for one host, from its view and bucket. */
-export type NodeRulesOf = (seen: { readonly view: View; readonly bucket: Bucket }) => NodeRules;
+export type NodeRulesFactory = (sources: { readonly view: View; readonly bucket: Bucket }) => NodeRules;
 
 /** The node's epoch, which increases each time a machine registers with its name. Undefined if none has. */
-export function epochOf(view: View, node: string): number | undefined {
+export function nodeEpoch(view: View, node: string): number | undefined {
   const key = keyOf({ plural: 'nodes', namespace: '', name: node });
   const { epoch } = (view.get(key)?.record.actor.context ?? {}) as { epoch?: unknown };
   return typeof epoch === 'number' ? epoch : undefined;

@@ -8,7 +8,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Snapshot } from '../store/history.ts';
 import { presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
-import { type Criteria, selected } from './listing.ts';
+import { type ListCriteria, selectEntries } from './listing.ts';
 
 /** The bytes that a list adds to each object: its resourceVersion and a comma. */
 export const ITEM_BYTES = 48;
@@ -23,7 +23,7 @@ export function pageBytes(bus: { readonly maxPayloadBytes: number }): number {
   return Math.min(PAGE_BYTES, bus.maxPayloadBytes) * LIST_SHARE;
 }
 
-export interface Position {
+export interface ListPosition {
   /** The last key of the previous page. */
   readonly after: string;
   // COMPAT(0.1.0): accepts `continue` tokens without a revision.
@@ -32,7 +32,7 @@ export interface Position {
 }
 
 export interface PageRequest {
-  readonly criteria: Criteria;
+  readonly criteria: ListCriteria;
   readonly after: string | undefined;
   /** The maximum number of items; 0 for as many as fit. */
   readonly limit: number;
@@ -52,30 +52,30 @@ export class Pager {
     const cache: KeyCache = this.caches.get(view) ?? new Map();
     this.caches.set(view, cache);
     const id = `${kind.plural} ${revision} ${criteria.id}`;
-    const keys = cache.get(id)?.keys ?? selected(snapshot, kind.plural, criteria).map(({ key }) => key);
+    const keys = cache.get(id)?.keys ?? selectEntries(snapshot, kind.plural, criteria).map(({ key }) => key);
     const items: KubeObject[] = [];
     let next = after === undefined ? 0 : indexAfter(keys, after);
     for (let bytes = 0; next < keys.length && (limit === 0 || items.length < limit); next += 1) {
-      const seen = snapshot.get(keys[next]!);
+      const viewEntry = snapshot.get(keys[next]!);
       // Events expire without a revision.
-      if (!seen) continue;
-      bytes += seen.sizeBytes + ITEM_BYTES;
+      if (!viewEntry) continue;
+      bytes += viewEntry.sizeBytes + ITEM_BYTES;
       if (bytes > maxBytes && items.length > 0) break;
-      items.push(inVersion(presentRecord(seen.record, seen.revision), kind));
-      seen.compact();
+      items.push(inVersion(presentRecord(viewEntry.record, viewEntry.revision), kind));
+      viewEntry.compact();
     }
     const remainingItemCount = keys.length - next;
     const more = remainingItemCount > 0 && {
-      continue: tokenOf(keys[next - 1]!, revision),
+      continue: encodeContinueToken(keys[next - 1]!, revision),
       remainingItemCount,
     };
-    if (more && view.isWhole) remember(cache, id, keys);
+    if (more && view.isWhole) cacheKeys(cache, id, keys);
     const metadata = { resourceVersion: String(revision), ...more };
     return { kind: `${kind.kind}List`, apiVersion: kind.apiVersion, metadata, items };
   }
 }
 
-function remember(cache: KeyCache, id: string, keys: readonly string[]): void {
+function cacheKeys(cache: KeyCache, id: string, keys: readonly string[]): void {
   const entry = cache.get(id) ?? { keys, bytes: keys.reduce((sum, key) => sum + key.length + 8, id.length) };
   cache.delete(id);
   cache.set(id, entry);
@@ -98,12 +98,12 @@ function indexAfter(keys: readonly string[], after: string): number {
 }
 
 /** A space sorts before every key character, so an older host that reads the token as a key continues correctly. */
-export function tokenOf(key: string, revision: number): string {
+export function encodeContinueToken(key: string, revision: number): string {
   return Buffer.from(`${key} ${revision}`).toString('base64url');
 }
 
 /** Reads a continue token; undefined when there is none. Errors: `BAD_REQUEST`. */
-export function positionOf(token: unknown, plural: string): Position | undefined {
+export function parseContinueToken(token: unknown, plural: string): ListPosition | undefined {
   if (!token) return undefined;
   const text = Buffer.from(String(token), 'base64url').toString();
   const [, after, revision] = /^(\S+)(?: (\d{1,16}))?$/.exec(text) ?? [];

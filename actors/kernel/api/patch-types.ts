@@ -3,9 +3,9 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { kindOf } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { difference } from '../../../schemas/patch/difference.ts';
-import { PATCH_MEDIA_TYPES, patched } from '../../../schemas/patch/patched.ts';
+import { PATCH_MEDIA_TYPES, applyPatch } from '../../../schemas/patch/patched.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
-import { present } from '../store/record.ts';
+import { withResourceVersion } from '../store/record.ts';
 import type { VerbContext } from './verb-context.ts';
 import type { VerbRequest } from './verb-request.ts';
 
@@ -22,6 +22,6 @@ export function asMergePatch(
   if (type === 'strategic' && definition.kind.resource && !kindOf(definition.kind))
     throw new TroupeError('UNSUPPORTED_MEDIA', 'custom resources do not support strategic merge patches');
   const { object, revision, actor } = current!;
-  const before = present(object, actor?.objectRevision ?? revision);
-  return difference({ ...before }, { ...patched(before, body, PATCH_MEDIA_TYPES[type]) });
+  const before = withResourceVersion(object, actor?.objectRevision ?? revision);
+  return difference({ ...before }, { ...applyPatch(before, body, PATCH_MEDIA_TYPES[type]) });
 }

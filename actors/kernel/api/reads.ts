@@ -10,26 +10,26 @@ import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type BucketReader, EventReader } from '../events/event-reader.ts';
 import type { VerbHost } from '../registry/definition.ts';
-import { succeedsWithin, withoutLeader } from '../store/freshness.ts';
+import { succeedsWithin, throwNoLeader } from '../store/freshness.ts';
 import { Snapshot } from '../store/history.ts';
 import { decodeRecord, presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
-import type { Criteria } from './listing.ts';
-import { Pager, pageBytes, positionOf } from './paging.ts';
+import type { ListCriteria } from './listing.ts';
+import { Pager, pageBytes, parseContinueToken } from './paging.ts';
 import type { Options } from './requests.ts';
 import { notFound } from './verbs.ts';
 import { streamWatch } from './watching.ts';
 
-export interface Reply {
+export interface ApiReply {
   readonly value: unknown;
   /** Sent instead of `value`. */
   readonly data?: Uint8Array;
   readonly headers?: Headers;
 }
 
-const DEPOSED_FIRST_MS = 25;
+const FIRST_REREAD_MS = 25;
 
-export class Reads {
+export class ReadHandler {
   private readonly host: VerbHost;
   private readonly events: EventReader;
   private readonly pager = new Pager();
@@ -43,7 +43,7 @@ export class Reads {
     this.events.close();
   }
 
-  async get(id: ActorId, options: Options): Promise<Reply> {
+  async get(id: ActorId, options: Options): Promise<ApiReply> {
     const bucket = this.bucketOf(id.plural);
     const key = keyOf(id);
     const revision = Number(options.resourceVersion ?? 0);
@@ -56,8 +56,8 @@ export class Reads {
     const read =
       revision > 0
         ? bucket.lastRevision().then(() => bucket.getRevision(key, revision))
-        : this.newest(id, bucket);
-    const entry = await read.catch(withoutLeader);
+        : this.readLatest(id, bucket);
+    const entry = await read.catch(throwNoLeader);
     if (!entry && revision > 0) {
       // Later commits of actor state may have pushed the entry of the object's current version out of the history.
       const value = await this.object(id);
@@ -68,15 +68,15 @@ export class Reads {
   }
 
   /** Reads the latest entry. A former leader can reply first, so the read is retried if the view has a newer value. */
-  private async newest(id: ActorId, bucket: BucketReader): Promise<Entry | undefined> {
+  private async readLatest(id: ActorId, bucket: BucketReader): Promise<Entry | undefined> {
     const { world, limits, view } = this.host;
     const key = keyOf(id);
     const until = world.clock.monotonic() + limits.newestMs;
-    for (let pauseMs = DEPOSED_FIRST_MS; ; pauseMs *= 2) {
+    for (let pauseMs = FIRST_REREAD_MS; ; pauseMs *= 2) {
       const entry = await bucket.get(key, { confirmed: true });
       const seen = view.get(key)?.revision ?? 0;
       if ((entry?.revision ?? 0) >= seen) return entry;
-      if (world.clock.monotonic() + pauseMs > until) throw LATE;
+      if (world.clock.monotonic() + pauseMs > until) throw STORE_UNAVAILABLE;
       await world.clock.sleep(pauseMs);
     }
   }
@@ -87,9 +87,9 @@ export class Reads {
   }
 
   /** Returns one page. Errors: `GONE` for an expired snapshot, `TIMEOUT` for a resource version in the future. */
-  async list(kind: Kind, criteria: Criteria, options: Options): Promise<Reply> {
+  async list(kind: Kind, criteria: ListCriteria, options: Options): Promise<ApiReply> {
     const { bus, clock } = this.host.world;
-    const position = positionOf(options.continue, kind.plural);
+    const position = parseContinueToken(options.continue, kind.plural);
     const version = Number(options.resourceVersion ?? 0);
     const isExact = options.resourceVersionMatch === 'Exact';
     if (position && (version > 0 || options.resourceVersionMatch)) {
@@ -102,14 +102,14 @@ export class Reads {
       throw new TroupeError('BAD_REQUEST', 'resourceVersionMatch "Exact" needs a resourceVersion above 0');
     }
     const exact = isExact ? version : position?.revision;
-    const least = exact ?? version;
+    const minRevision = exact ?? version;
     // Later pages use the snapshot of the first page, regardless of newer writes.
     const started = position?.revision === undefined ? undefined : await this.startedView(kind.plural);
     const { view, headers } =
-      started?.isWhole && started.revision >= least
+      started?.isWhole && started.revision >= minRevision
         ? { view: started, headers: undefined }
-        : await this.viewFor(kind.plural, least, !position && allowsStale(options));
-    if (view.revision < least) throw tooLarge(position ? 'GONE' : 'TIMEOUT', least, view);
+        : await this.viewFor(kind.plural, minRevision, !position && allowsStale(options));
+    if (view.revision < minRevision) throw revisionTooLargeError(position ? 'GONE' : 'TIMEOUT', minRevision, view);
     const value = this.pager.page(new Snapshot(view, kind, exact ?? view.revision, clock.monotonic()), {
       criteria,
       after: position?.after,
@@ -121,7 +121,7 @@ export class Reads {
   }
 
   /** Streams until the client disconnects or `signal` aborts. */
-  async watch(kind: Kind, criteria: Criteria, options: Options, given: Sent): Promise<void> {
+  async watch(kind: Kind, criteria: ListCriteria, options: Options, given: WatchOrigin): Promise<void> {
     const { bus, clock, random } = this.host.world;
     if (options.resourceVersionMatch === 'Exact') {
       throw new TroupeError('BAD_REQUEST', 'resourceVersionMatch "Exact" is not supported for a watch');
@@ -129,7 +129,7 @@ export class Reads {
     const version = Number(options.resourceVersion ?? 0);
     const { view } = await this.viewFor(kind.plural, version, allowsStale(options));
     // The store never issued this revision, as after a restore. Waiting for it would skip the changes until then.
-    if (view.revision < version) throw tooLarge('GONE', version, view);
+    if (view.revision < version) throw revisionTooLargeError('GONE', version, view);
     const isInitial = options.sendInitialEvents ?? version === 0;
     const from = isInitial ? 'objects' : version || 'now';
     const timeoutMs = Number(options.timeoutSeconds ?? 0) * 1_000 || Number.POSITIVE_INFINITY;
@@ -149,44 +149,44 @@ export class Reads {
    * Returns the view after it has caught up with the store, and waits briefly for `minRevision`. `headers` has a
    * warning if the view is stale.
    */
-  private async viewFor(plural: string, least: number, mayBeStale: boolean): Promise<Confirmed> {
+  private async viewFor(plural: string, minRevision: number, mayBeStale: boolean): Promise<ConfirmedView> {
     const view = plural === 'events' ? await this.events.view() : this.host.view;
     const confirmed = view.freshness.confirm();
     const { world, limits } = this.host;
     const isLate = mayBeStale && !(await succeedsWithin(world.clock, limits.newestMs, confirmed));
-    if (isLate && view.isWhole && view.freshness.isRecent) return { view, headers: aged(view.revision) };
+    if (isLate && view.isWhole && view.freshness.isRecent) return { view, headers: staleWarningHeaders(view.revision) };
     await confirmed;
-    if (view.revision < least) await view.reach(least, limits.futureRevisionMs).catch(() => {});
+    if (view.revision < minRevision) await view.reach(minRevision, limits.futureRevisionMs).catch(() => {});
     const isReplaced = plural === 'events' && view !== (await this.events.startedView);
     if (isReplaced) throw new TroupeError('UNAVAILABLE', 'Events are being reloaded');
     return { view };
   }
 }
 
-interface Confirmed {
+interface ConfirmedView {
   readonly view: View;
   readonly headers?: Headers;
 }
 
 /** The request that opened a watch, and the signal that stops it. */
-interface Sent {
+interface WatchOrigin {
   readonly message: Message;
   readonly signal: AbortSignal;
 }
 
-const LATE = new TroupeError('UNAVAILABLE', 'the store is not responding');
+const STORE_UNAVAILABLE = new TroupeError('UNAVAILABLE', 'the store is not responding');
 
 function allowsStale({ resourceVersion }: Options): boolean {
   return String(resourceVersion) === '0';
 }
 
-function aged(revision: number): Headers {
+function staleWarningHeaders(revision: number): Headers {
   const text = `the store is not responding: serving cached data at resource version ${revision}`;
   return { [HEADER.warning]: JSON.stringify([text]) };
 }
 
 /** client-go recognises the cause and lists again without a resource version. */
-function tooLarge(code: 'GONE' | 'TIMEOUT', revision: number, view: View): TroupeError {
+function revisionTooLargeError(code: 'GONE' | 'TIMEOUT', revision: number, view: View): TroupeError {
   const message = 'Too large resource version';
   const details = { causes: [{ reason: 'ResourceVersionTooLarge', message, field: '' }] };
   return new TroupeError(code, `${message}: ${revision}, current: ${view.revision}`, { details });

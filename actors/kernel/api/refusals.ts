@@ -5,17 +5,17 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import { isFinal, isRefusal } from '../../../messaging/outcome.ts';
 import { hasCopies } from '../../../messaging/session.ts';
 import { REFUSED } from '../activation/decide.ts';
-import type { Done } from '../sharding/asking.ts';
+import type { ActorResponse } from '../sharding/asking.ts';
 import type { Router, Sender } from '../sharding/router.ts';
 
 /** Resolves to the reply of an earlier attempt that was applied. Otherwise it throws the rejection, or `TIMEOUT`. */
-export async function settleRefusal(
+export async function finalizeRefusal(
   router: Router,
   target: ActorId,
   eventType: string,
   { id, identity, withinMs }: Pick<Sender, 'id' | 'identity' | 'withinMs'>,
   error: unknown,
-): Promise<Done> {
+): Promise<ActorResponse> {
   if (!hasCopies(identity) || !isRefusal(error) || isFinal(error)) throw error;
   const event = { type: REFUSED, eventType, status: statusOf(error) };
   return router.ask(target, event, { from: 'api', id, identity, withinMs }).catch((answer: unknown) => {

@@ -12,15 +12,15 @@ import {
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** IDs and sender names are stored in records, so their length is limited. */
-const MAX_ID = 256;
-const MAX_SENDER = 1_024;
+const MAX_ID_LENGTH = 256;
+const MAX_SENDER_LENGTH = 1_024;
 
 const READ_VERBS = new Set(['get', 'list', 'watch', 'history', 'inspect', 'usage', 'why', 'measure']);
 
 export type { Options };
 
 /** The options of a verb; undefined when none are given. */
-export function optionsOf(headers: Headers): Options | undefined {
+export function parseOptionsHeader(headers: Headers): Options | undefined {
   const text = headers[HEADER.options];
   if (text === undefined) return undefined;
   let options: unknown;
@@ -36,15 +36,15 @@ export function optionsOf(headers: Headers): Options | undefined {
 }
 
 /** The message ID, if it has one. */
-export function idOf(headers: Headers): string | undefined {
-  return bounded(headers, HEADER.id, MAX_ID);
+export function messageIdOf(headers: Headers): string | undefined {
+  return boundedHeader(headers, HEADER.id, MAX_ID_LENGTH);
 }
 
 /**
  * The identity by which duplicates of a write are detected. Undefined without an ID, since the sender cannot retry
  * then. Errors: `BAD_REQUEST`.
  */
-export function identityOf(headers: Headers): Identity | undefined {
+export function requestIdentityOf(headers: Headers): Identity | undefined {
   const session = headers[HEADER.session] || 'key';
   if (headers[HEADER.id]) return session === 'key' || session === 'effect' ? session : parseStamp(session);
   if (session !== 'key') throw new TroupeError('BAD_REQUEST', `header ${HEADER.session} needs ${HEADER.id}`);
@@ -52,11 +52,11 @@ export function identityOf(headers: Headers): Identity | undefined {
 }
 
 export function senderOf(headers: Headers): string | undefined {
-  return bounded(headers, HEADER.from, MAX_SENDER);
+  return boundedHeader(headers, HEADER.from, MAX_SENDER_LENGTH);
 }
 
 /** Parses a numeric header; undefined if it is missing or not a number. */
-export function numberOf(text: string | undefined): number | undefined {
+export function parseNumberHeader(text: string | undefined): number | undefined {
   const value = text === undefined || text === '' ? Number.NaN : Number(text);
   return Number.isFinite(value) ? value : undefined;
 }
@@ -64,14 +64,14 @@ export function numberOf(text: string | undefined): number | undefined {
 /** The checked options of an API request. A read may carry them in its body as well as in the header. */
 export function apiOptionsOf(verb: string, { headers, data }: Message): Options {
   const known = Object.hasOwn(HEADER_OPTIONS, verb) ? HEADER_OPTIONS[verb] : [];
-  const options = checkedOptions(verb, optionsOf(headers), known);
+  const options = checkedOptions(verb, parseOptionsHeader(headers), known);
   if (options.force && !options.serverSide) throw new TroupeError('BAD_REQUEST', 'force needs serverSide');
   return READ_VERBS.has(verb) ? joinOptions(checkedOptions(verb, decode(data), known), options) : options;
 }
 
-function bounded(headers: Headers, name: string, most: number): string | undefined {
+function boundedHeader(headers: Headers, name: string, maxLength: number): string | undefined {
   const text = headers[name];
   if (text === undefined || text === '') return undefined;
-  if (text.length <= most) return text;
-  throw new TroupeError('BAD_REQUEST', `header ${name} has more than ${most} characters`);
+  if (text.length <= maxLength) return text;
+  throw new TroupeError('BAD_REQUEST', `header ${name} has more than ${maxLength} characters`);
 }

@@ -14,40 +14,40 @@ interface PodSpec {
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 /** Errors: `BAD_REQUEST`. */
-export function streamOrder(verb: string, pod: KubeObject, asked: unknown): { node: string; body: object } {
+export function resolveStreamTarget(verb: string, pod: KubeObject, requested: unknown): { node: string; body: object } {
   const spec = (pod.spec ?? {}) as PodSpec;
   const { name, namespace, uid } = pod.metadata;
-  if (asked !== undefined && (typeof asked !== 'object' || asked === null || Array.isArray(asked))) {
-    throw bad('the body of the request must be an object');
+  if (requested !== undefined && (typeof requested !== 'object' || requested === null || Array.isArray(requested))) {
+    throw badRequest('the body of the request must be an object');
   }
   // The subject identifies the pod, so the body cannot override it.
-  const options = { ...asked, uid: undefined, namespace: undefined, name: undefined };
+  const options = { ...requested, uid: undefined, namespace: undefined, name: undefined };
   const given = checkedOptions(verb, options, STREAM_OPTIONS[verb]);
   const target = { ...given, uid, namespace, name };
   const body =
-    verb === 'portforward' ? target : { ...target, container: containerOf(pod, spec, given.container) };
-  if (!spec.nodeName) throw bad(`pod ${name} does not have a host assigned`);
+    verb === 'portforward' ? target : { ...target, container: selectContainer(pod, spec, given.container) };
+  if (!spec.nodeName) throw badRequest(`pod ${name} does not have a host assigned`);
   return { node: spec.nodeName, body };
 }
 
 /** Selects the named container, else the annotated default, else the only one. */
-function containerOf(pod: KubeObject, spec: PodSpec, asked: unknown): string {
-  const own = (spec.containers ?? []).map(({ name }) => name);
+function selectContainer(pod: KubeObject, spec: PodSpec, requested: unknown): string {
+  const regular = (spec.containers ?? []).map(({ name }) => name);
   const all = [
-    ...own,
+    ...regular,
     ...[...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])].map(({ name }) => name),
   ];
   const { name, annotations } = pod.metadata;
-  const named = asked === undefined || asked === '' ? undefined : String(asked);
+  const named = requested === undefined || requested === '' ? undefined : String(requested);
   if (named !== undefined && !all.includes(named))
-    throw bad(`container ${named} is not valid for pod ${name}`);
+    throw badRequest(`container ${named} is not valid for pod ${name}`);
   const marked = annotations?.[DEFAULT_CONTAINER];
   const chosen = named ?? (marked && all.includes(marked) ? marked : undefined);
   if (chosen !== undefined) return chosen;
-  if (own.length === 1) return own[0]!;
-  throw bad(`a container name must be specified for pod ${name}, choose one of: [${own.join(' ')}]`);
+  if (regular.length === 1) return regular[0]!;
+  throw badRequest(`a container name must be specified for pod ${name}, choose one of: [${regular.join(' ')}]`);
 }
 
-function bad(message: string): TroupeError {
+function badRequest(message: string): TroupeError {
   return new TroupeError('BAD_REQUEST', message);
 }

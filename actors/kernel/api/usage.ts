@@ -2,7 +2,7 @@
 // queries the nodes with limited concurrency and one overall timeout. A node that does not reply is omitted, with a
 // warning.
 
-import { answerOf, encode, HEADER } from '../../../messaging/envelope.ts';
+import { decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Headers } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -18,7 +18,7 @@ import {
   usedAmounts,
 } from '../../../schemas/usage.ts';
 import type { VerbHost } from '../registry/definition.ts';
-import { criteriaOf, selected } from './listing.ts';
+import { parseListCriteria, selectEntries } from './listing.ts';
 import { notFound } from './verbs.ts';
 
 interface Usage {
@@ -38,7 +38,7 @@ export async function usageReply(
     throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage metrics`);
   const { view } = host;
   await view.freshness.confirm();
-  const objects = selected(view, kind.plural, criteriaOf(kind, id.namespace, options))
+  const objects = selectEntries(view, kind.plural, parseListCriteria(kind, id.namespace, options))
     .map(({ record }) => record.object)
     .filter(({ metadata }) => id.name === '' || metadata.name === id.name);
   if (id.name !== '' && objects.length === 0) throw notFound(id);
@@ -49,7 +49,7 @@ export async function usageReply(
 /** The usage of the running pods. A pod that its node has not measured yet is omitted. */
 async function usageOfPods(host: VerbHost, pods: readonly KubeObject[]): Promise<Usage> {
   const running = pods.filter((pod) => pod.status?.phase === 'Running' && nodeOf(pod) !== undefined);
-  const { answers, warnings } = await askNodes(host, new Set(running.map((pod) => nodeOf(pod)!)));
+  const { answers, warnings } = await queryNodes(host, new Set(running.map((pod) => nodeOf(pod)!)));
   const items: PodMetrics[] = [];
   for (const pod of running) {
     const use = answers.get(nodeOf(pod)!);
@@ -58,7 +58,7 @@ async function usageOfPods(host: VerbHost, pods: readonly KubeObject[]): Promise
     items.push({
       kind: 'PodMetrics',
       apiVersion: METRICS_VERSION,
-      ...measured(pod, use),
+      ...commonMetricsFields(pod, use),
       containers: containers.map(({ name, cpuNanoCores, memoryBytes, storageBytes }) => ({
         name,
         usage: usedAmounts(cpuNanoCores, memoryBytes, storageBytes),
@@ -72,13 +72,13 @@ async function usageOfPods(host: VerbHost, pods: readonly KubeObject[]): Promise
 }
 
 async function usageOfNodes(host: VerbHost, nodes: readonly KubeObject[]): Promise<Usage> {
-  const { answers, warnings } = await askNodes(host, new Set(nodes.map(({ metadata }) => metadata.name)));
+  const { answers, warnings } = await queryNodes(host, new Set(nodes.map(({ metadata }) => metadata.name)));
   const items: NodeMetrics[] = [];
   for (const node of nodes) {
     const use = answers.get(node.metadata.name);
     if (!use) continue;
     const usage = usedAmounts(use.cpuNanoCores, use.memoryBytes);
-    items.push({ kind: 'NodeMetrics', apiVersion: METRICS_VERSION, ...measured(node, use), usage });
+    items.push({ kind: 'NodeMetrics', apiVersion: METRICS_VERSION, ...commonMetricsFields(node, use), usage });
   }
   return {
     list: { kind: 'NodeMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items },
@@ -90,7 +90,7 @@ function nodeOf({ spec }: KubeObject): string | undefined {
   return (spec as { nodeName?: string } | undefined)?.nodeName;
 }
 
-function measured({ metadata }: KubeObject, { at, windowMs }: NodeUse) {
+function commonMetricsFields({ metadata }: KubeObject, { at, windowMs }: NodeUse) {
   const { name, namespace, labels, creationTimestamp } = metadata;
   return {
     metadata: { name, namespace, labels, creationTimestamp },
@@ -99,21 +99,21 @@ function measured({ metadata }: KubeObject, { at, windowMs }: NodeUse) {
   };
 }
 
-interface Asked {
+interface NodeUsageResults {
   readonly answers: ReadonlyMap<string, NodeUse>;
   readonly warnings: readonly string[];
 }
 
-async function askNodes(host: VerbHost, names: ReadonlySet<string>): Promise<Asked> {
+async function queryNodes(host: VerbHost, names: ReadonlySet<string>): Promise<NodeUsageResults> {
   const { limits, world } = host;
   const answers = new Map<string, NodeUse>();
   const warnings: string[] = [];
-  const left = [...names].sort();
-  const endsAt = world.clock.monotonic() + limits.usageMs;
+  const remaining = [...names].sort();
+  const deadline = world.clock.monotonic() + limits.usageMs;
   const worker = async () => {
-    for (let node = left.shift(); node !== undefined; node = left.shift()) {
+    for (let node = remaining.shift(); node !== undefined; node = remaining.shift()) {
       try {
-        answers.set(node, await askNode(host, node, endsAt));
+        answers.set(node, await queryNode(host, node, deadline));
       } catch (error) {
         warnings.push(`node "${node}" did not report its usage: ${(error as Error).message}`);
       }
@@ -124,11 +124,11 @@ async function askNodes(host: VerbHost, names: ReadonlySet<string>): Promise<Ask
 }
 
 /** All nodes share one deadline. A node that is not queried by then counts as not responding. */
-async function askNode({ world, subjects }: VerbHost, node: string, endsAt: number): Promise<NodeUse> {
+async function queryNode({ world, subjects }: VerbHost, node: string, deadline: number): Promise<NodeUse> {
   const { bus, clock } = world;
-  const timeoutMs = endsAt - clock.monotonic();
+  const timeoutMs = deadline - clock.monotonic();
   if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'the request timed out before the node was queried');
-  const value = answerOf(await bus.request(subjects.node(node, 'usage'), encode({}), { timeoutMs }));
+  const value = decodeReply(await bus.request(subjects.node(node, 'usage'), encode({}), { timeoutMs }));
   if (NodeUse.is(value)) return value;
   throw new TroupeError('INTERNAL', 'its response is invalid');
 }

@@ -10,7 +10,7 @@ import type { VerbRequest } from './verb-request.ts';
 /** Yields a decoded object to the mutating admission plugins, and receives their result. */
 export type Admitting<T> = Generator<KubeObject, T, KubeObject>;
 
-export function* check(
+export function* validateObject(
   object: KubeObject,
   request: VerbRequest,
   kind: Kind,
@@ -29,17 +29,17 @@ export function* check(
 }
 
 /** The last-applied annotation that Troupe wrote does not count against the size limit of annotations. */
-export function* checkChanged(
+export function* validateWrite(
   object: KubeObject,
   before: KubeObject | undefined,
   request: VerbRequest,
   kind: Kind,
 ): Admitting<Validated> {
-  const noted = object.metadata.annotations?.[LAST_APPLIED];
-  const isOwn = request.verb === 'apply' || noted === before?.metadata.annotations?.[LAST_APPLIED];
-  if (typeof noted !== 'string' || !isOwn) return yield* check(object, request, kind, before);
-  const withNote = (one: KubeObject, text: string) =>
-    mergePatch(one, { metadata: { annotations: { [LAST_APPLIED]: text } } }) as KubeObject;
-  const checked = yield* check(withNote(object, ''), request, kind, before);
-  return { ...checked, object: withNote(checked.object, noted) };
+  const lastApplied = object.metadata.annotations?.[LAST_APPLIED];
+  const isOwn = request.verb === 'apply' || lastApplied === before?.metadata.annotations?.[LAST_APPLIED];
+  if (typeof lastApplied !== 'string' || !isOwn) return yield* validateObject(object, request, kind, before);
+  const withAnnotation = (target: KubeObject, text: string) =>
+    mergePatch(target, { metadata: { annotations: { [LAST_APPLIED]: text } } }) as KubeObject;
+  const checked = yield* validateObject(withAnnotation(object, ''), request, kind, before);
+  return { ...checked, object: withAnnotation(checked.object, lastApplied) };
 }

@@ -13,7 +13,7 @@ import { timestamp } from '../../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH } from '../../../schemas/validate.ts';
 import { keepAdmitted } from '../registry/admission.ts';
 import { applyDocument, withLastApplied } from './merge.ts';
-import { applyAsOwner, checkManager } from './ownership/apply.ts';
+import { serverSideApply, checkManager } from './ownership/apply.ts';
 import { isUnchanged, withManagedFields } from './ownership/managed-fields.ts';
 import { checkAndTrack } from './ownership/tracking.ts';
 import { asMergePatch } from './patch-types.ts';
@@ -37,10 +37,10 @@ export interface VerbOutcome {
 export const PROPAGATION = { Orphan: 'orphan', Foreground: 'foregroundDeletion' } as const;
 
 /** The longest grace period, in seconds, that still gives a valid date: 68 years. */
-const MAX_GRACE = 2 ** 31 - 1;
+const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 
 /** Fields of metadata that only Troupe writes. */
-const OWN_METADATA = ['uid', 'creationTimestamp', 'generation', 'deletionTimestamp'] as const;
+const SERVER_METADATA = ['uid', 'creationTimestamp', 'generation', 'deletionTimestamp'] as const;
 
 /** Yields the object exactly once, for mutating admission, and continues with the object that it receives. */
 export function* performVerb(request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
@@ -65,32 +65,32 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admitt
     checkRevision(merge.metadata?.resourceVersion, context);
     if (part) {
       const definition = { ...context.definition, checkUpdate: part.checkUpdate };
-      return yield* change(part.update(current.object, merge), request, { ...context, definition });
+      return yield* update(part.update(current.object, merge), request, { ...context, definition });
     }
     const patch = subresource ? { status: merge.status ?? {} } : merge;
     const wanted = mergePatch(current.object, patch) as KubeObject;
-    return yield* (subresource ? changeStatus : change)(wanted, request, context);
+    return yield* (subresource ? updateStatus : update)(wanted, request, context);
   }
   const document = documentOf(body, context);
   checkRevision(request.options.resourceVersion, context);
-  if (isApply) return yield* applyOwned(document, request, context);
+  if (isApply) return yield* applyServerSide(document, request, context);
   if (verb === 'create' || (verb === 'apply' && !context.current))
     return yield* create(verb, document, request, context);
   if (verb === 'replace') {
     const current = existing(context);
     checkUid(document.metadata.uid, current.object);
     checkRevision(document.metadata.resourceVersion, context);
-    return yield* change({ ...document, status: statusAfter(document, context) }, request, context);
+    return yield* update({ ...document, status: statusAfter(document, context) }, request, context);
   }
   const current = existing(context);
   checkUid(document.metadata.uid, current.object);
   checkRevision(document.metadata.resourceVersion, context);
-  const own = stripOwn(document);
-  return yield* change(applyDocument(current.object, own, notedOf(own, context)), request, context);
+  const own = stripServerMetadata(document);
+  return yield* update(applyDocument(current.object, own, lastAppliedFor(own, context)), request, context);
 }
 
 /** Server-side apply. If the manifest has a resourceVersion, it must match the object's. */
-function* applyOwned(
+function* applyServerSide(
   document: KubeObject,
   request: VerbRequest,
   context: VerbContext,
@@ -101,15 +101,15 @@ function* applyOwned(
   const { fieldManager: manager = '', force = false, subresource } = request.options;
   checkManager(manager);
   const applying = { kind: definition.kind, manager, force, now, subresource };
-  const wanted = applyAsOwner(current?.object, stripOwn(document), applying);
-  if (subresource) return yield* changeStatus(wanted, request, context);
+  const wanted = serverSideApply(current?.object, stripServerMetadata(document), applying);
+  if (subresource) return yield* updateStatus(wanted, request, context);
   return current
-    ? yield* change(wanted, request, context)
+    ? yield* update(wanted, request, context)
     : yield* create('create', wanted, request, context);
 }
 
 /** The manifest to store in the last-applied annotation. For a Secret it has only the keys. */
-function notedOf(document: KubeObject, { definition: { kind } }: VerbContext): KubeObject {
+function lastAppliedFor(document: KubeObject, { definition: { kind } }: VerbContext): KubeObject {
   return kind.redact?.(document) ?? document;
 }
 
@@ -128,8 +128,8 @@ function* create(
   if (verb === 'create' && document.metadata.resourceVersion) {
     throw new TroupeError('BAD_REQUEST', 'resourceVersion should not be set on objects to be created');
   }
-  const own = stripOwn(document);
-  const wanted = verb === 'apply' ? withLastApplied(own, notedOf(own, context)) : own;
+  const own = stripServerMetadata(document);
+  const wanted = verb === 'apply' ? withLastApplied(own, lastAppliedFor(own, context)) : own;
   const { object, warnings } = yield* checkAndTrack(wanted, request, context);
   if ((object.metadata.namespace ?? '') !== context.id.namespace) {
     throw new TroupeError('BAD_REQUEST', 'an empty namespace may not be set during creation');
@@ -147,10 +147,10 @@ function* create(
   return { object: fresh, event: 'object.created', result: 'created', warnings };
 }
 
-function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
+function* update(wanted: KubeObject, request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
   const before = existing(context).object;
   const { admission, carry } = context.definition;
-  const kept = keepAdmitted(admission, before, keepOwn(wanted, before));
+  const kept = keepAdmitted(admission, before, keepServerMetadata(wanted, before));
   const keep = carry ? carry(before, kept) : kept;
   if (keep.kind !== before.kind || keep.apiVersion !== before.apiVersion) {
     throw new TroupeError('BAD_REQUEST', 'the kind and apiVersion of an object cannot be changed');
@@ -158,7 +158,7 @@ function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext)
   const checked = yield* checkAndTrack(keep, request, context);
   const object = {
     ...checked.object,
-    metadata: keepOwn(checked.object, before).metadata,
+    metadata: keepServerMetadata(checked.object, before).metadata,
     status: statusAfter(checked.object, context),
   };
   for (const field of ['name', 'namespace'] as const) {
@@ -176,7 +176,7 @@ function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext)
 }
 
 /** Updates only the status. The kind decides which status fields users may write. */
-function* changeStatus(
+function* updateStatus(
   wanted: KubeObject,
   request: VerbRequest,
   context: VerbContext,
@@ -205,16 +205,16 @@ function remove(body: unknown, context: VerbContext): VerbOutcome {
   checkUid(uid, object);
   checkRevision(resourceVersion, context);
   context.definition.checkDelete?.(object);
-  const asked = options.gracePeriodSeconds ?? undefined;
-  if (asked !== undefined && !(Number.isInteger(asked) && asked >= 0 && asked <= MAX_GRACE)) {
+  const requestedGrace = options.gracePeriodSeconds ?? undefined;
+  if (requestedGrace !== undefined && !(Number.isInteger(requestedGrace) && requestedGrace >= 0 && requestedGrace <= MAX_GRACE_SECONDS)) {
     throw new TroupeError(
       'INVALID',
-      `gracePeriodSeconds: Invalid value: ${asked}: must be from 0 to ${MAX_GRACE}`,
+      `gracePeriodSeconds: Invalid value: ${requestedGrace}: must be from 0 to ${MAX_GRACE_SECONDS}`,
     );
   }
-  const ended = withEnd(withPropagation(object, options.propagationPolicy), asked, context.nowMs);
-  const event = ended === object ? undefined : 'object.deleted';
-  return { object: ended, event, result: event ? 'configured' : 'unchanged', warnings: [] };
+  const terminating = withDeletionTimestamp(withPropagation(object, options.propagationPolicy), requestedGrace, context.nowMs);
+  const event = terminating === object ? undefined : 'object.deleted';
+  return { object: terminating, event, result: event ? 'configured' : 'unchanged', warnings: [] };
 }
 
 /** Adds the finalizer of the propagation policy. The policy cannot change after the first delete. */
@@ -234,10 +234,10 @@ function withPropagation(object: KubeObject, policy: string | undefined): KubeOb
 }
 
 /** Sets the deletion timestamp. Returns the same object if it is already terminating with no longer a grace period. */
-export function withEnd<T extends KubeObject>(object: T, graceSeconds: number | undefined, nowMs: number): T {
-  const usual = (object.spec as { terminationGracePeriodSeconds?: number } | undefined)
+export function withDeletionTimestamp<T extends KubeObject>(object: T, graceSeconds: number | undefined, nowMs: number): T {
+  const specGrace = (object.spec as { terminationGracePeriodSeconds?: number } | undefined)
     ?.terminationGracePeriodSeconds;
-  const grace = graceSeconds ?? Math.min(usual ?? 0, MAX_GRACE);
+  const grace = graceSeconds ?? Math.min(specGrace ?? 0, MAX_GRACE_SECONDS);
   const former = object.metadata.deletionGracePeriodSeconds;
   if (object.metadata.deletionTimestamp !== undefined && grace >= (former ?? 0)) return object;
   const deletionTimestamp = timestamp(nowMs + grace * 1_000);
@@ -287,17 +287,17 @@ function documentOf(body: unknown, context: VerbContext): KubeObject {
   return { ...given, metadata } as KubeObject;
 }
 
-function stripOwn(object: KubeObject): KubeObject {
+function stripServerMetadata(object: KubeObject): KubeObject {
   const metadata = { ...object.metadata };
-  for (const field of OWN_METADATA) delete metadata[field];
+  for (const field of SERVER_METADATA) delete metadata[field];
   delete metadata.resourceVersion;
   delete metadata.deletionGracePeriodSeconds;
   return { ...object, metadata };
 }
 
-function keepOwn(object: KubeObject, before: KubeObject): KubeObject {
-  const metadata = { ...stripOwn(object).metadata };
-  for (const field of [...OWN_METADATA, 'deletionGracePeriodSeconds'] as const) {
+function keepServerMetadata(object: KubeObject, before: KubeObject): KubeObject {
+  const metadata = { ...stripServerMetadata(object).metadata };
+  for (const field of [...SERVER_METADATA, 'deletionGracePeriodSeconds'] as const) {
     if (before.metadata[field] !== undefined)
       (metadata as Record<string, unknown>)[field] = before.metadata[field];
   }

@@ -4,9 +4,9 @@ import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { objectRevisionOf, present, presentRecord } from '../store/record.ts';
+import { objectRevisionOf, withResourceVersion, presentRecord } from '../store/record.ts';
 import type { Change } from '../store/view-entry.ts';
-import { type Criteria, passes } from './listing.ts';
+import { type ListCriteria, matchesCriteria } from './listing.ts';
 import { withImpliedManager } from './ownership/update.ts';
 
 export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
@@ -29,18 +29,18 @@ const MAX_PAUSE_MS = 100;
 const NEWLINE = Uint8Array.of(10);
 
 /** The event type for a watcher with these criteria; undefined if it gets no event for the change. */
-export function typeOf({ now, before }: Change, criteria: Criteria): ChangeType | undefined {
+export function watchEventType({ now, before }: Change, criteria: ListCriteria): ChangeType | undefined {
   // Only the actor's own state has changed.
   if (now && before && objectRevisionOf(now) <= before.revision) return undefined;
   const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
-  const isIn = now !== undefined && (!hasSelector || passes(now.record.object, criteria));
-  const wasIn = before !== undefined && (!hasSelector || passes(before.record.object, criteria));
+  const isIn = now !== undefined && (!hasSelector || matchesCriteria(now.record.object, criteria));
+  const wasIn = before !== undefined && (!hasSelector || matchesCriteria(before.record.object, criteria));
   if (isIn) return wasIn ? 'MODIFIED' : 'ADDED';
   return wasIn ? 'DELETED' : undefined;
 }
 
-export function objectOf({ now, before, revision }: Change, type: ChangeType): KubeObject {
-  if (type === 'DELETED') return present((now ?? before)!.record.object, revision);
+export function watchEventObject({ now, before, revision }: Change, type: ChangeType): KubeObject {
+  if (type === 'DELETED') return withResourceVersion((now ?? before)!.record.object, revision);
   return presentRecord(now!.record, now!.revision);
 }
 
@@ -65,7 +65,7 @@ export function encodeChange(
 ): EncodedEvent {
   if (latest?.change !== change) latest = { change, events: new Map() };
   const form = `${type} ${kind.apiVersion} ${forGateway}`;
-  const event = latest.events.get(form) ?? encodeEvent(type, objectOf(change, type), kind, forGateway);
+  const event = latest.events.get(form) ?? encodeEvent(type, watchEventObject(change, type), kind, forGateway);
   latest.events.set(form, event);
   return event;
 }

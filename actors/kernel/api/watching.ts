@@ -3,7 +3,7 @@
 // number, so that the client can detect a lost one.
 
 import { ACCESS_VERB, untilRevoked } from '../../../messaging/access.ts';
-import { answerOf, asTroupeError, encode, HEADER } from '../../../messaging/envelope.ts';
+import { decodeReply, asTroupeError, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -14,29 +14,29 @@ import { presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { Change } from '../store/view-entry.ts';
 import { ConversionQueue } from './conversion-queue.ts';
-import { type Criteria, inNamespace, selected } from './listing.ts';
+import { type ListCriteria, inNamespace, selectEntries } from './listing.ts';
 import {
   type ChangeType,
   type EncodedEvent,
   EventBatch,
   encodeChange,
   encodeEvent,
-  objectOf,
-  typeOf,
+  watchEventObject,
+  watchEventType,
 } from './watch-events.ts';
 
 /** The interval between keep-alives. They check that the client still listens, and show it that the host is up. */
 const KEEP_ALIVE_MS = 5_000;
 const STOPPING = 'the host is stopping';
 /** The timeout of one keep-alive request. */
-const ALIVE_WITHIN_MS = 2_000;
+const KEEP_ALIVE_TIMEOUT_MS = 2_000;
 /** While a watch catches up, it waits for the server after this many bytes, which bounds the send buffer. */
 const FLUSH_BYTES = 4 * 1024 * 1024;
 
 export interface WatchRequest {
   readonly kind: Kind;
   readonly view: View;
-  readonly criteria: Criteria;
+  readonly criteria: ListCriteria;
   readonly message: Message;
   /** Distinguishes this stream from another one that answers a duplicate of the request. */
   readonly id: string;
@@ -91,7 +91,7 @@ class WatchSender {
         // A bookmark must not overtake earlier events.
         this.batch?.flush();
         if (this.converting?.draining) continue;
-        if (this.isOpen && clock.monotonic() < endsAt && (await isGone(this.request, this.numbered())))
+        if (this.isOpen && clock.monotonic() < endsAt && (await isClientGone(this.request, this.sequenceHeaders())))
           return;
       }
       this.batch?.flush();
@@ -122,7 +122,7 @@ class WatchSender {
     if (header === undefined) return;
     const subject = subjects.api(ACCESS_VERB, { plural: 'check', namespace: '', name: '' });
     const data = Buffer.from(decodeURIComponent(header));
-    const check = async () => answerOf(await bus.request(subject, data, { timeoutMs: KEEP_ALIVE_MS }));
+    const check = async () => decodeReply(await bus.request(subject, data, { timeoutMs: KEEP_ALIVE_MS }));
     this.cleanups.push(() => this.ended.abort());
     void untilRevoked(clock, check, this.ended.signal).then(
       (error) => error && this.fail(error.code, error.message),
@@ -152,10 +152,10 @@ class WatchSender {
   private async start(): Promise<void> {
     const { kind, view, criteria, from, clock } = this.request;
     let revision = typeof from === 'number' ? from : view.revision;
-    for (const seen of from === 'objects' ? selected(view, kind.plural, criteria) : []) {
+    for (const entry of from === 'objects' ? selectEntries(view, kind.plural, criteria) : []) {
       if (!this.isOpen) return;
-      this.send('ADDED', presentRecord(seen.record, seen.revision));
-      seen.compact();
+      this.send('ADDED', presentRecord(entry.record, entry.revision));
+      entry.compact();
       if (this.isFull) await this.flush();
     }
     if (typeof from !== 'number') this.send('BOOKMARK', bookmark(kind, revision, from === 'objects'));
@@ -163,22 +163,22 @@ class WatchSender {
       const changes = changesSince(view, kind, revision, clock.monotonic());
       revision = view.revision;
       for (const change of changes) {
-        this.show(change);
+        this.sendChange(change);
         change.before?.compact();
         change.now?.compact();
         if (this.isFull) await this.flush();
       }
     }
-    this.cleanups.push(view.onChange((change) => this.show(change), [kind.plural]));
+    this.cleanups.push(view.onChange((change) => this.sendChange(change), [kind.plural]));
   }
 
-  private show(change: Change): void {
+  private sendChange(change: Change): void {
     const { criteria, kind } = this.request;
     if (!inNamespace(change.key, criteria.namespace) || !this.isOpen) return;
     try {
-      const type = typeOf(change, criteria);
+      const type = watchEventType(change, criteria);
       if (!type) return;
-      if (this.converting) this.send(type, objectOf(change, type));
+      if (this.converting) this.send(type, watchEventObject(change, type));
       else this.publish(type, (forGateway) => encodeChange(change, type, kind, forGateway));
     } catch (error) {
       this.fail('UNAVAILABLE', `an event could not be sent: ${String(error)}`);
@@ -208,7 +208,7 @@ class WatchSender {
     if (!this.isOpen) return;
     this.unflushedBytes += data.length;
     try {
-      this.request.message.respond(data, Object.assign(this.numbered(), headers));
+      this.request.message.respond(data, Object.assign(this.sequenceHeaders(), headers));
     } catch (error) {
       const { code, message } = asTroupeError(error);
       this.fail(code === 'TOO_LARGE' ? code : 'UNAVAILABLE', `an event could not be sent: ${message}`);
@@ -221,7 +221,7 @@ class WatchSender {
     await this.request.bus.flush();
   }
 
-  private numbered(): Headers {
+  private sequenceHeaders(): Headers {
     this.sent += 1;
     return { [HEADER.id]: this.request.id, [HEADER.sequence]: String(this.sent) };
   }
@@ -233,10 +233,10 @@ class WatchSender {
 }
 
 /** Sends a bookmark as a request. The client never replies, but "no responders" shows that it has disconnected. */
-async function isGone({ kind, view, message, bus }: WatchRequest, headers: Headers): Promise<boolean> {
+async function isClientGone({ kind, view, message, bus }: WatchRequest, headers: Headers): Promise<boolean> {
   const data = encode({ type: 'BOOKMARK', object: bookmark(kind, view.revision, false) });
   try {
-    await bus.request(message.reply!, data, { timeoutMs: ALIVE_WITHIN_MS, headers });
+    await bus.request(message.reply!, data, { timeoutMs: KEEP_ALIVE_TIMEOUT_MS, headers });
     return false;
   } catch (error) {
     return hasCode(error, 'UNAVAILABLE') && bus.status === 'connected';

@@ -17,11 +17,11 @@ import { respond } from '../activation/letters.ts';
 import { eventDefinition, writeEvent } from '../events/event-writes.ts';
 import type { ActorDefinition, VerbHost } from '../registry/definition.ts';
 import { hasHost } from '../registry/hosted.ts';
-import type { Done } from '../sharding/asking.ts';
+import type { ActorResponse } from '../sharding/asking.ts';
 import { decodeRecord } from '../store/record.ts';
-import { named } from './naming.ts';
-import { settleRefusal } from './refusals.ts';
-import { identityOf, idOf, numberOf, type Options } from './requests.ts';
+import { resolveName } from './naming.ts';
+import { finalizeRefusal } from './refusals.ts';
+import { requestIdentityOf, messageIdOf, parseNumberHeader, type Options } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
 import { checkDepth, notFound } from './verbs.ts';
 
@@ -42,7 +42,7 @@ interface WriteRequest {
   readonly traceparent: string | undefined;
 }
 
-export async function write(
+export async function handleWrite(
   host: VerbHost & ActivationHost,
   { events, kind: addressed, address, message, options, user, traceparent }: WriteRequest,
 ): Promise<void> {
@@ -60,8 +60,8 @@ export async function write(
   // COMPAT(0.1.0): copies `dryRun` from the body to the options.
   // A host of an older release, which may own the object, reads dryRun from the options only.
   const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
-  const id = idOf(message.headers);
-  const { name, body } = named(verb, address, given, id, (length) => host.world.random.token(length));
+  const id = messageIdOf(message.headers);
+  const { name, body } = resolveName(verb, address, given, id, (length) => host.world.random.token(length));
   const kind =
     definition.kind.versions?.find(({ apiVersion }) => apiVersion === (body as KubeObject)?.apiVersion) ??
     addressed;
@@ -71,29 +71,29 @@ export async function write(
   // A host of an older release would take the `body` of any patch for a merge patch.
   const payload = options.patchType ? { patch: body } : { body };
   const event = EVENT_VERBS.includes(verb)
-    ? eventIn(body, kind, definition.isHosted)
+    ? parseUserEvent(body, kind, definition.isHosted)
     : { type: `object.${verb}`, ...payload };
   const sender = {
     from: address.node === undefined ? 'api' : `node/${address.node}`,
     id,
-    identity: isMutation(verb, given, options) ? identityOf(message.headers) : undefined,
+    identity: isMutation(verb, given, options) ? requestIdentityOf(message.headers) : undefined,
     user,
     traceparent,
     options: { ...options, ...deletion, ...custom },
-    withinMs: patienceOf(host, message),
+    withinMs: actorTimeoutMs(host, message),
   };
-  const send = (done: Done) => reply(host, message, kind, done);
-  let earlier: Done | undefined;
+  const send = (done: ActorResponse) => reply(host, message, kind, done);
+  let earlier: ActorResponse | undefined;
   try {
     if (definition.isHosted) await checkHosted(host, kind);
     if (verb === 'create' || verb === 'apply') await checkCreation(host, definition, target);
   } catch (error) {
     if (definition === eventDefinition) throw error;
-    earlier = await settleRefusal(host.router, target, event.type, sender, error);
+    earlier = await finalizeRefusal(host.router, target, event.type, sender, error);
   }
   if (definition === eventDefinition) {
-    const mail = { ...sender, id: id ?? host.world.random.uuid(), event, answer: () => {} };
-    return send(await writeEvent(host, events, target, mail));
+    const actorMessage = { ...sender, id: id ?? host.world.random.uuid(), event, answer: () => {} };
+    return send(await writeEvent(host, events, target, actorMessage));
   }
   if (!kind.convertAll) return earlier ? send(earlier) : host.ask(target, event, sender, send);
   const { value, headers } = earlier ?? (await host.router.ask(target, event, sender));
@@ -119,16 +119,16 @@ async function checkCreation(
 }
 
 /** The timeout for the actor request. It is shorter than the client's, so the client gets the cause of a failure. */
-function patienceOf(host: VerbHost, { headers }: Message): number {
+function actorTimeoutMs(host: VerbHost, { headers }: Message): number {
   const { askMs, answerMs } = host.limits;
-  const waitsMs = numberOf(headers[HEADER.timeout]);
-  return waitsMs === undefined ? askMs : Math.max(1, Math.min(waitsMs - answerMs, askMs));
+  const clientTimeoutMs = parseNumberHeader(headers[HEADER.timeout]);
+  return clientTimeoutMs === undefined ? askMs : Math.max(1, Math.min(clientTimeoutMs - answerMs, askMs));
 }
 
 /**
  * Never throws, because the change is committed. A reply that cannot be sent is replaced by an error with the reason.
  */
-function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }: Done): void {
+function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }: ActorResponse): void {
   const shown: Record<string, string> = {};
   for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
   respond(
@@ -139,16 +139,16 @@ function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }:
 }
 
 /** The view may not show a new namespace yet, so a miss is checked against the store. */
-async function checkNamespace(host: VerbHost, made: ActorId): Promise<void> {
+async function checkNamespace(host: VerbHost, newObject: ActorId): Promise<void> {
   const { view, bucket } = host;
-  const { plural, namespace, name } = made;
+  const { plural, namespace, name } = newObject;
   const id = { plural: 'namespaces', namespace: '', name: namespace };
   if (!host.registry.get('namespaces')) return;
   const entry = view.get(keyOf(id)) ? undefined : await bucket.get(keyOf(id));
   const record =
     view.get(keyOf(id))?.record ?? (entry?.operation === 'put' && decodeRecord(entry.value, entry.key));
   if (!record) throw notFound(id);
-  if (record.object.metadata.deletionTimestamp === undefined || view.get(keyOf(made))) return;
+  if (record.object.metadata.deletionTimestamp === undefined || view.get(keyOf(newObject))) return;
   const why = `unable to create new content in namespace ${namespace} because it is being terminated`;
   throw new TroupeError('FORBIDDEN', `${plural} "${name}" is forbidden: ${why}`);
 }
@@ -162,7 +162,7 @@ async function checkHosted({ world, subjects }: VerbHost, { plural, kind }: Kind
   );
 }
 
-function eventIn(body: unknown, { kind }: Kind, isHosted = false): AnyEventObject {
+function parseUserEvent(body: unknown, { kind }: Kind, isHosted = false): AnyEventObject {
   if (!isHosted)
     throw new TroupeError('UNSUPPORTED', `a ${kind} accepts no events: only kinds from defineKind do`);
   const { type } = (body ?? {}) as { type?: unknown };

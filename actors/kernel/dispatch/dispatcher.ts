@@ -75,7 +75,7 @@ export class Dispatcher {
   enqueue(key: string, cause = key): void {
     const entry = this.host.view.get(key);
     if (this.queue.has(key)) this.traces?.queued(key);
-    else if (entry && this.isWanted(entry)) this.add(key, cause);
+    else if (entry && this.shouldReconcile(entry)) this.add(key, cause);
   }
 
   private add(key: string, cause: string): void {
@@ -83,7 +83,7 @@ export class Dispatcher {
     this.queue.add(key, cause);
   }
 
-  private isWanted(entry: ViewEntry): boolean {
+  private shouldReconcile(entry: ViewEntry): boolean {
     const { registry, view } = this.host;
     const definition = registry.get(entry.key.slice(0, entry.key.indexOf('.')));
     if (!definition || !this.host.keeps(idOfKey(entry.key))) return false;
@@ -129,7 +129,7 @@ export class Dispatcher {
     for (const [relation, plural] of this.relations.get(key.slice(0, key.indexOf('.'))) ?? []) {
       if (view.count(plural) === 0) continue;
       try {
-        for (const actor of this.concerned(relation, change)) this.add(actor, key);
+        for (const actor of this.affectedActors(relation, change)) this.add(actor, key);
       } catch (error) {
         // The text of the error may quote the watched object, which can be a Secret.
         const fields = { kind: plural, key, error: error instanceof Error ? error.name : typeof error };
@@ -140,24 +140,24 @@ export class Dispatcher {
     this.traces?.dispatched();
   }
 
-  private concerned({ actorsOf, summary, isMapped }: Relation, { now, before }: Change): string[] {
+  private affectedActors({ actorsOf, summary, isMapped }: Relation, { now, before }: Change): string[] {
     const { host } = this;
     if (isMapped && summary && now && before && sameJson(summary(now), summary(before))) return [];
     const ownedHere = (entry: ViewEntry | undefined) =>
       entry ? [...actorsOf(entry, host.view)].filter((key) => host.keeps(idOfKey(key))) : [];
-    const [was, is] = [ownedHere(before), ownedHere(now)];
+    const [actorsBefore, actorsNow] = [ownedHere(before), ownedHere(now)];
     // Summarise now, while the record is decoded.
-    const after = is.length > 0 ? summary?.(now!) : undefined;
-    if (was.length === 0 || is.length === 0 || !sameJson(was, is)) return [...is, ...was];
-    return summary && sameJson(after, summary(before!)) ? [] : is;
+    const after = actorsNow.length > 0 ? summary?.(now!) : undefined;
+    if (actorsBefore.length === 0 || actorsNow.length === 0 || !sameJson(actorsBefore, actorsNow)) return [...actorsNow, ...actorsBefore];
+    return summary && sameJson(after, summary(before!)) ? [] : actorsNow;
   }
 
   private process(key: string, cause: string, failures: number): Promise<Processed> | undefined {
     const { host } = this;
     const entry = host.view.get(key);
-    const isWanted = entry !== undefined && this.isWanted(entry);
+    const shouldRun = entry !== undefined && this.shouldReconcile(entry);
     entry?.compact();
-    if (!isWanted) return void this.traces?.skipped(key);
+    if (!shouldRun) return void this.traces?.skipped(key);
     const id = idOfKey(key);
     if (!host.view.isWhole || !host.accepts(id)) return Promise.resolve({ requeueMs: POSTPONE_MS });
     const withinMs = backOff(failures, FIRST_TIMEOUT_MS, host.limits.tryMs);

@@ -1,15 +1,15 @@
 // The actor's side of a reconcile message: runs the kind's `observe` and builds the message that the machine receives.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import { isVerb, type Loaded } from '../activation/decide.ts';
-import type { Answer, Mail } from '../activation/mailbox.ts';
+import { isVerb, type LoadedRecord } from '../activation/decide.ts';
+import type { ActorReply, ActorMessage } from '../activation/mailbox.ts';
 import type { Effect } from '../activation/step.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { stateOf } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 import type { ObserveScope, SharedRule } from './observation.ts';
-import { controlledEntries, keyBeside, selectedEntries } from './relations.ts';
+import { controlledEntries, referencedKey, selectedEntries } from './relations.ts';
 import { schemaOf } from './watch.ts';
 import { WRITE_OBJECTS } from './writes.ts';
 
@@ -45,11 +45,11 @@ export class Reconciler {
   /**
    * Returns the message to decide on, with its event unchanged if there is nothing to do. Throws if `observe` throws.
    */
-  observe(mail: Mail, loaded: Loaded | undefined, nowMs: number): Mail {
+  observe(message: ActorMessage, loaded: LoadedRecord | undefined, nowMs: number): ActorMessage {
     const reply: Reply = { read: 0 };
     this.reply = reply;
-    const answer = (given: Answer) => mail.answer(given.ok ? { ok: true, value: reply } : given);
-    const idle = { ...mail, options: undefined, answer };
+    const answer = (given: ActorReply) => message.answer(given.ok ? { ok: true, value: reply } : given);
+    const idle = { ...message, options: undefined, answer };
     const entry = this.view.get(keyOf(this.actor.id));
     // The dispatcher sends another message when the view shows the object.
     if (!loaded || !entry) return idle;
@@ -84,7 +84,7 @@ export class Reconciler {
     this.running.add(running);
   }
 
-  private scope({ record, revision }: Loaded, entry: ViewEntry, nowMs: number, reply: Reply): ObserveScope {
+  private scope({ record, revision }: LoadedRecord, entry: ViewEntry, nowMs: number, reply: Reply): ObserveScope {
     const { view, actor } = this;
     const { object } = record;
     const counted = (entries: ViewEntry[]) => {
@@ -102,7 +102,7 @@ export class Reconciler {
         if ('references' in watch) {
           const keys = watch
             .references(object, entry)
-            .map((name) => keyBeside(schemaOf(watch.kind), name, entry.key));
+            .map((name) => referencedKey(schemaOf(watch.kind), name, entry.key));
           return counted(keys.flatMap((key) => view.get(key) ?? []));
         }
         const selector = given ?? watch.selector(object, entry);

@@ -39,37 +39,37 @@ export function ownerRelation(own: Kind, owns: Owns): Relation {
     summary,
     actorsOf(entry) {
       const controller = controllerIn(entry);
-      return controller?.kind === own.kind ? [keyBeside(own, controller.name, entry.key)] : [];
+      return controller?.kind === own.kind ? [referencedKey(own, controller.name, entry.key)] : [];
     },
   };
 }
 
 export function watchRelation(own: Kind, watch: Exclude<Watch, SourceWatch>): Relation {
   const base = { plural: schemaOf(watch.kind).plural, summary: watch.summary };
-  if ('selector' in watch) return { ...base, actorsOf: selecting(own, watch) };
-  if ('references' in watch) return { ...base, actorsOf: referring(own, watch) };
+  if ('selector' in watch) return { ...base, actorsOf: selectorLookup(own, watch) };
+  if ('references' in watch) return { ...base, actorsOf: referenceLookup(own, watch) };
   const actorsOf = (entry: ViewEntry, view: View) =>
-    [...watch.actors(entry.record.object, { entry, view })].map((name) => keyBeside(own, name, entry.key));
+    [...watch.actors(entry.record.object, { entry, view })].map((name) => referencedKey(own, name, entry.key));
   return { ...base, actorsOf, isMapped: true };
 }
 
 /** The key of a referenced object. A plain name resolves in the namespace of the key `from`. */
-export function keyBeside({ plural, namespaced }: Kind, named: ObjectName, from: string): string {
+export function referencedKey({ plural, namespaced }: Kind, named: ObjectName, from: string): string {
   const { namespace, name } = typeof named === 'string' ? { ...idOfKey(from), name: named } : named;
   return keyOf({ plural, namespace: namespaced ? namespace : '', name });
 }
 
-function referring(own: Kind, { kind, references }: ReferenceWatch): Relation['actorsOf'] {
+function referenceLookup(own: Kind, { kind, references }: ReferenceWatch): Relation['actorsOf'] {
   const index = new ViewIndex(own.plural, (entry) =>
     orElse([], () =>
-      references(entry.record.object, entry).map((name) => keyBeside(schemaOf(kind), name, entry.key)),
+      references(entry.record.object, entry).map((name) => referencedKey(schemaOf(kind), name, entry.key)),
     ),
   );
   return ({ key }, view) => index.get(view, key).keys();
 }
 
-function selecting(own: Kind, watch: SelectorWatch): Relation['actorsOf'] {
-  const scopeOf = scoping(own, watch);
+function selectorLookup(own: Kind, watch: SelectorWatch): Relation['actorsOf'] {
+  const scopeOf = selectorScope(own, watch);
   const selectorIn = summarize((entry) =>
     orElse(undefined, () => watch.selector(entry.record.object, entry)),
   );
@@ -119,7 +119,7 @@ export function selectedEntries(
   { kind, object }: { readonly kind: Kind; readonly object: KubeObject },
 ): ViewEntry[] {
   const watched = schemaOf(watch.kind);
-  const scopeOf = scoping(kind, watch);
+  const scopeOf = selectorScope(kind, watch);
   const termsOf = (entry: ViewEntry) =>
     watch.filter?.(entry) === false ? [] : labelTerms(scopeOf(entry.key), entry);
   const index = byLabel.get(watch) ?? new ViewIndex(watched.plural, termsOf);
@@ -132,7 +132,7 @@ export function selectedEntries(
 }
 
 /** A selector reaches across namespaces only when one of the two kinds is cluster-scoped. */
-function scoping(own: Kind, { kind }: SelectorWatch): (key: string) => string {
+function selectorScope(own: Kind, { kind }: SelectorWatch): (key: string) => string {
   return own.namespaced && schemaOf(kind).namespaced ? (key) => idOfKey(key).namespace : () => '';
 }
 

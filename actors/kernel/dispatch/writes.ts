@@ -58,10 +58,10 @@ export async function writeObjects(
     revision = Math.max(revision, Number(metadata.resourceVersion ?? 0));
   };
   for (const type of ORDER) {
-    const alike = writes.filter((write) => write.type === type);
-    for (let from = 0; from < alike.length && errors.length === 0; from += BATCH) {
+    const sameType = writes.filter((write) => write.type === type);
+    for (let from = 0; from < sameType.length && errors.length === 0; from += BATCH) {
       await Promise.all(
-        alike.slice(from, from + BATCH).map((write) => send(write).catch((error) => errors.push(error))),
+        sameType.slice(from, from + BATCH).map((write) => send(write).catch((error) => errors.push(error))),
       );
     }
   }

@@ -8,15 +8,15 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import type { ActivationHost } from '../activation/activation-host.ts';
 import { commit } from '../activation/commit.ts';
-import { type Decision, headersOf } from '../activation/decide.ts';
-import type { Mail } from '../activation/mailbox.ts';
-import { unstored } from '../activation/retry-errors.ts';
+import { type Decision, resultHeaders } from '../activation/decide.ts';
+import type { ActorMessage } from '../activation/mailbox.ts';
+import { commitFailedError } from '../activation/retry-errors.ts';
 import { admit } from '../admission/pipeline.ts';
 import type { VerbOutcome } from '../api/verbs.ts';
 import { passiveActor } from '../registry/passive.ts';
-import type { Done } from '../sharding/asking.ts';
-import { keptRecord } from '../store/kept.ts';
-import { decodeRecord, encodeRecord, encodeTombstone, present } from '../store/record.ts';
+import type { ActorResponse } from '../sharding/asking.ts';
+import { plainRecord } from '../store/kept.ts';
+import { decodeRecord, encodeRecord, encodeTombstone, withResourceVersion } from '../store/record.ts';
 import { revisionOffset } from './event-reader.ts';
 
 /** The bucket is in the memory of the NATS server. */
@@ -29,8 +29,8 @@ export async function writeEvent(
   host: ActivationHost,
   bucket: Bucket,
   id: ActorId,
-  mail: Mail,
-): Promise<Done> {
+  message: ActorMessage,
+): Promise<ActorResponse> {
   const key = keyOf(id);
   const offset = await revisionOffset(bucket);
   for (let attempt = 1; ; attempt += 1) {
@@ -38,9 +38,9 @@ export async function writeEvent(
     const revision = entry?.operation === 'put' ? entry.revision : 0;
     const loaded =
       revision > 0 ? { record: decodeRecord(entry!.value, key), revision: revision + offset } : undefined;
-    if (loaded?.record.actor.applied === mail.id) {
-      const result = mail.event.type === 'object.create' ? 'created' : 'configured';
-      return { value: present(loaded.record.object, loaded.revision), headers: { [HEADER.result]: result } };
+    if (loaded?.record.actor.applied === message.id) {
+      const result = message.event.type === 'object.create' ? 'created' : 'configured';
+      return { value: withResourceVersion(loaded.record.object, loaded.revision), headers: { [HEADER.result]: result } };
     }
     const actor = { id, definition: eventDefinition };
     const {
@@ -48,15 +48,15 @@ export async function writeEvent(
       remove,
       object,
       headers = {},
-    } = await admit(actor, mail, loaded, host, (outcome) => decisionOf(outcome, mail));
-    if (!record) return { value: loaded ? present(object!, loaded.revision) : object, headers };
+    } = await admit(actor, message, loaded, host, (outcome) => decisionOf(outcome, message));
+    if (!record) return { value: loaded ? withResourceVersion(object!, loaded.revision) : object, headers };
     if (!remove && (await bucket.usage()).sizeBytes > MAX_BUCKET_BYTES) {
       const details = { causes: [], retryAfterSeconds: 60 };
       throw new TroupeError('TOO_MANY_REQUESTS', `the stored Events exceed ${MAX_BUCKET_BYTES} bytes`, {
         details,
       });
     }
-    const value = remove ? encodeTombstone({ applied: mail.id }) : encodeRecord(record);
+    const value = remove ? encodeTombstone({ applied: message.id }) : encodeRecord(record);
     const send = (expected: number) =>
       remove ? bucket.delete(key, expected, undefined, value) : bucket.update(key, value, expected);
     const { commitAttempts: attempts } = host.limits;
@@ -70,15 +70,15 @@ export async function writeEvent(
         send,
         isOwner: () => true,
       });
-      return { value: present(record.object, stored + offset), headers };
+      return { value: withResourceVersion(record.object, stored + offset), headers };
     } catch (error) {
       if (!hasCode(error, 'STALE_REVISION')) throw error;
-      if (attempt >= attempts) throw unstored(key, error);
+      if (attempt >= attempts) throw commitFailedError(key, error);
     }
   }
 }
 
-function decisionOf(outcome: VerbOutcome, mail: Mail): Decision {
+function decisionOf(outcome: VerbOutcome, message: ActorMessage): Decision {
   const { object, event } = outcome;
   const { name, deletionTimestamp, finalizers } = object.metadata;
   const remove = deletionTimestamp !== undefined && !finalizers?.length;
@@ -88,6 +88,6 @@ function decisionOf(outcome: VerbOutcome, mail: Mail): Decision {
       `events "${name}": an Event may have at most ${MAX_EVENT_BYTES} bytes`,
     );
   }
-  const record = event && { object, actor: { ...keptRecord(object).actor, applied: mail.id } };
-  return { record, remove, effects: [], object, value: undefined, headers: headersOf(outcome) };
+  const record = event && { object, actor: { ...plainRecord(object).actor, applied: message.id } };
+  return { record, remove, effects: [], object, value: undefined, headers: resultHeaders(outcome) };
 }

@@ -4,7 +4,7 @@ import type { Bucket, Bus } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Effect } from '../activation/step.ts';
-import { changeKept, readKept } from '../store/kept.ts';
+import { updatePlainRecord, readPlainRecord } from '../store/kept.ts';
 import type { ActorRecord, CommittedFact } from '../store/record.ts';
 import { checkedRetention, clusterId, type Retention } from '../store/retention.ts';
 import type { View } from '../store/view.ts';
@@ -40,13 +40,13 @@ export async function saveFactSetting(
   cluster: string,
   wanted: Retention | false,
 ): Promise<void> {
-  const before = settingOf((await readKept(bucket, clusterId(cluster)))?.record);
+  const before = settingOf((await readPlainRecord(bucket, clusterId(cluster)))?.record);
   const factRetention = wanted
     ? { ...DEFAULT_LIMITS, afterRevision: await bucket.lastRevision(), ...before, ...wanted }
     : undefined;
   if (sameJson(before, factRetention)) return;
   if (factRetention) await new FactLog(bus, cluster).ensure(factRetention);
-  await changeKept(bucket, clusterId(cluster), (record) => {
+  await updatePlainRecord(bucket, clusterId(cluster), (record) => {
     if (!record) throw new TroupeError('NOT_FOUND', `the record of cluster "${cluster}" is missing`);
     return {
       ...record,

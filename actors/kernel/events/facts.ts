@@ -31,7 +31,7 @@ export function cloudEvent(fact: {
   };
 }
 
-export class Facts {
+export class FactPublisher {
   private readonly bus: Bus;
   private readonly clock: Clock;
   private readonly subjects: Subjects;

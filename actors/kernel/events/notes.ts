@@ -5,9 +5,9 @@ import { encode } from '../../../messaging/envelope.ts';
 import { hashOf, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Trace } from '../../../messaging/ports.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { type Involved, type Occurrence, remember, SimilarNotes } from './similar-notes.ts';
+import { type InvolvedObject, type Occurrence, setInLru, EventCorrelator } from './similar-notes.ts';
 
-export interface NotesOptions {
+export interface EventRecorderOptions {
   /** The Events bucket. */
   readonly bucket: Pick<Bucket, 'put' | 'update'>;
   readonly clock: Clock;
@@ -19,39 +19,39 @@ export interface NotesOptions {
   readonly inFlight: number;
 }
 
-interface Counted {
+interface EventSeries {
   readonly name: string;
   readonly key: string;
   count: number;
   readonly first: string;
   /** A write has been attempted, so the key may exist. */
   isSent: boolean;
-  isUnderWay: boolean;
+  isWriting: boolean;
   /** An occurrence that arrived while the previous one was being written. */
   newer: Record<string, unknown> | undefined;
 }
 
-export class Notes {
-  private readonly options: NotesOptions;
-  private readonly counted = new Map<string, Counted>();
-  private readonly similar = new SimilarNotes();
-  private underWay = 0;
+export class EventRecorder {
+  private readonly options: EventRecorderOptions;
+  private readonly seriesByIdentity = new Map<string, EventSeries>();
+  private readonly correlator = new EventCorrelator();
+  private pendingWrites = 0;
   private stamp = 0;
   /** Events dropped because too many writes were in flight, or by the per-object rate limit. */
   dropped = 0;
 
-  constructor(options: NotesOptions) {
+  constructor(options: EventRecorderOptions) {
     this.options = options;
   }
 
-  note(involved: Involved, occurrence: Occurrence): void {
+  note(involved: InvolvedObject, occurrence: Occurrence): void {
     const { clock, component, instance, inFlight } = this.options;
     const now = clock.now();
     const namespace = involved.namespace || 'default';
-    const { identity, message } = this.similar.combined(involved, occurrence, now);
-    const counted = this.count(identity, namespace, involved.name, now);
-    const { name } = counted;
-    const told = {
+    const { identity, message } = this.correlator.aggregate(involved, occurrence, now);
+    const series = this.count(identity, namespace, involved.name, now);
+    const { name } = series;
+    const event = {
       apiVersion: 'v1',
       kind: 'Event',
       metadata: { name, namespace },
@@ -64,30 +64,30 @@ export class Notes {
       reportingInstance: instance,
       lastTimestamp: timestamp(now),
     };
-    if (!this.similar.mayWrite(involved, now)) this.dropped += 1;
-    else if (counted.isUnderWay) counted.newer = told;
-    else if (this.underWay >= inFlight) this.dropped += 1;
-    else void this.write(counted, told);
+    if (!this.correlator.mayWrite(involved, now)) this.dropped += 1;
+    else if (series.isWriting) series.newer = event;
+    else if (this.pendingWrites >= inFlight) this.dropped += 1;
+    else void this.write(series, event);
   }
 
-  private count(identity: string, namespace: string, object: string, now: number): Counted {
-    let counted = this.counted.get(identity);
-    if (!counted) {
+  private count(identity: string, namespace: string, object: string, now: number): EventSeries {
+    let series = this.seriesByIdentity.get(identity);
+    if (!series) {
       const name = `${object}.${this.suffix(identity, now)}`;
       const key = `events.${toToken(namespace)}.${toToken(name)}`;
-      counted = {
+      series = {
         name,
         key,
         count: 0,
         first: timestamp(now),
         isSent: false,
-        isUnderWay: false,
+        isWriting: false,
         newer: undefined,
       };
     }
-    counted.count += 1;
-    remember(this.counted, identity, counted);
-    return counted;
+    series.count += 1;
+    setInLru(this.seriesByIdentity, identity, series);
+    return series;
   }
 
   /** Lists are sorted by name and timestamps have whole seconds, so the name carries the order, as in Kubernetes. */
@@ -101,29 +101,29 @@ export class Notes {
   }
 
   /** Writes the Event, and again for as long as newer occurrences arrive. */
-  private async write(counted: Counted, told: Record<string, unknown>): Promise<void> {
+  private async write(series: EventSeries, event: Record<string, unknown>): Promise<void> {
     const { bucket, trace } = this.options;
-    this.underWay += 1;
-    counted.isUnderWay = true;
+    this.pendingWrites += 1;
+    series.isWriting = true;
     try {
-      for (let next: typeof counted.newer = told; next; next = counted.newer) {
-        counted.newer = undefined;
-        const { key, isSent } = counted;
-        counted.isSent = true;
-        const record = recordOf(next, counted);
+      for (let next: typeof series.newer = event; next; next = series.newer) {
+        series.newer = undefined;
+        const { key, isSent } = series;
+        series.isSent = true;
+        const record = encodeEventRecord(next, series);
         await (isSent ? bucket.put(key, record) : bucket.update(key, record, 0));
       }
     } catch (error) {
-      trace.log('debug', 'failed to write an Event', { reason: told.reason, error: String(error) });
+      trace.log('debug', 'failed to write an Event', { reason: event.reason, error: String(error) });
     } finally {
-      counted.isUnderWay = false;
-      counted.newer = undefined;
-      this.underWay -= 1;
+      series.isWriting = false;
+      series.newer = undefined;
+      this.pendingWrites -= 1;
     }
   }
 }
 
-function recordOf(told: Record<string, unknown>, { count, first }: Counted): Uint8Array {
-  const metadata = { ...(told.metadata as object), creationTimestamp: first };
-  return encode({ object: { ...told, metadata, firstTimestamp: first, count }, actor: {} });
+function encodeEventRecord(event: Record<string, unknown>, { count, first }: EventSeries): Uint8Array {
+  const metadata = { ...(event.metadata as object), creationTimestamp: first };
+  return encode({ object: { ...event, metadata, firstTimestamp: first, count }, actor: {} });
 }

@@ -9,48 +9,48 @@ export interface Occurrence {
 }
 
 /** After this many different messages within the window below, further similar Events are combined. */
-const MOST_TEXTS = 10;
+const MAX_DISTINCT_MESSAGES = 10;
 const SIMILAR_WITHIN_MS = 600_000;
 /** The token bucket for one object's Events: its burst size, and the time to refill one token. */
 const BURST = 25;
 const REFILL_MS = 300_000;
 /** The size of each cache. The least recently used entry is evicted. */
-const REMEMBERED = 4_096;
+const MAX_CACHE_ENTRIES = 4_096;
 
-interface Similar {
+interface SimilarEvents {
   readonly texts: Set<string>;
   seenAt: number;
 }
 
-interface Bucket {
+interface TokenBucket {
   tokens: number;
   filledAt: number;
 }
 
-export class SimilarNotes {
-  private readonly similar = new Map<string, Similar>();
-  private readonly buckets = new Map<string, Bucket>();
+export class EventCorrelator {
+  private readonly similar = new Map<string, SimilarEvents>();
+  private readonly buckets = new Map<string, TokenBucket>();
 
   /** Returns the Event's deduplication key and its message, combined if need be. `now` is in milliseconds. */
-  combined(involved: Involved, { type, reason, message }: Occurrence, now: number) {
+  aggregate(involved: InvolvedObject, { type, reason, message }: Occurrence, now: number) {
     const { kind, namespace, name, uid, fieldPath = '' } = involved;
-    const alike = [kind, namespace, name, uid, type, reason].join('/');
-    const identity = `${alike}/${fieldPath}/${message}`;
-    let known = this.similar.get(alike);
+    const groupKey = [kind, namespace, name, uid, type, reason].join('/');
+    const identity = `${groupKey}/${fieldPath}/${message}`;
+    let known = this.similar.get(groupKey);
     if (!known || now - known.seenAt > SIMILAR_WITHIN_MS) known = { texts: new Set(), seenAt: now };
     known.seenAt = now;
     known.texts.add(identity);
-    remember(this.similar, alike, known);
-    if (known.texts.size < MOST_TEXTS) return { identity, message };
+    setInLru(this.similar, groupKey, known);
+    if (known.texts.size < MAX_DISTINCT_MESSAGES) return { identity, message };
     known.texts.delete(known.texts.values().next().value!);
-    return { identity: alike, message: `(combined from similar events): ${message}` };
+    return { identity: groupKey, message: `(combined from similar events): ${message}` };
   }
 
   /** Takes a token for the object. Returns false if its rate limit is exceeded. */
-  mayWrite({ kind, namespace, name, uid }: Involved, now: number): boolean {
+  mayWrite({ kind, namespace, name, uid }: InvolvedObject, now: number): boolean {
     const key = [kind, namespace, name, uid].join('/');
     const bucket = this.buckets.get(key) ?? { tokens: BURST, filledAt: now };
-    remember(this.buckets, key, bucket);
+    setInLru(this.buckets, key, bucket);
     bucket.tokens = Math.min(BURST, bucket.tokens + Math.max(0, now - bucket.filledAt) / REFILL_MS);
     bucket.filledAt = now;
     if (bucket.tokens < 1) return false;
@@ -60,14 +60,14 @@ export class SimilarNotes {
 }
 
 /** Sets the key as the most recently used, and evicts the oldest if the map is over its size. */
-export function remember<T>(all: Map<string, T>, key: string, value: T, most = REMEMBERED): void {
+export function setInLru<T>(all: Map<string, T>, key: string, value: T, maxSize = MAX_CACHE_ENTRIES): void {
   all.delete(key);
   all.set(key, value);
-  if (all.size > most) all.delete(all.keys().next().value!);
+  if (all.size > maxSize) all.delete(all.keys().next().value!);
 }
 
 /** The object an Event is about. */
-export interface Involved {
+export interface InvolvedObject {
   readonly kind: string;
   readonly apiVersion: string;
   readonly namespace: string;

@@ -7,7 +7,7 @@ import { MAX_HISTORY } from '../../../messaging/buckets.ts';
 import type { Point } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { isCreation, isOutcomeOnly, recordIn } from './changes.ts';
-import { gone, type HistorySource, type Stamp, windowStart } from './window.ts';
+import { tooOldError, type HistorySource, type Stamp, windowStart } from './window.ts';
 
 export interface PastIndex {
   readonly revision: number;
@@ -46,7 +46,7 @@ export async function indexAt(
     revision = Math.max(revision, found?.revision ?? 0);
     if (found?.operation === 'put') versions.push({ key, revision: found.revision });
   }
-  if (why) throw gone(point, oldest, why);
+  if (why) throw tooOldError(point, oldest, why);
   return { revision, versions: versions.sort((left, right) => (left.key < right.key ? -1 : 1)) };
 }
 

@@ -5,15 +5,15 @@ import type { Options } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { inVersion, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { type Criteria, passes } from '../api/listing.ts';
-import { ITEM_BYTES, pageBytes, positionOf, tokenOf } from '../api/paging.ts';
+import { type ListCriteria, matchesCriteria } from '../api/listing.ts';
+import { ITEM_BYTES, pageBytes, parseContinueToken, encodeContinueToken } from '../api/paging.ts';
 import { notFound } from '../api/verbs.ts';
 import type { VerbHost } from '../registry/definition.ts';
-import { withoutLeader } from '../store/freshness.ts';
+import { throwNoLeader } from '../store/freshness.ts';
 import { presentRecord } from '../store/record.ts';
 import { changesOf, isOutcomeOnly, recordIn } from './changes.ts';
 import { indexAt, type PastIndex } from './past-index.ts';
-import { gone, scan } from './window.ts';
+import { tooOldError, scan } from './window.ts';
 
 /** Marks the continue token of a list with `asOf`. Other tokens have no dot. */
 const TOKEN_PREFIX = 'past.';
@@ -54,13 +54,13 @@ export class PastReads {
   }
 
   /** Returns one page. Errors: `GONE`, `BAD_REQUEST`, `TOO_MANY_REQUESTS`. */
-  async list(kind: Kind, criteria: Criteria, options: Options): Promise<unknown> {
+  async list(kind: Kind, criteria: ListCriteria, options: Options): Promise<unknown> {
     checkRequest(kind, options);
     const token = options.continue;
     if (token && !isPastToken(token)) {
       throw new TroupeError('BAD_REQUEST', 'continue: Invalid value: it is not from a list with asOf');
     }
-    const position = positionOf(isPastToken(token) && token.slice(TOKEN_PREFIX.length), kind.plural);
+    const position = parseContinueToken(isPastToken(token) && token.slice(TOKEN_PREFIX.length), kind.plural);
     const point = await this.pointOf(position?.revision ?? options.asOf);
     const filter = `${kind.plural}.${criteria.namespace ? toToken(criteria.namespace) : '*'}.*`;
     const cached = this.paged?.filter === filter ? this.paged.index : undefined;
@@ -73,13 +73,13 @@ export class PastReads {
     let next = 0;
     for (; next < Math.min(remaining.length, PAGE_OBJECTS) && items.length < limit; next += 1) {
       const object = await this.load(kind, remaining[next]!, point);
-      if (!object || !passes(object, criteria)) continue;
+      if (!object || !matchesCriteria(object, criteria)) continue;
       freeBytes -= Buffer.byteLength(JSON.stringify(object)) + ITEM_BYTES;
       if (freeBytes < 0 && items.length > 0) break;
       items.push(object);
     }
     const more = next < remaining.length && {
-      continue: TOKEN_PREFIX + tokenOf(remaining[next - 1]!.key, index.revision),
+      continue: TOKEN_PREFIX + encodeContinueToken(remaining[next - 1]!.key, index.revision),
     };
     this.paged = more ? { filter, index } : undefined;
     const metadata = { resourceVersion: String(index.revision), ...more };
@@ -92,7 +92,7 @@ export class PastReads {
     const { bucket, world } = this.host;
     const since = options.since === undefined ? undefined : await this.pointOf(options.since);
     // Confirms the leader, as `pointOf` does.
-    if (!since) await bucket.lastRevision().catch(withoutLeader);
+    if (!since) await bucket.lastRevision().catch(throwNoLeader);
     const stored = await bucket.history(keyOf(id));
     if (since) await indexAt(this.host, stored, since);
     const entries = stored.filter((entry) => !isOutcomeOnly(entry));
@@ -109,7 +109,7 @@ export class PastReads {
     const { bucket, world } = this.host;
     const point = parsePoint(given);
     if (!point) throw new TroupeError('BAD_REQUEST', 'the request names no valid revision or time');
-    const last = await bucket.lastRevision().catch(withoutLeader);
+    const last = await bucket.lastRevision().catch(throwNoLeader);
     if (point.value <= (point.by === 'revision' ? last : world.clock.now() + SKEW_MS)) return point;
     throw new TroupeError('BAD_REQUEST', `${given} is in the future: the current revision is ${last}`);
   }
@@ -150,7 +150,7 @@ export class PastReads {
     if (entry?.revision !== revision) {
       // Usually throws, with the exact oldest revision.
       await indexAt(this.host, await bucket.history(key), point, !!kind.confidential);
-      throw gone(
+      throw tooOldError(
         point,
         { revision: view.revision, createdAt: this.host.world.clock.now() },
         `${key} was removed`,

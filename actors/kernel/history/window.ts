@@ -51,9 +51,9 @@ export async function* scan({ bucket, world }: HistorySource, options: WatchOpti
   throw new TroupeError('TIMEOUT', `the history was not read within ${SCAN_MS} ms`);
 }
 
-export function gone(point: Point, oldest: Stamp, why: string): TroupeError {
-  const asked = point.by === 'revision' ? `revision ${point.value}` : preciseTimestamp(point.value);
+export function tooOldError(point: Point, oldest: Stamp, why: string): TroupeError {
+  const requested = point.by === 'revision' ? `revision ${point.value}` : preciseTimestamp(point.value);
   const details = { oldestRevision: String(oldest.revision), oldestTime: preciseTimestamp(oldest.createdAt) };
   const available = `the oldest revision available is ${details.oldestRevision} (${details.oldestTime})`;
-  return new TroupeError('GONE', `${asked} is too old: ${why}; ${available}`, { details });
+  return new TroupeError('GONE', `${requested} is too old: ${why}; ${available}`, { details });
 }

@@ -9,7 +9,7 @@ import type { AdmissionPlugin } from '../admission/plugin.ts';
 import type { View } from '../store/view.ts';
 
 /** Read access to other objects. */
-export interface Others {
+export interface ObjectReader {
   /** Reads the view, and then the store, because the object may have been created a moment ago. */
   find(id: ActorId): Promise<KubeObject | undefined>;
   /** All objects of a kind in this process's view. */
@@ -17,9 +17,9 @@ export interface Others {
 }
 
 /** Returns the spec fields to set; throws FORBIDDEN. `body` is unvalidated, so any field may have the wrong type. */
-export type Admit = (body: unknown, others: Others) => Promise<Admitted>;
+export type Admit = (body: unknown, others: ObjectReader) => Promise<AdmittedFields>;
 
-export type Admitted = Readonly<Record<string, unknown>>;
+export type AdmittedFields = Readonly<Record<string, unknown>>;
 
 export interface Admission {
   readonly admit: Admit;
@@ -28,7 +28,7 @@ export interface Admission {
 }
 
 /** Builds the mutating plugin for a definition's `admission`. */
-export function pluginOf({ kind, plural }: Kind, admission: Admission): AdmissionPlugin {
+export function specAdmissionPlugin({ kind, plural }: Kind, admission: Admission): AdmissionPlugin {
   return {
     name: kind,
     kinds: [plural],
@@ -52,13 +52,13 @@ export function keepAdmitted(
   after: KubeObject,
 ): KubeObject {
   if (!admission || typeof after.spec !== 'object' || after.spec === null) return after;
-  const [was, is] = [before.spec ?? {}, after.spec] as Record<string, unknown>[];
-  const missing = admission.fields.filter((field) => is![field] === undefined && was![field] !== undefined);
+  const [oldSpec, newSpec] = [before.spec ?? {}, after.spec] as Record<string, unknown>[];
+  const missing = admission.fields.filter((field) => newSpec![field] === undefined && oldSpec![field] !== undefined);
   if (missing.length === 0) return after;
-  return { ...after, spec: { ...is, ...Object.fromEntries(missing.map((field) => [field, was![field]])) } };
+  return { ...after, spec: { ...newSpec, ...Object.fromEntries(missing.map((field) => [field, oldSpec![field]])) } };
 }
 
-export interface Claiming {
+export interface AllocationRequest {
   readonly id: ActorId;
   /** The stored object; undefined for a create. */
   readonly before: KubeObject | undefined;
@@ -76,4 +76,4 @@ export interface Claiming {
  * Idempotent. Throws INVALID if a requested resource is taken, and INTERNAL if the range is exhausted. Each allocation
  * names its object, so it is freed later if the object is never committed.
  */
-export type Claim = (claiming: Claiming) => Promise<Admitted | undefined>;
+export type Allocate = (request: AllocationRequest) => Promise<AdmittedFields | undefined>;

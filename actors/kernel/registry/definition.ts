@@ -19,7 +19,7 @@ import type { Router, Sender } from '../sharding/router.ts';
 import type { ActorRecord, RecordUpgrade } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
-import type { Admission, Claim } from './admission.ts';
+import type { Admission, Allocate } from './admission.ts';
 
 /** The context that every kernel machine has. Each kind adds its own fields. */
 export interface ActorContext {
@@ -46,13 +46,13 @@ export interface EffectScope<Own = KubeObject> {
    * Sends an event to another actor and waits until it is stored. Requests with the same `id` are applied only
    * once.
    */
-  ask(id: ActorId, event: AnyEventObject, how?: Pick<Sender, 'id' | 'options'>): Promise<unknown>;
+  ask(id: ActorId, event: AnyEventObject, options?: Pick<Sender, 'id' | 'options'>): Promise<unknown>;
   /** Sends a request to a node's agent, retrying for `withinMs` (default: the host's request timeout). */
   askNode(
     node: string,
     verb: string,
     body: unknown,
-    how?: Pick<Sender, 'withinMs' | 'isPatient'>,
+    options?: Pick<Sender, 'withinMs' | 'isPatient'>,
   ): Promise<unknown>;
   /** Records a Kubernetes Event about this object. */
   note(occurrence: Occurrence): void;
@@ -90,7 +90,7 @@ export interface VerbHost {
  * Performs a kind-specific API verb, such as `evict`, and resolves to the reply. `request` identifies the message, and
  * is the same for a retry.
  */
-export type OwnVerb = (
+export type KindVerb = (
   id: ActorId,
   body: unknown,
   host: VerbHost,
@@ -160,13 +160,13 @@ export interface ActorDefinition {
   /** Carries over or drops fields of the stored object before an update is validated. */
   readonly carry?: (before: KubeObject, wanted: KubeObject) => KubeObject;
   /** Allocates the object's exclusive resources before it is stored. */
-  readonly claim?: Claim;
+  readonly claim?: Allocate;
   /** Rejects the deletion of a protected object; throws FORBIDDEN. */
   readonly checkDelete?: (object: KubeObject) => void;
   /** Awaited before each API request about this kind. */
   readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** API verbs that this kind supports in addition to the standard ones. */
-  readonly verbs?: Readonly<Record<string, OwnVerb>>;
+  readonly verbs?: Readonly<Record<string, KindVerb>>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
   readonly isHosted?: boolean;
   /** Throws when a step cannot be stored or performed. */
@@ -180,7 +180,7 @@ export interface ActorDefinition {
 }
 
 /** Returns an error that is safe to log. For a confidential kind it drops the message, which may quote the object. */
-export function tellable({ kind }: ActorDefinition, error: unknown): Error {
+export function redactError({ kind }: ActorDefinition, error: unknown): Error {
   const fault = error instanceof Error ? error : new Error(String(error));
   if (!kind.confidential) return fault;
   return new Error(`${fault.name} (its text is withheld: it may quote a ${kind.kind})`);

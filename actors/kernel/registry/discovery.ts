@@ -1,7 +1,7 @@
 // Resolves the plural in an API subject to a served kind, and describes the served kinds to clients.
 import { jsonSchemaOf } from '../../../schemas/custom/json-schema.ts';
 import { describe } from '../../../schemas/describe.ts';
-import { type KindSummary, summaryOf, versionedPlural } from '../../../schemas/discovery.ts';
+import { type KindSummary, kindSummaryOf, versionedPlural } from '../../../schemas/discovery.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import type { Kind } from '../../../schemas/kind.ts';
@@ -40,11 +40,11 @@ export function discover(registry: Registry, plural: string): { items: KindSumma
     return {
       items: servedIn(registry)
         .filter((kind) => !kindOf(kind))
-        .map(summaryOf),
+        .map(kindSummaryOf),
     };
   const kind = servedKind(registry, plural);
   if (!kind) return { items: [] };
   return {
-    items: [{ ...summaryOf(kind), jsonSchema: kind.jsonSchema ?? jsonSchemaOf(describe(kind.codec)) }],
+    items: [{ ...kindSummaryOf(kind), jsonSchema: kind.jsonSchema ?? jsonSchemaOf(describe(kind.codec)) }],
   };
 }

@@ -2,7 +2,7 @@
 // removed while the host runs.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { chainOf } from '../admission/chain.ts';
+import { admissionChain } from '../admission/chain.ts';
 import type { AdmissionPlugin, Operation } from '../admission/plugin.ts';
 import type { ActorDefinition } from './definition.ts';
 
@@ -35,7 +35,7 @@ export class Registry {
   /** The admission plugins of all kinds that apply to an operation on one kind, in order. */
   pluginsFor(plural: string, operation: Operation): readonly AdmissionPlugin[] {
     const key = `${operation} ${plural}`;
-    if (!this.chains.has(key)) this.chains.set(key, chainOf(this.all, plural, operation));
+    if (!this.chains.has(key)) this.chains.set(key, admissionChain(this.all, plural, operation));
     return this.chains.get(key)!;
   }
 

@@ -122,7 +122,7 @@ export function fromUserOptions(options: Options) {
     return { kind: resolve(watch.kind), selector: (object) => orThrow(selectorOf(watch.selector(object))) };
   });
   const effects = Object.entries<AnyType>(options.effects ?? {}).map(
-    ([name, run]) => [name, performing(name, run, owns)] as const,
+    ([name, run]) => [name, wrapUserEffect(name, run, owns)] as const,
   );
   const crd = crdFor(options);
   const {
@@ -154,7 +154,7 @@ export function fromUserOptions(options: Options) {
 }
 
 /** Wraps a user's effect. A failure also records an Event, so that `describe` shows why the actor is stuck. */
-function performing(
+function wrapUserEffect(
   name: string,
   run: (params: unknown, scope: UserScope<KubeObject>) => Promise<AnyEventObject | undefined>,
   owns: readonly Kind[],

@@ -8,7 +8,7 @@ import { effect, kernelEffects } from './machine-types.ts';
 
 const AS_EFFECT = 'declare it with effect() in setup({ actions }) and implement it in `effects`';
 
-const INSTEAD: Readonly<Record<string, string>> = {
+const ALTERNATIVES: Readonly<Record<string, string>> = {
   'xstate.sendTo': 'call scope.send() in an effect',
   'xstate.emit': 'use the `announce` effect, which publishes a fact',
   'xstate.log': 'use the `note` effect, which records an Event',
@@ -18,7 +18,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
 
 /** Explains why the kernel cannot run an action of this type. */
 function unsupportedAction(type: string): string {
-  return `the action ${type} would never run; ${INSTEAD[type] ?? AS_EFFECT}`;
+  return `the action ${type} would never run; ${ALTERNATIVES[type] ?? AS_EFFECT}`;
 }
 
 /** Returns a copy that has `context.object` from its first step on. Errors: `INVALID`. */
@@ -95,7 +95,7 @@ function problemWith(
   }
   if (!body.resolve) return unsupportedAction(name ?? 'that is an inline function');
   if (body.type === 'xstate.raise' && body.delay !== undefined) return timerProblem(body);
-  return body.type in INSTEAD ? unsupportedAction(body.type) : undefined;
+  return body.type in ALTERNATIVES ? unsupportedAction(body.type) : undefined;
 }
 
 /** A stored timer keeps only its id, and fires as an event of that type. */

@@ -9,7 +9,7 @@ import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy, controllerOf } from '../../../schemas/owner.ts';
 import type { Observe } from '../dispatch/observation.ts';
-import { keyBeside } from '../dispatch/relations.ts';
+import { referencedKey } from '../dispatch/relations.ts';
 import type { ObjectName, ReferenceWatch, SelectorWatch } from '../dispatch/watch.ts';
 import { createObject, deleteObject, type Write, writeObjects } from '../dispatch/writes.ts';
 import { presentRecord } from '../store/record.ts';
@@ -34,9 +34,9 @@ export interface UserScope<Own> extends Pick<EffectScope, 'signal' | 'uid' | 'fe
 export function userScope(scope: EffectScope, owns: readonly Kind[]): UserScope<KubeObject> {
   const { object, view, signal, uid, fence, note, self } = scope;
   const writeFor = (child: KubeObject): Write => {
-    const write = applying(child, object, owns);
-    const there = view.get(write.key)?.record.object;
-    if (!there || controllerOf(there)?.uid === uid) return write;
+    const write = childApplyWrite(child, object, owns);
+    const existing = view.get(write.key)?.record.object;
+    if (!existing || controllerOf(existing)?.uid === uid) return write;
     throw new TroupeError(
       'CONFLICT',
       `${child.kind} "${child.metadata.name}" exists and is not owned by this ${object.kind}`,
@@ -59,11 +59,11 @@ export function userScope(scope: EffectScope, owns: readonly Kind[]): UserScope<
       await writeObjects({ writes: entries.map(deleteObject) }, scope);
     },
     send: ({ kind }, name, event) =>
-      scope.ask(idOfKey(keyBeside(kind, name, keyOf(self))), event as AnyEventObject) as Promise<never>,
+      scope.ask(idOfKey(referencedKey(kind, name, keyOf(self))), event as AnyEventObject) as Promise<never>,
   };
 }
 
-function applying(child: KubeObject, owner: KubeObject, owns: readonly Kind[]): Write {
+function childApplyWrite(child: KubeObject, owner: KubeObject, owns: readonly Kind[]): Write {
   const kind = owns.find((one) => one.kind === child.kind && one.apiVersion === child.apiVersion);
   if (!kind)
     throw new TroupeError(
@@ -95,7 +95,7 @@ export function observeRelated(
     const children = sorted(owns.flatMap((kind) => scope.owned(kind)));
     const watched = sorted(watches.flatMap((watch) => scope.watched(watch)));
     const revisions = [...children, ...watched].map(({ revision }) => revision);
-    const newest = revisions.reduce((most, revision) => Math.max(most, revision), 0);
+    const newest = revisions.reduce((highest, revision) => Math.max(highest, revision), 0);
     const { generation } = scope.context.object.metadata;
     const digest = `${newest}/${hashOf(JSON.stringify([scope.value, generation, revisions]))}`;
     // Clone the objects, because the view is shared with other actors.

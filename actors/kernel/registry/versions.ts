@@ -3,7 +3,7 @@
 // can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
 // and it holds no shards while another host can read that version.
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { Readable } from '../sharding/hosts.ts';
+import type { ReadableVersions } from '../sharding/hosts.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { ActorDefinition } from './definition.ts';
 
@@ -17,7 +17,7 @@ export function versionOf({ actor }: ActorRecord): number {
 }
 
 /** Upgrades a stored record to the newest version. Errors: `UNAVAILABLE` if a newer Troupe wrote it. */
-export function upgraded(record: ActorRecord, definition: ActorDefinition, key: string): ActorRecord {
+export function upgradeRecord(record: ActorRecord, definition: ActorDefinition, key: string): ActorRecord {
   const version = versionOf(record);
   const newest = newestVersion(definition);
   if (version > newest) {
@@ -40,12 +40,12 @@ export function inNewestVersion(
   key: string,
 ): ActorRecord {
   return definition && versionOf(record) < newestVersion(definition)
-    ? upgraded(record, definition, key)
+    ? upgradeRecord(record, definition, key)
     : record;
 }
 
 /** Converts a record to `version`, for hosts that cannot read a newer one. */
-export function downgraded(record: ActorRecord, definition: ActorDefinition, version: number): ActorRecord {
+export function downgradeRecord(record: ActorRecord, definition: ActorDefinition, version: number): ActorRecord {
   const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
   const { object, actor } = steps.reduce((newer, { down }) => down(newer), record);
   const { version: _former, ...rest } = actor;
@@ -53,7 +53,7 @@ export function downgraded(record: ActorRecord, definition: ActorDefinition, ver
 }
 
 /** The record versions that these definitions can read, in the format of heartbeats. */
-export function readableBy(definitions: readonly ActorDefinition[]): Readable {
+export function readableVersions(definitions: readonly ActorDefinition[]): ReadableVersions {
   const versions = definitions.map(
     (definition) => [definition.kind.plural, newestVersion(definition)] as const,
   );
@@ -65,7 +65,7 @@ export class StoredVersions {
   private readonly newest = new Map<string, number>();
 
   /** Records the version of a stored record. Returns true if it is the newest so far. */
-  note(plural: string, record: ActorRecord): boolean {
+  observe(plural: string, record: ActorRecord): boolean {
     const version = versionOf(record);
     if (version <= (this.newest.get(plural) ?? 1)) return false;
     this.newest.set(plural, version);
@@ -73,11 +73,11 @@ export class StoredVersions {
   }
 
   /** The hosts that can read every stored version, or all hosts if none can. */
-  able(hosts: readonly string[], readsOf: (host: string) => Readable | undefined): readonly string[] {
+  capableHosts(hosts: readonly string[], readsOf: (host: string) => ReadableVersions | undefined): readonly string[] {
     if (this.newest.size === 0) return hosts;
-    const able = hosts.filter((host) =>
+    const capable = hosts.filter((host) =>
       [...this.newest].every(([plural, version]) => (readsOf(host)?.[plural] ?? 1) >= version),
     );
-    return able.length > 0 ? able : hosts;
+    return capable.length > 0 ? capable : hosts;
   }
 }

@@ -10,18 +10,18 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import type { Headers, World } from '../../../messaging/ports.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Catalog } from '../activation/catalog.ts';
-import type { Answer } from '../activation/mailbox.ts';
+import type { ActorReply } from '../activation/mailbox.ts';
 import type { KernelLimits } from '../limits.ts';
-import { LEAST_TRY_MS, type Router, type Sender } from './router.ts';
+import { MIN_ATTEMPT_MS, type Router, type Sender } from './router.ts';
 
 /** The reply of an actor. */
-export interface Done {
+export interface ActorResponse {
   readonly value: unknown;
   readonly headers: Headers;
 }
 
 /** The parts of the host that this class uses. */
-export interface AskingHost {
+export interface ActorRequesterHost {
   readonly world: World;
   readonly limits: KernelLimits;
   readonly router: Router;
@@ -32,55 +32,55 @@ export interface AskingHost {
   nextId(): string;
 }
 
-export class Asking {
-  private readonly host: AskingHost;
+export class ActorRequester {
+  private readonly host: ActorRequesterHost;
   private readonly catalog: Catalog;
 
-  constructor(host: AskingHost, catalog: Catalog) {
+  constructor(host: ActorRequesterHost, catalog: Catalog) {
     this.host = host;
     this.catalog = catalog;
   }
 
   /** Sends an API request. `onDone` runs before any other consequence of the commit. A rejection is thrown. */
-  async ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: Done) => void): Promise<void> {
-    if (this.host.accepts(id)) await this.askHere(id, event, sender, onDone);
+  async ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: ActorResponse) => void): Promise<void> {
+    if (this.host.accepts(id)) await this.askLocal(id, event, sender, onDone);
     else onDone(await this.host.router.ask(id, event, sender));
   }
 
   /** Sends a request from an actor of this host. */
-  async askBetween(from: ActorId, to: ActorId, event: AnyEventObject, sender: Sender): Promise<unknown> {
-    if (!this.isHandedOver(from) || !this.isHandedOver(to)) {
+  async askFromActor(from: ActorId, to: ActorId, event: AnyEventObject, sender: Sender): Promise<unknown> {
+    if (!this.isHandingOver(from) || !this.isHandingOver(to)) {
       return (await this.host.router.ask(to, event, sender)).value;
     }
     let value: unknown;
-    await this.askHere(to, copyOf(event), sender, (done) => {
-      value = copyOf(done.value);
+    await this.askLocal(to, serializedCopy(event), sender, (done) => {
+      value = serializedCopy(done.value);
     });
     return value;
   }
 
-  private isHandedOver(id: ActorId): boolean {
+  private isHandingOver(id: ActorId): boolean {
     return this.host.owns(id) && !this.host.accepts(id);
   }
 
-  private async askHere(
+  private async askLocal(
     id: ActorId,
     event: AnyEventObject,
     sender: Sender,
-    onDone: (done: Done) => void,
+    onDone: (done: ActorResponse) => void,
   ): Promise<void> {
     const { world, limits, router } = this.host;
     const message = Object.assign({}, sender, { id: sender.id ?? this.host.nextId() });
     const untilMs = world.clock.monotonic() + (sender.withinMs ?? limits.askMs);
     const failed = await new Promise<TroupeError | undefined>((resolve) => {
-      const answer = (given: Answer) => {
+      const answer = (given: ActorReply) => {
         if (given.ok) onDone({ value: given.value, headers: given.headers ?? {} });
         resolve(given.ok ? undefined : given.error);
       };
       this.catalog.activate(id).deliver({ event, ...message, untilMs, answer });
     });
     const withinMs = untilMs - world.clock.monotonic();
-    if (failed?.code === 'UNAVAILABLE' && withinMs >= LEAST_TRY_MS) {
+    if (failed?.code === 'UNAVAILABLE' && withinMs >= MIN_ATTEMPT_MS) {
       return onDone(await router.ask(id, event, { ...message, withinMs }));
     }
     if (failed) throw failed;
@@ -88,6 +88,6 @@ export class Asking {
 }
 
 /** Copies a value by serializing it, as the bus would. */
-function copyOf<T>(value: T): T {
+function serializedCopy<T>(value: T): T {
   return decode(encode(value)) as T;
 }

@@ -13,12 +13,12 @@ import type { Bus, Clock, Message, Subscription, Trace } from '../../../messagin
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { KernelLimits } from '../limits.ts';
-import { isLater, type Life } from './namesake.ts';
+import { isNewerIncarnation, type HostIncarnation } from './namesake.ts';
 
 /** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */
-export type Readable = Readonly<Record<string, number>>;
+export type ReadableVersions = Readonly<Record<string, number>>;
 
-interface Beat extends Life {
+interface HostHeartbeat extends HostIncarnation {
   readonly host: string;
   /** Increases with each heartbeat of an incarnation, so that a reordered one is ignored. */
   readonly number: number;
@@ -26,19 +26,19 @@ interface Beat extends Life {
   readonly sentAt: number;
   /** `serving`: acquires shards; `leaving`: keeps its shards until handover; `gone`: stopped; `deaf`: self-fenced. */
   readonly state: 'serving' | 'leaving' | 'gone' | 'deaf';
-  readonly reads: Readable;
+  readonly reads: ReadableVersions;
   // COMPAT(0.1.0): optional in a mixed-version cluster.
   /** The shards that it holds. Older hosts omit it. */
   readonly holds?: readonly number[];
 }
 
-interface Heard {
-  readonly beat: Beat;
+interface ReceivedHeartbeat {
+  readonly beat: HostHeartbeat;
   /** The monotonic time of arrival on this host. */
   readonly at: number;
 }
 
-export interface HostsOptions {
+export interface HostMembershipOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly trace: Trace;
@@ -46,9 +46,9 @@ export interface HostsOptions {
   readonly host: string;
   readonly incarnation: string;
   readonly limits: KernelLimits;
-  readonly reads: Readable;
+  readonly reads: ReadableVersions;
   readonly holds: () => readonly number[];
-  /** See {@link Life.since}. */
+  /** See {@link HostIncarnation.since}. */
   readonly since: () => number | undefined;
   /** Called when a host joins, leaves or changes state, and once per heartbeat interval. */
   readonly onChange: () => void;
@@ -60,19 +60,19 @@ export interface HostsOptions {
 
 const EMPTY = new Uint8Array(0);
 /** A heartbeat is late after this many heartbeat intervals. */
-const LATE = 1.5;
+const LATE_HEARTBEATS = 1.5;
 /** Pings before a host is declared dead. More than one, since its connection may be moving to another server. */
-const ASKED = 2;
+const PING_ATTEMPTS = 2;
 /** The number of dead incarnations that are remembered. */
-const REMEMBERED = 64;
+const MAX_DEAD_INCARNATIONS = 64;
 
-export class Hosts {
-  private readonly options: HostsOptions;
-  private readonly heard = new Map<string, Heard>();
+export class HostMembership {
+  private readonly options: HostMembershipOptions;
+  private readonly peers = new Map<string, ReceivedHeartbeat>();
   private readonly stopping = new AbortController();
-  private readonly asking = new Set<string>();
+  private readonly pinging = new Set<string>();
   /** Incarnations whose ping had no responders. */
-  private readonly gone = new Set<string>();
+  private readonly deadIncarnations = new Set<string>();
   private subscriptions: Subscription[] = [];
   private lostAt: number | undefined;
   private stopStatus: () => void = () => {};
@@ -81,12 +81,12 @@ export class Hosts {
   /** The send time of the newest own heartbeat that this host has received. */
   private renewedAt: number;
   /** This host's last heartbeat, kept so that it needs no decoding when it is received. */
-  private sent: { readonly beat: Beat; readonly data: Uint8Array } | undefined;
+  private sent: { readonly beat: HostHeartbeat; readonly data: Uint8Array } | undefined;
   private number = 0;
   private leaving = false;
-  private namesake = false;
+  private hasWarnedOfDuplicate = false;
 
-  constructor(options: HostsOptions) {
+  constructor(options: HostMembershipOptions) {
     this.options = options;
     this.renewedAt = options.clock.monotonic();
     this.listeningSince = this.renewedAt;
@@ -95,24 +95,24 @@ export class Hosts {
   start(): void {
     const { bus, subjects, clock } = this.options;
     this.subscriptions = [
-      bus.subscribe(subjects.hostBeats, (message) => this.hearSafely(message)),
+      bus.subscribe(subjects.hostBeats, (message) => this.onMessage(message)),
       bus.subscribe(subjects.hostHere(this.options.host), (message) => message.respond(EMPTY)),
     ];
     this.stopStatus = bus.onStatus((status) => {
       this.listeningSince = clock.monotonic();
-      if (status === 'connected') this.connected();
+      if (status === 'connected') this.onReconnect();
       else this.lostAt ??= this.listeningSince;
     });
-    void this.keepBeating();
+    void this.heartbeatLoop();
   }
 
   /** Handles a reconnect. After half a heartbeat interval offline, other hosts may have declared this one dead. */
-  private connected(): void {
+  private onReconnect(): void {
     const { clock, limits, onLapsed } = this.options;
     const lostMs = this.lostAt === undefined ? 0 : clock.monotonic() - this.lostAt;
     this.lostAt = undefined;
     // Pings may have failed because of the old connection, so discard their results.
-    this.gone.clear();
+    this.deadIncarnations.clear();
     if (lostMs >= limits.heartbeatMs / 2) onLapsed();
     this.beat(this.state());
   }
@@ -126,7 +126,7 @@ export class Hosts {
   serving(): string[] {
     this.sweep();
     const names = new Set(this.leaving ? [] : [this.options.host]);
-    for (const [name, { beat }] of this.heard) if (beat.state === 'serving') names.add(name);
+    for (const [name, { beat }] of this.peers) if (beat.state === 'serving') names.add(name);
     if (this.leaving) names.delete(this.options.host);
     return [...names].sort();
   }
@@ -134,32 +134,32 @@ export class Hosts {
   /** True if that host may still act on its leases. */
   isAlive(host: string, incarnation: string): boolean {
     if (host === this.options.host) return incarnation === this.options.incarnation;
-    if (this.gone.has(incarnation)) return false;
+    if (this.deadIncarnations.has(incarnation)) return false;
     this.sweep();
-    const last = this.heard.get(host);
+    const last = this.peers.get(host);
     // A host without a heartbeat so far gets a full lease period too.
     if (!last) return this.options.clock.monotonic() - this.listeningSince < this.options.limits.leaseMs;
     return last.beat.incarnation === incarnation && ['serving', 'leaving'].includes(last.beat.state);
   }
 
   /** True if that host's heartbeat does not list the shard, whatever its lease says. */
-  denies(host: string, incarnation: string, shard: number): boolean {
-    const beat = this.heard.get(host)?.beat;
+  disownsShard(host: string, incarnation: string, shard: number): boolean {
+    const beat = this.peers.get(host)?.beat;
     return beat?.incarnation === incarnation && beat.holds !== undefined && !beat.holds.includes(shard);
   }
 
   /** The newest record version of a kind that every running host can read; 1 during the first lease period. */
-  readableByAll(plural: string): number {
+  newestCommonVersion(plural: string): number {
     const { clock, limits } = this.options;
     if (clock.monotonic() - this.listeningSince < limits.leaseMs) return 1;
     this.sweep();
-    const all = [this.options.reads, ...[...this.heard.values()].map(({ beat }) => beat.reads)];
+    const all = [this.options.reads, ...[...this.peers.values()].map(({ beat }) => beat.reads)];
     return Math.min(...all.map((reads) => reads[plural] ?? 1));
   }
 
   /** The record versions that a host can read; undefined if it has no current heartbeat. */
-  readsOf(host: string): Readable | undefined {
-    return host === this.options.host ? this.options.reads : this.heard.get(host)?.beat.reads;
+  readableVersionsOf(host: string): ReadableVersions | undefined {
+    return host === this.options.host ? this.options.reads : this.peers.get(host)?.beat.reads;
   }
 
   /** Stops acquiring shards, and notifies the other hosts before any shard is released. */
@@ -181,39 +181,39 @@ export class Hosts {
     this.stopStatus();
   }
 
-  private async keepBeating(): Promise<void> {
+  private async heartbeatLoop(): Promise<void> {
     const { clock, limits, onChange } = this.options;
     const { signal } = this.stopping;
     while (!signal.aborted) {
       this.beat(this.state());
       await clock.sleep(limits.heartbeatMs, signal);
       if (signal.aborted) return;
-      for (const [name, heard] of this.heard) void this.askLate(name, heard);
+      for (const [name, received] of this.peers) void this.pingIfLate(name, received);
       onChange();
     }
   }
 
   /** Pings a host whose heartbeat is late. Only "no responders" removes it before its lease expires. */
-  private async askLate(name: string, heard: Heard): Promise<void> {
+  private async pingIfLate(name: string, received: ReceivedHeartbeat): Promise<void> {
     const { bus, clock, subjects, limits, onChange } = this.options;
-    if (clock.monotonic() - heard.at < LATE * limits.heartbeatMs || this.asking.has(name)) return;
-    this.asking.add(name);
+    if (clock.monotonic() - received.at < LATE_HEARTBEATS * limits.heartbeatMs || this.pinging.has(name)) return;
+    this.pinging.add(name);
     try {
-      for (let asked = 0; asked < ASKED; asked += 1) {
-        if (asked > 0) await clock.sleep(limits.heartbeatMs / 2, this.stopping.signal);
-        if (await this.isThere(bus, subjects.hostHere(name))) return;
+      for (let attempt = 0; attempt < PING_ATTEMPTS; attempt += 1) {
+        if (attempt > 0) await clock.sleep(limits.heartbeatMs / 2, this.stopping.signal);
+        if (await this.ping(bus, subjects.hostHere(name))) return;
       }
     } finally {
-      this.asking.delete(name);
+      this.pinging.delete(name);
     }
-    if (this.stopping.signal.aborted || this.heard.get(name) !== heard || !this.fresh) return;
-    this.heard.delete(name);
-    this.gone.add(heard.beat.incarnation);
-    if (this.gone.size > REMEMBERED) this.gone.delete(this.gone.values().next().value!);
+    if (this.stopping.signal.aborted || this.peers.get(name) !== received || !this.fresh) return;
+    this.peers.delete(name);
+    this.deadIncarnations.add(received.beat.incarnation);
+    if (this.deadIncarnations.size > MAX_DEAD_INCARNATIONS) this.deadIncarnations.delete(this.deadIncarnations.values().next().value!);
     onChange();
   }
 
-  private async isThere(bus: Bus, subject: string): Promise<boolean> {
+  private async ping(bus: Bus, subject: string): Promise<boolean> {
     try {
       await bus.request(subject, EMPTY, { timeoutMs: this.options.limits.heartbeatMs });
       return true;
@@ -222,18 +222,18 @@ export class Hosts {
     }
   }
 
-  private state(): Beat['state'] {
+  private state(): HostHeartbeat['state'] {
     if (!this.fresh) return 'deaf';
     return this.leaving ? 'leaving' : 'serving';
   }
 
-  private beat(state: Beat['state']): void {
+  private beat(state: HostHeartbeat['state']): void {
     const { bus, clock, subjects, host, incarnation, reads, trace } = this.options;
     this.number += 1;
     const { number } = this;
     const [holds, since] = [this.options.holds(), this.options.since()];
     const sentAt = clock.monotonic();
-    const beat: Beat = { host, incarnation, since, number, sentAt, state, reads, holds };
+    const beat: HostHeartbeat = { host, incarnation, since, number, sentAt, state, reads, holds };
     try {
       this.sent = { beat, data: encode(beat) };
       bus.publish(subjects.hostBeat(host), this.sent.data);
@@ -243,32 +243,32 @@ export class Hosts {
   }
 
   /** Any client can publish on the subject, so invalid heartbeats are ignored. */
-  private hearSafely(message: Message): void {
+  private onMessage(message: Message): void {
     try {
       const { sent } = this;
       const isOwn = sent !== undefined && Buffer.compare(sent.data, message.data) === 0;
-      const beat = isOwn ? sent.beat : (decode(message.data) as Beat);
+      const beat = isOwn ? sent.beat : (decode(message.data) as HostHeartbeat);
       const isBeat = typeof beat?.host === 'string' && Number.isFinite(beat.number) && beat.reads;
       // A heartbeat counts only on its own host's subject.
-      if (isBeat && message.subject === this.options.subjects.hostBeat(beat.host)) this.hear(beat);
+      if (isBeat && message.subject === this.options.subjects.hostBeat(beat.host)) this.onHeartbeat(beat);
     } catch (error) {
       this.options.trace.log('error', 'ignoring an invalid heartbeat', { message: String(error) });
     }
   }
 
-  private hear(beat: Beat): void {
+  private onHeartbeat(beat: HostHeartbeat): void {
     const { clock, host, incarnation, onChange } = this.options;
     const now = clock.monotonic();
     if (beat.host === host) {
       if (beat.incarnation === incarnation) this.renew(Math.min(beat.sentAt, now));
-      else this.hearNamesake(beat);
+      else this.onDuplicateName(beat);
       return;
     }
-    const last = this.heard.get(beat.host)?.beat;
+    const last = this.peers.get(beat.host)?.beat;
     if (last?.incarnation === beat.incarnation && beat.number <= last.number) return;
-    this.gone.delete(beat.incarnation);
-    if (beat.state === 'gone') this.heard.delete(beat.host);
-    else this.heard.set(beat.host, { beat, at: now });
+    this.deadIncarnations.delete(beat.incarnation);
+    if (beat.state === 'gone') this.peers.delete(beat.host);
+    else this.peers.set(beat.host, { beat, at: now });
     if (last?.incarnation !== beat.incarnation || last.state !== beat.state) onChange();
   }
 
@@ -279,7 +279,7 @@ export class Hosts {
     const lapsed = !this.fresh;
     if (lapsed) {
       this.listeningSince = now;
-      this.gone.clear();
+      this.deadIncarnations.clear();
       onLapsed();
     }
     this.renewedAt = sentAt;
@@ -289,11 +289,11 @@ export class Hosts {
     onChange();
   }
 
-  private hearNamesake(beat: Beat): void {
+  private onDuplicateName(beat: HostHeartbeat): void {
     const { host, incarnation, since, trace, onReplaced } = this.options;
-    if (beat.state === 'serving' && isLater(beat, { incarnation, since: since() })) onReplaced();
-    else if (!this.namesake && beat.state !== 'gone') {
-      this.namesake = true;
+    if (beat.state === 'serving' && isNewerIncarnation(beat, { incarnation, since: since() })) onReplaced();
+    else if (!this.hasWarnedOfDuplicate && beat.state !== 'gone') {
+      this.hasWarnedOfDuplicate = true;
       trace.log('warn', 'another host process is using, or recently used, the same name', { host });
     }
   }
@@ -302,8 +302,8 @@ export class Hosts {
   private sweep(): void {
     const { clock, limits } = this.options;
     const now = clock.monotonic();
-    for (const [name, { at }] of this.heard) {
-      if (now - Math.max(at, this.listeningSince) >= limits.leaseMs) this.heard.delete(name);
+    for (const [name, { at }] of this.peers) {
+      if (now - Math.max(at, this.listeningSince) >= limits.leaseMs) this.peers.delete(name);
     }
   }
 }

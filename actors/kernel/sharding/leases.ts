@@ -6,9 +6,9 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import type { Hosts } from './hosts.ts';
+import type { HostMembership } from './hosts.ts';
 
-export interface Claim {
+export interface ShardLease {
   /** Empty if the last holder released the lease. */
   readonly host: string;
   readonly incarnation: string;
@@ -25,15 +25,15 @@ export interface LeasesOptions {
   readonly trace: Trace;
   readonly host: string;
   readonly incarnation: string;
-  readonly hosts: Hosts;
+  readonly hosts: HostMembership;
   readonly onChange: () => void;
 }
 
 const FIRST_RETRY_MS = 50;
-const MOST_RETRY_MS = 2_000;
+const MAX_RETRY_MS = 2_000;
 
 export class Leases {
-  readonly claims = new Map<number, Claim>();
+  readonly byShard = new Map<number, ShardLease>();
   /** The bucket's revision when this host first loaded it. Every lease write increases the bucket's revision. */
   since: number | undefined;
   private readonly options: LeasesOptions;
@@ -51,7 +51,7 @@ export class Leases {
 
   /** Resolves when the existing leases are loaded. */
   start(): Promise<void> {
-    return new Promise<void>((resolve, reject) => void this.follow(resolve, reject));
+    return new Promise<void>((resolve, reject) => void this.watchLoop(resolve, reject));
   }
 
   stop(): void {
@@ -59,35 +59,35 @@ export class Leases {
   }
 
   /** True if the holder of a lease may still act on it. */
-  isHeld({ host, incarnation }: Claim): boolean {
+  isHeld({ host, incarnation }: ShardLease): boolean {
     return host !== '' && this.options.hosts.isAlive(host, incarnation);
   }
 
-  isMine(claim: Claim | undefined): boolean {
+  isMine(lease: ShardLease | undefined): boolean {
     const { host, incarnation } = this.options;
-    return claim?.host === host && claim.incarnation === incarnation;
+    return lease?.host === host && lease.incarnation === incarnation;
   }
 
   /** Acquires a shard's lease. Resolves to false if another host won or the outcome is unknown. */
-  claim(shard: number): Promise<boolean> {
+  acquire(shard: number): Promise<boolean> {
     const { host, incarnation } = this.options;
     return this.write(shard, { host, incarnation });
   }
 
   /** Releases a shard's lease. */
-  giveBack(shard: number, finished: boolean): Promise<boolean> {
+  release(shard: number, finished: boolean): Promise<boolean> {
     return this.write(shard, { host: '', incarnation: this.options.incarnation, finished });
   }
 
-  private async write(shard: number, value: Omit<Claim, 'revision'>): Promise<boolean> {
-    const expected = this.claims.get(shard)?.revision ?? 0;
+  private async write(shard: number, value: Omit<ShardLease, 'revision'>): Promise<boolean> {
+    const expected = this.byShard.get(shard)?.revision ?? 0;
     try {
-      const revision = await this.options.bucket.update(`${this.family}.${shard}`, encode(value), expected);
-      this.note(shard, { ...value, revision });
+      const revision = await this.options.bucket.update(`${this.keyPrefix}.${shard}`, encode(value), expected);
+      this.cacheLease(shard, { ...value, revision });
       return true;
     } catch (error) {
       if (!hasCode(error, 'STALE_REVISION', 'UNSURE', 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      if (error.code === 'STALE_REVISION') await this.look(shard, expected);
+      if (error.code === 'STALE_REVISION') await this.reload(shard, expected);
       return false;
     }
   }
@@ -96,27 +96,27 @@ export class Leases {
    * Reads the lease from the store's leader after a failed compare-and-set, because the watch is served by another
    * server that may never get the update. The result may be older: isolated servers can lose in-memory data.
    */
-  private async look(shard: number, refused: number): Promise<void> {
+  private async reload(shard: number, staleRevision: number): Promise<void> {
     try {
-      const entry = await this.options.bucket.get(`${this.family}.${shard}`);
+      const entry = await this.options.bucket.get(`${this.keyPrefix}.${shard}`);
       // Drop the cached lease, unless the watch has delivered a newer one meanwhile.
-      if (this.claims.get(shard)?.revision === refused) this.claims.delete(shard);
-      if (entry) this.takeSafely(entry);
+      if (this.byShard.get(shard)?.revision === staleRevision) this.byShard.delete(shard);
+      if (entry) this.tryApplyEntry(entry);
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
     }
   }
 
-  private async follow(onCurrent: () => void, onDenied: (error: Error) => void): Promise<void> {
+  private async watchLoop(onCurrent: () => void, onDenied: (error: Error) => void): Promise<void> {
     const { bucket, clock, trace } = this.options;
     const { signal } = this.stopping;
     for (let failures = 0; !signal.aborted; failures += 1) {
       try {
         this.current = false;
-        this.claims.clear();
+        this.byShard.clear();
         for await (const event of bucket.watch({ signal })) {
           failures = 0;
-          if (event.type === 'entry') this.takeSafely(event.entry);
+          if (event.type === 'entry') this.tryApplyEntry(event.entry);
           else {
             this.current = true;
             this.since ??= event.revision;
@@ -128,15 +128,15 @@ export class Leases {
         if (hasCode(error, 'FORBIDDEN')) onDenied(error);
         trace.log('warn', 'the lease watch closed', { message: String(error) });
       }
-      if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
+      if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
     }
     onCurrent();
   }
 
   /** Any client can write to the bucket, so invalid leases are ignored. */
-  private takeSafely(entry: Entry): void {
+  private tryApplyEntry(entry: Entry): void {
     try {
-      this.take(entry);
+      this.applyEntry(entry);
     } catch (error) {
       this.options.trace.log('error', 'ignoring an invalid lease', {
         key: entry.key,
@@ -145,13 +145,13 @@ export class Leases {
     }
   }
 
-  private take(entry: Entry): void {
-    const [family, token = ''] = entry.key.split('.');
-    if (family !== this.family) return;
+  private applyEntry(entry: Entry): void {
+    const [prefix, token = ''] = entry.key.split('.');
+    if (prefix !== this.keyPrefix) return;
     // A deleted key is a lease without a holder.
-    const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as Partial<Claim> | undefined;
+    const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as Partial<ShardLease> | undefined;
     const text = (given: unknown) => (typeof given === 'string' ? given : '');
-    this.note(Number(token), {
+    this.cacheLease(Number(token), {
       host: text(value?.host),
       incarnation: text(value?.incarnation),
       finished: value?.finished === true,
@@ -159,12 +159,12 @@ export class Leases {
     });
   }
 
-  private get family(): string {
+  private get keyPrefix(): string {
     return this.options.hostedKind ?? 'shards';
   }
 
-  private note(shard: number, claim: Claim): void {
-    const known = this.claims.get(shard);
-    if (!known || claim.revision > known.revision) this.claims.set(shard, claim);
+  private cacheLease(shard: number, lease: ShardLease): void {
+    const known = this.byShard.get(shard);
+    if (!known || lease.revision > known.revision) this.byShard.set(shard, lease);
   }
 }

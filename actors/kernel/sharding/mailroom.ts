@@ -4,13 +4,13 @@
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
-import { parseMail, type Subjects } from '../../../messaging/subjects.ts';
-import { mailOf, respond } from '../activation/letters.ts';
-import type { Answer, Mail } from '../activation/mailbox.ts';
+import { parseMailboxSubject, type Subjects } from '../../../messaging/subjects.ts';
+import { decodeActorMessage, respond } from '../activation/letters.ts';
+import type { ActorReply, ActorMessage } from '../activation/mailbox.ts';
 import type { NodeRules } from '../api/node-rules.ts';
-import { numberOf } from '../api/requests.ts';
+import { parseNumberHeader } from '../api/requests.ts';
 
-export interface MailroomOptions {
+export interface MailboxListenerOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly trace: Trace;
@@ -18,46 +18,46 @@ export interface MailroomOptions {
   /** The authorization rules for nodes. Without them, the node subjects are not subscribed. */
   readonly rules: NodeRules | undefined;
   readonly newId: () => string;
-  readonly deliver: (id: ActorId, mail: Mail) => void;
+  readonly deliver: (id: ActorId, actorMessage: ActorMessage) => void;
 }
 
-export class Mailroom {
-  private readonly options: MailroomOptions;
+export class MailboxListener {
+  private readonly options: MailboxListenerOptions;
 
-  constructor(options: MailroomOptions) {
+  constructor(options: MailboxListenerOptions) {
     this.options = options;
   }
 
   /** Subscribes to the mailboxes of a shard. */
   listen(shard: number): Subscription {
     const { bus, subjects, rules } = this.options;
-    const mine = [subjects.mailShard(shard)];
-    if (rules) mine.push(subjects.fromNodes.mailShard(shard));
-    const open = mine.map((subject) => bus.subscribe(subject, (message) => this.receive(message)));
+    const shardSubjects = [subjects.mailShard(shard)];
+    if (rules) shardSubjects.push(subjects.fromNodes.mailShard(shard));
+    const subscriptions = shardSubjects.map((subject) => bus.subscribe(subject, (message) => this.receive(message)));
     return {
       unsubscribe() {
-        for (const one of open) one.unsubscribe();
+        for (const one of subscriptions) one.unsubscribe();
       },
       async drain() {
-        await Promise.all(open.map((one) => one.drain()));
+        await Promise.all(subscriptions.map((one) => one.drain()));
       },
     };
   }
 
   private receive(message: Message): void {
     const { clock, trace, rules, newId, deliver } = this.options;
-    const answer = (given: Answer) => respond(message, given, trace);
+    const answer = (given: ActorReply) => respond(message, given, trace);
     const refuse = (error: unknown) => answer({ ok: false, error: asTroupeError(error) });
     try {
-      const { node, plural, namespace, name } = parseMail(message.subject);
+      const { node, plural, namespace, name } = parseMailboxSubject(message.subject);
       const id = { plural, namespace, name };
-      const mail = mailOf(message, answer, newId, clock.monotonic());
-      const pass = () =>
-        deliver(id, node === undefined ? mail : { ...mail, from: `node/${node}`, user: undefined });
-      const epoch = numberOf(message.headers[HEADER.epoch]);
-      const judged = node === undefined ? undefined : rules!.mayTell(node, id, mail.event, epoch);
-      if (judged) judged.then(pass).catch(refuse);
-      else pass();
+      const actorMessage = decodeActorMessage(message, answer, newId, clock.monotonic());
+      const forward = () =>
+        deliver(id, node === undefined ? actorMessage : { ...actorMessage, from: `node/${node}`, user: undefined });
+      const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
+      const authorizing = node === undefined ? undefined : rules!.authorizeEvent(node, id, actorMessage.event, epoch);
+      if (authorizing) authorizing.then(forward).catch(refuse);
+      else forward();
     } catch (error) {
       refuse(error);
     }

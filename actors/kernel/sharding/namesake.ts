@@ -7,10 +7,10 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KernelLimits } from '../limits.ts';
 
 const EMPTY = new Uint8Array(0);
-const ASK_AGAIN_MS = 100;
+const PING_RETRY_MS = 100;
 
 /** Identifies one process among all that have used a host name. */
-export interface Life {
+export interface HostIncarnation {
   readonly incarnation: string;
   /** The revision of the leases bucket at its start, which increases with every lease write. Undefined until loaded. */
   readonly since?: number;
@@ -28,14 +28,14 @@ export interface NameOptions {
 export async function untilNameIsFree(options: NameOptions): Promise<void> {
   const { bus, clock, subjects, host, limits } = options;
   const until = clock.monotonic() + limits.leaseMs;
-  while (await answersAs(host, { bus, subjects, withinMs: limits.heartbeatMs })) {
-    if (clock.monotonic() >= until) throw nameTaken(host);
-    await clock.sleep(ASK_AGAIN_MS);
+  while (await isHostResponding(host, { bus, subjects, withinMs: limits.heartbeatMs })) {
+    if (clock.monotonic() >= until) throw hostNameTakenError(host);
+    await clock.sleep(PING_RETRY_MS);
   }
 }
 
 /** True if a host with that name responds to a ping. */
-export async function answersAs(
+export async function isHostResponding(
   host: string,
   { bus, subjects, withinMs }: Pick<NameOptions, 'bus' | 'subjects'> & { readonly withinMs: number },
 ): Promise<boolean> {
@@ -49,11 +49,11 @@ export async function answersAs(
 }
 
 /** True if the first process started after the second. Both compute the same result. False while it is unknown. */
-export function isLater(one: Life, other: Life): boolean {
+export function isNewerIncarnation(one: HostIncarnation, other: HostIncarnation): boolean {
   if (one.since === undefined || other.since === undefined) return false;
   return one.since === other.since ? one.incarnation > other.incarnation : one.since > other.since;
 }
 
-export function nameTaken(host: string): TroupeError {
+export function hostNameTakenError(host: string): TroupeError {
   return new TroupeError('SETUP', `host "${host}" is already running: choose another --name`);
 }

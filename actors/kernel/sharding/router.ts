@@ -2,14 +2,14 @@
 // locally. It retries until the sender's timeout. Writes have sequence numbers, so that a retry is recognised.
 
 import { isStoreFull } from '../../../messaging/buckets.ts';
-import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import { decodeReply, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { isFinal, isNotApplied, staleStampRevision, unknownOutcome } from '../../../messaging/outcome.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
 import { hasCopies, type Identity, Session, type Stamp, stampHeader } from '../../../messaging/session.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
-import { asksDryRun } from '../../../messaging/verb-options.ts';
+import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
@@ -56,9 +56,9 @@ interface Attempts {
 /** Messages that the kernel sends to every actor. They are idempotent. */
 const LEVEL_TRIGGERED = /^(actor|child)\./;
 const FIRST_RETRY_MS = 20;
-const MOST_RETRY_MS = 1_000;
+const MAX_RETRY_MS = 1_000;
 /** No attempt starts with less time left than this, because the previous error is more useful than a timeout. */
-export const LEAST_TRY_MS = 1_000;
+export const MIN_ATTEMPT_MS = 1_000;
 
 export class Router {
   private readonly options: RouterOptions;
@@ -86,14 +86,14 @@ export class Router {
         : ticket && ((isRetry: boolean) => ticket.stamp(since, isRetry));
     const attempts: Attempts = { isUnsure: false, stamp };
     try {
-      const message = await this.repeat(
+      const message = await this.requestWithRetries(
         subject,
         encode(event),
         Object.assign({}, sender, { id }),
         key,
         attempts,
       );
-      return { value: answerOf(message), headers: message.headers };
+      return { value: decodeReply(message), headers: message.headers };
     } catch (error) {
       if (!(error instanceof TroupeError) || isFinal(error) || !(hasCopies(identity) || stamp)) throw error;
       if (attempts.isUnsure && isNotApplied(error)) throw unknownOutcome(error);
@@ -109,14 +109,14 @@ export class Router {
   /** Sends a request to a node's agent. */
   async askNode(node: string, verb: string, body: unknown, sender: Sender): Promise<unknown> {
     const subject = this.options.subjects.node(node, verb);
-    return answerOf(await this.repeat(subject, encode(body), sender, `node "${node}"`));
+    return decodeReply(await this.requestWithRetries(subject, encode(body), sender, `node "${node}"`));
   }
 
-  private async repeat(
+  private async requestWithRetries(
     subject: string,
     data: Uint8Array,
     sender: Sender,
-    who: string,
+    recipient: string,
     attempts: Attempts = { isUnsure: false },
   ): Promise<Message> {
     const { bus, clock, limits, newId } = this.options;
@@ -133,8 +133,8 @@ export class Router {
     if (sender.user) headers[HEADER.user] = userHeader(sender.user);
     if (sender.options) headers[HEADER.options] = JSON.stringify(sender.options);
     for (let attempt = 0; ; attempt += 1) {
-      const pauseMs = backOff(attempt, FIRST_RETRY_MS, MOST_RETRY_MS);
-      const isLast = () => clock.monotonic() + pauseMs + LEAST_TRY_MS > until;
+      const pauseMs = backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS);
+      const isLast = () => clock.monotonic() + pauseMs + MIN_ATTEMPT_MS > until;
       const leftMs = until - clock.monotonic();
       if (sender.mayAsk?.() === false) {
         throw new TroupeError('UNAVAILABLE', `"${sender.from}" has moved to another host`);
@@ -155,8 +155,8 @@ export class Router {
         if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
         attempts.isUnsure ||= error.code === 'TIMEOUT';
         // The receiver may have got a request that timed out, so a sender with its own backoff decides on the retry.
-        const isOver = isLast() || (sender.isPatient && hasCode(error, 'TIMEOUT'));
-        if (isOver) throw unanswered(error, who, withinMs);
+        const isFinalAttempt = isLast() || (sender.isPatient && hasCode(error, 'TIMEOUT'));
+        if (isFinalAttempt) throw noReplyError(error, recipient, withinMs);
       }
       await clock.sleep(pauseMs);
     }
@@ -164,11 +164,11 @@ export class Router {
 }
 
 function isWrite({ type = '' }: { type?: string }, { from, options }: Sender, isHosted: boolean): boolean {
-  if (asksDryRun(options)) return false;
+  if (requestsDryRun(options)) return false;
   return from === 'api' || type.startsWith('object.') || (isHosted && !LEVEL_TRIGGERED.test(type));
 }
 
-function unanswered(error: TroupeError, who: string, withinMs: number): TroupeError {
-  const message = `${who} did not answer within ${withinMs} ms: ${error.message}`;
+function noReplyError(error: TroupeError, recipient: string, withinMs: number): TroupeError {
+  const message = `${recipient} did not answer within ${withinMs} ms: ${error.message}`;
   return new TroupeError(error.code, message, { cause: error });
 }

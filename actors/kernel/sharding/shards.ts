@@ -5,18 +5,18 @@
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
-import type { Hosts } from './hosts.ts';
-import type { Claim, Leases } from './leases.ts';
+import type { HostMembership } from './hosts.ts';
+import type { ShardLease, Leases } from './leases.ts';
 
 export interface ShardsOptions {
-  readonly hosts: Hosts;
+  readonly hosts: HostMembership;
   readonly leases: Leases;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly host: string;
   readonly limits: KernelLimits;
   /** Filters the serving hosts to those that can read all stored records. */
-  readonly able: (serving: readonly string[]) => readonly string[];
+  readonly capableHosts: (serving: readonly string[]) => readonly string[];
   /** Starts serving the shard. `finished` is true if the previous owner left no work in flight. */
   readonly onTake: (shard: number, finished: boolean) => void;
   /** Stops accepting work for the shard and drains it. Resolves when it is drained, or after a timeout. */
@@ -35,9 +35,9 @@ export class Shards {
   /** By shard, the monotonic time at which another host took it from this one. */
   private readonly lostAt = new Map<number, number>();
   /** By shard, since when the lease holder's heartbeats have not listed it. */
-  private readonly deniedAt = new Map<number, number>();
+  private readonly disownedAt = new Map<number, number>();
   /** Acquisitions and releases in flight. */
-  private readonly underWay = new Set<Promise<void>>();
+  private readonly inFlight = new Set<Promise<void>>();
   private preferences: { names: string; hosts: (string | undefined)[] } | undefined;
   private scheduled = false;
   private stopped = false;
@@ -71,7 +71,7 @@ export class Shards {
   }
 
   /** Schedules one rebalance for all changes in this turn of the event loop. */
-  consider(): void {
+  scheduleBalance(): void {
     if (this.scheduled || this.stopped) return;
     this.scheduled = true;
     this.options.clock.after(0, () => {
@@ -90,26 +90,26 @@ export class Shards {
 
   /** Acquires and releases shards to match the desired owners. The returned promise covers one round. */
   async balance(): Promise<void> {
-    const { hosts, leases, limits, able, host } = this.options;
-    if (!hosts.fresh) return this.letGo();
+    const { hosts, leases, limits, capableHosts, host } = this.options;
+    if (!hosts.fresh) return this.dropAll();
     if (!leases.isCurrent) return;
-    const preferences = this.preferencesOf(able(hosts.serving()));
+    const preferences = this.preferencesOf(capableHosts(hosts.serving()));
     const work: Promise<void>[] = [];
     for (let shard = 0; shard < limits.shards; shard += 1) {
-      const claim = leases.claims.get(shard);
-      const claimedByMe = leases.isMine(claim);
-      if (this.held.has(shard) && claim && !claimedByMe) this.lose(shard);
+      const lease = leases.byShard.get(shard);
+      const isLeasedHere = leases.isMine(lease);
+      if (this.held.has(shard) && lease && !isLeasedHere) this.lose(shard);
       if (this.busy.has(shard)) continue;
-      const mine = preferences[shard] === host;
+      const isPreferredHere = preferences[shard] === host;
       if (this.held.has(shard)) {
-        if (!mine) work.push(this.give(shard));
-        else if (!claim) work.push(this.take(shard));
-      } else if (mine && !this.isAnothers(shard, claim) && !this.isTooSoon(shard)) {
+        if (!isPreferredHere) work.push(this.startRelease(shard));
+        else if (!lease) work.push(this.startAcquire(shard));
+      } else if (isPreferredHere && !this.isHeldByOther(shard, lease) && !this.isRecentlyLost(shard)) {
         // Also rewrite a lease that seems to be ours: only a successful write proves that no other host has taken it.
-        work.push(this.take(shard));
-      } else if (claimedByMe) {
+        work.push(this.startAcquire(shard));
+      } else if (isLeasedHere) {
         // The release was lost. Retry it, because no other host can take the shard while this live host has the lease.
-        work.push(this.give(shard));
+        work.push(this.startRelease(shard));
       }
     }
     if (work.length > 0) await Promise.all(work);
@@ -120,13 +120,13 @@ export class Shards {
     const names = serving.join();
     if (this.preferences?.names !== names) {
       const length = this.options.limits.shards;
-      this.preferences = { names, hosts: Array.from({ length }, (_, shard) => preferred(shard, serving)) };
+      this.preferences = { names, hosts: Array.from({ length }, (_, shard) => preferredHost(shard, serving)) };
     }
     return this.preferences.hosts;
   }
 
   /** Drops all shards immediately, because this host may not act. It must acquire each lease again later. */
-  letGo(): void {
+  dropAll(): void {
     if (this.held.size === 0) return;
     this.options.trace.log('warn', 'cannot confirm shard ownership: releasing all shards', {
       held: this.held.size,
@@ -137,8 +137,8 @@ export class Shards {
   /** Hands over all shards and releases their leases. */
   async stop(): Promise<void> {
     this.stopped = true;
-    for (const shard of this.held) if (!this.busy.has(shard)) void this.give(shard);
-    await Promise.all(this.underWay);
+    for (const shard of this.held) if (!this.busy.has(shard)) void this.startRelease(shard);
+    await Promise.all(this.inFlight);
   }
 
   /** Drops all shards without releasing their leases, like a crash. */
@@ -152,40 +152,40 @@ export class Shards {
    * True if another running host has the lease. The lease is ignored once that host's heartbeats have not listed the
    * shard for a whole lease period: NATS servers can disagree permanently, and the shard would have no owner.
    */
-  private isAnothers(shard: number, claim: Claim | undefined): boolean {
+  private isHeldByOther(shard: number, lease: ShardLease | undefined): boolean {
     const { hosts, leases, clock, limits } = this.options;
-    const isHeld = claim !== undefined && !leases.isMine(claim) && leases.isHeld(claim);
-    if (!isHeld || !hosts.denies(claim.host, claim.incarnation, shard)) {
-      this.deniedAt.delete(shard);
+    const isHeld = lease !== undefined && !leases.isMine(lease) && leases.isHeld(lease);
+    if (!isHeld || !hosts.disownsShard(lease.host, lease.incarnation, shard)) {
+      this.disownedAt.delete(shard);
       return isHeld;
     }
-    const since = this.deniedAt.get(shard) ?? clock.monotonic();
-    this.deniedAt.set(shard, since);
+    const since = this.disownedAt.get(shard) ?? clock.monotonic();
+    this.disownedAt.set(shard, since);
     return clock.monotonic() - since < limits.leaseMs;
   }
 
-  private take(shard: number): Promise<void> {
-    return this.attend(this.claim(shard));
+  private startAcquire(shard: number): Promise<void> {
+    return this.track(this.acquire(shard));
   }
 
-  private async claim(shard: number): Promise<void> {
+  private async acquire(shard: number): Promise<void> {
     const { leases } = this.options;
-    const before = leases.claims.get(shard);
+    const before = leases.byShard.get(shard);
     const finished = before?.host === '' && before.finished === true;
     this.busy.add(shard);
-    const taken = await leases.claim(shard).finally(() => this.busy.delete(shard));
+    const taken = await leases.acquire(shard).finally(() => this.busy.delete(shard));
     if (!taken) this.drop(shard);
-    else if (!this.stopped) this.begin(shard, finished);
+    else if (!this.stopped) this.activate(shard, finished);
     else if (!this.abandoned) await this.release(shard, finished);
   }
 
-  private give(shard: number): Promise<void> {
-    return this.attend(this.release(shard, false));
+  private startRelease(shard: number): Promise<void> {
+    return this.track(this.release(shard, false));
   }
 
-  private attend(work: Promise<void>): Promise<void> {
-    const done = work.finally(() => this.underWay.delete(done));
-    this.underWay.add(done);
+  private track(work: Promise<void>): Promise<void> {
+    const done = work.finally(() => this.inFlight.delete(done));
+    this.inFlight.add(done);
     return done;
   }
 
@@ -200,14 +200,14 @@ export class Shards {
         finished = this.holds(shard) && this.options.isIdle(shard);
         this.drop(shard);
       }
-      await this.options.leases.giveBack(shard, finished);
+      await this.options.leases.release(shard, finished);
     } finally {
       this.releasing.delete(shard);
       this.busy.delete(shard);
     }
   }
 
-  private begin(shard: number, finished: boolean): void {
+  private activate(shard: number, finished: boolean): void {
     if (this.held.has(shard)) return;
     this.held.add(shard);
     this.options.onTake(shard, finished);
@@ -220,7 +220,7 @@ export class Shards {
   }
 
   /** Delays reacquiring a lost shard, so that two partitioned hosts do not keep taking it from each other. */
-  private isTooSoon(shard: number): boolean {
+  private isRecentlyLost(shard: number): boolean {
     const { clock, limits } = this.options;
     const lostAt = this.lostAt.get(shard);
     return lostAt !== undefined && clock.monotonic() - lostAt < limits.heartbeatMs;
@@ -233,12 +233,12 @@ export class Shards {
 }
 
 /** Rendezvous hashing: all hosts with the same membership compute the same owner. */
-export function preferred(shard: number, living: readonly string[]): string | undefined {
+export function preferredHost(shard: number, hostNames: readonly string[]): string | undefined {
   let best: string | undefined;
-  let most = -1;
-  for (const host of living) {
+  let bestScore = -1;
+  for (const host of hostNames) {
     const score = mix(hashOf(`${host}/${shard}`));
-    if (score > most || (score === most && host < best!)) [best, most] = [host, score];
+    if (score > bestScore || (score === bestScore && host < best!)) [best, bestScore] = [host, score];
   }
   return best;
 }

@@ -4,12 +4,12 @@ import { type ActorId, idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { Subscription, World } from '../../../messaging/ports.ts';
 import type { Catalog } from '../activation/catalog.ts';
 import { WAKE } from '../activation/decide.ts';
-import type { Mail } from '../activation/mailbox.ts';
+import type { ActorMessage } from '../activation/mailbox.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { View } from '../store/view.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
 
-export interface TenureOptions {
+export interface ShardOwnershipOptions {
   readonly world: World;
   readonly limits: KernelLimits;
   readonly view: View;
@@ -25,23 +25,23 @@ export interface TenureOptions {
 }
 
 /** Unsettled actors of newly acquired shards are activated in batches of this size, with a pause in between. */
-const WOKEN_AT_ONCE = 200;
+const WAKE_BATCH_SIZE = 200;
 const WAKE_PAUSE_MS = 20;
 
-export class Tenure {
-  private readonly options: TenureOptions;
+export class ShardOwnership {
+  private readonly options: ShardOwnershipOptions;
   private readonly mailboxes = new Map<number, Subscription>();
   /** Newly acquired shards whose actors have not been scanned yet. */
-  private readonly taken = new Set<number>();
+  private readonly acquired = new Set<number>();
   /** Shards that were handed over with no work in flight. */
   private readonly finished = new Set<number>();
 
-  constructor(options: TenureOptions) {
+  constructor(options: ShardOwnershipOptions) {
     this.options = options;
   }
 
   /** True if the previous owner finished all effects of the shard's actors before the handover. */
-  isFinished(shard: number): boolean {
+  wasDrained(shard: number): boolean {
     return this.finished.has(shard);
   }
 
@@ -49,23 +49,23 @@ export class Tenure {
     const { world, listen } = this.options;
     if (finished) this.finished.add(shard);
     this.mailboxes.set(shard, listen(shard));
-    if (this.taken.size === 0) world.clock.after(0, () => this.wakeTaken());
-    this.taken.add(shard);
+    if (this.acquired.size === 0) world.clock.after(0, () => this.scanAcquired());
+    this.acquired.add(shard);
   }
 
   /** Stops receiving messages for the shard, and waits for its work to finish, up to a timeout. */
-  async finish(shard: number): Promise<void> {
+  async drain(shard: number): Promise<void> {
     const { catalog, limits } = this.options;
-    await this.inTime(this.mailboxes.get(shard)?.drain());
+    await this.withReleaseTimeout(this.mailboxes.get(shard)?.drain());
     await catalog.untilIdle(shard, limits.releaseMs);
   }
 
   /** Waits for `work` for at most `releaseMs`, so that it cannot block a shutdown. */
-  async inTime(work: Promise<void> | undefined): Promise<void> {
+  async withReleaseTimeout(work: Promise<void> | undefined): Promise<void> {
     if (!work) return;
-    const over = new AbortController();
-    const done = work.finally(() => over.abort());
-    await Promise.race([done, this.options.world.clock.sleep(this.options.limits.releaseMs, over.signal)]);
+    const timeout = new AbortController();
+    const done = work.finally(() => timeout.abort());
+    await Promise.race([done, this.options.world.clock.sleep(this.options.limits.releaseMs, timeout.signal)]);
   }
 
   end(shard: number): void {
@@ -81,37 +81,37 @@ export class Tenure {
   }
 
   /** Scans the view once for the actors of newly acquired shards: indexes deadlines and activates unsettled actors. */
-  private wakeTaken(): void {
+  private scanAcquired(): void {
     const { view, catalog, deadlines, limits, signal, keeps } = this.options;
-    const taken = new Set(this.taken);
-    this.taken.clear();
+    const acquired = new Set(this.acquired);
+    this.acquired.clear();
     if (signal.aborted) return;
-    const wanting: ActorId[] = [];
-    for (const seen of view.everything()) {
-      const id = idOfKey(seen.key);
+    const unsettled: ActorId[] = [];
+    for (const entry of view.everything()) {
+      const id = idOfKey(entry.key);
       const shard = shardOf(id, limits.shards);
-      if (!taken.has(shard) || !keeps(id) || !catalog.definition(id.plural)) continue;
-      const { actor } = seen.record;
-      deadlines.set(seen.key, seen.record, seen.revision);
-      if (!actor.settled && !actor.quarantine && !this.finished.has(shard)) wanting.push(id);
-      this.options.reconcile(seen.key);
-      seen.compact();
+      if (!acquired.has(shard) || !keeps(id) || !catalog.definition(id.plural)) continue;
+      const { actor } = entry.record;
+      deadlines.set(entry.key, entry.record, entry.revision);
+      if (!actor.settled && !actor.quarantine && !this.finished.has(shard)) unsettled.push(id);
+      this.options.reconcile(entry.key);
+      entry.compact();
     }
-    this.wake(wanting);
+    this.wake(unsettled);
   }
 
   /** Activates in batches, because each actor is read from the store. */
-  private wake(wanting: ActorId[]): void {
+  private wake(unsettled: ActorId[]): void {
     const { world, catalog, signal, keeps, nextId } = this.options;
     if (signal.aborted) return;
-    for (const id of wanting.splice(0, WOKEN_AT_ONCE)) {
-      if (keeps(id)) catalog.activate(id).deliver(wakeMail(nextId()));
+    for (const id of unsettled.splice(0, WAKE_BATCH_SIZE)) {
+      if (keeps(id)) catalog.activate(id).deliver(wakeMessage(nextId()));
     }
-    if (wanting.length > 0) world.clock.after(WAKE_PAUSE_MS, () => this.wake(wanting));
+    if (unsettled.length > 0) world.clock.after(WAKE_PAUSE_MS, () => this.wake(unsettled));
   }
 }
 
 /** The no-op message that loads an inactive actor, so that it resumes its effects. */
-function wakeMail(id: string): Mail {
+function wakeMessage(id: string): ActorMessage {
   return { event: { type: WAKE }, id, answer: () => {} };
 }

@@ -10,12 +10,12 @@ import { decodeRecord, encodeRecord } from './record.ts';
 import { DEFAULT_RETENTION } from './retention.ts';
 
 /** Longer than a NATS leader election. */
-const PATIENCE_MS = 15_000;
+const RETRY_TIMEOUT_MS = 15_000;
 const FIRST_RETRY_MS = 20;
-const MOST_RETRY_MS = 1_000;
+const MAX_RETRY_MS = 1_000;
 
 /** Cluster-wide settings. Once stored, they take precedence over the options of later hosts. */
-export interface Settled {
+export interface ClusterSettings {
   readonly shards: number;
   readonly [field: string]: unknown;
 }
@@ -28,35 +28,35 @@ export async function ensureCluster(
   bucket: Bucket,
   world: World,
   cluster: string,
-  wanted: Settled,
-): Promise<Settled> {
-  const until = world.clock.monotonic() + PATIENCE_MS;
+  wanted: ClusterSettings,
+): Promise<ClusterSettings> {
+  const until = world.clock.monotonic() + RETRY_TIMEOUT_MS;
   for (let attempt = 0; ; attempt += 1) {
     try {
-      return await settle(bucket, world, cluster, wanted);
+      return await storeSettings(bucket, world, cluster, wanted);
     } catch (error) {
       if (!hasCode(error, 'STALE_REVISION', 'UNSURE', 'UNAVAILABLE', 'TIMEOUT')) throw error;
       if (world.clock.monotonic() >= until) throw error;
     }
-    await world.clock.sleep(backOff(attempt, FIRST_RETRY_MS, MOST_RETRY_MS));
+    await world.clock.sleep(backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS));
   }
 }
 
-async function settle(bucket: Bucket, world: World, cluster: string, wanted: Settled): Promise<Settled> {
+async function storeSettings(bucket: Bucket, world: World, cluster: string, wanted: ClusterSettings): Promise<ClusterSettings> {
   const key = keyOf({ plural: 'clusters', namespace: '', name: cluster });
   const entry = await bucket.get(key);
-  const kept = entry?.operation === 'put' ? decodeRecord(entry.value, key) : undefined;
-  const before = kept?.object.spec ?? {};
-  const spec: Settled = { ...wanted, ...(kept ? before : { historyRetention: DEFAULT_RETENTION }) };
-  if (kept && Object.keys(wanted).every((field) => field in before)) return spec;
-  if (!entry && (await bucket.lastRevision()) > 0) await refuseDamaged(bucket, key);
-  const { actor, object } = kept ?? clusterRecord(world, cluster);
-  const revision = kept ? entry!.revision : 0;
+  const stored = entry?.operation === 'put' ? decodeRecord(entry.value, key) : undefined;
+  const before = stored?.object.spec ?? {};
+  const spec: ClusterSettings = { ...wanted, ...(stored ? before : { historyRetention: DEFAULT_RETENTION }) };
+  if (stored && Object.keys(wanted).every((field) => field in before)) return spec;
+  if (!entry && (await bucket.lastRevision()) > 0) await rejectDamagedBucket(bucket, key);
+  const { actor, object } = stored ?? clusterRecord(world, cluster);
+  const revision = stored ? entry!.revision : 0;
   await bucket.update(key, encodeRecord({ actor, object: { ...object, spec } }), revision);
   return spec;
 }
 
-async function refuseDamaged(bucket: Bucket, key: string): Promise<void> {
+async function rejectDamagedBucket(bucket: Bucket, key: string): Promise<void> {
   if ((await bucket.get(key)) !== undefined) return;
   const message = `bucket "${bucket.name}" holds objects but not "${key}": it is damaged or not Troupe's. `;
   throw new TroupeError(

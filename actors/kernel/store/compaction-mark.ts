@@ -1,7 +1,7 @@
 // The record of how far the object store is compacted. It only moves forward.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { changeKept, keptRecord, readKept } from './kept.ts';
+import { updatePlainRecord, plainRecord, readPlainRecord } from './kept.ts';
 import type { ActorRecord } from './record.ts';
 
 export interface CompactionMark {
@@ -18,16 +18,16 @@ export const MARK_KEY = keyOf(ID);
 
 /** Both revisions are 0 in a store that was never compacted. */
 export async function readMark(bucket: Pick<Bucket, 'get'>): Promise<CompactionMark> {
-  return markIn((await readKept(bucket, ID, { confirmed: true }))?.record);
+  return markIn((await readPlainRecord(bucket, ID, { confirmed: true }))?.record);
 }
 
 /** When `compactedRevision` was written, in epoch milliseconds; undefined if the mark has no time. */
 export async function readCompactedAt(bucket: Bucket): Promise<number | undefined> {
-  return statusIn((await readKept(bucket, ID))?.record).compactedAt;
+  return statusIn((await readPlainRecord(bucket, ID))?.record).compactedAt;
 }
 
 export async function advanceMark(bucket: Bucket, to: MarkStatus): Promise<void> {
-  await changeKept(bucket, ID, (record) => {
+  await updatePlainRecord(bucket, ID, (record) => {
     const before = markIn(record);
     const tombstoneRevision = Math.max(before.tombstoneRevision, to.tombstoneRevision ?? 0);
     const compactedRevision = Math.max(
@@ -37,7 +37,7 @@ export async function advanceMark(bucket: Bucket, to: MarkStatus): Promise<void>
     );
     const { compactedAt } = compactedRevision > before.compactedRevision ? to : statusIn(record);
     const status = { compactedRevision, tombstoneRevision, compactedAt };
-    return keptRecord({
+    return plainRecord({
       apiVersion: 'troupe.dev/v1',
       kind: 'Compaction',
       metadata: { name: ID.name },

@@ -7,7 +7,7 @@ import { isStoreFull } from '../../../messaging/buckets.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
 import { advanceMark } from './compaction-mark.ts';
-import { HistoryIndex, isSecret, type Obsolete, type Write } from './history-index.ts';
+import { HistoryIndex, isSecret, type ObsoleteEntry, type LogWrite } from './history-index.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 
 const BATCH_ENTRIES = 1_000;
@@ -26,7 +26,7 @@ export class Compaction {
   private readonly clock: Clock;
   private readonly limits: KernelLimits;
   private readonly stopping = new AbortController();
-  private readonly recent: Write[] = [];
+  private readonly recent: LogWrite[] = [];
   private recentBytes = 0;
   private quota = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
 
@@ -46,7 +46,7 @@ export class Compaction {
   }
 
   /** Returns true if writes fill the quota so fast that the next pass should start now. */
-  observe(write: Write): boolean {
+  observe(write: LogWrite): boolean {
     if (this.recent.length < MAX_RECENT) this.recent.push(write);
     this.recentBytes += write.sizeBytes ?? 0;
     return this.recentBytes > this.quota.bytes / 4;
@@ -123,18 +123,18 @@ export class Compaction {
     return this.quota.bytes;
   }
 
-  private isOverdue([oldest]: readonly Obsolete[], ageMs: number): boolean {
+  private isOverdue([oldest]: readonly ObsoleteEntry[], ageMs: number): boolean {
     const slackMs = Math.min(ageMs / 10, MAX_SLACK_MS);
     return oldest !== undefined && this.clock.monotonic() - oldest.sinceMs > ageMs + slackMs;
   }
 
-  private olderThan(queue: readonly Obsolete[], ageMs: number): Obsolete[] {
+  private olderThan(queue: readonly ObsoleteEntry[], ageMs: number): ObsoleteEntry[] {
     const untilMs = this.clock.monotonic() - ageMs;
     const end = queue.findIndex(({ sinceMs }, at) => sinceMs > untilMs || at === BATCH_ENTRIES);
     return queue.slice(0, end < 0 ? undefined : end);
   }
 
-  private async remove(batch: readonly Obsolete[]): Promise<void> {
+  private async remove(batch: readonly ObsoleteEntry[]): Promise<void> {
     const pending = new Map(batch.map(({ key, revision }) => [key, revision])).entries();
     const work = async () => {
       for (const [key, revision] of pending) {

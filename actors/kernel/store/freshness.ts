@@ -28,7 +28,7 @@ export class Freshness {
   /** Waits until the view has every write acknowledged before this call. Errors: `UNAVAILABLE`, `TIMEOUT`. */
   async confirm(): Promise<void> {
     const startedAt = this.source.clock.monotonic();
-    await this.source.reach(await this.source.lastRevision().catch(withoutLeader));
+    await this.source.reach(await this.source.lastRevision().catch(throwNoLeader));
     this.confirmedAt = Math.max(this.confirmedAt, startedAt);
   }
 
@@ -56,7 +56,7 @@ export class Freshness {
 }
 
 /** Rethrows the error of a read. A timeout becomes UNAVAILABLE, since a read cannot have an unknown outcome. */
-export function withoutLeader(cause: unknown): never {
+export function throwNoLeader(cause: unknown): never {
   if (!hasCode(cause, 'UNAVAILABLE', 'TIMEOUT')) throw cause;
   throw new TroupeError('UNAVAILABLE', `the store has no confirmed leader: ${cause.message}`, { cause });
 }

@@ -2,7 +2,7 @@
 import { MARK_KEY } from './compaction-mark.ts';
 import { RESERVE_KEY } from './reserve.ts';
 
-export interface Write {
+export interface LogWrite {
   readonly key: string;
   readonly revision: number;
   /** Undefined for a tombstone. */
@@ -11,7 +11,7 @@ export interface Write {
   readonly atMs: number;
 }
 
-export interface Obsolete {
+export interface ObsoleteEntry {
   readonly key: string;
   readonly revision: number;
   readonly sizeBytes: number;
@@ -31,20 +31,20 @@ export class HistoryIndex {
   /** Every write up to this revision is indexed. */
   revision = 0;
   /** Entries that wait for the retention policy. */
-  readonly history: Obsolete[] = [];
+  readonly history: ObsoleteEntry[] = [];
   historyBytes = 0;
   /** Old Secret values and old marks, which the policy does not cover. */
-  readonly urgent: Obsolete[] = [];
+  readonly urgent: ObsoleteEntry[] = [];
   /** Tombstones whose values are removed, with the time of that removal. */
-  readonly tombstones: Obsolete[] = [];
+  readonly tombstones: ObsoleteEntry[] = [];
   readonly secretsOnly: boolean;
-  private readonly current = new Map<string, Pick<Obsolete, 'revision' | 'sizeBytes'>>();
+  private readonly current = new Map<string, Pick<ObsoleteEntry, 'revision' | 'sizeBytes'>>();
 
   constructor(secretsOnly: boolean) {
     this.secretsOnly = secretsOnly;
   }
 
-  add(write: Write): void {
+  add(write: LogWrite): void {
     const { key, revision, atMs } = write;
     if (revision <= this.revision) return;
     this.revision = revision;
@@ -72,8 +72,8 @@ export class HistoryIndex {
   }
 
   /** The oldest history: every entry that was obsolete at `untilMs`, and more until at most `keepBytes` remain. */
-  expired(untilMs: number, keepBytes: number, maxCount: number): Obsolete[] {
-    const batch: Obsolete[] = [];
+  expired(untilMs: number, keepBytes: number, maxCount: number): ObsoleteEntry[] {
+    const batch: ObsoleteEntry[] = [];
     let remaining = this.historyBytes;
     for (const entry of this.history) {
       if (batch.length === maxCount || (entry.sinceMs > untilMs && remaining <= keepBytes)) break;
@@ -91,7 +91,7 @@ export class HistoryIndex {
     }
   }
 
-  private retain(entry: Obsolete): void {
+  private retain(entry: ObsoleteEntry): void {
     this.history.push(entry);
     this.historyBytes += entry.sizeBytes;
   }

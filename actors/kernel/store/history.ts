@@ -41,7 +41,7 @@ export class Snapshot {
   }
 
   *all(): Iterable<ViewEntry> {
-    for (const seen of this.view.all(this.kind.plural)) if (!this.replaced.has(seen.key)) yield seen;
-    for (const seen of this.replaced.values()) if (seen) yield seen;
+    for (const entry of this.view.all(this.kind.plural)) if (!this.replaced.has(entry.key)) yield entry;
+    for (const entry of this.replaced.values()) if (entry) yield entry;
   }
 }

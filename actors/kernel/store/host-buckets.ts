@@ -3,7 +3,7 @@
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { KERNEL_LIMITS, type KernelLimits } from '../limits.ts';
-import { ensureCluster, type Settled } from './cluster-record.ts';
+import { ensureCluster, type ClusterSettings } from './cluster-record.ts';
 
 export interface HostBuckets {
   readonly objects: Bucket;
@@ -14,10 +14,10 @@ export interface HostBuckets {
 export interface OpenBuckets {
   readonly buckets: HostBuckets;
   /** The settings that were fixed when the cluster was created. */
-  readonly settled: Settled;
+  readonly settled: ClusterSettings;
 }
 
-export interface ToOpen {
+export interface OpenBucketsOptions {
   readonly world: World;
   readonly cluster: string;
   readonly replicas?: number;
@@ -26,17 +26,17 @@ export interface ToOpen {
 
 /** `defaults` are the cluster settings to store if they are not set yet. Errors: those of the store, `CONFLICT`. */
 export async function openBuckets(
-  { world, cluster, replicas, limits: own }: ToOpen,
-  settles: Readonly<Record<string, unknown>> = {},
+  { world, cluster, replicas, limits: overrides }: OpenBucketsOptions,
+  defaults: Readonly<Record<string, unknown>> = {},
 ): Promise<OpenBuckets> {
-  const limits = { ...KERNEL_LIMITS, ...own };
+  const limits = { ...KERNEL_LIMITS, ...overrides };
   const names = bucketsOf(cluster);
-  const passing = { history: 1, storage: 'memory', replicas } as const;
+  const inMemory = { history: 1, storage: 'memory', replicas } as const;
   const objects = await world.store.bucket(names.objects, { replicas });
   const [leases, events, settled] = await Promise.all([
-    world.store.bucket(names.leases, passing),
-    world.store.bucket(names.events, { ...passing, maxAgeMs: limits.eventTtlMs }),
-    ensureCluster(objects, world, cluster, { shards: limits.shards, ...settles }),
+    world.store.bucket(names.leases, inMemory),
+    world.store.bucket(names.events, { ...inMemory, maxAgeMs: limits.eventTtlMs }),
+    ensureCluster(objects, world, cluster, { shards: limits.shards, ...defaults }),
   ]);
   return { buckets: { objects, leases, events }, settled };
 }

@@ -8,25 +8,25 @@ import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ActorRecord, decodeRecord, encodeRecord } from './record.ts';
 
-export interface Kept<T = KubeObject> {
+export interface PlainRecord<T = KubeObject> {
   readonly record: ActorRecord<T>;
   readonly revision: number;
 }
 
 /** The maximum number of retries when concurrent writers conflict on one record. */
-const ATTEMPTS = 20;
+const MAX_RETRIES = 20;
 
 /** Wraps an object in a record that is always settled. */
-export function keptRecord(object: KubeObject): ActorRecord {
+export function plainRecord(object: KubeObject): ActorRecord {
   const actor = { value: 'kept', context: {}, deadlines: {}, settled: true, createdBy: '', applied: '' };
   return { object, actor };
 }
 
-export async function readKept<Plural extends string>(
+export async function readPlainRecord<Plural extends string>(
   bucket: Pick<Bucket, 'get'>,
   id: ActorId<Plural>,
   options?: ReadOptions,
-): Promise<Kept<ObjectOfPlural<Plural>> | undefined> {
+): Promise<PlainRecord<ObjectOfPlural<Plural>> | undefined> {
   const key = keyOf(id);
   const entry = await bucket.get(key, options);
   if (entry?.operation !== 'put') return undefined;
@@ -38,7 +38,7 @@ export async function readKept<Plural extends string>(
  * Resolves to the new revision. Errors: `STALE_REVISION` if the record has changed since `revision`, or if `revision`
  * is 0 and the record exists.
  */
-export function writeKept(
+export function writePlainRecord(
   bucket: Bucket,
   id: ActorId,
   record: ActorRecord,
@@ -48,30 +48,30 @@ export function writeKept(
 }
 
 /** Reads the record, applies `change` and writes the result. `change` runs again after a conflict, and may throw. */
-export async function changeKept(
+export async function updatePlainRecord(
   bucket: Bucket,
   id: ActorId,
   change: (before: ActorRecord | undefined) => ActorRecord,
 ): Promise<ActorRecord> {
   for (let attempt = 0; ; attempt += 1) {
-    const kept = await readKept(bucket, id);
-    const record = change(kept?.record);
+    const stored = await readPlainRecord(bucket, id);
+    const record = change(stored?.record);
     try {
-      await writeKept(bucket, id, record, kept?.revision ?? 0);
+      await writePlainRecord(bucket, id, record, stored?.revision ?? 0);
       return record;
     } catch (error) {
-      if (!hasCode(error, 'STALE_REVISION') || attempt >= ATTEMPTS) throw error;
+      if (!hasCode(error, 'STALE_REVISION') || attempt >= MAX_RETRIES) throw error;
     }
   }
 }
 
 /** Errors: `NOT_FOUND`, with `missing` as its message. */
-export async function deleteKept(bucket: Bucket, id: ActorId, missing: string): Promise<void> {
+export async function deletePlainRecord(bucket: Bucket, id: ActorId, missing: string): Promise<void> {
   for (;;) {
-    const kept = await readKept(bucket, id);
-    if (!kept) throw new TroupeError('NOT_FOUND', missing);
+    const stored = await readPlainRecord(bucket, id);
+    if (!stored) throw new TroupeError('NOT_FOUND', missing);
     try {
-      await bucket.delete(keyOf(id), kept.revision);
+      await bucket.delete(keyOf(id), stored.revision);
       return;
     } catch (error) {
       if (!hasCode(error, 'STALE_REVISION')) throw error;
@@ -80,7 +80,7 @@ export async function deleteKept(bucket: Bucket, id: ActorId, missing: string): 
 }
 
 /** Lists the current records of one kind. */
-export async function listKept(bucket: Bucket, plural: string): Promise<ActorRecord[]> {
+export async function listPlainRecords(bucket: Bucket, plural: string): Promise<ActorRecord[]> {
   const records: ActorRecord[] = [];
   for await (const event of bucket.watch({ filter: `${plural}._.*` })) {
     if (event.type === 'current') break;

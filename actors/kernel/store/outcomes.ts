@@ -73,7 +73,7 @@ export function requestEntry(
 }
 
 /** The table of the version at `revision`, including that version's own request. */
-export function committed(stored: Outcomes | undefined, revision: number): Outcomes | undefined {
+export function outcomesAtRevision(stored: Outcomes | undefined, revision: number): Outcomes | undefined {
   // A restored backup has new, lower revisions.
   const isRestored = (stored?.forgotten ?? 0) > revision;
   if (!stored?.current && !isRestored) return stored;
@@ -91,7 +91,7 @@ export function committed(stored: Outcomes | undefined, revision: number): Outco
 }
 
 /** Removes expired entries, and the least recent sessions beyond `maxSessions`. */
-export function pruned(
+export function pruneOutcomes(
   table: Outcomes | undefined,
   nowMs: number,
   maxSessions = MAX_SESSIONS,

@@ -1,6 +1,6 @@
 // A cache of the most recent values by key, within a byte budget. Two generations avoid per-key eviction state.
 
-export class Recent<T> {
+export class RecentCache<T> {
   private readonly generationBytes: number;
   private readonly onEvict: ((value: T) => void) | undefined;
   private young = new Map<string, T>();

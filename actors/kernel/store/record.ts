@@ -58,7 +58,7 @@ export interface ActorState {
 }
 
 /** The maximum number of fences in a record. The lowest are dropped first. */
-const REMEMBERED_SENDERS = 32;
+const MAX_FENCES = 32;
 
 /** The fences of a record after a message from `from`, sent from revision `fence`. */
 export function fencesAfter(
@@ -67,8 +67,8 @@ export function fencesAfter(
   fence: number,
 ): Readonly<Record<string, number>> {
   const fences = Object.entries({ ...before?.fences, [from]: fence });
-  if (fences.length > REMEMBERED_SENDERS) fences.sort(([, left], [, right]) => right - left);
-  return Object.fromEntries(fences.slice(0, REMEMBERED_SENDERS));
+  if (fences.length > MAX_FENCES) fences.sort(([, left], [, right]) => right - left);
+  return Object.fromEntries(fences.slice(0, MAX_FENCES));
 }
 
 export interface ActorRecord<T = KubeObject> {
@@ -129,11 +129,11 @@ export function objectRevisionOf({
 
 /** The stored object as the API returns it. */
 export function presentRecord(record: ActorRecord, revision: number): KubeObject {
-  return present(record.object, record.actor.objectRevision ?? revision);
+  return withResourceVersion(record.object, record.actor.objectRevision ?? revision);
 }
 
 /** The object with a resourceVersion. */
-export function present(object: KubeObject, revision: number): KubeObject {
+export function withResourceVersion(object: KubeObject, revision: number): KubeObject {
   return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }
 

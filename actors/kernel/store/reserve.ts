@@ -3,7 +3,7 @@
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { keptRecord, readKept, writeKept } from './kept.ts';
+import { plainRecord, readPlainRecord, writePlainRecord } from './kept.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
 const ID: ActorId = { plural: 'reserves', namespace: '', name: 'deletions' };
@@ -29,7 +29,7 @@ export function isReleased(reserve: ActorRecord | undefined): boolean {
 
 /** Frees the space. Does nothing in a bucket without a reserve. Errors: those of the store. */
 export async function releaseReserve(bucket: Bucket): Promise<void> {
-  const kept = await readKept(bucket, ID);
+  const kept = await readPlainRecord(bucket, ID);
   if (!kept) return;
   // The release is announced as soon as that fits, so that other writes stop before most of the space is free.
   for (const { revision } of isReleased(kept.record) ? [] : await bucket.history(RESERVE_KEY)) {
@@ -76,5 +76,5 @@ function statusIn(reserve: ActorRecord | undefined): ReserveStatus | undefined {
 
 function write(bucket: Bucket, status: ReserveStatus, revision: number): Promise<number> {
   const object = { apiVersion: 'troupe.dev/v1', kind: 'Reserve', metadata: { name: ID.name }, status };
-  return writeKept(bucket, ID, keptRecord(object), revision);
+  return writePlainRecord(bucket, ID, plainRecord(object), revision);
 }

@@ -2,7 +2,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { readKept, writeKept } from './kept.ts';
+import { readPlainRecord, writePlainRecord } from './kept.ts';
 import type { ActorRecord } from './record.ts';
 
 /** Limits on superseded and deleted values. A field that is left out keeps the cluster's setting. */
@@ -45,11 +45,11 @@ export function retentionIn(cluster: ActorRecord | undefined): Retention | undef
 
 /** Merges `changes` into the stored policy. Resolves to the revision that holds it. Errors: those of the store. */
 export async function saveRetention(bucket: Bucket, cluster: string, changes: Retention): Promise<number> {
-  const kept = await readKept(bucket, clusterId(cluster));
-  if (!kept) throw new TroupeError('NOT_FOUND', `the record of cluster "${cluster}" is missing`);
-  const { record, revision } = kept;
+  const stored = await readPlainRecord(bucket, clusterId(cluster));
+  if (!stored) throw new TroupeError('NOT_FOUND', `the record of cluster "${cluster}" is missing`);
+  const { record, revision } = stored;
   const historyRetention = { ...retentionIn(record), ...changes };
   if (JSON.stringify(historyRetention) === JSON.stringify(retentionIn(record))) return revision;
   const object = { ...record.object, spec: { ...(record.object.spec as object), historyRetention } };
-  return writeKept(bucket, clusterId(cluster), { ...record, object }, revision);
+  return writePlainRecord(bucket, clusterId(cluster), { ...record, object }, revision);
 }

@@ -1,12 +1,12 @@
 // Keeps a process from giving a running cluster a second store. Subjects cross leaf nodes and account imports, but each
 // JetStream domain and account has its own buckets, so a process can reach the cluster's hosts and miss their store.
-import { answerOf } from '../../../messaging/envelope.ts';
+import { decodeReply } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, Message, World } from '../../../messaging/ports.ts';
 import { bucketsOf, subjectsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { readKept } from './kept.ts';
+import { readPlainRecord } from './kept.ts';
 
 /** Its UID identifies a cluster, and hosts of every release serve it. */
 const IDENTITY: ActorId = { plural: 'namespaces', namespace: '', name: 'kube-system' };
@@ -34,7 +34,7 @@ export async function checkSameStore(world: Connection, cluster: string): Promis
   // A host creates the bucket before it replies, so this holds for hosts that start together too.
   const bucket = await existingObjects(world, cluster);
   const theirs = uidIn(reply);
-  if (theirs === undefined || theirs === (await readKept(bucket, IDENTITY))?.record.object.metadata.uid)
+  if (theirs === undefined || theirs === (await readPlainRecord(bucket, IDENTITY))?.record.object.metadata.uid)
     return;
   const text = `bucket "${bucket.name}" in the JetStream of this connection is not the one that its hosts use`;
   throw new TroupeError('SETUP', `cluster "${cluster}" is running, but ${text}. ${REMEDY}`);
@@ -62,7 +62,7 @@ async function findObjects(store: World['store'], cluster: string): Promise<Buck
 /** Undefined if the host replied with an error, as it does before the namespace exists. */
 function uidIn(reply: Message): string | undefined {
   try {
-    return (answerOf(reply) as KubeObject).metadata.uid;
+    return (decodeReply(reply) as KubeObject).metadata.uid;
   } catch {
     return undefined;
   }

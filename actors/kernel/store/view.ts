@@ -12,12 +12,12 @@ import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import type { LogEvent } from './compacted-log.ts';
 import { Freshness } from './freshness.ts';
-import { Recent } from './recent.ts';
+import { RecentCache } from './recent.ts';
 import type { ActorRecord } from './record.ts';
 import { type Change, type EntryOf, ViewEntry } from './view-entry.ts';
 
 const FIRST_RETRY_MS = 100;
-const MOST_RETRY_MS = 5_000;
+const MAX_RETRY_MS = 5_000;
 /** Stored size of the records that stay decoded because they are likely to change again soon. */
 const DECODED_BYTES = 4 * 1024 * 1024;
 
@@ -38,15 +38,15 @@ export class View {
   private readonly options: ViewOptions;
   private readonly kinds = new Map<string, Map<string, ViewEntry>>();
   private readonly listeners = new ChangeListeners();
-  private readonly waiting: { revision: number; wake: (error?: Error) => void }[] = [];
+  private readonly waiters: { revision: number; wake: (error?: Error) => void }[] = [];
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<(isReload: boolean) => void>();
   private readonly backlog: Backlog;
-  private readonly decoded = new Recent<ViewEntry>(DECODED_BYTES, evict);
-  private readonly ownWrites = new Recent<{ value: Uint8Array; record: ActorRecord }>(DECODED_BYTES);
+  private readonly decoded = new RecentCache<ViewEntry>(DECODED_BYTES, evict);
+  private readonly ownWrites = new RecentCache<{ value: Uint8Array; record: ActorRecord }>(DECODED_BYTES);
   private latest = 0;
-  private whole = false;
-  private wasWhole = false;
+  private synced = false;
+  private wasSynced = false;
 
   constructor(options: ViewOptions) {
     this.options = options;
@@ -60,7 +60,7 @@ export class View {
 
   /** Starts the watcher, and resolves when all existing entries are loaded. */
   async start(): Promise<void> {
-    void this.follow();
+    void this.watchLoop();
     for (let before = 0; ; before = this.latest) {
       try {
         return await this.reach(0);
@@ -73,7 +73,7 @@ export class View {
 
   stop(): void {
     this.stopping.abort();
-    for (const { wake } of this.waiting.splice(0)) wake();
+    for (const { wake } of this.waiters.splice(0)) wake();
   }
 
   /** The newest revision seen. */
@@ -86,7 +86,7 @@ export class View {
    * listeners get differences, not every change.
    */
   get isWhole(): boolean {
-    return this.whole;
+    return this.synced;
   }
 
   get<Plural extends string>(key: ObjectKey<Plural>): EntryOf<Plural> | undefined {
@@ -114,11 +114,11 @@ export class View {
 
   /** Resolves when `revision` has been seen; rejects with TIMEOUT after `withinMs`, or FORBIDDEN. */
   async reach(revision: number, withinMs = 10_000): Promise<void> {
-    if (this.whole && this.latest >= revision) return;
+    if (this.synced && this.latest >= revision) return;
     await new Promise<void>((resolve, reject) => {
       const waiter = { revision, wake: (_error?: Error) => {} };
       const timer = this.options.clock.after(withinMs, () => {
-        this.waiting.splice(this.waiting.indexOf(waiter), 1);
+        this.waiters.splice(this.waiters.indexOf(waiter), 1);
         const text = `"${this.options.bucket.name}" was not read up to revision ${revision} within ${withinMs} ms`;
         reject(new TroupeError('TIMEOUT', `${text} (at ${this.latest})`));
       });
@@ -127,7 +127,7 @@ export class View {
         if (error) reject(error);
         else resolve();
       };
-      this.waiting.push(waiter);
+      this.waiters.push(waiter);
     });
   }
 
@@ -170,7 +170,7 @@ export class View {
 
   /** Changes of one kind after `revision`; throws GONE when they are no longer kept. */
   since(plural: string, revision: number): readonly PastChange[] {
-    if (!this.whole) throw new TroupeError('GONE', `too old resource version: ${revision}`);
+    if (!this.synced) throw new TroupeError('GONE', `too old resource version: ${revision}`);
     return this.backlog.since(plural, revision);
   }
 
@@ -180,12 +180,12 @@ export class View {
       for (const [key, before] of entries) {
         if (before.createdAt > epochMs) continue;
         entries.delete(key);
-        this.tell({ key, revision: this.latest, now: undefined, before });
+        this.emit({ key, revision: this.latest, now: undefined, before });
       }
     }
   }
 
-  private async follow(): Promise<void> {
+  private async watchLoop(): Promise<void> {
     const { bucket, clock, trace } = this.options;
     const { signal } = this.stopping;
     let resumable = false;
@@ -195,10 +195,10 @@ export class View {
         let seen = resumable ? undefined : new Set<string>();
         for await (const event of bucket.watch({ signal, fromRevision })) {
           failures = 0;
-          if (seen?.size === 0 && this.wasWhole) this.beginResync(true);
+          if (seen?.size === 0 && this.wasSynced) this.beginResync(true);
           if (event.type === 'entry') {
             seen?.add(event.entry.key);
-            this.take(event.entry);
+            this.applyEntry(event.entry);
           } else if (event.type === 'gap') {
             // Only this watch can detect the end of the gap, so a new watch cannot resume from here.
             resumable = false;
@@ -212,19 +212,19 @@ export class View {
         }
       } catch (error) {
         if (hasCode(error, 'GONE')) resumable = false;
-        if (hasCode(error, 'FORBIDDEN')) for (const { wake } of this.waiting.splice(0)) wake(error);
+        if (hasCode(error, 'FORBIDDEN')) for (const { wake } of this.waiters.splice(0)) wake(error);
         trace.log('warn', 'the bucket watch closed', { bucket: bucket.name, message: String(error) });
       }
-      if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
+      if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
     }
   }
 
   private beginResync(isReload: boolean): void {
-    this.whole = false;
+    this.synced = false;
     for (const listener of this.gapListeners) listener(isReload);
   }
 
-  private take(entry: Entry): void {
+  private applyEntry(entry: Entry): void {
     const plural = pluralOf(entry.key);
     let entries = this.kinds.get(plural);
     const before = entries?.get(entry.key);
@@ -233,7 +233,7 @@ export class View {
     const now = entry.operation === 'put' ? this.read(entry) : undefined;
     if (!now) {
       entries?.delete(entry.key);
-      if (before) this.tell({ key: entry.key, revision: entry.revision, now: undefined, before });
+      if (before) this.emit({ key: entry.key, revision: entry.revision, now: undefined, before });
     } else {
       if (!entries) {
         entries = new Map();
@@ -241,15 +241,15 @@ export class View {
       }
       // A resynchronisation may skip the deletion between two objects of one name.
       const isReplaced =
-        before && !this.whole && before.record.object.metadata.uid !== now.record.object.metadata.uid;
+        before && !this.synced && before.record.object.metadata.uid !== now.record.object.metadata.uid;
       if (isReplaced) {
         entries.delete(entry.key);
-        this.tell({ key: entry.key, revision: entry.revision - 1, now: undefined, before });
+        this.emit({ key: entry.key, revision: entry.revision - 1, now: undefined, before });
       }
       entries.set(entry.key, now);
-      this.tell({ key: entry.key, revision: entry.revision, now, before: isReplaced ? undefined : before });
+      this.emit({ key: entry.key, revision: entry.revision, now, before: isReplaced ? undefined : before });
     }
-    if (this.whole) this.wake();
+    if (this.synced) this.wake();
   }
 
   /** Any client can write to the bucket, so an invalid record is logged and treated as absent. */
@@ -271,10 +271,10 @@ export class View {
     return undefined;
   }
 
-  private tell(change: Change): void {
+  private emit(change: Change): void {
     const { key, revision, now, before } = change;
     const plural = pluralOf(key);
-    if (this.whole)
+    if (this.synced)
       this.backlog.push(plural, { key, revision, now, before, atMs: this.options.clock.monotonic() });
     for (const listener of this.listeners.of(plural)) {
       try {
@@ -300,23 +300,23 @@ export class View {
       for (const [key, before] of entries) {
         if (seen.has(key) || before.revision > revision) continue;
         entries.delete(key);
-        this.tell({ key, revision, now: undefined, before });
+        this.emit({ key, revision, now: undefined, before });
       }
     }
   }
 
   private caughtUp(revision: number): void {
     this.latest = Math.max(this.latest, revision);
-    if (!this.whole) this.backlog.reset(this.latest);
-    this.whole = true;
-    this.wasWhole = true;
+    if (!this.synced) this.backlog.reset(this.latest);
+    this.synced = true;
+    this.wasSynced = true;
     this.wake();
   }
 
   private wake(): void {
-    if (this.waiting.length === 0) return;
-    for (const waiter of this.waiting.filter(({ revision }) => revision <= this.latest)) {
-      this.waiting.splice(this.waiting.indexOf(waiter), 1);
+    if (this.waiters.length === 0) return;
+    for (const waiter of this.waiters.filter(({ revision }) => revision <= this.latest)) {
+      this.waiters.splice(this.waiters.indexOf(waiter), 1);
       waiter.wake();
     }
   }

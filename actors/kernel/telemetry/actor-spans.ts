@@ -2,7 +2,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { isTraceparent, type Span, type SpanAttributes } from '../../../messaging/telemetry/tracer.ts';
-import type { Mail } from '../activation/mailbox.ts';
+import type { ActorMessage } from '../activation/mailbox.ts';
 import type { ActorRecord } from '../store/record.ts';
 
 export function objectAttributes({ plural, namespace, name }: ActorId): SpanAttributes {
@@ -13,7 +13,7 @@ export function objectAttributes({ plural, namespace, name }: ActorId): SpanAttr
   };
 }
 
-export function messageSpan({ tracer }: World, id: ActorId, { traceparent, event }: Mail): Span | undefined {
+export function messageSpan({ tracer }: World, id: ActorId, { traceparent, event }: ActorMessage): Span | undefined {
   if (!tracer || !isTraceparent(traceparent)) return undefined;
   return tracer.start(`${id.plural} ${event.type}`, {
     parent: traceparent,

@@ -4,7 +4,7 @@ import type { AnyEventObject } from 'xstate';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { DEADLINE } from '../activation/decide.ts';
-import type { Answer } from '../activation/mailbox.ts';
+import type { ActorReply } from '../activation/mailbox.ts';
 import type { ActorRecord } from '../store/record.ts';
 import { BacklogDelay } from './backlog-delay.ts';
 import { Timers } from './timers.ts';
@@ -15,7 +15,7 @@ export interface DeadlinesHost {
   keeps(id: ActorId): boolean;
   /** True if new work may start for the actor on this host. */
   accepts(id: ActorId): boolean;
-  deliver(id: ActorId, event: AnyEventObject, answer: (answer: Answer) => void): void;
+  deliver(id: ActorId, event: AnyEventObject, answer: (answer: ActorReply) => void): void;
 }
 
 export class Deadlines {

@@ -3,19 +3,19 @@
 // at the commit. So a clock that was ahead, or that has since been set back, does not postpone deadlines.
 import type { ActorState } from '../store/record.ts';
 
-type Set = Pick<ActorState, 'deadlines' | 'storedAt'>;
+type StoredDeadlines = Pick<ActorState, 'deadlines' | 'storedAt'>;
 
 /** The tolerated skew. Synchronised clocks differ by less. */
-export const CLOCKS_DIFFER_MS = 2_000;
+export const MAX_CLOCK_SKEW_MS = 2_000;
 
 /** True if `storedAt` is ahead of `nowMs` by more than the tolerated skew. */
-export function isAhead(storedAt: number | undefined, nowMs: number): boolean {
-  return (storedAt ?? 0) - nowMs > CLOCKS_DIFFER_MS;
+export function isClockAhead(storedAt: number | undefined, nowMs: number): boolean {
+  return (storedAt ?? 0) - nowMs > MAX_CLOCK_SKEW_MS;
 }
 
 /** The deadlines of a record, converted to the local clock. */
-export function deadlinesHere({ deadlines, storedAt }: Set, nowMs: number): Readonly<Record<string, number>> {
-  if (!isAhead(storedAt, nowMs)) return deadlines;
-  const here = Object.entries(deadlines).map(([id, at]) => [id, at - storedAt! + nowMs]);
-  return Object.fromEntries(here);
+export function localDeadlines({ deadlines, storedAt }: StoredDeadlines, nowMs: number): Readonly<Record<string, number>> {
+  if (!isClockAhead(storedAt, nowMs)) return deadlines;
+  const shifted = Object.entries(deadlines).map(([id, at]) => [id, at - storedAt! + nowMs]);
+  return Object.fromEntries(shifted);
 }

@@ -6,7 +6,7 @@
 import { Heap } from '../../../messaging/heap.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { isAhead } from './set-clocks.ts';
+import { isClockAhead } from './set-clocks.ts';
 
 interface Due {
   readonly at: number;
@@ -14,16 +14,16 @@ interface Due {
   readonly id: string;
 }
 
-interface Known {
+interface IndexedDeadlines {
   readonly revision: number;
   readonly deadlines: Map<string, number>;
   readonly storedAt: number | undefined;
 }
 
 const FIRST_RETRY_MS = 500;
-const MOST_RETRY_MS = 30_000;
+const MAX_RETRY_MS = 30_000;
 /** The longest delay of the alarm, since long timers drift and overflow. */
-const LONGEST_MS = 3_600_000;
+const MAX_ALARM_MS = 3_600_000;
 const MIN_PRUNE_SIZE = 1_024;
 
 export class Timers {
@@ -31,19 +31,19 @@ export class Timers {
   private readonly fire: (key: string, id: string) => void;
   private readonly delayMs: () => number;
   private readonly heap = new Heap<Due>((left, right) => left.at < right.at);
-  private readonly known = new Map<string, Known>();
+  private readonly known = new Map<string, IndexedDeadlines>();
   private readonly failures = new Map<string, number>();
   private pruneAtSize = MIN_PRUNE_SIZE;
   private alarm: { at: number; timer: Timer } | undefined;
   /** The wall-clock time at which the monotonic clock was 0. It changes when the wall clock is set. */
-  private beganAt: number;
+  private clockOriginMs: number;
 
   /** `delayMs` returns the current extra delay for all deadlines. */
   constructor(clock: Clock, fire: (key: string, id: string) => void, delayMs = () => 0) {
     this.delayMs = delayMs;
     this.clock = clock;
     this.fire = fire;
-    this.beganAt = clock.now() - clock.monotonic();
+    this.clockOriginMs = clock.now() - clock.monotonic();
   }
 
   /** The number of deadlines, over all actors. */
@@ -60,7 +60,7 @@ export class Timers {
     revision: number,
     storedAt?: number,
   ): void {
-    this.heedClock();
+    this.checkClockJump();
     const before = this.known.get(key);
     if (before && revision < before.revision) return;
     const entries = Object.entries(deadlines ?? {});
@@ -73,7 +73,7 @@ export class Timers {
     for (const [id, at] of entries) {
       if (before?.deadlines.get(id) !== at) this.heap.push({ at, key, id });
     }
-    this.heed(key, known);
+    this.fireIfSkewed(key, known);
     if (this.heap.size >= this.pruneAtSize) this.prune();
     this.setAlarm();
   }
@@ -99,7 +99,7 @@ export class Timers {
     if (!this.known.get(key)?.deadlines.has(id)) return;
     const failures = (this.failures.get(key) ?? 0) + 1;
     this.failures.set(key, failures);
-    this.heap.push({ at: this.clock.now() + backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), key, id });
+    this.heap.push({ at: this.clock.now() + backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), key, id });
     this.setAlarm();
   }
 
@@ -112,27 +112,27 @@ export class Timers {
   }
 
   /** Makes one of the actor's deadlines due now if the clock that set them was ahead. */
-  private heed(key: string, { deadlines, storedAt }: Known): void {
+  private fireIfSkewed(key: string, { deadlines, storedAt }: IndexedDeadlines): void {
     const now = this.clock.now();
     const [id] = deadlines.keys();
-    if (id === undefined || !isAhead(storedAt, now)) return;
+    if (id === undefined || !isClockAhead(storedAt, now)) return;
     deadlines.set(id, now);
     this.heap.push({ at: now, key, id });
   }
 
   /** Detects that the local clock was set back, and then checks all indexed deadlines for skew. */
-  private heedClock(): void {
-    const beganAt = this.clock.now() - this.clock.monotonic();
-    const isPutBack = isAhead(this.beganAt, beganAt);
-    this.beganAt = beganAt;
-    if (isPutBack) for (const [key, known] of this.known) this.heed(key, known);
+  private checkClockJump(): void {
+    const clockOriginMs = this.clock.now() - this.clock.monotonic();
+    const isSetBack = isClockAhead(this.clockOriginMs, clockOriginMs);
+    this.clockOriginMs = clockOriginMs;
+    if (isSetBack) for (const [key, known] of this.known) this.fireIfSkewed(key, known);
   }
 
   private setAlarm(): void {
     const first = this.heap.first;
     if (!first || (this.alarm && this.alarm.at <= first.at)) return;
     this.alarm?.timer.cancel();
-    const delayMs = Math.min(Math.max(first.at + this.delayMs() - this.clock.now(), 0), LONGEST_MS);
+    const delayMs = Math.min(Math.max(first.at + this.delayMs() - this.clock.now(), 0), MAX_ALARM_MS);
     const timer = this.clock.after(delayMs, () => {
       this.alarm = undefined;
       this.run();
@@ -141,7 +141,7 @@ export class Timers {
   }
 
   private run(): void {
-    this.heedClock();
+    this.checkClockJump();
     const now = this.clock.now() - this.delayMs();
     for (let due = this.heap.first; due && due.at <= now; due = this.heap.first) {
       this.heap.pop();

@@ -4,9 +4,9 @@ import type { World } from '../../../messaging/ports.ts';
 import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
 import type { Arrivals } from '../ports/arrivals.ts';
-import type { NameSockets } from '../ports/dns-sockets.ts';
+import type { DnsSockets } from '../ports/dns-sockets.ts';
 import type { Firewall } from '../ports/firewall.ts';
-import type { HealthDoors } from '../ports/health-check.ts';
+import type { HealthServers } from '../ports/health-check.ts';
 import type { Cgroups, DiskUsage, Files, MachineLevels } from '../ports/machine.ts';
 import type { PodRequests } from '../ports/pod-requests.ts';
 import type { Prober } from '../ports/prober.ts';
@@ -21,9 +21,9 @@ import type { Resolver } from './pod/dns.ts';
 import type { MachineIdentity } from './registration/membership.ts';
 import type { NodeAddress, NodeInfo } from './registration/registration.ts';
 import type { NodeCapacity } from './resources/promises.ts';
-import type { Reserved } from './resources/reserved.ts';
+import type { ReservedResources } from './resources/reserved.ts';
 import type { MachineUse } from './resources/usage.ts';
-import type { Note } from './scope.ts';
+import type { RecordEvent } from './scope.ts';
 
 export interface AgentOptions {
   readonly world: World;
@@ -47,7 +47,7 @@ export interface AgentOptions {
   /** Hard eviction thresholds. Default: kubelet's evictionHard. */
   readonly evictionHard?: readonly Threshold[];
   /** Resources reserved for processes other than pods. Default: none. */
-  readonly reserved?: Reserved;
+  readonly reserved?: ReservedResources;
   /** The InternalIP is the pods' host address. */
   readonly addresses: readonly NodeAddress[];
   /** The cluster's number of shards. */
@@ -64,7 +64,7 @@ export interface AgentOptions {
   /** Manages routes to the pods of other nodes. Default: no routes are managed. */
   readonly routes?: PodRoutes;
   /** Serves load balancer health checks. Default: disabled. */
-  readonly health?: HealthDoors;
+  readonly health?: HealthServers;
   /** The Service proxy backend. Default: Services are not proxied. */
   readonly packets?: PacketRules;
   /** Relays pods' connections to the Kubernetes API. Default: pods reach only an exposed API. */
@@ -78,7 +78,7 @@ export interface AgentOptions {
   /** Announces load balancer IPs. Default: disabled. */
   readonly addressesHeld?: HeldAddresses;
   /** Receives Kubernetes Events about pods. */
-  readonly note?: Note;
+  readonly note?: RecordEvent;
   /** Parent of the pods' control groups. Default `/troupe`. */
   readonly cgroupRoot?: string;
   /** Enforces pod-level limits and removes leftover cgroups. Default: limits are recorded but not enforced. */
@@ -86,7 +86,7 @@ export interface AgentOptions {
   /** Measures the usage of the whole machine. Default: the sum of its containers. */
   readonly machineUse?: () => Promise<MachineUse | undefined>;
   /** Serves cluster DNS to pods. If absent, pods use the machine's resolver. */
-  readonly names?: NameSockets;
+  readonly names?: DnsSockets;
   /** DNS resolver settings for pods. Default: only the agent's DNS server. */
   readonly resolver?: Partial<Resolver>;
 }

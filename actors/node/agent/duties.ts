@@ -2,26 +2,26 @@
 // the local storage and node pressure monitors.
 import type { Bus, Random } from '../../../messaging/ports.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
-import { type PressureOptions, PressureWatch } from './eviction/watch.ts';
-import { LogRotation, LogRotations } from './logs/log-rotation.ts';
+import { type PressureOptions, EvictionManager } from './eviction/watch.ts';
+import { LogRotator, LogRotationTracker } from './logs/log-rotation.ts';
 import { LogStreams } from './logs/logs.ts';
-import type { Roster } from './pod/roster.ts';
-import { StorageWatch } from './resources/storage.ts';
+import type { PodWorkers } from './pod/roster.ts';
+import { EphemeralStorageMonitor } from './resources/storage.ts';
 import { type MachineUse, UsageSampler } from './resources/usage.ts';
 import type { NodeScope } from './scope.ts';
-import { StorageDesk } from './storage/desk.ts';
-import { StreamDesk } from './streams/desk.ts';
+import { StorageRequestHandler } from './storage/desk.ts';
+import { StreamAcceptor } from './streams/desk.ts';
 import { NodeStreams } from './streams/streams.ts';
 
-export interface Duties {
+export interface AgentSubsystems {
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
-  readonly storage: StorageDesk;
+  readonly storage: StorageRequestHandler;
 }
 
-export interface DutiesOptions {
+export interface SubsystemOptions {
   readonly scope: NodeScope;
-  readonly roster: Roster;
+  readonly podWorkers: PodWorkers;
   readonly bus: Bus;
   readonly random: Random;
   readonly machineUse: (() => Promise<MachineUse | undefined>) | undefined;
@@ -30,19 +30,19 @@ export interface DutiesOptions {
 }
 
 /** The subsystems stop when the agent's signal is aborted. */
-export function openDuties(options: DutiesOptions): Duties {
-  const { scope, roster, bus, random, machineUse, pressure } = options;
+export function startSubsystems(options: SubsystemOptions): AgentSubsystems {
+  const { scope, podWorkers, bus, random, machineUse, pressure } = options;
   const { node, clock, signal, limits } = scope;
-  const desk = new StreamDesk({ bus, clock, random, node, signal, limits });
-  const names = new LogRotations();
-  const logs = new LogStreams(scope, roster, desk, names);
-  const sampler = new UsageSampler(scope, roster, machineUse ?? (async () => undefined));
-  void new LogRotation(scope, roster, names).run();
-  void new StorageWatch(scope, roster).run();
-  if (pressure) void new PressureWatch({ node: scope, roster, ...pressure }).run();
+  const acceptor = new StreamAcceptor({ bus, clock, random, node, signal, limits });
+  const rotations = new LogRotationTracker();
+  const logs = new LogStreams(scope, podWorkers, acceptor, rotations);
+  const sampler = new UsageSampler(scope, podWorkers, machineUse ?? (async () => undefined));
+  void new LogRotator(scope, podWorkers, rotations).run();
+  void new EphemeralStorageMonitor(scope, podWorkers).run();
+  if (pressure) void new EvictionManager({ node: scope, roster: podWorkers, ...pressure }).run();
   return {
-    streams: new NodeStreams({ node: scope, roster, desk, logs }),
+    streams: new NodeStreams({ node: scope, podWorkers, acceptor, logs }),
     usage: () => sampler.now(),
-    storage: new StorageDesk(scope),
+    storage: new StorageRequestHandler(scope),
   };
 }

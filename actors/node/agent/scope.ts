@@ -5,7 +5,7 @@ import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { TokenRequest, TokenRequestSpec } from '../../../schemas/service-account.ts';
 import { Stepper } from '../../kernel/activation/step.ts';
-import type { Involved } from '../../kernel/events/similar-notes.ts';
+import type { InvolvedObject } from '../../kernel/events/similar-notes.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import type { Cgroups, Files } from '../ports/machine.ts';
 import type { Prober } from '../ports/prober.ts';
@@ -15,10 +15,10 @@ import type { Volumes } from '../ports/volumes.ts';
 import type { Announce } from './api/announcing.ts';
 import { containerMachine } from './container/machine.ts';
 import type { ContainerContext } from './container/run.ts';
-import type { Pulled, PullOrder } from './images/puller.ts';
+import type { ImagePullResult, ImagePullRequest } from './images/puller.ts';
 import type { AgentLimits } from './limits.ts';
 import type { Resolver } from './pod/dns.ts';
-import type { PodContext, SandboxFound } from './pod/events.ts';
+import type { PodContext, SandboxInfo } from './pod/events.ts';
 import { podMachine } from './pod/machine.ts';
 import type { PodWorker } from './pod/worker.ts';
 import { type ProbeContext, probeMachine } from './probes/machine.ts';
@@ -26,14 +26,14 @@ import type { NodeCapacity } from './resources/promises.ts';
 import type { RuntimeLink } from './runtime/runtime-link.ts';
 import type { Attachments } from './storage/attachments.ts';
 
-export type Note = (involved: Involved, occurrence: Occurrence) => void;
+export type RecordEvent = (involved: InvolvedObject, occurrence: Occurrence) => void;
 
 /** The image manager, as pods use it. */
-export interface Images {
+export interface ImageManager {
   /** Pulls an image, sharing the pull with concurrent requests. Errors: the runtime's errors, TOO_MANY_REQUESTS. */
-  pull(order: PullOrder): Promise<Pulled>;
+  pull(request: ImagePullRequest): Promise<ImagePullResult>;
   /** Protects an image from garbage collection, because a container is about to be created from it. */
-  handedOut(imageRef: string): void;
+  markRequested(imageRef: string): void;
 }
 
 export interface NodeScope {
@@ -55,15 +55,15 @@ export interface NodeScope {
   readonly services: ServiceView;
   /**
    * Resolves when no node routes new Service connections to the pod and it has accepted the pending ones, or after
-   * `mostMs`.
+   * `maxMs`.
    */
-  readonly leaveServices: (pod: Pod, sandbox: SandboxFound | undefined, mostMs: number) => Promise<void>;
+  readonly leaveServices: (pod: Pod, sandbox: SandboxInfo | undefined, maxMs: number) => Promise<void>;
   /** Resolves when the pod's NetworkPolicies are enforced; undefined if there is nothing to wait for. */
   readonly protect?: (worker: PodWorker) => Promise<void> | undefined;
   readonly prober: Prober;
-  readonly images: Images;
+  readonly images: ImageManager;
   readonly announce: Announce;
-  readonly note: Note;
+  readonly note: RecordEvent;
   readonly limits: AgentLimits;
   /** Parent of the pods' cgroups. */
   readonly cgroupRoot: string;
@@ -97,6 +97,6 @@ export const ANNOTATION = {
 } as const;
 
 /** The involved object for Events about a node. The UID is empty, because the agent can outlive the Node object. */
-export function nodeReference(name: string): Involved {
+export function nodeReference(name: string): InvolvedObject {
   return { kind: 'Node', apiVersion: 'v1', namespace: '', name, uid: '' };
 }

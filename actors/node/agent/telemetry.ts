@@ -15,7 +15,7 @@ import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { PodStatus } from '../../../schemas/pod/pod-status.ts';
 import type { NodeReported } from '../../../schemas/protocols/node.ts';
 import type { Runtime } from '../ports/runtime.ts';
-import type { Roster } from './pod/roster.ts';
+import type { PodWorkers } from './pod/roster.ts';
 import type { PodWorker } from './pod/worker.ts';
 
 const START = 'pod_start_duration_seconds';
@@ -27,21 +27,21 @@ const TRACED_MS = 300_000;
 export class AgentTelemetry {
   private readonly world: World;
   private readonly node: string;
-  private readonly roster: () => Roster;
+  private readonly podWorkers: () => PodWorkers;
   private readonly starts = new Histogram(START_BUCKETS);
   private readonly started = new WeakSet<PodWorker>();
   private readonly traces = new WeakMap<PodWorker, { traceparent: string; untilMs: number }>();
 
-  constructor(world: World, node: string, roster: () => Roster) {
+  constructor(world: World, node: string, podWorkers: () => PodWorkers) {
     this.world = world;
     this.node = node;
-    this.roster = roster;
+    this.podWorkers = podWorkers;
   }
 
   families(): Family[] {
     const pods = new Tally('phase');
     for (const phase of PHASES) pods.add([phase], 0);
-    for (const worker of this.roster().workers()) pods.add([worker.reportedPhase ?? 'Pending']);
+    for (const worker of this.podWorkers().workers()) pods.add([worker.reportedPhase ?? 'Pending']);
     const help = 'Time from accepting a pod until it runs, with image pulls and init containers.';
     return [
       family('histogram', START, help, this.starts.samples(START)),
@@ -55,7 +55,7 @@ export class AgentTelemetry {
     const { tracer, clock } = this.world;
     const parent = tracer && message.headers[HEADER.traceparent];
     if (!tracer || !isTraceparent(parent)) return work;
-    const worker = verb === 'run' || verb === 'stop' ? this.roster().worker(uidIn(message)) : undefined;
+    const worker = verb === 'run' || verb === 'stop' ? this.podWorkers().worker(uidIn(message)) : undefined;
     const span = tracer.start(`node ${verb}`, {
       parent,
       kind: 'server',
@@ -69,12 +69,12 @@ export class AgentTelemetry {
   /** Observes an event on its way to an actor, and returns the traceparent to send with it. */
   sending(event: object): string | undefined {
     const { type, uid, status, ending } = event as NodeReported & { status: PodStatus };
-    const worker = type === 'node.reported' ? this.roster().worker(uid) : undefined;
+    const worker = type === 'node.reported' ? this.podWorkers().worker(uid) : undefined;
     if (!worker) return undefined;
     const hasRun = status.phase === 'Running' || status.phase === 'Succeeded';
     if (hasRun && !worker.volumes.isAdopted && !this.started.has(worker)) {
       this.started.add(worker);
-      this.starts.observe(Math.max(0, this.world.clock.now() - worker.kept.startedAt) / 1_000);
+      this.starts.observe(Math.max(0, this.world.clock.now() - worker.checkpoint.startedAt) / 1_000);
     }
     const traceparent = this.traceparentOf(worker);
     const isReady = () => isConditionTrue(status.conditions, 'Ready');
@@ -88,11 +88,11 @@ export class AgentTelemetry {
   traced(runtime: Runtime): Runtime {
     const { tracer } = this.world;
     if (!tracer) return runtime;
-    const byId = (id: string) => this.roster().owner(id);
+    const byId = (id: string) => this.podWorkers().owner(id);
     const podOf: { [Name in keyof Runtime]?: (...args: Parameters<Runtime[Name]>) => PodWorker | undefined } =
       {
-        runPodSandbox: ({ uid }) => this.roster().worker(uid),
-        pullImage: (image) => [...this.roster().workers()].find((worker) => this.isPulling(worker, image)),
+        runPodSandbox: ({ uid }) => this.podWorkers().worker(uid),
+        pullImage: (image) => [...this.podWorkers().workers()].find((worker) => this.isPulling(worker, image)),
         createContainer: byId,
         startContainer: byId,
         stopContainer: byId,

@@ -1,7 +1,7 @@
 // The port that detects connections which were routed to a pod and that it has not accepted yet.
 
 /** Where the pod is. */
-export interface Arrival {
+export interface PodNetworkRef {
   readonly ip: string;
   /** A process in the pod's network namespace. */
   readonly pid: number;
@@ -9,5 +9,5 @@ export interface Arrival {
 
 export interface Arrivals {
   /** Whether the pod has connections that it has not accepted yet. */
-  areAwaited(pod: Arrival): Promise<boolean>;
+  areAwaited(pod: PodNetworkRef): Promise<boolean>;
 }

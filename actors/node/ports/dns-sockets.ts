@@ -2,16 +2,16 @@
 // same conformance spec.
 
 /** The IPv4 or IPv6 address and the port of a DNS server. */
-export interface Place {
+export interface DnsEndpoint {
   readonly address: string;
   readonly port: number;
 }
 
 /** Returns the response to a query, or undefined to send none. Never rejects. */
-export type Answering = (bytes: Uint8Array, way: Way) => Promise<Uint8Array | undefined>;
+export type DnsResponder = (bytes: Uint8Array, transport: Way) => Promise<Uint8Array | undefined>;
 
-export interface Exchange {
-  readonly server: Place;
+export interface DnsExchange {
+  readonly server: DnsEndpoint;
   readonly bytes: Uint8Array;
   readonly way: Way;
   readonly timeoutMs: number;
@@ -19,15 +19,15 @@ export interface Exchange {
   readonly isAnswer: (bytes: Uint8Array) => boolean;
 }
 
-export interface NameSockets {
+export interface DnsSockets {
   /** Serves queries over UDP and TCP. Calls `onEnd` with the reason if the listener fails later. Rejects with SETUP. */
-  listen(place: Place, answer: Answering, onEnd: (why: string) => void): Promise<NameListener>;
+  listen(place: DnsEndpoint, answer: DnsResponder, onEnd: (reason: string) => void): Promise<DnsListener>;
   /** Sends a query from a new source port and returns the response. Rejects with UNAVAILABLE or TIMEOUT. */
-  exchange(question: Exchange): Promise<Uint8Array>;
+  exchange(request: DnsExchange): Promise<Uint8Array>;
 }
 
-export interface NameListener {
-  readonly place: Place;
+export interface DnsListener {
+  readonly place: DnsEndpoint;
   close(): Promise<void>;
 }
 

@@ -33,7 +33,7 @@ export interface Files {
 }
 
 /** The limits of a cgroup, including its descendants. Undefined means unlimited. */
-export interface CgroupBounds {
+export interface CgroupLimits {
   /** Relative weight under CPU contention: 1024 per requested core. */
   readonly cpuShares: number;
   /** Microseconds of CPU time per 100 ms. */
@@ -47,9 +47,9 @@ export interface CgroupBounds {
  */
 export interface Cgroups {
   /** Creates the cgroup if necessary and sets its limits. Errors: SETUP if the machine cannot enforce them. */
-  bound(group: string, bounds: CgroupBounds): Promise<void>;
+  bound(group: string, bounds: CgroupLimits): Promise<void>;
   /** The current limits, or undefined if the cgroup does not exist. */
-  boundsOf(group: string): Promise<CgroupBounds | undefined>;
+  boundsOf(group: string): Promise<CgroupLimits | undefined>;
   /**
    * Processes and threads in the cgroup and its descendants. Undefined if it does not exist or they are not counted.
    */

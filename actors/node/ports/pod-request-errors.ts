@@ -2,22 +2,22 @@
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { PodMessage, PodRequest } from './pod-requests.ts';
 
-type Asked = Pick<PodRequest | PodMessage, 'host' | 'port' | 'timeoutMs' | 'mostBytes'>;
+type RequestTarget = Pick<PodRequest | PodMessage, 'host' | 'port' | 'timeoutMs' | 'mostBytes'>;
 
-const placeOf = ({ host, port }: Asked) => `${host}:${port}`;
+const hostPortOf = ({ host, port }: RequestTarget) => `${host}:${port}`;
 
-export function unreachable(asked: Asked, why: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `the request to the pod at ${placeOf(asked)} failed: ${why}`);
+export function podUnreachableError(target: RequestTarget, reason: string): TroupeError {
+  return new TroupeError('UNAVAILABLE', `the request to the pod at ${hostPortOf(target)} failed: ${reason}`);
 }
 
-export function late(asked: Asked): TroupeError {
+export function podTimeoutError(target: RequestTarget): TroupeError {
   return new TroupeError(
     'TIMEOUT',
-    `the pod at ${placeOf(asked)} did not respond within ${asked.timeoutMs} ms`,
+    `the pod at ${hostPortOf(target)} did not respond within ${target.timeoutMs} ms`,
   );
 }
 
-export function tooLarge(asked: Asked): TroupeError {
-  const text = `the response from the pod at ${placeOf(asked)} exceeds ${asked.mostBytes} bytes`;
+export function responseTooLargeError(target: RequestTarget): TroupeError {
+  const text = `the response from the pod at ${hostPortOf(target)} exceeds ${target.mostBytes} bytes`;
   return new TroupeError('TOO_LARGE', text);
 }

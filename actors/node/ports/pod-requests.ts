@@ -2,7 +2,7 @@
 // subjects. No request leaves a timer or socket behind. The adapters real.ts and memory.ts pass the same conformance
 // spec.
 
-interface Asked {
+interface PodRequestBase {
   readonly host: string;
   readonly port: number;
   readonly headers: Readonly<Record<string, string>>;
@@ -13,17 +13,17 @@ interface Asked {
   readonly mostBytes: number;
 }
 
-export interface PodRequest extends Asked {
+export interface PodRequest extends PodRequestBase {
   readonly method: string;
   /** Starts with `/` and includes the query string. */
   readonly path: string;
 }
 
-export interface PodMessage extends Asked {
+export interface PodMessage extends PodRequestBase {
   readonly subject: string;
 }
 
-export interface PodAnswer {
+export interface PodResponse {
   readonly status: number;
   /** Names are lower case. Repeated headers are joined with commas. */
   readonly headers: Readonly<Record<string, string>>;
@@ -35,7 +35,7 @@ export interface PodAnswer {
  * unknown, or TOO_LARGE if the response exceeds `mostBytes`.
  */
 export interface PodRequests {
-  request(asked: PodRequest): Promise<PodAnswer>;
+  request(podRequest: PodRequest): Promise<PodResponse>;
   /** Sends a NATS request to a pod that runs a NATS server. Rejects with UNAVAILABLE if there are no responders. */
-  ask(asked: PodMessage): Promise<Omit<PodAnswer, 'status'>>;
+  ask(podRequest: PodMessage): Promise<Omit<PodResponse, 'status'>>;
 }

@@ -3,13 +3,13 @@
 // simulated/prober.ts pass the same conformance spec.
 
 /** The destination of a probe. `host` is an IP address or a hostname. */
-export interface Place {
+export interface ProbeDestination {
   readonly host: string;
   readonly port: number;
   readonly timeoutMs: number;
 }
 
-export interface HttpQuestion extends Place {
+export interface HttpProbeRequest extends ProbeDestination {
   /** Certificates are not verified. */
   readonly scheme: 'HTTP' | 'HTTPS';
   /** Starts with `/` and includes the query string. */
@@ -17,36 +17,36 @@ export interface HttpQuestion extends Place {
   readonly headers: readonly { readonly name: string; readonly value: string }[];
 }
 
-export interface GrpcQuestion extends Place {
+export interface GrpcProbeRequest extends ProbeDestination {
   /** An empty string checks the server as a whole. */
   readonly service: string;
 }
 
 /** Why the probe got no response, in the kubelet's wording. */
-export interface NoAnswer {
+export interface ProbeFailure {
   readonly failure: string;
 }
 
-export interface HttpAnswer {
+export interface HttpProbeResponse {
   /** The status of the final response. Redirects to the same host are followed. */
   readonly status: number;
-  /** Truncated to {@link LONGEST_BODY_BYTES}. */
+  /** Truncated to {@link MAX_PROBE_BODY_BYTES}. */
   readonly body: string;
 }
 
-export interface GrpcAnswer {
+export interface GrpcProbeResponse {
   /** `SERVING`, `NOT_SERVING`, `SERVICE_UNKNOWN`, `UNKNOWN`. */
   readonly serving: string;
 }
 
 /** Probes containers over the network. Never rejects. */
 export interface Prober {
-  http(question: HttpQuestion): Promise<HttpAnswer | NoAnswer>;
+  http(request: HttpProbeRequest): Promise<HttpProbeResponse | ProbeFailure>;
   /** Resolves to undefined if the port accepts connections. */
-  tcp(place: Place): Promise<NoAnswer | undefined>;
+  tcp(target: ProbeDestination): Promise<ProbeFailure | undefined>;
   /** Calls `grpc.health.v1.Health/Check`. */
-  grpc(question: GrpcQuestion): Promise<GrpcAnswer | NoAnswer>;
+  grpc(request: GrpcProbeRequest): Promise<GrpcProbeResponse | ProbeFailure>;
 }
 
-export const LONGEST_BODY_BYTES = 10 * 1024;
-export const MOST_REDIRECTIONS = 10;
+export const MAX_PROBE_BODY_BYTES = 10 * 1024;
+export const MAX_PROBE_REDIRECTS = 10;

@@ -8,15 +8,15 @@ import { VolumeProblem } from './volumes.ts';
 const FS_TYPE = ['csi.storage.k8s.io/fstype', 'fsType'];
 const FILE_SYSTEMS = ['ext4', 'xfs'];
 const PARAMETERS: Readonly<Record<string, readonly string[]>> = { [LOCAL_PATH]: [], [LOOP]: FS_TYPE };
-const MANY_NODES = ['ReadOnlyMany', 'ReadWriteMany'];
+const MULTI_NODE_MODES = ['ReadOnlyMany', 'ReadWriteMany'];
 
 /** Throws INVALID if the provisioner does not support the request. */
-export function checkOrder(order: Provision): void {
-  const { provisioner, parameters, volumeMode, accessModes, sizeBytes, mountOptions = [] } = order;
-  if (order.from) throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
+export function checkProvisionRequest(request: Provision): void {
+  const { provisioner, parameters, volumeMode, accessModes, sizeBytes, mountOptions = [] } = request;
+  if (request.from) throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
   const known = PARAMETERS[provisioner] ?? [];
-  const strange = Object.keys(parameters).find((name) => !known.includes(name));
-  if (strange !== undefined) throw invalid(`parameters.${strange}: ${provisioner} has no such parameter`);
+  const unknownParameter = Object.keys(parameters).find((name) => !known.includes(name));
+  if (unknownParameter !== undefined) throw invalid(`parameters.${unknownParameter}: ${provisioner} has no such parameter`);
   const fsType = fileSystemOf(parameters);
   if (!FILE_SYSTEMS.includes(fsType)) {
     const supported = FILE_SYSTEMS.map((one) => `"${one}"`).join(', ');
@@ -28,12 +28,12 @@ export function checkOrder(order: Provision): void {
     );
   }
   if (mountOptions.length > 0 && provisioner === LOCAL_PATH) {
-    const has = `StorageClass has mount options [${mountOptions.join(' ')}]`;
-    throw invalid(`Mount options are not supported by the provisioner but ${has}`);
+    const detail = `StorageClass has mount options [${mountOptions.join(' ')}]`;
+    throw invalid(`Mount options are not supported by the provisioner but ${detail}`);
   }
-  const far = accessModes.find((mode) => MANY_NODES.includes(mode));
-  if (far !== undefined) {
-    throw invalid(`accessModes: Unsupported value: "${far}": the volume is local to one node`);
+  const multiNodeMode = accessModes.find((mode) => MULTI_NODE_MODES.includes(mode));
+  if (multiNodeMode !== undefined) {
+    throw invalid(`accessModes: Unsupported value: "${multiNodeMode}": the volume is local to one node`);
   }
   if (!Number.isSafeInteger(sizeBytes) || sizeBytes <= 0)
     throw invalid('sizeBytes: must be greater than zero');
@@ -58,7 +58,7 @@ export function unknownDriver(name: string): VolumeProblem {
 }
 
 /** Uses kubelet's message. */
-export function noOptions(): VolumeProblem {
+export function mountOptionsUnsupported(): VolumeProblem {
   return new VolumeProblem('Mount options are not supported for this volume type');
 }
 

@@ -19,7 +19,7 @@ export const LOCAL_PATH = 'troupe.dev/local-path';
 export const LOOP = 'troupe.dev/loop';
 
 /** The topology keys of the built-in provisioners, whose volumes are local to the node. */
-export const ON_THIS_NODE = {
+export const BUILT_IN_TOPOLOGY_KEYS = {
   [LOCAL_PATH]: ['kubernetes.io/hostname'],
   [LOOP]: ['kubernetes.io/hostname'],
 } as const;
@@ -66,17 +66,17 @@ export interface Storage {
   follow(changed: () => void): () => void;
   /** Sets the source of the Secrets that volumes reference for their drivers. Until then, no Secret is found. */
   readSecretsFrom(references: Pick<References, 'get'>): void;
-  provision(order: Provision): Promise<ProvisionAnswer>;
+  provision(request: Provision): Promise<ProvisionAnswer>;
   /** Deletes a volume and its data. */
-  unprovision(order: Unprovision): Promise<void>;
+  unprovision(request: Unprovision): Promise<void>;
   /**
    * Expands a volume while pods use it, unless the kernel cannot resize its file system online. `path` is a writable
    * mount of the volume in one of those pods.
    */
-  expand(order: Expand, path?: string): Promise<ExpandAnswer>;
+  expand(request: Expand, path?: string): Promise<ExpandAnswer>;
   /** Creates a snapshot or returns its status. Only CSI drivers support snapshots. */
-  snapshot(order: TakeSnapshot): Promise<SnapshotAnswer>;
-  unsnapshot(order: RemoveSnapshot): Promise<void>;
+  snapshot(request: TakeSnapshot): Promise<SnapshotAnswer>;
+  unsnapshot(request: RemoveSnapshot): Promise<void>;
   /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */
   nameFor(volume: MachineVolume): string | undefined;
   /** Force-detaches the volume from lost nodes, which cannot release it themselves. */

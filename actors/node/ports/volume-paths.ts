@@ -2,7 +2,7 @@
 import { VolumeProblem } from './volumes.ts';
 
 /** Splits a subPath into components, ignoring empty ones and `.`. Throws if it could escape the volume. */
-export function partsOf(subPath: string): string[] {
+export function subPathComponents(subPath: string): string[] {
   const parts = subPath.split('/').filter((part) => part !== '' && part !== '.');
   if (subPath.startsWith('/')) throw new VolumeProblem(`subPath ${JSON.stringify(subPath)} is not relative`);
   if (parts.includes('..') || subPath.includes('\0')) {

@@ -3,9 +3,9 @@
 import { disruptionBudgetKind } from '../../../schemas/disruption-budget.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { stateOf } from '../../kernel/store/record.ts';
-import { type BudgetContext, budgetStatus, verdictOn } from './budget.ts';
+import { type BudgetContext, budgetStatus, decideEviction } from './budget.ts';
 import { observePods, WATCHES } from './budgets.ts';
-import { type BudgetClaim, BudgetEvent, type ClaimAnswer } from './events.ts';
+import { type DisruptionRequest, BudgetEvent, type DisruptionReply } from './events.ts';
 import { budgetMachine } from './machine.ts';
 
 export const PodDisruptionBudget = defineKind({
@@ -18,10 +18,10 @@ export const PodDisruptionBudget = defineKind({
   // The reply is computed from the record before the event, as the machine's decision was.
   answer: (event, record) => {
     if (event.type !== 'budget.claim') return undefined;
-    const { free: _free, ...answer } = verdictOn(
-      event as BudgetClaim,
+    const { free: _free, ...answer } = decideEviction(
+      event as DisruptionRequest,
       stateOf(record).context as BudgetContext,
     );
-    return answer satisfies ClaimAnswer;
+    return answer satisfies DisruptionReply;
   },
 });

@@ -18,26 +18,26 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize, ViewIndex } from '../../kernel/dispatch/view-index.ts';
 import type { SelectorWatch, Watch } from '../../kernel/dispatch/watch.ts';
 import type { View } from '../../kernel/store/view.ts';
-import { type BudgetContext, type Controller, expectedOf } from './budget.ts';
-import type { Counted } from './events.ts';
+import { type BudgetContext, type ControllerScale, expectedPodCount } from './budget.ts';
+import type { BudgetPodCount } from './events.ts';
 
-interface KnownPod {
+interface BudgetPodSummary {
   readonly name: string;
   readonly uid: string;
   readonly labels: Readonly<Record<string, string>>;
-  readonly isEnding: boolean;
+  readonly isTerminating: boolean;
   readonly isReady: boolean;
   readonly controller: OwnerReference | undefined;
 }
 
-const podSummary = summarize(({ record }) => podOf(record.object));
+const podSummary = summarize(({ record }) => summarizePod(record.object));
 const scaleSummary = summarize(({ record: { object } }) => ({
   uid: object.metadata.uid,
   controller: controllerOf(object),
   replicas: object.spec?.replicas,
 }));
 const byNamespace = new ViewIndex('poddisruptionbudgets', ({ key }) => [idOfKey(key).namespace]);
-const pods: SelectorWatch = { kind: podKind, selector: selectorIn, summary: podSummary };
+const pods: SelectorWatch = { kind: podKind, selector: budgetSelector, summary: podSummary };
 
 export const WATCHES: readonly Watch[] = [
   pods,
@@ -57,17 +57,17 @@ export function observePods({
   watched,
 }: ObserveScope<BudgetContext>): AnyEventObject {
   const selected = watched(pods).map(podSummary);
-  const staying = selected.filter(({ isEnding }) => !isEnding);
-  const healthy = staying.filter(({ isReady }) => isReady).map(({ name }) => name);
+  const active = selected.filter(({ isTerminating }) => !isTerminating);
+  const healthy = active.filter(({ isReady }) => isReady).map(({ name }) => name);
   const controlled = selected.map(({ name, controller }) => ({
     name,
     controller: controller && scaleOf(view, self.namespace, controller),
   }));
-  const counted: Counted = {
+  const counted: BudgetPodCount = {
     generation: object.metadata.generation ?? 1,
     revision: view.revision,
-    ...expectedOf(object.spec ?? {}, controlled),
-    present: Object.fromEntries(staying.map(({ name, uid }) => [name, uid])),
+    ...expectedPodCount(object.spec ?? {}, controlled),
+    present: Object.fromEntries(active.map(({ name, uid }) => [name, uid])),
     healthy: healthy.sort(),
   };
   return { type: 'budget.counted', counted };
@@ -81,13 +81,13 @@ function scaleOf(
   view: View,
   namespace: string,
   { kind, name, uid }: OwnerReference,
-  isAbove = false,
-): Controller {
+  isParent = false,
+): ControllerScale {
   const plural = findKind(kind)?.plural;
   const entry = plural && view.get(keyOf({ plural, namespace, name }));
   const owner = entry ? scaleSummary(entry) : undefined;
   if (owner?.uid !== uid) return { uid, replicas: undefined };
-  if (owner.controller && !isAbove) return scaleOf(view, namespace, owner.controller, true);
+  if (owner.controller && !isParent) return scaleOf(view, namespace, owner.controller, true);
   return { uid, replicas: typeof owner.replicas === 'number' ? owner.replicas : undefined };
 }
 
@@ -95,14 +95,14 @@ export function isPodReady({ status }: Pick<Pod | Node, 'status'>): boolean {
   return isConditionTrue(status?.conditions, 'Ready');
 }
 
-function podOf(pod: KubeObject): KnownPod {
+function summarizePod(pod: KubeObject): BudgetPodSummary {
   const { name, uid = '', labels = {}, deletionTimestamp } = pod.metadata;
-  const isEnding = deletionTimestamp !== undefined;
-  return { name, uid, labels, isEnding, isReady: isPodReady(pod), controller: controllerOf(pod) };
+  const isTerminating = deletionTimestamp !== undefined;
+  return { name, uid, labels, isTerminating, isReady: isPodReady(pod), controller: controllerOf(pod) };
 }
 
 /** An invalid selector selects nothing. Validation normally rejects it earlier. */
-export function selectorIn(object: Pick<KubeObject, 'spec'>): Selector {
+export function budgetSelector(object: Pick<KubeObject, 'spec'>): Selector {
   try {
     return orThrow(selectorOf(labelSelectorIn(object)));
   } catch {

@@ -3,7 +3,7 @@
 import * as t from 'io-ts';
 
 /** The pods that a budget selects, as the view shows them at `revision`. */
-export const Counted = t.type(
+export const BudgetPodCount = t.type(
   {
     /** Generation of the budget whose selector was used. */
     generation: t.number,
@@ -18,28 +18,28 @@ export const Counted = t.type(
   },
   'Counted',
 );
-export type Counted = t.TypeOf<typeof Counted>;
+export type BudgetPodCount = t.TypeOf<typeof BudgetPodCount>;
 
-export const BudgetCounted = t.type({ type: t.literal('budget.counted'), counted: Counted }, 'BudgetCounted');
+export const BudgetCounted = t.type({ type: t.literal('budget.counted'), counted: BudgetPodCount }, 'BudgetCounted');
 
 /** Requests permission to evict a pod. Repeated requests for one pod consume the budget only once. */
-export const BudgetClaim = t.type(
+export const DisruptionRequest = t.type(
   { type: t.literal('budget.claim'), pod: t.string, uid: t.string, ready: t.boolean },
   'BudgetClaim',
 );
-export type BudgetClaim = t.TypeOf<typeof BudgetClaim>;
+export type DisruptionRequest = t.TypeOf<typeof DisruptionRequest>;
 
 /** Reply to an eviction request. `cause` gives the reason for a refusal. */
-export const ClaimAnswer = t.intersection(
+export const DisruptionReply = t.intersection(
   [
     t.type({ granted: t.boolean }),
     t.partial({ cause: t.string, retryAfterSeconds: t.number, forbidden: t.boolean }),
   ],
   'ClaimAnswer',
 );
-export type ClaimAnswer = t.TypeOf<typeof ClaimAnswer>;
+export type DisruptionReply = t.TypeOf<typeof DisruptionReply>;
 
-export const BudgetEvent = t.union([BudgetCounted, BudgetClaim]);
+export const BudgetEvent = t.union([BudgetCounted, DisruptionRequest]);
 
 export interface KernelEvent {
   readonly type:

@@ -9,13 +9,13 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { matches } from '../../../schemas/selector.ts';
-import { settleRefusal } from '../../kernel/api/refusals.ts';
+import { finalizeRefusal } from '../../kernel/api/refusals.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
-import type { OwnVerb, VerbHost } from '../../kernel/registry/definition.ts';
+import type { KindVerb, VerbHost } from '../../kernel/registry/definition.ts';
 import { decodeRecord, objectRevisionOf, stateOf } from '../../kernel/store/record.ts';
-import { type BudgetContext, verdictOn } from './budget.ts';
-import { isPodReady, selectorIn } from './budgets.ts';
-import type { ClaimAnswer } from './events.ts';
+import { type BudgetContext, decideEviction } from './budget.ts';
+import { isPodReady, budgetSelector } from './budgets.ts';
+import type { DisruptionReply } from './events.ts';
 
 interface DeleteOptions {
   readonly gracePeriodSeconds?: number;
@@ -27,20 +27,20 @@ const VIOLATES = "Cannot evict pod as it would violate the pod's disruption budg
 const BUDGETS = 'poddisruptionbudgets';
 
 /** The body is an optional `policy/v1` Eviction. Errors: `TOO_MANY_REQUESTS` when the budget refuses. */
-export const evictPod: OwnVerb = async (id, given, host, request) => {
+export const evictPod: KindVerb = async (id, given, host, request) => {
   await evict(id, given, host, request)
-    .catch((error: unknown) => settleRefusal(host.router, id, 'pod.evict', request, error))
+    .catch((error: unknown) => finalizeRefusal(host.router, id, 'pod.evict', request, error))
     .catch((error: unknown) => {
       if (!wasApplied(error)) throw error;
     });
   return { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success', code: 201 };
 };
 
-const evict: OwnVerb = async (id, given, host, { options: header, ...sender }) => {
-  const options = optionsOf(id, given, header);
-  const { pod, revision } = await podAt(id, host);
+const evict: KindVerb = async (id, given, host, { options: header, ...sender }) => {
+  const options = parseEvictionOptions(id, given, header);
+  const { pod, revision } = await loadPod(id, host);
   checkPreconditions(options, id, pod, revision);
-  if (isBudgeted(pod)) await claim(id, pod, host, options.dryRun);
+  if (isBudgeted(pod)) await requestDisruption(id, pod, host, options.dryRun);
   if (options.dryRun) return;
   const { gracePeriodSeconds: graceSeconds } = options;
   const event = {
@@ -53,7 +53,7 @@ const evict: OwnVerb = async (id, given, host, { options: header, ...sender }) =
   await host.router.ask(id, event, { ...sender, from: 'api' });
 };
 
-function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options | undefined): DeleteOptions {
+function parseEvictionOptions({ name, namespace }: ActorId, given: unknown, header: Options | undefined): DeleteOptions {
   const body = (given ?? {}) as {
     kind?: string;
     metadata?: KubeObject['metadata'];
@@ -63,8 +63,8 @@ function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be an Eviction of policy/v1');
   }
   const { metadata } = body;
-  const isOther = (said: string | undefined, real: string) => said !== undefined && said !== real;
-  if (isOther(metadata?.name, name) || isOther(metadata?.namespace, namespace)) {
+  const isMismatch = (actual: string | undefined, expected: string) => actual !== undefined && actual !== expected;
+  if (isMismatch(metadata?.name, name) || isMismatch(metadata?.namespace, namespace)) {
     throw new TroupeError('BAD_REQUEST', 'name in URL does not match name in Eviction object');
   }
   checkedOptions('Eviction', body, ['apiVersion', 'kind', 'metadata', 'deleteOptions']);
@@ -83,7 +83,7 @@ function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options
   return options;
 }
 
-async function podAt(id: ActorId, host: VerbHost): Promise<{ pod: KubeObject; revision: number }> {
+async function loadPod(id: ActorId, host: VerbHost): Promise<{ pod: KubeObject; revision: number }> {
   const entry = await host.bucket.get(keyOf(id));
   if (entry?.operation !== 'put') throw notFound(id);
   const record = decodeRecord(entry.value, entry.key);
@@ -97,9 +97,9 @@ function checkPreconditions(
   revision: number,
 ): void {
   const { uid, resourceVersion } = preconditions;
-  const isOther = uid !== undefined && uid !== metadata.uid;
-  if (!isOther && (resourceVersion === undefined || resourceVersion === String(revision))) return;
-  const what = isOther
+  const isMismatch = uid !== undefined && uid !== metadata.uid;
+  if (!isMismatch && (resourceVersion === undefined || resourceVersion === String(revision))) return;
+  const what = isMismatch
     ? `UID in precondition: ${uid}, UID in object meta: ${metadata.uid}`
     : `ResourceVersion in precondition: ${resourceVersion}, ResourceVersion in object meta: ${revision}`;
   throw new TroupeError('CONFLICT', `Operation cannot be fulfilled on ${plural} "${name}": ${what}`);
@@ -111,16 +111,16 @@ function isBudgeted({ metadata, status }: Pick<Pod, 'metadata' | 'status'>): boo
   return metadata.deletionTimestamp === undefined && phase !== 'Pending' && !isTerminalPhase(phase);
 }
 
-async function claim(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boolean): Promise<void> {
+async function requestDisruption(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boolean): Promise<void> {
   const budget = await budgetOf(id, pod, host);
   if (!budget) return;
   const { name, namespace } = budget.metadata;
-  const asked = { pod: id.name, uid: pod.metadata.uid!, ready: isPodReady(pod) };
+  const candidate = { pod: id.name, uid: pod.metadata.uid!, ready: isPodReady(pod) };
   const budgetId = { plural: BUDGETS, namespace: namespace!, name };
   const answer = isDryRun
-    ? await verdictNow(budgetId, asked, host)
-    : ((await host.router.ask(budgetId, { type: 'budget.claim', ...asked }, { from: 'host' }))
-        .value as ClaimAnswer);
+    ? await decideDryRun(budgetId, candidate, host)
+    : ((await host.router.ask(budgetId, { type: 'budget.claim', ...candidate }, { from: 'host' }))
+        .value as DisruptionReply);
   if (answer.granted) return;
   if (answer.forbidden) throw new TroupeError('FORBIDDEN', answer.cause ?? VIOLATES);
   const causes = [{ reason: 'DisruptionBudget', message: answer.cause ?? '', field: '' }];
@@ -129,15 +129,15 @@ async function claim(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boo
   throw new TroupeError('TOO_MANY_REQUESTS', VIOLATES, { details });
 }
 
-async function verdictNow(
+async function decideDryRun(
   id: ActorId,
-  asked: Parameters<typeof verdictOn>[0],
+  candidate: Parameters<typeof decideEviction>[0],
   { bucket }: VerbHost,
-): Promise<ClaimAnswer> {
+): Promise<DisruptionReply> {
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation !== 'put') return { granted: true };
   const { context } = stateOf(decodeRecord(entry.value, entry.key));
-  return verdictOn(asked, context as BudgetContext);
+  return decideEviction(candidate, context as BudgetContext);
 }
 
 /** Returns the one budget that selects the pod, after the view has caught up with the store. */
@@ -150,7 +150,7 @@ async function budgetOf(
   const found: KubeObject[] = [];
   for (const seen of view.all(BUDGETS)) {
     const { object } = seen.record;
-    if (object.metadata.namespace === namespace && matches(selectorIn(object), metadata.labels))
+    if (object.metadata.namespace === namespace && matches(budgetSelector(object), metadata.labels))
       found.push(object);
   }
   if (found.length > 1) {

@@ -5,13 +5,13 @@ import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
-import { type BudgetContext, DISRUPTION_MS, stillDisrupted, sumsOf, verdictOn } from './budget.ts';
+import { type BudgetContext, EVICTION_GRANT_TTL_MS, stillDisrupted, budgetTotals, decideEviction } from './budget.ts';
 import type { BudgetEvent } from './events.ts';
 
 /** Adds the transition time to a context change that alters whether disruptions are allowed. */
-function turned(before: BudgetContext, change: Partial<BudgetContext>, at: number): Partial<BudgetContext> {
-  const was = sumsOf(before).disruptionsAllowed > 0;
-  const is = sumsOf({ ...before, ...change }).disruptionsAllowed > 0;
+function withTransitionTime(before: BudgetContext, change: Partial<BudgetContext>, at: number): Partial<BudgetContext> {
+  const was = budgetTotals(before).disruptionsAllowed > 0;
+  const is = budgetTotals({ ...before, ...change }).disruptionsAllowed > 0;
   return was === is && before.turnedAt !== undefined ? change : { ...change, turnedAt: at };
 }
 
@@ -19,7 +19,7 @@ export const budgetMachine = setup({
   types: { context: {} as BudgetContext, events: {} as BudgetEvent, tags: {} as 'settled' },
   actions: {
     note: effect<{ type: string; reason: string; message: string }>(),
-    tellFault: enqueueActions(({ context, event, enqueue }) => {
+    warnCountFailed: enqueueActions(({ context, event, enqueue }) => {
       const { fault } = eventOf(event, 'budget.counted').counted;
       if (fault === '' || fault === context.counted?.fault) return;
       const message = `Failed to calculate the number of expected pods: ${fault}`;
@@ -29,19 +29,19 @@ export const budgetMachine = setup({
     count: assign(({ context, event }) => {
       const { counted } = eventOf(event, 'budget.counted');
       const disrupted = stillDisrupted(context.disrupted, counted, event.at);
-      return turned(context, { counted, disrupted }, event.at);
+      return withTransitionTime(context, { counted, disrupted }, event.at);
     }),
     grant: assign(({ context, event }) => {
       const { pod, uid } = eventOf(event, 'budget.claim');
       const disrupted = { ...context.disrupted, [pod]: { uid, at: event.at } };
-      return turned(context, { disrupted }, event.at);
+      return withTransitionTime(context, { disrupted }, event.at);
     }),
     /** Sets a timer for the expiry of the oldest unused grant. */
-    watchGrants: enqueueActions(({ context, event, enqueue }) => {
+    scheduleGrantExpiry: enqueueActions(({ context, event, enqueue }) => {
       const times = Object.values(context.disrupted).map(({ at }) => at);
       enqueue.cancel('disruption.expired');
       if (times.length === 0) return;
-      const delay = Math.max(0, Math.min(...times) + DISRUPTION_MS - event.at);
+      const delay = Math.max(0, Math.min(...times) + EVICTION_GRANT_TTL_MS - event.at);
       enqueue.raise({ type: 'disruption.expired', at: event.at }, { id: 'disruption.expired', delay });
     }),
     expire: enqueueActions(({ context, event, enqueue }) => {
@@ -52,19 +52,19 @@ export const budgetMachine = setup({
         const message = `Pod ${pod} was expected by PDB ${namespace}/${name} to be deleted but it wasn't`;
         enqueue(kernelEffect({ type: 'note', params: { type: 'Warning', reason: 'NotDeleted', message } }));
       }
-      enqueue.assign(turned(context, { disrupted: left }, event.at));
+      enqueue.assign(withTransitionTime(context, { disrupted: left }, event.at));
     }),
   },
   guards: {
     /** Ignores unchanged counts, and counts from an older view revision, which may still include deleted pods. */
-    isNews: ({ context, event }) => {
+    isNewerCount: ({ context, event }) => {
       const { counted } = eventOf(event, 'budget.counted');
       const { revision = -1, ...before } = context.counted ?? {};
       const { revision: newer, ...now } = counted;
       return newer > revision && !sameJson(now, before);
     },
     isGranted: ({ context, event }) => {
-      const verdict = verdictOn(eventOf(event, 'budget.claim'), context);
+      const verdict = decideEviction(eventOf(event, 'budget.claim'), context);
       return verdict.granted && !verdict.free;
     },
   },
@@ -76,9 +76,9 @@ export const budgetMachine = setup({
     present: {
       tags: 'settled',
       on: {
-        'budget.counted': { guard: 'isNews', actions: ['tellFault', 'count', 'watchGrants'] },
-        'budget.claim': { guard: 'isGranted', actions: ['grant', 'watchGrants'] },
-        'disruption.expired': { actions: ['expire', 'watchGrants'] },
+        'budget.counted': { guard: 'isNewerCount', actions: ['warnCountFailed', 'count', 'scheduleGrantExpiry'] },
+        'budget.claim': { guard: 'isGranted', actions: ['grant', 'scheduleGrantExpiry'] },
+        'disruption.expired': { actions: ['expire', 'scheduleGrantExpiry'] },
         'object.deleted': 'gone',
       },
     },

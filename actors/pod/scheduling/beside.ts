@@ -4,25 +4,25 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { RepelledPods } from '../../../schemas/protocols/node.ts';
 import { matches, type Requirement } from '../../../schemas/selector.ts';
-import { type PodRules, rulesOf } from './rules.ts';
+import { type PodRules, compileAffinityRules } from './rules.ts';
 import type { Labels } from './scene.ts';
 
-export const TOO_NEAR = "node(s) didn't match pod anti-affinity rules";
+export const ANTI_AFFINITY_MISMATCH = "node(s) didn't match pod anti-affinity rules";
 
 /** The fields of a pod that the node's anti-affinity check needs. */
-export interface Beside {
+export interface ColocatedPod {
   readonly namespace: string;
   readonly labels: Labels;
   readonly repels: readonly RepelledPods[];
 }
 
 /** True when the anti-affinity of either pod selects the other. */
-export function standsAgainst(one: Beside, other: Beside): boolean {
-  return isAmong(one.repels, other) || isAmong(other.repels, one);
+export function hasAntiAffinityConflict(one: ColocatedPod, other: ColocatedPod): boolean {
+  return isSelectedBy(one.repels, other) || isSelectedBy(other.repels, one);
 }
 
-function isAmong(repelled: readonly RepelledPods[], { namespace, labels }: Beside): boolean {
-  return repelled.some(
+function isSelectedBy(terms: readonly RepelledPods[], { namespace, labels }: ColocatedPod): boolean {
+  return terms.some(
     ({ namespaces, requirements }) =>
       namespaces.includes(namespace) &&
       matches({ requirements: requirements as readonly Requirement[] }, labels),
@@ -33,7 +33,7 @@ function isAmong(repelled: readonly RepelledPods[], { namespace, labels }: Besid
  * Returns the pod's anti-affinity terms that apply on a node with these labels: those whose topology key the node has.
  * `namespacesOf` resolves a term's namespace selector.
  */
-export function repelledOn(
+export function antiAffinityOnNode(
   rules: PodRules | undefined,
   labels: Labels,
   namespacesOf: (term: PodRules['repels'][number]) => readonly string[],
@@ -58,8 +58,8 @@ export function repelledOn(
 const HOSTNAME = 'kubernetes.io/hostname';
 
 /** Uses only the pod's own spec. Namespace selectors are ignored, since only hosts can resolve them. */
-export function besideOf({ metadata, spec }: KubeObject): Beside {
+export function toColocatedPod({ metadata, spec }: KubeObject): ColocatedPod {
   const { namespace = '', labels = {} } = metadata;
-  const rules = rulesOf((spec ?? {}) as PodSpec, { namespace, labels });
-  return { namespace, labels, repels: repelledOn(rules, { [HOSTNAME]: '' }, () => []) };
+  const rules = compileAffinityRules((spec ?? {}) as PodSpec, { namespace, labels });
+  return { namespace, labels, repels: antiAffinityOnNode(rules, { [HOSTNAME]: '' }, () => []) };
 }

@@ -2,10 +2,10 @@
 // the pod's peers score higher. Pure.
 
 import type { ObjectMeta } from '../../../schemas/object.ts';
-import { isAskedFor } from './node-affinity.ts';
+import { matchesNodeAffinity } from './node-affinity.ts';
 import type { Score } from './plugin.ts';
-import type { Scene } from './scene.ts';
-import type { Wanted } from './wanted.ts';
+import type { SchedulerSnapshot } from './scene.ts';
+import type { PodInfo } from './wanted.ts';
 
 const NODE_MAX_SKEW = 3;
 const ZONE_MAX_SKEW = 5;
@@ -17,39 +17,39 @@ export function replicaOwnerOf({ ownerReferences }: ObjectMeta): string | undefi
 }
 
 /** Counts by node: the replicas of the pod's controller, or else the backends of its Services. */
-function peersOf(pod: Wanted, scene: Scene): ReadonlyMap<string, number> | undefined {
-  if (pod.replicaOwner !== undefined) return scene.replicas(pod.replicaOwner);
-  const backends = scene.services.backendsWith(pod);
-  return backends && scene.count(backends);
+function peersOf(pod: PodInfo, snapshot: SchedulerSnapshot): ReadonlyMap<string, number> | undefined {
+  if (pod.replicaOwner !== undefined) return snapshot.replicas(pod.replicaOwner);
+  const backends = snapshot.services.backendsWith(pod);
+  return backends && snapshot.count(backends);
 }
 
-export const defaultSpread: Score = (pod, scene, nodes) => {
-  const peers = nodes.length > 1 ? peersOf(pod, scene) : undefined;
+export const defaultSpread: Score = (pod, snapshot, nodes) => {
+  const peers = nodes.length > 1 ? peersOf(pod, snapshot) : undefined;
   if (!peers?.size) return undefined;
   const zones = new Map<string | undefined, number>();
   for (const { zone } of nodes) if (!zones.has(zone)) zones.set(zone, 0);
-  const isFree = !pod.nodeAffinity && Object.keys(pod.nodeSelector).length === 0;
+  const isUnconstrained = !pod.nodeAffinity && Object.keys(pod.nodeSelector).length === 0;
   // Peers on nodes that are full still count for their zone.
-  for (const node of zones.size === 1 && zones.has(undefined) ? [] : scene.nodes) {
+  for (const node of zones.size === 1 && zones.has(undefined) ? [] : snapshot.nodes) {
     const count = peers.get(node.name);
     const { zone } = node;
-    if (count && zones.has(zone) && (isFree || isAskedFor(pod, node)))
+    if (count && zones.has(zone) && (isUnconstrained || matchesNodeAffinity(pod, node)))
       zones.set(zone, zones.get(zone)! + count);
   }
   const nodeWeight = Math.log(nodes.length + 2);
   const zoneWeight = Math.log(zones.size + 2);
   const costs = new Float64Array(nodes.length);
-  let least = Number.POSITIVE_INFINITY;
-  let most = 0;
+  let min = Number.POSITIVE_INFINITY;
+  let max = 0;
   for (let index = 0; index < costs.length; index += 1) {
     const { name, zone } = nodes[index]!;
-    const ofZone = zone === undefined ? 0 : zones.get(zone)! * zoneWeight + ZONE_MAX_SKEW - 1;
-    const cost = Math.round((peers.get(name) ?? 0) * nodeWeight + NODE_MAX_SKEW - 1 + ofZone);
+    const zoneCost = zone === undefined ? 0 : zones.get(zone)! * zoneWeight + ZONE_MAX_SKEW - 1;
+    const cost = Math.round((peers.get(name) ?? 0) * nodeWeight + NODE_MAX_SKEW - 1 + zoneCost);
     costs[index] = cost;
-    least = Math.min(least, cost);
-    most = Math.max(most, cost);
+    min = Math.min(min, cost);
+    max = Math.max(max, cost);
   }
   for (let index = 0; index < costs.length; index += 1)
-    costs[index] = (100 * (most + least - costs[index]!)) / most;
+    costs[index] = (100 * (max + min - costs[index]!)) / max;
   return costs;
 };

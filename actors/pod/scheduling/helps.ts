@@ -9,10 +9,10 @@ import type { Refusal } from './refusals.ts';
  * - `namespaces`: namespace labels change.
  * - `volumes`: volumes, claims or StorageClasses are added, removed or changed.
  */
-export const HELPS = ['node', 'room', 'pods', 'namespaces', 'volumes'] as const;
-export type Help = (typeof HELPS)[number];
+export const QUEUEING_HINTS = ['node', 'room', 'pods', 'namespaces', 'volumes'] as const;
+export type QueueingHint = (typeof QUEUEING_HINTS)[number];
 
-const BY_REASON: readonly (readonly [RegExp, readonly Help[]])[] = [
+const BY_REASON: readonly (readonly [RegExp, readonly QueueingHint[]])[] = [
   [/^Insufficient |^Too many pods|have free ports/, ['node', 'room']],
   [/ReadWriteOncePod|exclusively attached/, ['node', 'pods', 'volumes']],
   [/PVC|persistent ?volume|volume node affinity/i, ['node', 'volumes']],
@@ -23,11 +23,11 @@ const BY_REASON: readonly (readonly [RegExp, readonly Help[]])[] = [
 ];
 
 /** Returns the hints for these refusals. An unknown reason matches every kind of change. */
-export function helpsAgainst(refusals: Iterable<Refusal>): Help[] {
-  const helps = new Set<Help>(['node']);
+export function queueingHintsFor(refusals: Iterable<Refusal>): QueueingHint[] {
+  const hints = new Set<QueueingHint>(['node']);
   for (const reason of new Set([...refusals].flatMap(({ reasons }) => reasons))) {
-    const [, known = HELPS] = BY_REASON.find(([pattern]) => pattern.test(reason)) ?? [];
-    for (const help of known) helps.add(help);
+    const [, known = QUEUEING_HINTS] = BY_REASON.find(([pattern]) => pattern.test(reason)) ?? [];
+    for (const hint of known) hints.add(hint);
   }
-  return HELPS.filter((help) => helps.has(help));
+  return QUEUEING_HINTS.filter((hint) => hints.has(hint));
 }

@@ -4,43 +4,43 @@ import type { Score } from './plugin.ts';
 
 const MEGABYTE = 1_000_000;
 /** Totals below the minimum score zero. Sizes above the maximum per image do not raise the score. */
-const LEAST_BYTES = 23 * MEGABYTE;
-const MOST_BYTES = 1_000 * MEGABYTE;
+const MIN_BYTES = 23 * MEGABYTE;
+const MAX_BYTES = 1_000 * MEGABYTE;
 
 /** Cache of normalized image names, since many pods use the same images. */
-const known = new Map<string, string>();
-const MOST_KNOWN = 1_000;
+const nameCache = new Map<string, string>();
+const MAX_CACHED_NAMES = 1_000;
 
 /**
  * Normalizes an image name: `nginx` becomes `docker.io/library/nginx:latest`. An invalid name is returned unchanged.
  */
 export function fullImageName(image: string): string {
-  const before = known.get(image);
+  const before = nameCache.get(image);
   if (before !== undefined) return before;
-  if (known.size >= MOST_KNOWN) known.clear();
-  const full = madeFull(image);
-  known.set(image, full);
+  if (nameCache.size >= MAX_CACHED_NAMES) nameCache.clear();
+  const full = normalizeImageName(image);
+  nameCache.set(image, full);
   return full;
 }
 
-function madeFull(image: string): string {
+function normalizeImageName(image: string): string {
   const name = parseImageName(image);
   if ('problem' in name) return image;
   const { repository, tag = 'latest', digest } = name;
   return digest === undefined ? `${repository}:${tag}` : `${repository}@${digest}`;
 }
 
-export const imageLocality: Score = ({ images }, scene, nodes) => {
+export const imageLocality: Score = ({ images }, snapshot, nodes) => {
   // An image that few nodes have weighs less. Otherwise all of its pods would land on those nodes.
-  const weights = images.map((name) => scene.nodesWithImage(name) / Math.max(1, scene.nodeCount));
+  const weights = images.map((name) => snapshot.nodesWithImage(name) / Math.max(1, snapshot.nodeCount));
   if (weights.every((weight) => weight === 0)) return undefined;
-  const most = MOST_BYTES * images.length;
+  const maxBytes = MAX_BYTES * images.length;
   return nodes.map((node) => {
     let bytes = 0;
     for (let index = 0; index < images.length; index += 1) {
       bytes += (node.images.get(images[index]!) ?? 0) * Math.min(1, weights[index]!);
     }
-    const counted = Math.min(Math.max(bytes, LEAST_BYTES), most) - LEAST_BYTES;
-    return (100 * counted) / (most - LEAST_BYTES);
+    const counted = Math.min(Math.max(bytes, MIN_BYTES), maxBytes) - MIN_BYTES;
+    return (100 * counted) / (maxBytes - MIN_BYTES);
   });
 };

@@ -2,25 +2,25 @@
 // already bound. Pure.
 import { selects } from './pod-set.ts';
 import type { PodRules } from './rules.ts';
-import type { Candidate, Used } from './scene.ts';
-import { type Nominated, type Scene, sceneOf } from './scene.ts';
+import type { Candidate, UsedResources } from './scene.ts';
+import { type NominatedPod, type SchedulerSnapshot, deriveSnapshot } from './scene.ts';
 import { addTo, usedWith } from './used.ts';
-import type { Wanted } from './wanted.ts';
+import type { PodInfo } from './wanted.ts';
 
 /**
  * Returns the nominated pods of equal or higher priority, as in kube-scheduler. On its own nominated node, a pod
  * ignores pods of equal priority that were nominated later. Otherwise two pods that do not fit together would block
  * each other.
  */
-export function aheadOf(
-  pod: Wanted,
-  scene: Scene,
+export function nominatedAheadOf(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
   node: string | undefined,
-  all: Iterable<Nominated>,
-): Nominated[] {
-  const own = node !== undefined && node === pod.nominated ? nominationOf(pod, scene) : undefined;
+  all: Iterable<NominatedPod>,
+): NominatedPod[] {
+  const own = node !== undefined && node === pod.nominated ? nominationOf(pod, snapshot) : undefined;
   const since = own?.since ?? Number.POSITIVE_INFINITY;
-  const ahead: Nominated[] = [];
+  const ahead: NominatedPod[] = [];
   for (const other of all) {
     if (other.uid === pod.uid || other.priority < pod.priority) continue;
     if (other.priority > pod.priority || other.since <= since) ahead.push(other);
@@ -28,38 +28,38 @@ export function aheadOf(
   return ahead;
 }
 
-export function nominationOf({ uid, nominated }: Wanted, scene: Scene): Nominated | undefined {
-  return nominated === undefined ? undefined : scene.nominated(nominated).find((one) => one.uid === uid);
+export function nominationOf({ uid, nominated }: PodInfo, snapshot: SchedulerSnapshot): NominatedPod | undefined {
+  return nominated === undefined ? undefined : snapshot.nominated(nominated).find((one) => one.uid === uid);
 }
 
 /** The resources and host ports of a node that are used, or reserved for nominated pods ahead of this one. */
-export function takenOn(pod: Wanted, scene: Scene, { name, used }: Candidate): Used {
-  const nominated = scene.nominated(name);
-  return nominated.length === 0 ? used : usedWith(used, aheadOf(pod, scene, name, nominated));
+export function usedWithNominated(pod: PodInfo, snapshot: SchedulerSnapshot, { name, used }: Candidate): UsedResources {
+  const nominated = snapshot.nominated(name);
+  return nominated.length === 0 ? used : usedWith(used, nominatedAheadOf(pod, snapshot, name, nominated));
 }
 
 /** True if nominated pods can affect this pod through more than their resources and host ports. */
-export function hasRulesWithNominated(pod: Wanted, scene: Scene): boolean {
+export function hasRulesWithNominated(pod: PodInfo, snapshot: SchedulerSnapshot): boolean {
   const hasRules = pod.rules !== undefined || pod.spread.length > 0 || pod.claims.length > 0;
-  for (const other of scene.allNominated()) if (hasRules || other.rules) return true;
+  for (const other of snapshot.allNominated()) if (hasRules || other.rules) return true;
   return false;
 }
 
 /** Returns the snapshot that affinity, spread and volume rules would see if these pods were bound. */
-export function withNominated(scene: Scene, pods: readonly Nominated[]): Scene {
-  if (pods.length === 0) return scene;
-  const labelsOf = (namespace: string) => scene.namespaceLabels(namespace);
+export function withNominated(snapshot: SchedulerSnapshot, pods: readonly NominatedPod[]): SchedulerSnapshot {
+  if (pods.length === 0) return snapshot;
+  const labelsOf = (namespace: string) => snapshot.namespaceLabels(namespace);
   const nodeByUid = new Map(pods.map(({ uid, node }) => [uid, node]));
-  return sceneOf(scene, {
+  return deriveSnapshot(snapshot, {
     count(set) {
-      const counts = new Map(scene.count(set));
+      const counts = new Map(snapshot.count(set));
       for (const pod of pods) if (selects(set, pod, labelsOf)) addTo(counts, pod.node, 1);
       return counts;
     },
     usersOf: (claim) =>
-      scene.usersOf(claim).map((user) => ({ ...user, node: user.node ?? nodeByUid.get(user.uid) })),
-    *ruled() {
-      yield* scene.ruled();
+      snapshot.usersOf(claim).map((user) => ({ ...user, node: user.node ?? nodeByUid.get(user.uid) })),
+    *affinityGroups() {
+      yield* snapshot.affinityGroups();
       const groups = new Map<string, { rules: PodRules; nodes: Map<string, number> }>();
       for (const { rules, node } of pods) {
         if (!rules) continue;

@@ -2,58 +2,58 @@
 // affinity rules, and an incrementally updated cache of pod counts per selector. Pure.
 import { type PodSet, selects } from './pod-set.ts';
 import type { PodRules } from './rules.ts';
-import type { Labels, Placed, RuledPods, Used } from './scene.ts';
-import { addTo, type Counter, countPod, nothingUsed } from './used.ts';
+import type { Labels, PlacedPod, AffinityPodGroup, UsedResources } from './scene.ts';
+import { addTo, type UsageCounter, countPod, emptyUsage } from './used.ts';
 
 /** Number of cached counts. The least recently used one is evicted. */
-const TALLIES = 64;
+const MAX_CACHED_COUNTS = 64;
 
-interface Group {
+interface AffinityGroup {
   readonly rules: PodRules;
   readonly nodes: Map<string, number>;
 }
 
-interface Tally {
+interface CachedCount {
   readonly set: PodSet;
   readonly nodes: Map<string, number>;
 }
 
 export class PlacedPods {
-  private readonly pods = new Map<string, Placed>();
-  private readonly nodes = new Map<string, { used: Counter; pods: Map<string, Placed> }>();
-  private readonly groups = new Map<string, Group>();
+  private readonly pods = new Map<string, PlacedPod>();
+  private readonly nodes = new Map<string, { used: UsageCounter; pods: Map<string, PlacedPod> }>();
+  private readonly groups = new Map<string, AffinityGroup>();
   private readonly owners = new Map<string, Map<string, number>>();
-  private readonly tallies = new Map<string, Tally>();
+  private readonly cachedCounts = new Map<string, CachedCount>();
   private readonly namespaceLabels: (namespace: string) => Labels;
 
   constructor(namespaceLabels: (namespace: string) => Labels) {
     this.namespaceLabels = namespaceLabels;
   }
 
-  get(key: string): Placed | undefined {
+  get(key: string): PlacedPod | undefined {
     return this.pods.get(key);
   }
 
-  all(): Iterable<Placed> {
+  all(): Iterable<PlacedPod> {
     return this.pods.values();
   }
 
   /** The pods of one node. */
-  on(node: string): Iterable<Placed> {
+  on(node: string): Iterable<PlacedPod> {
     return this.nodes.get(node)?.pods.values() ?? [];
   }
 
   /** Returns the node's live usage counter, which is updated in place. */
-  used(node: string): Used {
+  used(node: string): UsedResources {
     return this.node(node).used;
   }
 
   /** Interns compiled rules, so that pods with the same rules share one object. */
-  shared(rules: PodRules | undefined): PodRules | undefined {
+  internRules(rules: PodRules | undefined): PodRules | undefined {
     return rules && (this.groups.get(rules.id)?.rules ?? rules);
   }
 
-  set(key: string, next: Placed | undefined): void {
+  set(key: string, next: PlacedPod | undefined): void {
     const before = this.pods.get(key);
     if (before) this.count(before, -1);
     if (next) {
@@ -64,7 +64,7 @@ export class PlacedPods {
     }
   }
 
-  ruled(): Iterable<RuledPods> {
+  affinityGroups(): Iterable<AffinityPodGroup> {
     return this.groups.values();
   }
 
@@ -73,33 +73,33 @@ export class PlacedPods {
     return this.owners.get(owner) ?? new Map();
   }
 
-  tally(set: PodSet): ReadonlyMap<string, number> {
-    const known = this.tallies.get(set.id);
-    this.tallies.delete(set.id);
-    const tally = known ?? { set, nodes: new Map<string, number>() };
-    this.tallies.set(set.id, tally);
-    if (!known) {
+  countByNode(set: PodSet): ReadonlyMap<string, number> {
+    const cached = this.cachedCounts.get(set.id);
+    this.cachedCounts.delete(set.id);
+    const entry = cached ?? { set, nodes: new Map<string, number>() };
+    this.cachedCounts.set(set.id, entry);
+    if (!cached) {
       for (const pod of this.pods.values()) {
-        if (selects(set, pod, this.namespaceLabels)) addTo(tally.nodes, pod.node, 1);
+        if (selects(set, pod, this.namespaceLabels)) addTo(entry.nodes, pod.node, 1);
       }
-      if (this.tallies.size > TALLIES) this.tallies.delete(this.tallies.keys().next().value!);
+      if (this.cachedCounts.size > MAX_CACHED_COUNTS) this.cachedCounts.delete(this.cachedCounts.keys().next().value!);
     }
-    return tally.nodes;
+    return entry.nodes;
   }
 
   /** Clears the cached counts. Called when namespace labels change. */
-  recount(): void {
-    this.tallies.clear();
+  clearCounts(): void {
+    this.cachedCounts.clear();
   }
 
-  private count(pod: Placed, sign: 1 | -1): void {
+  private count(pod: PlacedPod, sign: 1 | -1): void {
     const { used, pods } = this.node(pod.node);
     if (sign === 1) pods.set(pod.key, pod);
     else pods.delete(pod.key);
     countPod(used, pod.requests, sign);
     if (pod.replicaOwner !== undefined && !pod.isEnding) this.countReplica(pod.replicaOwner, pod.node, sign);
     if (pod.rules) this.countRules(pod.rules, pod.node, sign);
-    for (const { set, nodes } of this.tallies.values()) {
+    for (const { set, nodes } of this.cachedCounts.values()) {
       if (selects(set, pod, this.namespaceLabels)) addTo(nodes, pod.node, sign);
     }
   }
@@ -121,7 +121,7 @@ export class PlacedPods {
   private node(name: string) {
     let node = this.nodes.get(name);
     if (!node) {
-      node = { used: nothingUsed(), pods: new Map() };
+      node = { used: emptyUsage(), pods: new Map() };
       this.nodes.set(name, node);
     }
     return node;

@@ -7,7 +7,7 @@ import { matches, NOTHING, type Selector, selectorOf } from '../../../schemas/se
 import type { Labels } from './scene.ts';
 
 /** The fields of a pod that affinity and spread rules match on. */
-export interface Located {
+export interface SelectablePod {
   readonly namespace: string;
   readonly labels: Labels;
   readonly isEnding: boolean;
@@ -31,19 +31,19 @@ export interface PodSet {
 }
 
 /** Compiles a label selector. An invalid one selects nothing. */
-export function compiled(object: LabelSelector | undefined): Selector {
+export function compileLabelSelector(object: LabelSelector | undefined): Selector {
   const selector = selectorOf(object);
   return selector._tag === 'Right' ? selector.right : NOTHING;
 }
 
-export function selects(set: PodSet, pod: Located, namespaceLabels: (namespace: string) => Labels): boolean {
+export function selects(set: PodSet, pod: SelectablePod, namespaceLabels: (namespace: string) => Labels): boolean {
   if (set.livingOnly && pod.isEnding) return false;
   if (set.settledOnly && pod.standing !== 'settled') return false;
   const { namespaces, namespaceSelector } = set;
-  const isInside =
+  const isInNamespace =
     namespaces.has(pod.namespace) ||
     (namespaceSelector !== undefined && matches(namespaceSelector, namespaceLabels(pod.namespace)));
-  return isInside && set.selectors.every((selector) => matches(selector, pod.labels));
+  return isInNamespace && set.selectors.every((selector) => matches(selector, pod.labels));
 }
 
 /** Returns the pods that an affinity term selects. `owner` is the pod that has the term. */
@@ -52,8 +52,8 @@ export function setOfTerm(term: PodAffinityTerm, owner: { namespace: string; lab
   const isOwn = namespaces.length === 0 && namespaceSelector === undefined;
   return podSet({
     namespaces: isOwn ? [owner.namespace] : namespaces,
-    namespaceSelector: namespaceSelector && compiled(namespaceSelector),
-    selectors: [narrowed(compiled(labelSelector), term, owner.labels)],
+    namespaceSelector: namespaceSelector && compileLabelSelector(namespaceSelector),
+    selectors: [withLabelKeys(compileLabelSelector(labelSelector), term, owner.labels)],
     livingOnly: false,
   });
 }
@@ -62,31 +62,31 @@ export function setOfTerm(term: PodAffinityTerm, owner: { namespace: string; lab
 export function intersection(sets: readonly PodSet[]): PodSet | undefined {
   const [first, ...more] = sets;
   if (!first || more.length === 0) return first;
-  const isAlike = more.every((set) => placeId(set) === placeId(first));
+  const hasSameNamespaces = more.every((set) => namespacesId(set) === namespacesId(first));
   // As in Kubernetes, a single pod must match every term, even if the terms list different namespaces.
-  const namespaces = isAlike ? [...first.namespaces] : common(sets);
+  const namespaces = hasSameNamespaces ? [...first.namespaces] : commonNamespaces(sets);
   return podSet({ ...first, namespaces, selectors: sets.flatMap(({ selectors }) => selectors) });
 }
 
-function common(sets: readonly PodSet[]): string[] {
+function commonNamespaces(sets: readonly PodSet[]): string[] {
   return [...sets[0]!.namespaces].filter((name) => sets.every(({ namespaces }) => namespaces.has(name)));
 }
 
-const placeId = ({ namespaces, namespaceSelector }: PodSet) =>
+const namespacesId = ({ namespaces, namespaceSelector }: PodSet) =>
   JSON.stringify([[...namespaces].sort(), namespaceSelector ?? null]);
 
 /**
  * Adds the requirements of `matchLabelKeys` and `mismatchLabelKeys` to the selector, using the pod's own label values.
  */
-export function narrowed(
+export function withLabelKeys(
   selector: Selector,
   keys: { readonly matchLabelKeys?: readonly string[]; readonly mismatchLabelKeys?: readonly string[] },
   labels: Labels,
 ): Selector {
   const { matchLabelKeys = [], mismatchLabelKeys = [] } = keys;
   if (selector.nothing || matchLabelKeys.length + mismatchLabelKeys.length === 0) return selector;
-  const own = (wanted: readonly string[], operator: 'in' | 'notin') =>
-    wanted
+  const own = (labelKeys: readonly string[], operator: 'in' | 'notin') =>
+    labelKeys
       .filter((key) => Object.hasOwn(labels, key))
       .map((key) => ({ key, operator, values: [labels[key]!] }));
   return {
@@ -99,7 +99,7 @@ export function narrowed(
 }
 
 /** Restricts a set to pods whose binding has been verified. */
-export function settledOf(set: PodSet): PodSet {
+export function onlySettled(set: PodSet): PodSet {
   return { ...set, id: `${set.id} settled`, settledOnly: true };
 }
 

@@ -10,49 +10,49 @@ export interface Refusal {
 }
 
 /** The fields of a pod that control preemption. */
-export interface Rank {
+export interface PodPriority {
   readonly priority: number;
   readonly preemptionPolicy: string;
 }
 
-export function wontTake(reason: string): Refusal {
+export function unresolvable(reason: string): Refusal {
   return { reasons: [reason], isFull: false };
 }
 
-const FULL =
+const RESOLVABLE_BY_PREEMPTION =
   /^(Insufficient |Too many pods|node\(s\) didn't have free ports|node\(s\) didn't .*anti-affinity rules)/;
 
 /** Converts the reasons in a node's reply to an offer into a refusal. */
-export function answered(reasons: readonly string[]): Refusal {
-  return { reasons, isFull: reasons.every((reason) => FULL.test(reason)) };
+export function refusalFromReply(reasons: readonly string[]): Refusal {
+  return { reasons, isFull: reasons.every((reason) => RESOLVABLE_BY_PREEMPTION.test(reason)) };
 }
 
 /** `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable. preemption: …` */
-export function explain(
+export function unschedulableMessage(
   refused: ReadonlyMap<string, Refusal>,
   plan: { words?: string; nominated?: string },
 ): string {
   if (refused.size === 0) return 'no nodes available to schedule pods';
   const all = [...refused.values()];
-  const { words = plan.nominated === undefined ? unhelpful(all) : undefined } = plan;
-  return `${counted(all.map(({ reasons }) => reasons))}${words === undefined ? '' : ` preemption: ${words}`}`;
+  const { words = plan.nominated === undefined ? noPreemptionMessage(all) : undefined } = plan;
+  return `${unavailableMessage(all.map(({ reasons }) => reasons))}${words === undefined ? '' : ` preemption: ${words}`}`;
 }
 
 /** Explains why preemption would not help. */
-function unhelpful(refusals: readonly Refusal[]): string {
+function noPreemptionMessage(refusals: readonly Refusal[]): string {
   const why = refusals.map(({ isFull }) => [
     isFull ? 'No preemption victims found for incoming pod' : 'Preemption is not helpful for scheduling',
   ]);
-  return counted(why);
+  return unavailableMessage(why);
 }
 
-export function rankOf({ spec }: Pod): Rank {
+export function podPriorityOf({ spec }: Pod): PodPriority {
   const { priority = 0, preemptionPolicy = 'PreemptLowerPriority' } = spec ?? {};
   return { priority, preemptionPolicy };
 }
 
 /** `1 Insufficient memory, 2 Insufficient cpu`. */
-export function reasonsOf(refusals: Iterable<Refusal>): string {
+export function summarizeRefusals(refusals: Iterable<Refusal>): string {
   return countedReasons([...refusals].map(({ reasons }) => reasons));
 }
 
@@ -65,6 +65,6 @@ function countedReasons(nodes: readonly (readonly string[])[]): string {
     .join(', ');
 }
 
-function counted(nodes: readonly (readonly string[])[]): string {
+function unavailableMessage(nodes: readonly (readonly string[])[]): string {
   return `0/${nodes.length} nodes are available: ${countedReasons(nodes)}.`;
 }

@@ -27,26 +27,26 @@ export interface PodRules {
 type Owner = { readonly namespace: string; readonly labels: Labels };
 
 /** Returns undefined for a pod without inter-pod affinity or anti-affinity. */
-export function rulesOf(spec: Pick<PodSpec, 'affinity'>, owner: Owner): PodRules | undefined {
-  const { podAffinity: near, podAntiAffinity: far } = spec.affinity ?? {};
-  if (!near && !far) return undefined;
+export function compileAffinityRules(spec: Pick<PodSpec, 'affinity'>, owner: Owner): PodRules | undefined {
+  const { podAffinity: affinity, podAntiAffinity: antiAffinity } = spec.affinity ?? {};
+  if (!affinity && !antiAffinity) return undefined;
   const compile = (term: PodAffinityTerm): Term => ({
     topologyKey: term.topologyKey,
     set: setOfTerm(term, owner),
   });
   const weigh = (
-    terms: NonNullable<typeof near>['preferredDuringSchedulingIgnoredDuringExecution'],
+    terms: NonNullable<typeof affinity>['preferredDuringSchedulingIgnoredDuringExecution'],
     sign: 1 | -1,
   ) =>
     (terms ?? []).map(({ podAffinityTerm, weight }) => ({
       ...compile(podAffinityTerm),
       weight: sign * weight,
     }));
-  const attracts = (near?.requiredDuringSchedulingIgnoredDuringExecution ?? []).map(compile);
-  const repels = (far?.requiredDuringSchedulingIgnoredDuringExecution ?? []).map(compile);
+  const attracts = (affinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []).map(compile);
+  const repels = (antiAffinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []).map(compile);
   const prefers = [
-    ...weigh(near?.preferredDuringSchedulingIgnoredDuringExecution, 1),
-    ...weigh(far?.preferredDuringSchedulingIgnoredDuringExecution, -1),
+    ...weigh(affinity?.preferredDuringSchedulingIgnoredDuringExecution, 1),
+    ...weigh(antiAffinity?.preferredDuringSchedulingIgnoredDuringExecution, -1),
   ];
   if (attracts.length + repels.length + prefers.length === 0) return undefined;
   const text = (terms: readonly (Term & { weight?: number })[]) =>

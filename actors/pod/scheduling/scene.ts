@@ -2,18 +2,18 @@
 // snapshot that omits some pods, to evaluate a pod as if it or its victims were absent.
 
 import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
-import type { StorageTable, User } from '../../volume/table.ts';
-import { type Located, type PodSet, selects } from './pod-set.ts';
+import type { StorageTable, ClaimConsumer } from '../../volume/table.ts';
+import { type SelectablePod, type PodSet, selects } from './pod-set.ts';
 import type { PodRules } from './rules.ts';
 import type { ServiceSelectors } from './service-selectors.ts';
 import type { Taint } from './taints.ts';
 import { addTo, usedWithout } from './used.ts';
-import type { Wanted } from './wanted.ts';
+import type { PodInfo } from './wanted.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 
 /** A node's allocatable resources. Storage is unlimited if the node does not report it. */
-export interface Room {
+export interface AllocatableResources {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
   readonly pods: number;
@@ -23,7 +23,7 @@ export interface Room {
 }
 
 /** The total requests of the pods on a node. */
-export interface Used {
+export interface UsedResources {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
   readonly pods: number;
@@ -39,7 +39,7 @@ export interface Used {
 export interface Candidate {
   readonly name: string;
   /** Hash of the name. Combined with the pod's hash it breaks ties, so that pods spread over equal nodes. */
-  readonly lot: number;
+  readonly nameHash: number;
   readonly labels: Labels;
   readonly zone?: string;
   readonly unschedulable: boolean;
@@ -47,14 +47,14 @@ export interface Candidate {
   readonly taints: readonly Taint[];
   /** PreferNoSchedule taints. */
   readonly softTaints: readonly Taint[];
-  readonly allocatable: Room;
-  readonly used: Used;
+  readonly allocatable: AllocatableResources;
+  readonly used: UsedResources;
   /** Sizes in bytes of the images on the node, by normalized name. */
   readonly images: ReadonlyMap<string, number>;
 }
 
 /** A pod that is bound to a node, or assumed on one. */
-export interface Placed extends Located {
+export interface PlacedPod extends SelectablePod {
   readonly key: string;
   readonly uid: string;
   readonly node: string;
@@ -70,7 +70,7 @@ export interface Placed extends Located {
 }
 
 /** A pending pod for which resources are reserved on a node. */
-export interface Nominated extends Wanted {
+export interface NominatedPod extends PodInfo {
   readonly key: string;
   readonly node: string;
   /** The revision at which the view first showed the nomination. Infinite until then. */
@@ -80,12 +80,12 @@ export interface Nominated extends Wanted {
 }
 
 /** A group of pods with the same affinity rules, and their count on each node. */
-export interface RuledPods {
+export interface AffinityPodGroup {
   readonly rules: PodRules;
   readonly nodes: ReadonlyMap<string, number>;
 }
 
-export interface Scene {
+export interface SchedulerSnapshot {
   readonly nodes: Iterable<Candidate>;
   readonly nodeCount: number;
   /** Counts the pods of this set on each node. */
@@ -94,85 +94,85 @@ export interface Scene {
   replicas(owner: string): ReadonlyMap<string, number>;
   readonly services: ServiceSelectors;
   /** Returns all groups of placed pods that have inter-pod affinity or anti-affinity. */
-  ruled(): Iterable<RuledPods>;
+  affinityGroups(): Iterable<AffinityPodGroup>;
   namespaceLabels(namespace: string): Labels;
   /** The pods that are nominated to a node. */
-  nominated(node: string): readonly Nominated[];
-  allNominated(): Iterable<Nominated>;
+  nominated(node: string): readonly NominatedPod[];
+  allNominated(): Iterable<NominatedPod>;
   /** Volumes, claims and classes. */
   readonly storage: StorageTable;
   /** The pods that use the claim with this key. */
-  usersOf(claim: string): readonly User[];
+  usersOf(claim: string): readonly ClaimConsumer[];
   /** Counts the nodes that have the image with this normalized name. */
   nodesWithImage(name: string): number;
 }
 
 /** Returns a snapshot that delegates to `snapshot`, except for the members in `overrides`. */
-export function sceneOf(scene: Scene, parts: Partial<Scene>): Scene {
+export function deriveSnapshot(snapshot: SchedulerSnapshot, overrides: Partial<SchedulerSnapshot>): SchedulerSnapshot {
   return {
-    nodes: { [Symbol.iterator]: () => scene.nodes[Symbol.iterator]() },
-    nodeCount: scene.nodeCount,
-    count: (set) => scene.count(set),
-    replicas: (owner) => scene.replicas(owner),
-    services: scene.services,
-    ruled: () => scene.ruled(),
-    namespaceLabels: (namespace) => scene.namespaceLabels(namespace),
-    nominated: (node) => scene.nominated(node),
-    allNominated: () => scene.allNominated(),
-    storage: scene.storage,
-    usersOf: (claim) => scene.usersOf(claim),
-    nodesWithImage: (name) => scene.nodesWithImage(name),
-    ...parts,
+    nodes: { [Symbol.iterator]: () => snapshot.nodes[Symbol.iterator]() },
+    nodeCount: snapshot.nodeCount,
+    count: (set) => snapshot.count(set),
+    replicas: (owner) => snapshot.replicas(owner),
+    services: snapshot.services,
+    affinityGroups: () => snapshot.affinityGroups(),
+    namespaceLabels: (namespace) => snapshot.namespaceLabels(namespace),
+    nominated: (node) => snapshot.nominated(node),
+    allNominated: () => snapshot.allNominated(),
+    storage: snapshot.storage,
+    usersOf: (claim) => snapshot.usersOf(claim),
+    nodesWithImage: (name) => snapshot.nodesWithImage(name),
+    ...overrides,
   };
 }
 
 /** Returns the snapshot as if these pods were not on their nodes. */
-export function without(scene: Scene, pods: readonly Placed[]): Scene {
-  if (pods.length === 0) return scene;
-  const labelsOf = (namespace: string) => scene.namespaceLabels(namespace);
-  const awayFrom = byNode(pods);
-  const less = (counts: ReadonlyMap<string, number>, away: readonly Placed[]) => {
-    if (away.length === 0) return counts;
+export function withoutPods(snapshot: SchedulerSnapshot, pods: readonly PlacedPod[]): SchedulerSnapshot {
+  if (pods.length === 0) return snapshot;
+  const labelsOf = (namespace: string) => snapshot.namespaceLabels(namespace);
+  const removedByNode = byNode(pods);
+  const subtract = (counts: ReadonlyMap<string, number>, removed: readonly PlacedPod[]) => {
+    if (removed.length === 0) return counts;
     const left = new Map(counts);
-    for (const { node } of away) addTo(left, node, left.has(node) ? -1 : 0);
+    for (const { node } of removed) addTo(left, node, left.has(node) ? -1 : 0);
     return left;
   };
-  return sceneOf(scene, {
+  return deriveSnapshot(snapshot, {
     nodes: {
       *[Symbol.iterator]() {
-        for (const node of scene.nodes) {
-          const away = awayFrom.get(node.name);
-          yield away ? { ...node, used: usedWithout(node.used, away) } : node;
+        for (const node of snapshot.nodes) {
+          const removed = removedByNode.get(node.name);
+          yield removed ? { ...node, used: usedWithout(node.used, removed) } : node;
         }
       },
     },
     count: (set) =>
-      less(
-        scene.count(set),
+      subtract(
+        snapshot.count(set),
         pods.filter((pod) => selects(set, pod, labelsOf)),
       ),
     replicas: (owner) =>
-      less(
-        scene.replicas(owner),
+      subtract(
+        snapshot.replicas(owner),
         pods.filter((pod) => pod.replicaOwner === owner && !pod.isEnding),
       ),
-    *ruled() {
-      for (const { rules, nodes } of scene.ruled()) {
+    *affinityGroups() {
+      for (const { rules, nodes } of snapshot.affinityGroups()) {
         yield {
           rules,
-          nodes: less(
+          nodes: subtract(
             nodes,
             pods.filter((pod) => pod.rules?.id === rules.id),
           ),
         };
       }
     },
-    usersOf: (claim) => scene.usersOf(claim).filter(({ uid }) => !pods.some((pod) => pod.uid === uid)),
+    usersOf: (claim) => snapshot.usersOf(claim).filter(({ uid }) => !pods.some((pod) => pod.uid === uid)),
   });
 }
 
-function byNode(pods: readonly Placed[]): ReadonlyMap<string, readonly Placed[]> {
-  const nodes = new Map<string, Placed[]>();
+function byNode(pods: readonly PlacedPod[]): ReadonlyMap<string, readonly PlacedPod[]> {
+  const nodes = new Map<string, PlacedPod[]>();
   for (const pod of pods) {
     const known = nodes.get(pod.node);
     if (known) known.push(pod);

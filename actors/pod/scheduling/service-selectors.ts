@@ -1,6 +1,6 @@
 // The selectors of all Services, indexed by one of their labels, to find the pods that share a pod's Services. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
-import { compiled, type Located, type PodSet, podSet } from './pod-set.ts';
+import { compileLabelSelector, type SelectablePod, type PodSet, podSet } from './pod-set.ts';
 import type { Labels } from './scene.ts';
 
 const termOf = (namespace: string, [key, value]: [string, string]) => `${namespace} ${key}=${value}`;
@@ -25,13 +25,13 @@ export class ServiceSelectors {
   }
 
   /** The pods that all of this pod's Services select; undefined if it has none. */
-  backendsWith({ namespace, labels }: Located): PodSet | undefined {
+  backendsWith({ namespace, labels }: SelectablePod): PodSet | undefined {
     if (this.byTerm.size === 0) return undefined;
     const matching = Object.entries(labels)
       .flatMap((label) => [...(this.byTerm.get(termOf(namespace, label))?.values() ?? [])])
       .filter((selector) => Object.entries(selector).every(([key, value]) => labels[key] === value));
     if (matching.length === 0) return undefined;
-    const selectors = [compiled({ matchLabels: Object.assign({}, ...matching) })];
+    const selectors = [compileLabelSelector({ matchLabels: Object.assign({}, ...matching) })];
     return podSet({ namespaces: [namespace], namespaceSelector: undefined, selectors, livingOnly: true });
   }
 }

@@ -2,7 +2,7 @@
 import { findCondition } from '../../../schemas/conditions.ts';
 import type { NodeCondition } from '../../../schemas/node.ts';
 import type { Filter, Score } from './plugin.ts';
-import { wontTake } from './refusals.ts';
+import { unresolvable } from './refusals.ts';
 
 export interface Taint {
   readonly key: string;
@@ -33,19 +33,19 @@ export function effectiveTaints(
   conditions: readonly Pick<NodeCondition, 'type' | 'status'>[],
 ): readonly Taint[] {
   const ready = findCondition(conditions, 'Ready')?.status;
-  const meant: string[] = [];
-  if (ready !== 'True') meant.push(`node.kubernetes.io/${ready === 'Unknown' ? 'unreachable' : 'not-ready'}`);
+  const implied: string[] = [];
+  if (ready !== 'True') implied.push(`node.kubernetes.io/${ready === 'Unknown' ? 'unreachable' : 'not-ready'}`);
   for (const { type, status } of conditions) {
     const key = Object.hasOwn(PRESSURES, type) ? PRESSURES[type] : undefined;
-    if (key && status === 'True') meant.push(key);
+    if (key && status === 'True') implied.push(key);
   }
-  const missing = meant.filter((key) => !taints.some((taint) => taint.key === key && keepsAway(taint)));
+  const missing = implied.filter((key) => !taints.some((taint) => taint.key === key && blocksScheduling(taint)));
   return missing.length === 0
     ? taints
     : [...taints, ...missing.map((key) => ({ key, effect: 'NoSchedule' }))];
 }
 
-export function keepsAway({ effect }: Taint): boolean {
+export function blocksScheduling({ effect }: Taint): boolean {
   return effect === 'NoSchedule' || effect === 'NoExecute';
 }
 
@@ -61,25 +61,25 @@ export function untolerated(tolerations: readonly Toleration[], taints: readonly
 }
 
 export const nodeUnschedulable: Filter = ({ tolerations }) => {
-  const isBorne = tolerations.some((toleration) => tolerates(toleration, UNSCHEDULABLE));
-  return isBorne
+  const isTolerated = tolerations.some((toleration) => tolerates(toleration, UNSCHEDULABLE));
+  return isTolerated
     ? undefined
-    : ({ unschedulable }) => (unschedulable ? wontTake('node(s) were unschedulable') : undefined);
+    : ({ unschedulable }) => (unschedulable ? unresolvable('node(s) were unschedulable') : undefined);
 };
 
 export const taintToleration: Filter =
   ({ tolerations }) =>
   ({ taints }) => {
     const taint = taints.length > 0 ? untolerated(tolerations, taints) : undefined;
-    return taint && wontTake(`node(s) had untolerated taint {${taint.key}: ${taint.value ?? ''}}`);
+    return taint && unresolvable(`node(s) had untolerated taint {${taint.key}: ${taint.value ?? ''}}`);
   };
 
 /** Prefers nodes with fewer untolerated PreferNoSchedule taints. */
-export const softTaints: Score = ({ tolerations }, _scene, nodes) => {
+export const softTaints: Score = ({ tolerations }, _snapshot, nodes) => {
   if (nodes.every((node) => node.softTaints.length === 0)) return undefined;
   const counts = nodes.map(
     (node) => node.softTaints.filter((taint) => untolerated(tolerations, [taint])).length,
   );
-  const most = Math.max(...counts);
-  return most === 0 ? undefined : counts.map((count) => 100 - (100 * count) / most);
+  const max = Math.max(...counts);
+  return max === 0 ? undefined : counts.map((count) => 100 - (100 * count) / max);
 };

@@ -1,6 +1,6 @@
 // Tracks the total requests of the pods on a node, and computes totals with some pods added or removed. Pure.
 import type { PodRequests } from '../../../schemas/protocols/node.ts';
-import type { Used } from './scene.ts';
+import type { UsedResources } from './scene.ts';
 
 /** Default requests for scoring a pod that has none. */
 const ASSUMED_CPU_MILLIS = 100;
@@ -15,7 +15,7 @@ export function scoredRequests({ cpuMillis, memoryBytes }: PodRequests) {
 }
 
 /** The mutable usage counter of one node. */
-export interface Counter extends Used {
+export interface UsageCounter extends UsedResources {
   cpuMillis: number;
   memoryBytes: number;
   pods: number;
@@ -26,7 +26,7 @@ export interface Counter extends Used {
   ports: PodRequests['hostPorts'];
 }
 
-export function nothingUsed(): Counter {
+export function emptyUsage(): UsageCounter {
   return {
     cpuMillis: 0,
     memoryBytes: 0,
@@ -39,7 +39,7 @@ export function nothingUsed(): Counter {
   };
 }
 
-export function countPod(used: Counter, requests: PodRequests, sign: 1 | -1): void {
+export function countPod(used: UsageCounter, requests: PodRequests, sign: 1 | -1): void {
   const { cpuMillis, memoryBytes, storageBytes = 0, extended, hostPorts } = requests;
   const { scoredCpuMillis, scoredMemoryBytes } = scoredRequests(requests);
   used.pods += sign;
@@ -56,15 +56,15 @@ export function countPod(used: Counter, requests: PodRequests, sign: 1 | -1): vo
 }
 
 /** Returns the usage without these pods. */
-export function usedWithout(used: Used, pods: readonly { readonly requests: PodRequests }[]): Used {
-  const left: Counter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
+export function usedWithout(used: UsedResources, pods: readonly { readonly requests: PodRequests }[]): UsedResources {
+  const left: UsageCounter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
   for (const { requests } of pods) countPod(left, requests, -1);
   return left;
 }
 
 /** Returns the usage with these pods added. */
-export function usedWith(used: Used, pods: readonly { readonly requests: PodRequests }[]): Used {
-  const more: Counter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
+export function usedWith(used: UsedResources, pods: readonly { readonly requests: PodRequests }[]): UsedResources {
+  const more: UsageCounter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
   for (const { requests } of pods) countPod(more, requests, 1);
   return more;
 }

@@ -1,13 +1,13 @@
 // Chooses the victims of a preemption, and the node where they cost least, by kube-scheduler's rules: remove all pods
 // of lower priority and, if the pod then fits, reprieve as many as possible, first those that a budget protects and
 // then by importance. Pods that are already terminating or preempted are reprieved last and cost nothing. Pure.
-import { nominationRefuser, refuser } from './choose.ts';
-import { aheadOf, nominationOf } from './nominated.ts';
+import { nominationCheck, feasibilityCheck } from './choose.ts';
+import { nominatedAheadOf, nominationOf } from './nominated.ts';
 import type { PodSet } from './pod-set.ts';
 import { selects } from './pod-set.ts';
-import { type Candidate, type Placed, type Scene, without } from './scene.ts';
+import { type Candidate, type PlacedPod, type SchedulerSnapshot, withoutPods } from './scene.ts';
 import { usedWithout } from './used.ts';
-import type { Wanted } from './wanted.ts';
+import type { PodInfo } from './wanted.ts';
 
 /** The current state of a PodDisruptionBudget. */
 export interface Budget {
@@ -18,52 +18,52 @@ export interface Budget {
 export interface Preemption {
   readonly node: string;
   /** All pods that must terminate. */
-  readonly victims: readonly Placed[];
+  readonly victims: readonly PlacedPod[];
   /** The victims that are not already terminating or preempted, the most important first. */
-  readonly added: readonly Placed[];
+  readonly added: readonly PlacedPod[];
   /** Number of victims whose eviction violates a PodDisruptionBudget. */
   readonly violations: number;
 }
 
-interface SceneWithPods extends Scene {
+interface SnapshotWithPods extends SchedulerSnapshot {
   node(name: string): Candidate | undefined;
-  on(node: string): Iterable<Placed>;
+  on(node: string): Iterable<PlacedPod>;
 }
 
 /** The search stops after this many candidate nodes. */
-const MOST_FOUND = 100;
+const MAX_CANDIDATES = 100;
 
 /** Returns the cheapest preemption, or undefined when preemption helps on no node. */
-export function cheapest(
-  pod: Wanted,
-  scene: SceneWithPods,
+export function cheapestPreemption(
+  pod: PodInfo,
+  snapshot: SnapshotWithPods,
   nodes: readonly Candidate[],
   budgets: readonly Budget[],
 ): Preemption | undefined {
   const found: Preemption[] = [];
   for (const node of nodes) {
-    const preemption = victimsOn(pod, scene, node, [...scene.on(node.name)], budgets);
+    const preemption = victimsOn(pod, snapshot, node, [...snapshot.on(node.name)], budgets);
     if (preemption) found.push(preemption);
-    if (found.length === MOST_FOUND) break;
+    if (found.length === MAX_CANDIDATES) break;
   }
   return found.sort(byCost)[0];
 }
 
 /** Returns the minimal victims on this node. Undefined when preemption would not help or is not needed. */
 export function victimsOn(
-  pod: Wanted,
-  scene: Scene,
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
   node: Candidate,
-  there: readonly Placed[],
+  podsOnNode: readonly PlacedPod[],
   budgets: readonly Budget[],
 ): Preemption | undefined {
-  const lower = there.filter(({ priority }) => priority < pod.priority).sort(byImportance);
+  const lower = podsOnNode.filter(({ priority }) => priority < pod.priority).sort(byImportance);
   if (lower.length === 0) return undefined;
-  const { leaving, others } = departuresOf(pod, scene, node.name, there);
-  const fits = (away: readonly Placed[]) => fitsWithout(pod, scene, node, [...others, ...away]);
+  const { leaving, others } = departuresOf(pod, snapshot, node.name, podsOnNode);
+  const fits = (removed: readonly PlacedPod[]) => fitsWithout(pod, snapshot, node, [...others, ...removed]);
   if (!fits(lower)) return undefined;
   const staying = lower.filter((one) => !leaving.includes(one));
-  const { kept, free } = byBudget(staying, budgets, scene);
+  const { kept, free } = splitByBudget(staying, budgets, snapshot);
   const victims = reprieve(lower, [...kept, ...free, ...leaving], fits);
   const violations = kept.filter((one) => victims.includes(one)).length;
   const added = staying.filter((one) => victims.includes(one));
@@ -71,29 +71,29 @@ export function victimsOn(
 }
 
 /** True if the pod will fit on its nominated node without further victims. */
-export function isNominationValid(pod: Wanted, scene: SceneWithPods): boolean {
-  return onNominatedNode(pod, scene, (leaving, fits) => fits(leaving)) ?? false;
+export function isNominationValid(pod: PodInfo, snapshot: SnapshotWithPods): boolean {
+  return onNominatedNode(pod, snapshot, (leaving, fits) => fits(leaving)) ?? false;
 }
 
 /** The victims that a valid nomination still needs, possibly none. Undefined if it is not valid. */
-export function remainingVictims(pod: Wanted, scene: SceneWithPods): readonly Placed[] | undefined {
-  return onNominatedNode(pod, scene, (leaving, fits) =>
+export function remainingVictims(pod: PodInfo, snapshot: SnapshotWithPods): readonly PlacedPod[] | undefined {
+  return onNominatedNode(pod, snapshot, (leaving, fits) =>
     fits(leaving) ? reprieve(leaving, leaving, fits) : undefined,
   );
 }
 
-type Fits = (away: readonly Placed[]) => boolean;
+type Fits = (removed: readonly PlacedPod[]) => boolean;
 
 function onNominatedNode<T>(
-  pod: Wanted,
-  scene: SceneWithPods,
-  decide: (leaving: readonly Placed[], fits: Fits) => T,
+  pod: PodInfo,
+  snapshot: SnapshotWithPods,
+  decide: (leaving: readonly PlacedPod[], fits: Fits) => T,
 ): T | undefined {
-  const node = pod.nominated === undefined ? undefined : scene.node(pod.nominated);
+  const node = pod.nominated === undefined ? undefined : snapshot.node(pod.nominated);
   if (!node) return undefined;
-  const there = [...scene.on(node.name)];
-  const { leaving, others } = departuresOf(pod, scene, node.name, there);
-  return decide(leaving, (away) => fitsWithout(pod, scene, node, [...others, ...away]));
+  const podsOnNode = [...snapshot.on(node.name)];
+  const { leaving, others } = departuresOf(pod, snapshot, node.name, podsOnNode);
+  return decide(leaving, (removed) => fitsWithout(pod, snapshot, node, [...others, ...removed]));
 }
 
 /**
@@ -101,48 +101,48 @@ function onNominatedNode<T>(
  * reprieve order: the pod's own victims, those of nominated pods ahead of it, then terminating pods. `others` are
  * victims of the pods ahead that this pod may not preempt.
  */
-function departuresOf(pod: Wanted, scene: Scene, node: string, there: readonly Placed[]) {
-  const ahead = new Set(aheadOf(pod, scene, node, scene.nominated(node)).flatMap(({ victims }) => victims));
-  const own = new Set(nominationOf(pod, scene)?.victims);
-  const certainty = ({ uid, isEnding }: Placed) => (isEnding ? 3 : ahead.has(uid) ? 2 : own.has(uid) ? 1 : 0);
-  const leaving = there
+function departuresOf(pod: PodInfo, snapshot: SchedulerSnapshot, node: string, podsOnNode: readonly PlacedPod[]) {
+  const ahead = new Set(nominatedAheadOf(pod, snapshot, node, snapshot.nominated(node)).flatMap(({ victims }) => victims));
+  const own = new Set(nominationOf(pod, snapshot)?.victims);
+  const certainty = ({ uid, isEnding }: PlacedPod) => (isEnding ? 3 : ahead.has(uid) ? 2 : own.has(uid) ? 1 : 0);
+  const leaving = podsOnNode
     .filter((one) => one.priority < pod.priority && certainty(one) > 0)
     .sort((left, right) => certainty(left) - certainty(right) || byImportance(left, right));
-  return { leaving, others: there.filter((one) => one.priority >= pod.priority && ahead.has(one.uid)) };
+  return { leaving, others: podsOnNode.filter((one) => one.priority >= pod.priority && ahead.has(one.uid)) };
 }
 
-function fitsWithout(pod: Wanted, scene: Scene, node: Candidate, away: readonly Placed[]): boolean {
-  const check = (node.name === pod.nominated ? nominationRefuser : refuser)(pod, without(scene, away));
-  return check({ ...node, used: usedWithout(node.used, away) }) === undefined;
+function fitsWithout(pod: PodInfo, snapshot: SchedulerSnapshot, node: Candidate, removed: readonly PlacedPod[]): boolean {
+  const check = (node.name === pod.nominated ? nominationCheck : feasibilityCheck)(pod, withoutPods(snapshot, removed));
+  return check({ ...node, used: usedWithout(node.used, removed) }) === undefined;
 }
 
 /** Puts back each pod in `order` if the preemptor still fits, and returns the rest of `removed`. */
-function reprieve(away: readonly Placed[], order: readonly Placed[], fits: Fits): readonly Placed[] {
+function reprieve(removed: readonly PlacedPod[], order: readonly PlacedPod[], fits: Fits): readonly PlacedPod[] {
   return order.reduce((left, one) => {
     const fewer = left.filter((other) => other !== one);
     return fits(fewer) ? fewer : left;
-  }, away);
+  }, removed);
 }
 
 /** Splits pods into those whose eviction would violate a budget (`kept`) and the others (`free`). */
-function byBudget(pods: readonly Placed[], budgets: readonly Budget[], scene: Scene) {
+function splitByBudget(pods: readonly PlacedPod[], budgets: readonly Budget[], snapshot: SchedulerSnapshot) {
   const left = budgets.map(({ allowed }) => allowed);
-  const kept: Placed[] = [];
-  const free: Placed[] = [];
+  const kept: PlacedPod[] = [];
+  const free: PlacedPod[] = [];
   for (const pod of pods) {
-    let isKept = false;
+    let isProtected = false;
     for (const [index, budget] of budgets.entries()) {
-      if (!selects(budget.pods, pod, (name) => scene.namespaceLabels(name))) continue;
+      if (!selects(budget.pods, pod, (name) => snapshot.namespaceLabels(name))) continue;
       left[index]! -= 1;
-      if (left[index]! < 0) isKept = true;
+      if (left[index]! < 0) isProtected = true;
     }
-    (isKept ? kept : free).push(pod);
+    (isProtected ? kept : free).push(pod);
   }
   return { kept, free };
 }
 
 /** Sorts by priority, then by earliest start time. Pods that have not started come last. */
-function byImportance(left: Placed, right: Placed): number {
+function byImportance(left: PlacedPod, right: PlacedPod): number {
   return right.priority - left.priority || compare(left.startTime || '~', right.startTime || '~');
 }
 
@@ -151,21 +151,21 @@ function byCost(left: Preemption, right: Preemption): number {
   return (
     left.violations - right.violations ||
     left.added[0]!.priority - right.added[0]!.priority ||
-    sumOf(left) - sumOf(right) ||
+    prioritySum(left) - prioritySum(right) ||
     left.added.length - right.added.length ||
     // Prefer the node whose highest-priority victims started latest.
-    compare(earliest(right), earliest(left)) ||
+    compare(earliestStartTime(right), earliestStartTime(left)) ||
     compare(left.node, right.node)
   );
 }
 
 /** Priorities are offset to be non-negative, so that additional victims never lower the sum. */
-const sumOf = ({ added }: Preemption) => added.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0);
+const prioritySum = ({ added }: Preemption) => added.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0);
 
-function earliest({ added }: Preemption): string {
-  const most = added[0]!.priority;
+function earliestStartTime({ added }: Preemption): string {
+  const highest = added[0]!.priority;
   return added
-    .filter(({ priority }) => priority === most)
+    .filter(({ priority }) => priority === highest)
     .map(({ startTime }) => startTime || '~')
     .sort()[0]!;
 }

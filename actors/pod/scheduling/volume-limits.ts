@@ -2,22 +2,22 @@
 import { volumeLimitKey } from '../../../schemas/protocols/volume.ts';
 import type { StorageTable } from '../../volume/table.ts';
 import type { Filter } from './plugin.ts';
-import type { Scene } from './scene.ts';
+import type { SchedulerSnapshot } from './scene.ts';
 
 const EXCEEDED = 'node(s) exceed max volume count';
 
-export const volumeLimits: Filter = (pod, scene) => {
+export const volumeLimits: Filter = (pod, snapshot) => {
   const claims = [...new Set(pod.claims.map(({ key }) => key))];
   const ofDriver = (keys: Iterable<string>, driver: string) =>
-    [...keys].filter((key) => driverOf(key, scene.storage) === driver);
-  const drivers = new Set(claims.flatMap((key) => driverOf(key, scene.storage) ?? []));
+    [...keys].filter((key) => driverOf(key, snapshot.storage) === driver);
+  const drivers = new Set(claims.flatMap((key) => driverOf(key, snapshot.storage) ?? []));
   if (drivers.size === 0) return undefined;
   let inUse: ReadonlyMap<string, ReadonlySet<string>> | undefined;
   return ({ name, allocatable }) => {
     for (const driver of drivers) {
       const limit = allocatable.extended?.[volumeLimitKey(driver)];
       if (limit === undefined) continue;
-      inUse ??= claimsByNode(scene, pod.uid);
+      inUse ??= claimsByNode(snapshot, pod.uid);
       const present = ofDriver(inUse.get(name) ?? [], driver);
       const added = ofDriver(claims, driver).filter((key) => !present.includes(key));
       if (added.length > 0 && present.length + added.length > limit)
@@ -34,10 +34,10 @@ function driverOf(claim: string, storage: StorageTable): string | undefined {
   return volume ? volume.object.spec?.csi?.driver : storage.storageClass(storageClassName)?.provisioner;
 }
 
-function claimsByNode(scene: Scene, exceptUid: string): Map<string, Set<string>> {
+function claimsByNode(snapshot: SchedulerSnapshot, exceptUid: string): Map<string, Set<string>> {
   const byNode = new Map<string, Set<string>>();
-  for (const claim of scene.storage.usedClaims()) {
-    for (const { uid, node, isEnded } of scene.usersOf(claim)) {
+  for (const claim of snapshot.storage.usedClaims()) {
+    for (const { uid, node, isEnded } of snapshot.usersOf(claim)) {
       if (uid === exceptUid || node === undefined || isEnded) continue;
       byNode.set(node, (byNode.get(node) ?? new Set<string>()).add(claim));
     }

@@ -3,25 +3,25 @@
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { PodRequests } from '../../../schemas/protocols/node.ts';
-import { claimKey, claimsOf } from '../../volume/uses.ts';
-import { requestsOf } from '../requests.ts';
+import { claimKey, podClaimsOf } from '../../volume/uses.ts';
+import { podRequestsOf } from '../requests.ts';
 import { replicaOwnerOf } from './default-spread.ts';
 import { fullImageName } from './images.ts';
 import type { NodeAffinity } from './node-affinity.ts';
-import type { Located } from './pod-set.ts';
-import { type PodRules, rulesOf } from './rules.ts';
-import { type Constraint, constraintsOf } from './spread.ts';
+import type { SelectablePod } from './pod-set.ts';
+import { type PodRules, compileAffinityRules } from './rules.ts';
+import { type SpreadConstraint, compileSpreadConstraints } from './spread.ts';
 import type { Toleration } from './taints.ts';
 
 /** A claim that the pod uses, in the pod's namespace. */
-export interface WantedClaim {
+export interface PodInfoClaim {
   readonly key: string;
   readonly name: string;
   /** True for the claim of a generic ephemeral volume, which belongs to this pod alone. */
   readonly isOwn: boolean;
 }
 
-export interface Wanted extends Located {
+export interface PodInfo extends SelectablePod {
   readonly uid: string;
   readonly priority: number;
   readonly nodeName?: string;
@@ -30,15 +30,15 @@ export interface Wanted extends Located {
   readonly tolerations: readonly Toleration[];
   readonly requests: PodRequests;
   readonly rules?: PodRules;
-  readonly spread: readonly Constraint[];
-  readonly claims: readonly WantedClaim[];
+  readonly spread: readonly SpreadConstraint[];
+  readonly claims: readonly PodInfoClaim[];
   /** Normalized image names of the pod's containers. */
   readonly images: readonly string[];
   /** The node nominated by preemption. */
   readonly nominated?: string;
 }
 
-export function wantedOf(pod: KubeObject): Wanted {
+export function podInfoOf(pod: KubeObject): PodInfo {
   const spec = (pod.spec ?? {}) as PodSpec;
   const { uid = '', namespace = '', labels = {}, deletionTimestamp } = pod.metadata;
   const owner = { namespace, labels };
@@ -56,10 +56,10 @@ export function wantedOf(pod: KubeObject): Wanted {
     nodeSelector: spec.nodeSelector ?? {},
     nodeAffinity: affinity?.nodeAffinity,
     tolerations: spec.tolerations ?? [],
-    requests: requestsOf(pod),
-    rules: affinity && rulesOf(spec, owner),
-    spread: topologySpreadConstraints ? constraintsOf(topologySpreadConstraints, owner) : [],
-    claims: claimsOf(pod).map(({ claim, template }) => ({
+    requests: podRequestsOf(pod),
+    rules: affinity && compileAffinityRules(spec, owner),
+    spread: topologySpreadConstraints ? compileSpreadConstraints(topologySpreadConstraints, owner) : [],
+    claims: podClaimsOf(pod).map(({ claim, template }) => ({
       key: claimKey(namespace, claim),
       name: claim,
       isOwn: template !== undefined,

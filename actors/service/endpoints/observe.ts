@@ -19,7 +19,7 @@ import { stateOf } from '../../kernel/store/record.ts';
 import type { View } from '../../kernel/store/view.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { backendOf } from '../backend.ts';
-import { ENDPOINTS_MANAGED_BY, MIRRORED_BY, SLICES_BY } from '../desired.ts';
+import { ENDPOINTS_MANAGED_BY, MIRRORING_CONTROLLER, SLICE_CONTROLLER } from '../desired.ts';
 import { type BackendsObserved, type EndpointsContext, podSelectorOf } from './plan.ts';
 
 const backendIn = summarize(({ record }) => backendOf(record.object));
@@ -45,7 +45,7 @@ export function slicesOf(view: View, { namespace, name }: ActorId): ViewEntry<En
 }
 
 export function isManaged(slice: ViewEntry): boolean {
-  return [SLICES_BY, MIRRORED_BY].includes(labelsIn(slice)[MANAGED_BY] ?? '');
+  return [SLICE_CONTROLLER, MIRRORING_CONTROLLER].includes(labelsIn(slice)[MANAGED_BY] ?? '');
 }
 
 function selectorFor(labels: EndpointsContext['selector'] = {}): Selector | undefined {

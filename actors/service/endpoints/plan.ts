@@ -10,14 +10,14 @@ import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import type { Backend } from '../backend.ts';
 import {
   endpointsFor,
-  groupsFor,
-  groupsIn,
-  isPublished,
-  MIRRORED_BY,
-  SLICES_BY,
+  groupBackends,
+  groupSubsets,
+  matchesDesired,
+  MIRRORING_CONTROLLER,
+  SLICE_CONTROLLER,
   sliceFor,
 } from '../desired.ts';
-import { type Group, planSlices } from '../slices.ts';
+import { type EndpointGroup, planSlices } from '../slices.ts';
 
 export interface EndpointsContext {
   readonly object: Endpoints;
@@ -50,13 +50,13 @@ export function planEndpoints(
   const selector = podSelectorOf(service);
   if (!selector) {
     // The user manages the subsets. A Service that loses its selector keeps its last ones.
-    const groups = service.spec?.type === 'ExternalName' ? [] : groupsIn(object);
-    const writes = groups.length > 0 ? sliceWrites(observed, MIRRORED_BY, groups) : slices.map(deleteObject);
+    const groups = service.spec?.type === 'ExternalName' ? [] : groupSubsets(object);
+    const writes = groups.length > 0 ? sliceWrites(observed, MIRRORING_CONTROLLER, groups) : slices.map(deleteObject);
     return { object, selector: {}, writes };
   }
-  const writes = sliceWrites(observed, SLICES_BY, groupsFor(service, backends, zoneOf));
+  const writes = sliceWrites(observed, SLICE_CONTROLLER, groupBackends(service, backends, zoneOf));
   const wanted = endpointsFor(service, backends);
-  if (isPublished(wanted, object, sameJson)) return { object, selector, writes };
+  if (matchesDesired(wanted, object, sameJson)) return { object, selector, writes };
   const { annotations: _replaced, generation = 1, ...kept } = object.metadata;
   const metadata = { ...kept, ...wanted.metadata, generation: generation + 1 };
   return { object: { ...wanted, metadata }, selector, writes };
@@ -64,8 +64,8 @@ export function planEndpoints(
 
 function sliceWrites(
   { service, slices, revision }: BackendsObserved,
-  by: string,
-  groups: readonly Group[],
+  managedBy: string,
+  groups: readonly EndpointGroup[],
 ): Write[] {
   const sliceIn = ({ record }: ViewEntry) => record.object as EndpointSlice;
   const plan = planSlices(groups, slices.map(sliceIn));
@@ -74,14 +74,14 @@ function sliceWrites(
     const { name, uid, finalizers } = slice.metadata;
     if (plan.remove.includes(name)) return [deleteObject(entry)];
     const content = plan.change.get(name) ?? { ports: slice.ports ?? [], endpoints: slice.endpoints };
-    const wanted = sliceFor(service, name, by, content);
-    if (isPublished(wanted, slice, sameJson)) return [];
+    const wanted = sliceFor(service, name, managedBy, content);
+    if (matchesDesired(wanted, slice, sameJson)) return [];
     const metadata = { ...wanted.metadata, uid, finalizers, resourceVersion: String(entry.revision) };
     return [{ key: entry.key, type: 'object.replace', body: { ...wanted, metadata } }];
   });
   const creations = plan.create.map((content, index) => {
     const name = generatedName(`${service.metadata.name}-`, `${revision}/${index}/${service.metadata.uid}`);
-    return createObject(endpointSliceKind, sliceFor(service, name, by, content));
+    return createObject(endpointSliceKind, sliceFor(service, name, managedBy, content));
   });
   return [...updates, ...creations];
 }

@@ -11,7 +11,7 @@ import { timestamp } from '../../../schemas/time.ts';
 export const BALANCER_CLASS = 'troupe.dev/pool';
 export const ASSIGNED = 'LoadBalancerAssigned';
 
-export const Balanced = t.intersection(
+export const BalancerAssignment = t.intersection(
   [
     t.type({}),
     t.partial({
@@ -25,26 +25,26 @@ export const Balanced = t.intersection(
   ],
   'Balanced',
 );
-export type Balanced = t.TypeOf<typeof Balanced>;
+export type BalancerAssignment = t.TypeOf<typeof BalancerAssignment>;
 
 /** The stored assignment, with the time at which the Service last gained or lost its IP. */
-export interface KeptBalanced extends Balanced {
+export interface StoredAssignment extends BalancerAssignment {
   readonly since: number;
 }
 
 /** True for a Service that the built-in load balancer serves. */
-export function isBalanced(spec: ServiceSpec | undefined): boolean {
+export function usesBuiltInBalancer(spec: ServiceSpec | undefined): boolean {
   if (spec?.type !== 'LoadBalancer') return false;
   return spec.loadBalancerClass === undefined || spec.loadBalancerClass === BALANCER_CLASS;
 }
 
 /** True when the change must be reported with an Event and a fact. */
-export function isNews(before: Balanced | undefined, now: Balanced): boolean {
+export function hasAssignmentChanged(before: BalancerAssignment | undefined, now: BalancerAssignment): boolean {
   return before?.address !== now.address || before?.problem !== now.problem;
 }
 
 /** Returns the Event for an assignment or a failure, with Kubernetes' reasons and messages. */
-export function occurrenceFor({ address, problem }: Balanced) {
+export function loadBalancerEvent({ address, problem }: BalancerAssignment) {
   if (problem === undefined) {
     return {
       type: 'Normal',
@@ -56,27 +56,27 @@ export function occurrenceFor({ address, problem }: Balanced) {
   return { type: 'Warning', reason: 'SyncLoadBalancerFailed', message } as const;
 }
 
-export function serviceStatus(object: Service, balanced: KeptBalanced | undefined): Record<string, unknown> {
+export function serviceStatus(object: Service, balanced: StoredAssignment | undefined): Record<string, unknown> {
   const { spec, status = {} } = object;
   const { conditions = [], loadBalancer, ...rest } = status;
-  if (spec?.type === 'LoadBalancer' && !isBalanced(spec)) return { loadBalancer: {}, ...status };
+  if (spec?.type === 'LoadBalancer' && !usesBuiltInBalancer(spec)) return { loadBalancer: {}, ...status };
   const others = conditions.filter(({ type }) => type !== ASSIGNED);
   const { address, node } = balanced ?? {};
-  const given = {
+  const assigned = {
     ...(address !== undefined && { ingress: [{ ip: address, ipMode: 'VIP' }] }),
     ...(node !== undefined && { announcedBy: node }),
   };
   const own = balanced ? [conditionFor(balanced)] : [];
   const all = [...others, ...own];
-  return { ...rest, ...(all.length > 0 && { conditions: all }), loadBalancer: given };
+  return { ...rest, ...(all.length > 0 && { conditions: all }), loadBalancer: assigned };
 }
 
-function conditionFor({ address, node, problem, since }: KeptBalanced) {
+function conditionFor({ address, node, problem, since }: StoredAssignment) {
   const lastTransitionTime = timestamp(since);
   const base = { type: ASSIGNED, status: address === undefined ? 'False' : 'True', lastTransitionTime };
   if (address === undefined) return { ...base, reason: 'NotAssigned', message: problem ?? '' };
-  const who = node === undefined ? 'no node can announce it' : `announced by node ${node}`;
-  const message = [address, who, ...(problem === undefined ? [] : [problem])].join('; ');
+  const announcer = node === undefined ? 'no node can announce it' : `announced by node ${node}`;
+  const message = [address, announcer, ...(problem === undefined ? [] : [problem])].join('; ');
   return { ...base, reason: node === undefined ? 'NoNode' : 'Assigned', message };
 }
 
@@ -85,7 +85,7 @@ export function checkServiceStatus(after: KubeObject, findings: Findings): void 
   const { spec } = after as Service;
   if (spec?.type !== 'LoadBalancer') {
     findings.forbidden('status.loadBalancer', 'may only be used when `spec.type` is "LoadBalancer"');
-  } else if (isBalanced(spec)) {
+  } else if (usesBuiltInBalancer(spec)) {
     const other = 'an external load balancer may set it only on Services with its spec.loadBalancerClass';
     findings.forbidden('status.loadBalancer', `is set by the cluster; ${other}`);
   }

@@ -2,7 +2,7 @@
 // pool at runtime. The first host that is started with a pool creates the ConfigMap.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { PoolNow } from './plan.ts';
+import type { ConfiguredPool } from './plan.ts';
 import { balancerPool } from './pool.ts';
 
 const NAMESPACE = 'kube-system';
@@ -22,7 +22,7 @@ export function poolTextIn(config: KubeObject | undefined): string | undefined {
 }
 
 /** Parses the pool, which may be invalid. `services` is the Service CIDR, which the pool must not overlap. */
-export function poolIn(config: KubeObject | undefined, services: string): PoolNow {
+export function readPoolConfig(config: KubeObject | undefined, services: string): ConfiguredPool {
   const text = poolTextIn(config);
   const where = `${FIELD} in configmap ${NAMESPACE}/${NAME}`;
   if (text === undefined) return { pool: undefined, problem: `no address pool is configured: no ${where}` };

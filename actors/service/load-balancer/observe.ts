@@ -3,18 +3,18 @@ import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { nodeKind } from '../../../schemas/node.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { isStaying } from '../../../schemas/service/endpoint-slice.ts';
+import { isReadyAndNotTerminating } from '../../../schemas/service/endpoint-slice.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { ViewIndex } from '../../kernel/dispatch/view-index.ts';
 import type { Watch } from '../../kernel/dispatch/watch.ts';
 import type { View } from '../../kernel/store/view.ts';
-import { CLAIM_PLURALS, claimIn, claimKey, isSameService } from '../claim-key.ts';
+import { ALLOCATION_PLURALS, allocationSpecOf, allocationKey, isSameService } from '../claim-key.ts';
 import { slicesOf } from '../endpoints/observe.ts';
 import type { ServiceEvent } from '../events.ts';
 import type { ServiceContext } from '../machine.ts';
-import { type Balanced, isBalanced } from './balanced.ts';
-import { POOL_KEY, poolIn } from './config.ts';
+import { type BalancerAssignment, usesBuiltInBalancer } from './balanced.ts';
+import { POOL_KEY, readPoolConfig } from './config.ts';
 import { mayAnnounce } from './nodes.ts';
 import { announcerFor, planAddress } from './plan.ts';
 
@@ -22,17 +22,17 @@ import { announcerFor, planAddress } from './plan.ts';
 const RETRY_MS = 1_000;
 
 const balanced = new ViewIndex(serviceKind.plural, ({ record }) =>
-  isBalanced(record.object.spec) ? ['all'] : [],
+  usesBuiltInBalancer(record.object.spec) ? ['all'] : [],
 );
-const balancedIn = (view: View) => [...balanced.get(view, 'all').keys()];
+const balancedServiceKeys = (view: View) => [...balanced.get(view, 'all').keys()];
 
 export const BALANCER_WATCHES: readonly Watch[] = [
-  { kind: configMapKind, references: ({ spec }) => (isBalanced(spec) ? [idOfKey(POOL_KEY)] : []) },
-  { kind: nodeKind, summary: mayAnnounce, actors: (_node, { view }) => balancedIn(view).map(idOfKey) },
+  { kind: configMapKind, references: ({ spec }) => (usesBuiltInBalancer(spec) ? [idOfKey(POOL_KEY)] : []) },
+  { kind: nodeKind, summary: mayAnnounce, actors: (_node, { view }) => balancedServiceKeys(view).map(idOfKey) },
   {
     source: ({ view }, notify) =>
-      view.onEach([CLAIM_PLURALS.balancer], ({ now }) => {
-        if (!now) for (const key of balancedIn(view)) notify(key);
+      view.onEach([ALLOCATION_PLURALS.balancer], ({ now }) => {
+        if (!now) for (const key of balancedServiceKeys(view)) notify(key);
       }),
   },
 ];
@@ -43,16 +43,16 @@ export function observeBalancer(
   network: string,
 ): ServiceEvent | undefined {
   const { self, context, view } = scope;
-  if (!isBalanced(context.object.spec)) return undefined;
+  if (!usesBuiltInBalancer(context.object.spec)) return undefined;
   const { since: _since, ...current } = context.balanced ?? { since: 0 };
   const isFree = (address: string) => {
-    const entry = view.get(claimKey('balancer', address));
-    return !entry || isSameService(claimIn(entry.record), { ...self, service: self.name, uid: '' });
+    const entry = view.get(allocationKey('balancer', address));
+    return !entry || isSameService(allocationSpecOf(entry.record), { ...self, service: self.name, uid: '' });
   };
   const plan = planAddress(
     context.object,
     current.address,
-    poolIn(view.get(POOL_KEY)?.record.object, network),
+    readPoolConfig(view.get(POOL_KEY)?.record.object, network),
     isFree,
   );
   if ('claim' in plan) {
@@ -60,22 +60,22 @@ export function observeBalancer(
     return {
       type: 'service.addressesFree',
       addresses: plan.claim,
-      node: announcerFor(keyOf(self), {}, nodesFor(scope)),
+      node: announcerFor(keyOf(self), {}, eligibleNodes(scope)),
     };
   }
   const kept = 'keep' in plan && {
     address: plan.keep,
-    node: announcerFor(keyOf(self), current, nodesFor(scope)),
+    node: announcerFor(keyOf(self), current, eligibleNodes(scope)),
   };
-  const wanted: Balanced = { ...kept, problem: plan.problem };
+  const wanted: BalancerAssignment = { ...kept, problem: plan.problem };
   return sameJson(current, wanted) ? undefined : { type: 'service.balanced', balanced: wanted };
 }
 
 /** Returns the nodes that can announce the IP. With `externalTrafficPolicy: Local`, they must have a ready endpoint. */
-function nodesFor({ self, context, view }: ObserveScope<ServiceContext>): ReadonlySet<string> {
-  const able = [...view.all(nodeKind.plural)].filter(mayAnnounce).map(({ key }) => idOfKey(key).name);
-  if (context.object.spec?.externalTrafficPolicy !== 'Local') return new Set(able);
+function eligibleNodes({ self, context, view }: ObserveScope<ServiceContext>): ReadonlySet<string> {
+  const eligible = [...view.all(nodeKind.plural)].filter(mayAnnounce).map(({ key }) => idOfKey(key).name);
+  if (context.object.spec?.externalTrafficPolicy !== 'Local') return new Set(eligible);
   const endpoints = slicesOf(view, self).flatMap(({ record }) => record.object.endpoints);
-  const local = new Set(endpoints.filter(isStaying).map(({ nodeName }) => nodeName));
-  return new Set(able.filter((node) => local.has(node)));
+  const local = new Set(endpoints.filter(isReadyAndNotTerminating).map(({ nodeName }) => nodeName));
+  return new Set(eligible.filter((node) => local.has(node)));
 }

@@ -1,8 +1,8 @@
 // Decides whether a Service keeps its external IP, allocates one or gets none, and which node announces it. Pure.
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
-import { offersFor, type Pool } from '../ranges.ts';
-import type { Balanced } from './balanced.ts';
+import { allocationOrder, type Pool } from '../ranges.ts';
+import type { BalancerAssignment } from './balanced.ts';
 
 export type AddressPlan =
   /** `problem` is a pool configuration error that prevents validating the IP. */
@@ -12,9 +12,9 @@ export type AddressPlan =
   | { readonly problem: string };
 
 /** IPs tried in one attempt. An IP that the view shows as free is rarely taken. */
-const MOST_TRIED = 16;
+const MAX_CANDIDATES = 16;
 
-export interface PoolNow {
+export interface ConfiguredPool {
   /** Undefined when the pool is not configured or is invalid. */
   readonly pool: Pool | undefined;
   /** Why `pool` is undefined. */
@@ -24,29 +24,29 @@ export interface PoolNow {
 /** `isFree` returns true if the view shows no other Service holding the IP. */
 export function planAddress(
   { metadata, spec }: Service,
-  had: string | undefined,
-  { pool, problem }: PoolNow,
+  current: string | undefined,
+  { pool, problem }: ConfiguredPool,
   isFree: (address: string) => boolean,
 ): AddressPlan {
   // A typo in the pool, or recreating its ConfigMap, must not take an IP away from a Service.
-  if (!pool) return had === undefined ? { problem } : { keep: had, problem };
-  const wished = spec?.loadBalancerIP || undefined;
-  if (wished !== undefined && pool.indexOf(wished) === undefined) {
-    return { problem: `requested address ${wished} is not in the pool ${pool.text}` };
+  if (!pool) return current === undefined ? { problem } : { keep: current, problem };
+  const requested = spec?.loadBalancerIP || undefined;
+  if (requested !== undefined && pool.indexOf(requested) === undefined) {
+    return { problem: `requested address ${requested} is not in the pool ${pool.text}` };
   }
-  const mayKeep = had !== undefined && pool.indexOf(had) !== undefined && (wished ?? had) === had;
-  if (mayKeep) return { keep: had };
-  if (wished !== undefined) {
-    return isFree(wished)
-      ? { claim: [wished] }
-      : { problem: `requested address ${wished} is already allocated` };
+  const mayKeep = current !== undefined && pool.indexOf(current) !== undefined && (requested ?? current) === current;
+  if (mayKeep) return { keep: current };
+  if (requested !== undefined) {
+    return isFree(requested)
+      ? { claim: [requested] }
+      : { problem: `requested address ${requested} is already allocated` };
   }
-  const claim: string[] = [];
-  for (const address of offersFor(`${metadata.namespace}/${metadata.name}`, pool)) {
-    if (isFree(address)) claim.push(address);
-    if (claim.length >= MOST_TRIED) break;
+  const candidates: string[] = [];
+  for (const address of allocationOrder(`${metadata.namespace}/${metadata.name}`, pool)) {
+    if (isFree(address)) candidates.push(address);
+    if (candidates.length >= MAX_CANDIDATES) break;
   }
-  return claim.length > 0 ? { claim } : { problem: `address pool ${pool.text} is exhausted` };
+  return candidates.length > 0 ? { claim: candidates } : { problem: `address pool ${pool.text} is exhausted` };
 }
 
 /**
@@ -55,7 +55,7 @@ export function planAddress(
  */
 export function announcerFor(
   service: string,
-  { node: now }: Balanced,
+  { node: now }: BalancerAssignment,
   nodes: ReadonlySet<string>,
 ): string | undefined {
   if (now !== undefined && nodes.has(now)) return now;

@@ -32,7 +32,7 @@ export function distributePolicies(host: SourceHost): () => void {
       if (host.owns(id)) bus.publish(subjects.policiesChanged(id.name), encode({}));
     }
   };
-  const matters = ({ key, now, before }: Change) => {
+  const isRelevant = ({ key, now, before }: Change) => {
     if (key.startsWith(POLICIES)) return true;
     if (view.count(POLICIES) === 0) return false;
     return !key.startsWith('pods.') || !sameJson(now && endpointOf(now), before && endpointOf(before));
@@ -45,7 +45,7 @@ export function distributePolicies(host: SourceHost): () => void {
   );
   const stopWatching = view.onChange(
     (change) => {
-      if (matters(change)) timer ??= clock.after(BATCH_MS + BATCH_MS_PER_NODE * view.count('nodes'), notify);
+      if (isRelevant(change)) timer ??= clock.after(BATCH_MS + BATCH_MS_PER_NODE * view.count('nodes'), notify);
     },
     [POLICIES, 'pods', 'namespaces'],
   );

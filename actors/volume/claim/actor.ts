@@ -2,7 +2,7 @@
 
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { admitClass, admitGrowth } from './admission.ts';
+import { admitDefaultStorageClass, admitClaimResize } from './admission.ts';
 import { claimEffects } from './effects.ts';
 import { ClaimEvent } from './events.ts';
 import { claimMachine } from './machine.ts';
@@ -17,7 +17,7 @@ export const PersistentVolumeClaim = defineKind({
   ...claimReconciliation,
   effects: claimEffects,
   status: claimStatus,
-  admission: { admit: admitClass, fields: ['storageClassName'] },
+  admission: { admit: admitDefaultStorageClass, fields: ['storageClassName'] },
   verbs: { measure: measureClaim },
-  claim: admitGrowth,
+  claim: admitClaimResize,
 });

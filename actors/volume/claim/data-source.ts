@@ -1,47 +1,47 @@
 // Resolves a claim's data source: a snapshot to restore, or another claim to clone. The rules and messages follow
 // Kubernetes' external provisioner. Pure.
 
-import { isSelectedBy } from '../../../schemas/pod/node-selector.ts';
+import { matchesNodeSelector } from '../../../schemas/pod/node-selector.ts';
 import type { ContentSource } from '../../../schemas/protocols/volume.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { SNAPSHOT_GROUP } from '../../../schemas/volume/snapshot.ts';
-import { isEnding } from '../finalizers.ts';
-import { managerOf } from '../snapshot/object.ts';
+import { isBeingDeleted } from '../finalizers.ts';
+import { managingNodeOf } from '../snapshot/object.ts';
 import { snapshotKey } from '../snapshot/table.ts';
-import type { KnownNode, StorageTable } from '../table.ts';
+import type { StorageNode, StorageTable } from '../table.ts';
 import { claimKey } from '../uses.ts';
 
 export interface DataSource {
   /** Absent for an empty volume. */
   readonly from?: ContentSource;
   /** Whether the source is accessible from a node. */
-  readonly isIn: (node: KnownNode) => boolean;
+  readonly isAccessibleFrom: (node: StorageNode) => boolean;
 }
 
 /** Returns the claim's data source. `dataSourceRef` takes precedence; if both fields are set, they are equal. */
-export function namedSource({ dataSource, dataSourceRef }: ClaimSpec): ClaimSpec['dataSourceRef'] {
+export function claimDataSource({ dataSource, dataSourceRef }: ClaimSpec): ClaimSpec['dataSourceRef'] {
   return dataSourceRef ?? dataSource;
 }
 
 /** Returns the key of the claim's data source, if that is a snapshot or another claim. */
-export function sourceKey({ metadata: { namespace }, spec = {} }: VolumeClaim): string | undefined {
-  const { kind, name, apiGroup = '' } = namedSource(spec) ?? {};
+export function dataSourceKey({ metadata: { namespace }, spec = {} }: VolumeClaim): string | undefined {
+  const { kind, name, apiGroup = '' } = claimDataSource(spec) ?? {};
   if (kind === 'VolumeSnapshot' && apiGroup === SNAPSHOT_GROUP) return snapshotKey(namespace, name);
   return kind === 'PersistentVolumeClaim' && apiGroup === '' ? claimKey(namespace, name) : undefined;
 }
 
 /** Returns the resolved source, or a message that explains why the volume cannot be provisioned from it now. */
-export function dataSourceOf(
+export function resolveDataSource(
   claim: VolumeClaim,
   provisioner: string,
   table: StorageTable,
 ): DataSource | string {
-  const source = namedSource(claim.spec ?? {});
-  if (!source) return { isIn: () => true };
+  const source = claimDataSource(claim.spec ?? {});
+  if (!source) return { isAccessibleFrom: () => true };
   const { kind, name, namespace } = source;
-  const key = sourceKey(claim);
+  const key = dataSourceKey(claim);
   if (key === undefined) return `claim dataSource ${kind} is not supported`;
   if (namespace && namespace !== claim.metadata.namespace) {
     return `claim dataSource ${namespace}/${name} is in another namespace, which is not supported`;
@@ -49,13 +49,13 @@ export function dataSourceOf(
   // CSI driver names are plain domain names, so this provisioner is not a CSI driver.
   if (provisioner.includes('/'))
     return `${provisioner} provisions only empty volumes, but the claim has a dataSource`;
-  const asked = { key, name, provisioner, table, sizeBytes: sizeOf(claim) };
-  const found = kind === 'VolumeSnapshot' ? snapshotSource(asked) : claimSource(asked, claim);
+  const query = { key, name, provisioner, table, sizeBytes: sizeOf(claim) };
+  const found = kind === 'VolumeSnapshot' ? snapshotSource(query) : claimSource(query, claim);
   if (typeof found !== 'string') return found;
   return `error getting handle for DataSource Type ${kind} by Name ${name}: ${found}`;
 }
 
-interface Asked {
+interface SourceQuery {
   readonly key: string;
   readonly name: string;
   readonly provisioner: string;
@@ -65,7 +65,7 @@ interface Asked {
 
 const sizeOf = ({ spec }: VolumeClaim) => bytesOf(spec?.resources?.requests?.storage ?? '0');
 
-function snapshotSource({ key, name, provisioner, table, sizeBytes }: Asked): DataSource | string {
+function snapshotSource({ key, name, provisioner, table, sizeBytes }: SourceQuery): DataSource | string {
   const snapshot = table.snapshots.snapshot(key)?.object;
   if (!snapshot) return `error getting snapshot ${name} from api server: volumesnapshots "${name}" not found`;
   const { readyToUse, restoreSize, boundVolumeSnapshotContentName: bound } = snapshot.status ?? {};
@@ -78,7 +78,7 @@ function snapshotSource({ key, name, provisioner, table, sizeBytes }: Asked): Da
     return `snapshot ${name} uses driver ${content!.spec!.driver}, but the claim's class uses ${provisioner}`;
   }
   // Only the content is checked: a deleted snapshot is retained until the pending restores from it finish.
-  if (isEnding(content!)) return `snapshot ${name} is currently being deleted`;
+  if (isBeingDeleted(content!)) return `snapshot ${name} is currently being deleted`;
   const { snapshotHandle } = content!.status ?? {};
   if (!readyToUse || !snapshotHandle) return `snapshot ${name} is not Ready`;
   const neededBytes = bytesOf(restoreSize ?? '0');
@@ -86,17 +86,17 @@ function snapshotSource({ key, name, provisioner, table, sizeBytes }: Asked): Da
     const less = `${sizeBytes} is less than the size ${neededBytes}`;
     return `requested volume size ${less} for the source snapshot ${name}`;
   }
-  const manager = managerOf(content!);
-  return { from: { snapshotHandle }, isIn: (node) => manager === undefined || node.name === manager };
+  const manager = managingNodeOf(content!);
+  return { from: { snapshotHandle }, isAccessibleFrom: (node) => manager === undefined || node.name === manager };
 }
 
 function claimSource(
-  { key, name, provisioner, table, sizeBytes }: Asked,
+  { key, name, provisioner, table, sizeBytes }: SourceQuery,
   claim: VolumeClaim,
 ): DataSource | string {
   const source = table.claim(key)?.object;
   if (!source) return `error getting PVC ${name} from api server: persistentvolumeclaims "${name}" not found`;
-  if (isEnding(source)) return `the PVC DataSource ${name} is currently being deleted`;
+  if (isBeingDeleted(source)) return `the PVC DataSource ${name} is currently being deleted`;
   const volume = table.volume(source.spec?.volumeName ?? '')?.object.spec;
   if (source.status?.phase !== 'Bound' || !volume) return `the PVC DataSource ${name} is not bound`;
   const { csi, nodeAffinity, capacity } = volume;
@@ -113,6 +113,6 @@ function claimSource(
     return `new PVC request must be greater than or equal in size to the specified PVC data source, ${sizes}`;
   }
   const { required } = nodeAffinity ?? {};
-  const isIn = (node: KnownNode) => !required || isSelectedBy(required, node);
-  return { from: { volumeHandle: csi.volumeHandle }, isIn };
+  const isAccessibleFrom = (node: StorageNode) => !required || matchesNodeSelector(required, node);
+  return { from: { volumeHandle: csi.volumeHandle }, isAccessibleFrom };
 }

@@ -9,8 +9,8 @@ import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { catchUp } from '../catch-up.ts';
-import { secretsFor } from '../driver-secrets.ts';
-import { askMaker } from '../makers.ts';
+import { readDriverSecrets } from '../driver-secrets.ts';
+import { callProvisioner } from '../makers.ts';
 import type { VolumeClaimAnswer } from '../persistent-volume/events.ts';
 import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent-volume/object.ts';
 import { storageTableOf } from '../table.ts';
@@ -56,10 +56,10 @@ const expand: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }
   const table = storageTableOf(view);
   // Prefer a node where the volume is attached, since it can also expand the file system.
   const attachedNodes = () => Object.values(table.volume(volume)?.attachments ?? {}).map(({ node }) => node);
-  const users = new Set(attachedNodes());
-  const able = (isAllowed?: (node: { name: string }) => boolean) =>
-    table.makerFor(provisioner, scope.uid, nodeAffinity?.required, isAllowed);
-  const node = able(({ name }) => users.has(name)) ?? able();
+  const attached = new Set(attachedNodes());
+  const pickProvisioner = (isAllowed?: (node: { name: string }) => boolean) =>
+    table.selectProvisioner(provisioner, scope.uid, nodeAffinity?.required, isAllowed);
+  const node = pickProvisioner(({ name }) => attached.has(name)) ?? pickProvisioner();
   if (node === undefined) {
     return {
       type: 'claim.unexpanded',
@@ -69,20 +69,20 @@ const expand: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi })) as VolumeSource;
   const sizeBytes = bytesOf(scope.object.spec!.resources?.requests?.storage ?? '0');
   try {
-    const secrets = await secretsFor(csi?.controllerExpandSecretRef, scope);
+    const secrets = await readDriverSecrets(csi?.controllerExpandSecretRef, scope);
     const usage = csi && {
       volumeMode,
       accessModes,
       mountOptions,
-      isAttached: users.size > 0,
+      isAttached: attached.size > 0,
       deferredBytes: deferredExpansionBytes(object),
     };
-    const asked: Expand = { name: volume, provisioner, source, sizeBytes, ...usage, ...secrets };
+    const request: Expand = { name: volume, provisioner, source, sizeBytes, ...usage, ...secrets };
     const answer = ExpandAnswer;
-    const grown = await askMaker({ maker: node, verb: 'expand', body: asked, answer }, scope);
-    const { done, isNodeExpansionDeferred } = grown;
-    if (!done && !isNodeExpansionDeferred) return grown.isInUse ? { type: 'claim.expandsLater' } : undefined;
-    const capacityBytes = grown.capacityBytes || sizeBytes;
+    const expanded = await callProvisioner({ target: node, verb: 'expand', body: request, answer }, scope);
+    const { done, isNodeExpansionDeferred } = expanded;
+    if (!done && !isNodeExpansionDeferred) return expanded.isInUse ? { type: 'claim.expandsLater' } : undefined;
+    const capacityBytes = expanded.capacityBytes || sizeBytes;
     if (capacityBytes < sizeBytes) {
       const [size, wanted] = [formatBytes(capacityBytes), formatBytes(sizeBytes)];
       return {
@@ -99,7 +99,7 @@ const expand: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }
     if (isNodeExpansionDeferred) {
       // A node that mounted the volume in the meantime missed the deferred expansion: the retry goes to that node.
       await catchUp(scope);
-      if (attachedNodes().some((name) => !users.has(name))) return undefined;
+      if (attachedNodes().some((name) => !attached.has(name))) return undefined;
     }
     return { type: 'claim.expanded', storage: formatBytes(capacityBytes) };
   } catch (error) {

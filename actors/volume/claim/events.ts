@@ -7,7 +7,7 @@ import { ContentSource } from '../../../schemas/protocols/volume.ts';
 const quantities = t.record(t.string, t.string);
 
 /** Why a claim is still pending, in the form of an Event. */
-export const Waits = t.type(
+export const PendingReason = t.type(
   {
     type: t.union([t.literal('Normal'), t.literal('Warning')]),
     reason: t.string,
@@ -15,10 +15,10 @@ export const Waits = t.type(
   },
   'Waits',
 );
-export type Waits = t.TypeOf<typeof Waits>;
+export type PendingReason = t.TypeOf<typeof PendingReason>;
 
 /** A volume to provision, with the settings from its StorageClass. */
-export const Order = t.intersection(
+export const ProvisionPlan = t.intersection(
   [
     t.type({
       node: meta(t.string, 'The node asked to provision the volume.'),
@@ -39,16 +39,16 @@ export const Order = t.intersection(
   ],
   'Order',
 );
-export type Order = t.TypeOf<typeof Order>;
+export type ProvisionPlan = t.TypeOf<typeof ProvisionPlan>;
 
 /** This volume appears to match, so the claim requests to bind it. */
 export const ClaimMatch = t.type({ type: t.literal('claim.match'), volume: t.string }, 'ClaimMatch');
 
 /** No volume matches, so one must be provisioned. */
-export const ClaimProvision = t.type({ type: t.literal('claim.provision'), order: Order }, 'ClaimProvision');
+export const ClaimProvision = t.type({ type: t.literal('claim.provision'), order: ProvisionPlan }, 'ClaimProvision');
 
 /** The claim can be neither bound nor provisioned now. */
-export const ClaimWaits = t.type({ type: t.literal('claim.waits'), waits: Waits }, 'ClaimWaits');
+export const ClaimWaits = t.type({ type: t.literal('claim.waits'), waits: PendingReason }, 'ClaimWaits');
 
 /** Assigns the default StorageClass to a claim that names none. */
 export const ClaimClassed = t.type({ type: t.literal('claim.classed'), name: t.string }, 'ClaimClassed');

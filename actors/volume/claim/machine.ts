@@ -7,20 +7,20 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
-import { CLAIM_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
-import { isLarger } from '../fit.ts';
-import { DETACH_WITHIN_MS } from '../persistent-volume/attachments.ts';
-import type { ClaimEvent, Order, Waits } from './events.ts';
-import { boundTo, orderedBy, withClass, withoutNode } from './object.ts';
+import { CLAIM_PROTECTION, isBeingDeleted, isProtectedBy, releaseProtection, withProtection } from '../finalizers.ts';
+import { requestsMoreThan } from '../fit.ts';
+import { FORCE_DETACH_MS } from '../persistent-volume/attachments.ts';
+import type { ClaimEvent, ProvisionPlan, PendingReason } from './events.ts';
+import { withBoundVolume, withProvisioner, withClass, withoutSelectedNode } from './object.ts';
 
 export interface ClaimContext {
   readonly object: VolumeClaim;
   /** Why the claim is pending. */
-  readonly waits?: Waits;
+  readonly waits?: PendingReason;
   /** The volume that the claim is binding. */
   readonly asks?: string;
   /** The provisioning that is in progress. */
-  readonly order?: Order;
+  readonly order?: ProvisionPlan;
   /** Nodes on which provisioning failed recently. The scheduler places the claim's pods elsewhere. */
   readonly failedOn?: readonly string[];
   /** Capacity and access modes of the bound volume. Undefined before binding. */
@@ -44,7 +44,7 @@ export interface ClaimContext {
   readonly missing?: { readonly since: number; readonly repeats: number };
 }
 
-const says = <Event = unknown>(
+const recordEvent = <Event = unknown>(
   type: Occurrence['type'],
   reason: string,
   message: (event: Event, context: ClaimContext) => string,
@@ -61,8 +61,8 @@ const says = <Event = unknown>(
 const nameOf = ({ object: { metadata } }: ClaimContext) => `"${metadata.namespace}/${metadata.name}"`;
 const volumeOf = ({ object: { spec } }: ClaimContext) => spec!.volumeName ?? '';
 
-const failed = <Event>(why: (event: Event) => string) =>
-  says('Warning', 'ProvisioningFailed', (event: Event, { order }) => {
+const provisioningFailed = <Event>(why: (event: Event) => string) =>
+  recordEvent('Warning', 'ProvisioningFailed', (event: Event, { order }) => {
     return `failed to provision volume with StorageClass "${order?.storageClass}": ${why(event)}`;
   });
 
@@ -70,112 +70,112 @@ const failed = <Event>(why: (event: Event) => string) =>
 const LOST = {
   target: 'lost',
   actions: [
-    says('Warning', 'ClaimLost', ({ message }: { message: string }) => message),
+    recordEvent('Warning', 'ClaimLost', ({ message }: { message: string }) => message),
     {
       type: 'announce',
       params: ({ context }: { context: ClaimContext }) => ({ fact: 'lost', volume: volumeOf(context) }),
     },
-    'lose',
+    'markLost',
   ],
 } as const;
 
 /** The volume was recreated without a claim reference, so the claim binds it again. */
-const AGAIN = { target: 'binding', actions: 'ask' } as const;
+const REBIND = { target: 'binding', actions: 'selectVolume' } as const;
 
 export const claimMachine = setup({
   types: { context: {} as ClaimContext, events: {} as ClaimEvent, tags: {} as 'settled' },
   actions: {
     bind: effect<{ volume: string }>(),
-    provision: effect<{ order: Order; repeats: number; isFirst: boolean }>(),
+    provision: effect<{ order: ProvisionPlan; repeats: number; isFirst: boolean }>(),
     expand: effect<{ volume: string }>(),
     checkUses: effect(),
     note: effect<Occurrence>(),
     announce: effect<{ fact: string; volume: string }>(),
-    protect: assign({ object: ({ context }) => protectedBy(CLAIM_PROTECTION, context.object) }),
-    letGo: assign({ object: ({ context, event }) => letGo(CLAIM_PROTECTION, context.object, event.at) }),
+    protect: assign({ object: ({ context }) => withProtection(CLAIM_PROTECTION, context.object) }),
+    unprotect: assign({ object: ({ context, event }) => releaseProtection(CLAIM_PROTECTION, context.object, event.at) }),
     /** Also clears `failedOn`: no pod was scheduled to another node, so all nodes are eligible again. */
-    keepWhy: assign({ waits: ({ event }) => eventOf(event, 'claim.waits').waits, failedOn: undefined }),
-    classify: assign({
+    storePendingReason: assign({ waits: ({ event }) => eventOf(event, 'claim.waits').waits, failedOn: undefined }),
+    assignClass: assign({
       object: ({ context, event }) => withClass(context.object, eventOf(event, 'claim.classed').name),
     }),
-    ask: assign({
+    selectVolume: assign({
       asks: ({ event }) => eventOf(event, 'claim.match', 'claim.provisioned').volume,
       order: undefined,
       attempts: 0,
     }),
-    order: assign(({ context, event }) => {
+    storePlan: assign(({ context, event }) => {
       const { order } = eventOf(event, 'claim.provision');
       const failedOn = context.failedOn?.filter((node) => node !== order.node);
       return {
         order,
-        object: orderedBy(context.object, order),
+        object: withProvisioner(context.object, order),
         failedOn,
         repeats: 0,
         missing: undefined,
         passedOnAt: undefined,
       };
     }),
-    take: assign(({ context, event }) => {
+    storeBinding: assign(({ context, event }) => {
       const { volume, capacity, accessModes } = eventOf(event, 'claim.bound');
-      const object = boundTo(context.object, volume);
+      const object = withBoundVolume(context.object, volume);
       const done = { asks: undefined, waits: undefined, failedOn: undefined, isLost: undefined };
       return { object, has: { capacity, accessModes }, ...done, attempts: 0, repeats: 0 };
     }),
-    enlarge: assign(({ context, event }) => {
+    storeCapacity: assign(({ context, event }) => {
       const { storage } = eventOf(event, 'claim.expanded');
       const has = { ...context.has!, capacity: { ...context.has!.capacity, storage } };
       return { has, repeats: 0, waitsForRoomSince: undefined, trouble: undefined };
     }),
-    waitForRoom: assign({ waitsForRoomSince: ({ event }) => event.at }),
-    stumble: assign({ trouble: ({ event }) => eventOf(event, 'claim.unexpanded').message }),
-    lose: assign({ isLost: true }),
-    forget: assign({ asks: undefined, order: undefined }),
-    fail: assign(({ context: { object, order, failedOn = [], attempts } }) => ({
-      object: withoutNode(object),
+    markResizePending: assign({ waitsForRoomSince: ({ event }) => event.at }),
+    recordExpansionError: assign({ trouble: ({ event }) => eventOf(event, 'claim.unexpanded').message }),
+    markLost: assign({ isLost: true }),
+    clearSelection: assign({ asks: undefined, order: undefined }),
+    recordFailure: assign(({ context: { object, order, failedOn = [], attempts } }) => ({
+      object: withoutSelectedNode(object),
       ...(order && { failedOn: [...failedOn, order.node] }),
       order: undefined,
       waits: undefined,
       attempts: attempts + 1,
     })),
-    passOn: assign(({ context, event }) => {
+    handOver: assign(({ context, event }) => {
       const { node } = eventOf(event, 'claim.passedOn');
       return { order: { ...context.order!, node, isChosen: false }, passedOnAt: context.repeats };
     }),
-    miss: assign(({ context: { missing, repeats }, event }) => {
-      const isStill = missing !== undefined && missing.repeats >= repeats - 1;
-      return { missing: { since: isStill ? missing.since : event.at, repeats } };
+    markNodeMissing: assign(({ context: { missing, repeats }, event }) => {
+      const isStillMissing = missing !== undefined && missing.repeats >= repeats - 1;
+      return { missing: { since: isStillMissing ? missing.since : event.at, repeats } };
     }),
-    repeat: assign({ repeats: ({ context }) => context.repeats + 1 }),
+    countRetry: assign({ repeats: ({ context }) => context.repeats + 1 }),
   },
   guards: {
-    isNews: ({ context, event }) => {
+    hasReasonChanged: ({ context, event }) => {
       const { reason, message } = eventOf(event, 'claim.waits').waits;
       return reason !== context.waits?.reason || message !== context.waits.message;
     },
     /** Ignores a late reply from a volume that the claim is no longer binding. */
-    isAsked: ({ context, event }) => eventOf(event, 'claim.bound', 'claim.refused').volume === context.asks,
+    isSelectedVolume: ({ context, event }) => eventOf(event, 'claim.bound', 'claim.refused').volume === context.asks,
     /** The refusal is for the current volume, and the claim was bound before. */
-    isAskedAgain: ({ context, event }) =>
+    isRebindRefused: ({ context, event }) =>
       context.has !== undefined && eventOf(event, 'claim.refused').volume === context.asks,
     /** Ignores a late reply from a node that is no longer the provisioner. */
-    isOfMaker: ({ context, event }) => {
+    isFromProvisioner: ({ context, event }) => {
       const { node } = eventOf(event, 'claim.unprovisioned', 'claim.unmade');
       return node === context.order?.node;
     },
-    isPassedOnce: ({ context: { order, repeats, passedOnAt }, event }) =>
+    isFirstHandover: ({ context: { order, repeats, passedOnAt }, event }) =>
       eventOf(event, 'claim.passedOn').from === order?.node && passedOnAt !== repeats,
-    isFromMaker: ({ context, event }) => eventOf(event, 'claim.passedOn').from === context.order?.node,
+    isCurrentHandover: ({ context, event }) => eventOf(event, 'claim.passedOn').from === context.order?.node,
     /** Waits, because the agent of a running machine recreates its deleted Node once its pods have terminated. */
-    isLongMissing: ({ context: { order, missing, repeats }, event }) =>
+    hasNodeTimedOut: ({ context: { order, missing, repeats }, event }) =>
       eventOf(event, 'claim.unmade').node === order?.node &&
       missing?.repeats === repeats - 1 &&
-      event.at - missing.since >= DETACH_WITHIN_MS,
-    isEnding: ({ context }) => isEnding(context.object),
-    isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(CLAIM_PROTECTION, context.object),
+      event.at - missing.since >= FORCE_DETACH_MS,
+    isTerminating: ({ context }) => isBeingDeleted(context.object),
+    isForced: ({ context }) => isBeingDeleted(context.object) && !isProtectedBy(CLAIM_PROTECTION, context.object),
     isFirstWait: ({ context }) => context.waitsForRoomSince === undefined,
-    isNewTrouble: ({ context, event }) => eventOf(event, 'claim.unexpanded').message !== context.trouble,
+    isNewExpansionError: ({ context, event }) => eventOf(event, 'claim.unexpanded').message !== context.trouble,
     /** The claim requests more than its current capacity. */
-    isTooSmall: ({ context }) => isLarger(context.object.spec!, context.has?.capacity),
+    isTooSmall: ({ context }) => requestsMoreThan(context.object.spec!, context.has?.capacity),
   },
   delays: {
     again: ({ context }) => backOff(context.repeats, 1_000, 60_000),
@@ -194,23 +194,23 @@ export const claimMachine = setup({
   states: {
     pending: {
       tags: 'settled',
-      always: { guard: 'isEnding', target: 'terminating' },
+      always: { guard: 'isTerminating', target: 'terminating' },
       on: {
-        'claim.match': { target: 'binding', actions: 'ask' },
+        'claim.match': { target: 'binding', actions: 'selectVolume' },
         'claim.provision': {
           target: 'provisioning',
           actions: [
-            says('Normal', 'Provisioning', (_event, context) => {
+            recordEvent('Normal', 'Provisioning', (_event, context) => {
               return `External provisioner is provisioning volume for claim ${nameOf(context)}`;
             }),
-            'order',
+            'storePlan',
           ],
         },
         'claim.waits': {
-          guard: 'isNews',
-          actions: [{ type: 'note', params: ({ event }) => event.waits }, 'keepWhy'],
+          guard: 'hasReasonChanged',
+          actions: [{ type: 'note', params: ({ event }) => event.waits }, 'storePendingReason'],
         },
-        'claim.classed': { actions: 'classify' },
+        'claim.classed': { actions: 'assignClass' },
       },
     },
     // Only the volume decides the binding, since another claim may have requested it first.
@@ -219,16 +219,16 @@ export const claimMachine = setup({
       after: { 5000: { target: 'binding', reenter: true } },
       on: {
         'claim.bound': {
-          guard: 'isAsked',
+          guard: 'isSelectedVolume',
           target: 'bound',
           actions: [
-            'take',
+            'storeBinding',
             { type: 'announce', params: ({ event }) => ({ fact: 'bound', volume: event.volume }) },
           ],
         },
         'claim.refused': [
-          { guard: 'isAskedAgain', target: 'lost', actions: ['forget', 'lose'] },
-          { guard: 'isAsked', target: 'pending', actions: 'forget' },
+          { guard: 'isRebindRefused', target: 'lost', actions: ['clearSelection', 'markLost'] },
+          { guard: 'isSelectedVolume', target: 'pending', actions: 'clearSelection' },
         ],
       },
     },
@@ -242,94 +242,94 @@ export const claimMachine = setup({
           return { order: order!, repeats, isFirst: event.type === 'claim.provision' };
         },
       },
-      after: { again: { target: 'provisioning', reenter: true, actions: 'repeat' } },
+      after: { again: { target: 'provisioning', reenter: true, actions: 'countRetry' } },
       on: {
         'object.deleted': {},
         'claim.provisioned': {
           target: 'binding',
           actions: [
-            says(
+            recordEvent(
               'Normal',
               'ProvisioningSucceeded',
               ({ volume }) => `Successfully provisioned volume ${volume}`,
             ),
-            'ask',
+            'selectVolume',
           ],
         },
         // Only one handover per retry takes effect immediately, so that two nodes cannot hand it back and forth in a
         // tight loop.
         'claim.passedOn': [
-          { guard: 'isPassedOnce', target: 'provisioning', reenter: true, actions: 'passOn' },
-          { guard: 'isFromMaker', actions: 'passOn' },
+          { guard: 'isFirstHandover', target: 'provisioning', reenter: true, actions: 'handOver' },
+          { guard: 'isCurrentHandover', actions: 'handOver' },
         ],
         'claim.unmade': [
           {
-            guard: 'isLongMissing',
+            guard: 'hasNodeTimedOut',
             target: 'backingOff',
-            actions: [failed(({ node }: { node: string }) => `node "${node}" no longer exists`), 'fail'],
+            actions: [provisioningFailed(({ node }: { node: string }) => `node "${node}" no longer exists`), 'recordFailure'],
           },
-          { guard: 'isOfMaker', actions: 'miss' },
+          { guard: 'isFromProvisioner', actions: 'markNodeMissing' },
         ],
         'claim.unprovisioned': {
-          guard: 'isOfMaker',
+          guard: 'isFromProvisioner',
           target: 'backingOff',
-          actions: [failed(({ message }: { message: string }) => message), 'fail'],
+          actions: [provisioningFailed(({ message }: { message: string }) => message), 'recordFailure'],
         },
       },
     },
     backingOff: {
-      always: { guard: 'isEnding', target: 'terminating' },
+      always: { guard: 'isTerminating', target: 'terminating' },
       after: { later: 'pending' },
     },
     bound: {
       tags: 'settled',
       always: [
-        { guard: 'isEnding', target: 'terminating' },
+        { guard: 'isTerminating', target: 'terminating' },
         { guard: 'isTooSmall', target: 'expanding' },
       ],
       on: {
-        'claim.match': AGAIN,
+        'claim.match': REBIND,
         'claim.lost': LOST,
       },
     },
     expanding: {
       entry: { type: 'expand', params: ({ context }) => ({ volume: volumeOf(context) }) },
-      after: { again: { target: 'expanding', reenter: true, actions: 'repeat' } },
+      after: { again: { target: 'expanding', reenter: true, actions: 'countRetry' } },
       on: {
         'claim.expanded': {
           target: 'bound',
-          actions: [says('Normal', 'VolumeResizeSuccessful', () => 'Resize volume succeeded'), 'enlarge'],
+          actions: [recordEvent('Normal', 'VolumeResizeSuccessful', () => 'Resize volume succeeded'), 'storeCapacity'],
         },
-        'claim.match': AGAIN,
+        'claim.match': REBIND,
         'claim.lost': LOST,
         'claim.expandsLater': {
           guard: 'isFirstWait',
           actions: [
-            says('Normal', 'FileSystemResizeRequired', () => 'Require file system resize of volume on node'),
-            'waitForRoom',
+            recordEvent('Normal', 'FileSystemResizeRequired', () => 'Require file system resize of volume on node'),
+            'markResizePending',
           ],
         },
         'claim.unexpanded': {
-          guard: 'isNewTrouble',
+          guard: 'isNewExpansionError',
           actions: [
-            says('Warning', 'VolumeResizeFailed', ({ message }: { message: string }, context) => {
+            recordEvent('Warning', 'VolumeResizeFailed', ({ message }: { message: string }, context) => {
               return `resize volume "${volumeOf(context)}" failed: ${message}`;
             }),
-            'stumble',
+            'recordExpansionError',
           ],
         },
       },
     },
-    lost: { tags: 'settled', on: { 'claim.match': AGAIN } },
+    lost: { tags: 'settled', on: { 'claim.match': REBIND } },
     terminating: {
       tags: 'settled',
       entry: 'checkUses',
       on: {
-        'claim.look': { target: 'terminating', reenter: true, actions: 'repeat' },
+        'claim.look': { target: 'terminating', reenter: true, actions: 'countRetry' },
         'claim.unused': 'gone',
         'object.deleted': {},
       },
     },
-    gone: { entry: 'letGo', type: 'final' },
+    gone: { entry: 'unprotect', type: 'final' },
   },
 });

@@ -3,16 +3,16 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import type { MeasureAnswer } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import { epochOf } from '../../kernel/api/node-rules.ts';
+import { nodeEpoch } from '../../kernel/api/node-rules.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
-import type { OwnVerb } from '../../kernel/registry/definition.ts';
+import type { KindVerb } from '../../kernel/registry/definition.ts';
 import { storageTableOf } from '../table.ts';
 
 /** Timeout for the node's reply. It is short, since a user is waiting. */
-const WITHIN_MS = 5_000;
+const MEASURE_TIMEOUT_MS = 5_000;
 
 /** The reply has no `usedBytes` when the volume is not attached, or its usage is unknown. */
-export const measureClaim: OwnVerb = async (id, _body, { view, router }): Promise<MeasureAnswer> => {
+export const measureClaim: KindVerb = async (id, _body, { view, router }): Promise<MeasureAnswer> => {
   await view.freshness.confirm();
   const claim: VolumeClaim | undefined = view.get(keyOf(id))?.record.object;
   if (!claim) throw notFound(id);
@@ -20,6 +20,6 @@ export const measureClaim: OwnVerb = async (id, _body, { view, router }): Promis
   const [attachment] = Object.values(storageTableOf(view).volume(name)?.attachments ?? {});
   if (!attachment) return {};
   const { node } = attachment;
-  const sender = { from: 'api', withinMs: WITHIN_MS, epoch: epochOf(view, node) };
+  const sender = { from: 'api', withinMs: MEASURE_TIMEOUT_MS, epoch: nodeEpoch(view, node) };
   return (await router.askNode(node, 'measure', { name }, sender)) as MeasureAnswer;
 };

@@ -6,11 +6,11 @@ import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
-import { deletionAnnotations, provisionerSecret, secretMembers } from '../driver-secrets.ts';
+import { deletionAnnotations, provisionerSecret, csiSecretRefs } from '../driver-secrets.ts';
 import { PROVISIONED_BY } from '../persistent-volume/object.ts';
 import { SELECTED_NODE } from '../uses.ts';
-import type { Order } from './events.ts';
-import { type Labels, reachOf } from './reach.ts';
+import type { ProvisionPlan } from './events.ts';
+import { type Labels, volumeNodeAffinity } from './reach.ts';
 
 const BIND_COMPLETED = 'pv.kubernetes.io/bind-completed';
 const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
@@ -25,21 +25,21 @@ export function withClass(claim: VolumeClaim, storageClassName: string): KubeObj
   return { ...claim, spec: { ...claim.spec, storageClassName } };
 }
 
-export function boundTo(claim: VolumeClaim, volumeName: string): KubeObject {
-  const isOwnWish = Boolean(claim.spec!.volumeName);
+export function withBoundVolume(claim: VolumeClaim, volumeName: string): KubeObject {
+  const isPreBound = Boolean(claim.spec!.volumeName);
   const object = annotated(claim, {
     [BIND_COMPLETED]: 'yes',
-    ...(!isOwnWish && { [BOUND_BY_CONTROLLER]: 'yes' }),
+    ...(!isPreBound && { [BOUND_BY_CONTROLLER]: 'yes' }),
   });
   return { ...object, spec: { ...claim.spec, volumeName } };
 }
 
-export function orderedBy(claim: VolumeClaim, { provisioner, node, isChosen }: Order): KubeObject {
+export function withProvisioner(claim: VolumeClaim, { provisioner, node, isChosen }: ProvisionPlan): KubeObject {
   return annotated(claim, { [PROVISIONER]: provisioner, ...(isChosen && { [SELECTED_NODE]: node }) });
 }
 
 /** Removes the selected-node annotation after provisioning failed, so that the next pod can use any node. */
-export function withoutNode(claim: VolumeClaim): KubeObject {
+export function withoutSelectedNode(claim: VolumeClaim): KubeObject {
   const { [SELECTED_NODE]: _node, ...annotations } = claim.metadata.annotations ?? {};
   return { ...claim, metadata: { ...claim.metadata, annotations } };
 }
@@ -50,16 +50,16 @@ export function volumeNameFor({ metadata }: KubeObject): string {
 }
 
 /** Builds the PersistentVolume for a provisioned volume. `labels` are the labels of the node that provisioned it. */
-export function volumeFor(
+export function buildProvisionedVolume(
   claim: VolumeClaim,
-  order: Order,
-  made: Provisioned,
+  order: ProvisionPlan,
+  provisioned: Provisioned,
   labels: Labels | undefined,
 ): PersistentVolume {
   const { namespace, name, uid } = claim.metadata;
   const { accessModes, volumeMode } = claim.spec!;
-  const nodeAffinity = reachOf(made, order.node, labels);
-  const { source } = made;
+  const nodeAffinity = volumeNodeAffinity(provisioned, order.node, labels);
+  const { source } = provisioned;
   const { parameters } = order;
   const annotations = {
     [PROVISIONED_BY]: order.provisioner,
@@ -71,7 +71,7 @@ export function volumeFor(
     metadata: { name: volumeNameFor(claim), annotations },
     spec: {
       accessModes,
-      capacity: { storage: formatBytes(made.capacityBytes) },
+      capacity: { storage: formatBytes(provisioned.capacityBytes) },
       claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid },
       persistentVolumeReclaimPolicy: order.reclaimPolicy as 'Delete',
       storageClassName: order.storageClass,
@@ -79,7 +79,7 @@ export function volumeFor(
       ...(order.mountOptions && { mountOptions: order.mountOptions }),
       ...(nodeAffinity && { nodeAffinity }),
       ...(source as object),
-      ...(source.csi && { csi: { ...source.csi, ...secretMembers(parameters, claim) } as VolumeSpec['csi'] }),
+      ...(source.csi && { csi: { ...source.csi, ...csiSecretRefs(parameters, claim) } as VolumeSpec['csi'] }),
     },
   };
 }

@@ -17,15 +17,15 @@ import type { View } from '../../kernel/store/view.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
-import { claimKey, claimsOf } from '../uses.ts';
-import { Offers } from './choice.ts';
-import { sourceKey } from './data-source.ts';
-import { nextFor } from './next.ts';
+import { claimKey, podClaimsOf } from '../uses.ts';
+import { VolumeOffers } from './choice.ts';
+import { dataSourceKey } from './data-source.ts';
+import { nextClaimEvent } from './next.ts';
 
 /** Offers each free volume to one claim of this host at a time. */
-export class Matching {
+export class VolumeMatcher {
   readonly stop: () => void;
-  private readonly offers = new Offers();
+  private readonly offers = new VolumeOffers();
   private readonly unread = new Map<string, AnyEventObject>();
   private readonly table: StorageTable;
   private readonly notify: Notify;
@@ -40,7 +40,7 @@ export class Matching {
       // once.
       if (state === 'pending') notify(key);
       if (state === 'binding' || state === 'lost') return;
-      const offered = this.offers.end(key);
+      const offered = this.offers.withdraw(key);
       if (offered !== undefined && offered !== object?.spec?.volumeName) this.notifyWaiting();
     });
   }
@@ -57,8 +57,8 @@ export class Matching {
   next(key: string): AnyEventObject | undefined {
     const claim = this.table.claim(key);
     // A claim that has not acted on its offer yet chooses again.
-    const offered = claim?.state === 'pending' || claim?.state === 'lost' ? this.offers.end(key) : undefined;
-    const next: AnyEventObject | undefined = claim && nextFor(claim, this.table, this.offers);
+    const offered = claim?.state === 'pending' || claim?.state === 'lost' ? this.offers.withdraw(key) : undefined;
+    const next: AnyEventObject | undefined = claim && nextClaimEvent(claim, this.table, this.offers);
     const volume = next?.type === 'claim.match' ? next.volume : undefined;
     this.unread.delete(key);
     if (volume !== undefined) {
@@ -75,13 +75,13 @@ export class Matching {
   }
 }
 
-const matching = readModel((host, notify) => new Matching(host, notify));
+const matching = readModel((host, notify) => new VolumeMatcher(host, notify));
 
 const ids = (...groups: Iterable<string>[]) => groups.flatMap((keys) => [...keys].map(idOfKey));
 
 function claimsFor({ metadata, spec }: PersistentVolume, table: StorageTable) {
   const { claimRef, storageClassName = '' } = spec ?? {};
-  const naming = table.namingVolume(metadata.name);
+  const naming = table.claimsNamingVolume(metadata.name);
   if (claimRef?.name) return ids(naming, [claimKey(claimRef.namespace, claimRef.name)]);
   return ids(
     naming,
@@ -110,17 +110,17 @@ export const claimReconciliation = {
     matching,
     tableWatch(volumeKind, claimsFor),
     tableWatch(claimKind, (claim: VolumeClaim, table, key) => {
-      const source = sourceKey(claim);
-      return ids(table.sourcedBy(key), source?.startsWith(`${claimKind.plural}.`) ? [source] : []);
+      const source = dataSourceKey(claim);
+      return ids(table.claimsWithSource(key), source?.startsWith(`${claimKind.plural}.`) ? [source] : []);
     }),
     tableWatch(snapshotKind, ({ spec }: VolumeSnapshot, table, key) => {
       const source = spec!.source.persistentVolumeClaimName;
-      return [...ids(table.sourcedBy(key)), ...(source ? [source] : [])];
+      return [...ids(table.claimsWithSource(key)), ...(source ? [source] : [])];
     }),
     tableWatch(storageClassKind, ({ metadata }: KubeObject, table) =>
       ids(table.waitingIn(metadata.name), table.waitingIn(NO_CLASS)),
     ),
-    tableWatch(podKind, (pod: KubeObject) => claimsOf(pod).map(({ claim }) => claim), podSummary),
+    tableWatch(podKind, (pod: KubeObject) => podClaimsOf(pod).map(({ claim }) => claim), podSummary),
     tableWatch(nodeKind, (_node, table) => ids(table.allWaiting()), nodeSummary),
   ],
 };

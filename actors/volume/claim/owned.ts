@@ -2,13 +2,13 @@
 // pod. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import { claimKey, claimsOf } from '../uses.ts';
+import { claimKey, podClaimsOf } from '../uses.ts';
 
 /** Returns the pod's claim with this key. Undefined when the pod has no template for it, or is terminating. */
-export function claimFor(pod: KubeObject, key: string): VolumeClaim | undefined {
+export function ephemeralClaimFor(pod: KubeObject, key: string): VolumeClaim | undefined {
   const { name, namespace, uid = '', deletionTimestamp } = pod.metadata;
   if (deletionTimestamp !== undefined) return undefined;
-  const use = claimsOf(pod).find((one) => one.template && claimKey(namespace, one.claim) === key);
+  const use = podClaimsOf(pod).find((one) => one.template && claimKey(namespace, one.claim) === key);
   if (!use?.template) return undefined;
   const { labels, annotations } = use.template.metadata ?? {};
   const owner = { apiVersion: 'v1', kind: 'Pod', name, uid, controller: true, blockOwnerDeletion: true };

@@ -9,57 +9,57 @@ import { type Provision, ProvisionAnswer } from '../../../schemas/protocols/volu
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
-import { provisionerSecret, secretMembers, secretsFor } from '../driver-secrets.ts';
-import { askMaker, isService, REFUSALS } from '../makers.ts';
-import { type KnownNode, storageTableOf } from '../table.ts';
-import type { Order } from './events.ts';
-import { isIn } from './next.ts';
-import { volumeFor, volumeNameFor } from './object.ts';
+import { provisionerSecret, csiSecretRefs, readDriverSecrets } from '../driver-secrets.ts';
+import { callProvisioner, isServiceProvisioner, FINAL_ERRORS } from '../makers.ts';
+import { type StorageNode, storageTableOf } from '../table.ts';
+import type { ProvisionPlan } from './events.ts';
+import { isInAllowedTopology } from './next.ts';
+import { buildProvisionedVolume, volumeNameFor } from './object.ts';
 
 /** Retries without an outcome after which a warning Event is recorded. */
-const PATIENT = 2;
+const WARN_AFTER_RETRIES = 2;
 
-interface Asked {
-  readonly order: Order;
+interface ProvisionParams {
+  readonly order: ProvisionPlan;
   /** Number of retries so far. */
   readonly repeats: number;
   /** True when no request has been sent yet, not even by a host that has since crashed. */
   readonly isFirst: boolean;
 }
 
-export const provision: PerformEffect<VolumeClaim> = async ({ order, repeats, isFirst }: Asked, scope) => {
+export const provision: PerformEffect<VolumeClaim> = async ({ order, repeats, isFirst }: ProvisionParams, scope) => {
   const { object } = scope;
   const name = volumeNameFor(object);
   const { node } = order;
-  const ended = (error: unknown) => {
+  const failure = (error: unknown) => {
     return { type: 'claim.unprovisioned', message: asTroupeError(error).message, node };
   };
   let body: Provision;
   try {
-    body = await orderFor(order, scope);
+    body = await buildProvisionRequest(order, scope);
   } catch (error) {
-    if (isFirst) return ended(error);
-    tell(order, error, scope);
+    if (isFirst) return failure(error);
+    warnProvisioningFailed(order, error, scope);
     return undefined;
   }
-  let made: ProvisionAnswer;
+  let result: ProvisionAnswer;
   try {
-    made = await askMaker({ maker: node, verb: 'provision', body, answer: ProvisionAnswer }, scope);
+    result = await callProvisioner({ target: node, verb: 'provision', body, answer: ProvisionAnswer }, scope);
   } catch (error) {
     const isUnserved = hasCode(error, 'UNSERVED');
-    const isUnheard = isUnserved || (isService(node) && hasCode(error, 'UNAVAILABLE'));
-    if ((isFirst && isUnheard) || hasCode(error, ...REFUSALS)) return ended(error);
-    if (repeats >= PATIENT) tell(order, error, scope);
-    return isService(node) ? undefined : elsewhere(order, isUnserved, scope);
+    const isUndelivered = isUnserved || (isServiceProvisioner(node) && hasCode(error, 'UNAVAILABLE'));
+    if ((isFirst && isUndelivered) || hasCode(error, ...FINAL_ERRORS)) return failure(error);
+    if (repeats >= WARN_AFTER_RETRIES) warnProvisioningFailed(order, error, scope);
+    return isServiceProvisioner(node) ? undefined : failOver(order, isUnserved, scope);
   }
-  if (!made.done) return undefined;
-  const volume = volumeFor(object, order, made, storageTableOf(scope.view).node(node)?.labels);
+  if (!result.done) return undefined;
+  const volume = buildProvisionedVolume(object, order, result, storageTableOf(scope.view).node(node)?.labels);
   try {
     const id = { plural: 'persistentvolumes', namespace: '', name };
     await scope.ask(id, { type: 'object.create', body: volume });
   } catch (error) {
     // The provisioner described a volume that is invalid and cannot be used.
-    if (hasCode(error, 'INVALID')) tell(order, error, scope);
+    if (hasCode(error, 'INVALID')) warnProvisioningFailed(order, error, scope);
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
   }
   return { type: 'claim.provisioned', volume: name };
@@ -69,39 +69,39 @@ export const provision: PerformEffect<VolumeClaim> = async ({ order, repeats, is
  * Picks the node that takes over when the driver or its Node is gone. It must run the same driver, which knows the
  * existing volumes.
  */
-function elsewhere(
-  { node, provisioner, storageClass, place }: Order,
+function failOver(
+  { node, provisioner, storageClass, place }: ProvisionPlan,
   isUnserved: boolean,
   { view, uid }: EffectScope<VolumeClaim>,
 ): AnyEventObject | undefined {
   const table = storageTableOf(view);
   const known = table.node(node);
-  if (known && !known.isOut && !isUnserved) return undefined;
-  const given = table.storageClass(storageClass);
-  const isAllowed = (one: KnownNode) =>
-    one.name !== node && !one.isOut && one.places[provisioner] === place && (!given || isIn(given, one));
-  const other = table.makerFor(provisioner, uid, undefined, isAllowed);
+  if (known && !known.isOutOfService && !isUnserved) return undefined;
+  const classObject = table.storageClass(storageClass);
+  const isAllowed = (one: StorageNode) =>
+    one.name !== node && !one.isOutOfService && one.topologies[provisioner] === place && (!classObject || isInAllowedTopology(classObject, one));
+  const other = table.selectProvisioner(provisioner, uid, undefined, isAllowed);
   if (other !== undefined) return { type: 'claim.passedOn', from: node, node: other };
   return known || place === undefined ? undefined : { type: 'claim.unmade', node };
 }
 
 /** Builds the provisioning request, including the data of the Secret that the class names. */
-async function orderFor(
-  { provisioner, parameters, mountOptions, from }: Order,
+async function buildProvisionRequest(
+  { provisioner, parameters, mountOptions, from }: ProvisionPlan,
   scope: EffectScope<VolumeClaim>,
 ): Promise<Provision> {
   const { object } = scope;
   const { accessModes = [], volumeMode = 'Filesystem', resources } = object.spec!;
   const sizeBytes = bytesOf(resources?.requests?.storage ?? '0');
   // Validates the references to the Secrets for later operations too, so that nothing is provisioned if one is invalid.
-  secretMembers(parameters, object);
-  const secrets = await secretsFor(provisionerSecret(parameters, object), scope);
-  const asked = { name: volumeNameFor(object), provisioner, parameters, sizeBytes, accessModes, volumeMode };
+  csiSecretRefs(parameters, object);
+  const secrets = await readDriverSecrets(provisionerSecret(parameters, object), scope);
+  const request = { name: volumeNameFor(object), provisioner, parameters, sizeBytes, accessModes, volumeMode };
   const claim = { name: object.metadata.name, namespace: object.metadata.namespace ?? 'default' };
-  return { ...asked, claim, ...(mountOptions && { mountOptions }), ...(from && { from }), ...secrets };
+  return { ...request, claim, ...(mountOptions && { mountOptions }), ...(from && { from }), ...secrets };
 }
 
-function tell({ storageClass }: Order, error: unknown, scope: EffectScope<VolumeClaim>): void {
+function warnProvisioningFailed({ storageClass }: ProvisionPlan, error: unknown, scope: EffectScope<VolumeClaim>): void {
   const why = asTroupeError(error).message;
   const message = `failed to provision volume with StorageClass "${storageClass}": ${why}`;
   scope.note({ type: 'Warning', reason: 'ProvisioningFailed', message });

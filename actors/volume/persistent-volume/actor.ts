@@ -2,12 +2,12 @@
 
 import { volumeKind } from '../../../schemas/volume/persistent-volume.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { keepClaim } from './admission.ts';
+import { preserveClaimRef } from './admission.ts';
 import { volumeEffects } from './effects.ts';
 import { VolumeEvent } from './events.ts';
 import { volumeMachine } from './machine.ts';
 import { volumeReconciliation } from './observe.ts';
-import { answerOfVolume, volumeStatus } from './status.ts';
+import { volumeReply, volumeStatus } from './status.ts';
 
 export const PersistentVolume = defineKind({
   schema: volumeKind,
@@ -16,6 +16,6 @@ export const PersistentVolume = defineKind({
   ...volumeReconciliation,
   effects: volumeEffects,
   status: volumeStatus,
-  answer: answerOfVolume,
-  claim: keepClaim,
+  answer: volumeReply,
+  claim: preserveClaimRef,
 });

@@ -20,13 +20,13 @@ export interface Attachment {
 }
 
 /** Time after which a volume is force-detached from a deleted Node, as in Kubernetes. */
-export const DETACH_WITHIN_MS = 360_000;
+export const FORCE_DETACH_MS = 360_000;
 
 /** Attachments by pod UID. */
 export type Attachments = Readonly<Record<string, Attachment>>;
 
 /** Returns why the pod may not attach the volume, or undefined if it may. The pod's own attachment is ignored. */
-export function refusalOf(
+export function attachRefusal(
   { accessModes = [] }: VolumeSpec,
   attachments: Attachments,
   { node, pod, isReadOnly }: VolumeAttach,
@@ -38,17 +38,17 @@ export function refusalOf(
   if (accessModes.includes('ReadWriteOncePod')) {
     if (others.length === 0) return undefined;
     const why = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
-    return `${why}${lostWords(others)}`;
+    return `${why}${lostNodeSuffix(others)}`;
   }
-  const isOnlyRead = isReadOnly && others.every((other) => other.isReadOnly);
-  if (accessModes.includes('ReadOnlyMany') && isOnlyRead) return undefined;
+  const isAllReadOnly = isReadOnly && others.every((other) => other.isReadOnly);
+  if (accessModes.includes('ReadOnlyMany') && isAllReadOnly) return undefined;
   if (!accessModes.includes('ReadWriteOnce')) {
     return 'volume is read-only: its access mode is ReadOnlyMany';
   }
   const elsewhere = others.filter((other) => other.node !== node);
   if (elsewhere.length === 0) return undefined;
   const pods = elsewhere.map((other) => other.pod).sort();
-  return `Multi-Attach error: volume is already used by pod(s) ${pods.join(', ')}${lostWords(elsewhere)}`;
+  return `Multi-Attach error: volume is already used by pod(s) ${pods.join(', ')}${lostNodeSuffix(elsewhere)}`;
 }
 
 /** Returns the deleted or replaced nodes that have not detached the volume. */
@@ -57,16 +57,16 @@ export function lostNodes(attachments: Attachments): readonly string[] {
   return [...new Set(lost.map(({ node }) => node))];
 }
 
-function lostWords(others: readonly Attachment[]): string {
+function lostNodeSuffix(others: readonly Attachment[]): string {
   const lost = others.find(({ isLost }) => isLost);
-  return lost ? ` of node "${lost.node}", which ${fateOf(lost)} and has not released it yet` : '';
+  return lost ? ` of node "${lost.node}", which ${describeNodeLoss(lost)} and has not released it yet` : '';
 }
 
-export function fateOf({ isReplaced }: Pick<Attachment, 'isReplaced'>): string {
+export function describeNodeLoss({ isReplaced }: Pick<Attachment, 'isReplaced'>): string {
   return isReplaced ? 'was replaced by another machine' : 'was deleted';
 }
 
-export function attached(
+export function withAttachment(
   attachments: Attachments,
   { node, pod, isReadOnly, machine }: VolumeAttach,
   since: number,
@@ -77,25 +77,25 @@ export function attached(
 }
 
 /** Sets the lost and replaced flags on the selected attachments. */
-export function marked(
+export function markAttachments(
   attachments: Attachments,
-  isMeant: (uid: string, attachment: Attachment) => boolean,
+  isSelected: (uid: string, attachment: Attachment) => boolean,
   mark: Pick<Attachment, 'isLost' | 'isReplaced'>,
 ): Attachments {
   return Object.fromEntries(
-    Object.entries(attachments).map(([uid, one]) => [uid, isMeant(uid, one) ? { ...one, ...mark } : one]),
+    Object.entries(attachments).map(([uid, one]) => [uid, isSelected(uid, one) ? { ...one, ...mark } : one]),
   );
 }
 
 /** Returns the CSI node IDs of these attachments. */
-export function machinesOf(attachments: Attachments): string[] {
+export function csiNodeIdsOf(attachments: Attachments): string[] {
   return Object.values(attachments).flatMap(({ machine }) => machine ?? []);
 }
 
 /** Returns the attachments without the selected ones. */
-export function without(
+export function withoutAttachments(
   attachments: Attachments,
-  isGivenUp: (uid: string, attachment: Attachment) => boolean,
+  isRemoved: (uid: string, attachment: Attachment) => boolean,
 ): Attachments {
-  return Object.fromEntries(Object.entries(attachments).filter(([uid, one]) => !isGivenUp(uid, one)));
+  return Object.fromEntries(Object.entries(attachments).filter(([uid, one]) => !isRemoved(uid, one)));
 }

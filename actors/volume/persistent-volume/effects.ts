@@ -8,29 +8,29 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { UnprovisionAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
-import { readKept } from '../../kernel/store/kept.ts';
+import { readPlainRecord } from '../../kernel/store/kept.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
-import { deletionSecret, secretsFor } from '../driver-secrets.ts';
-import { askMaker } from '../makers.ts';
+import { deletionSecret, readDriverSecrets } from '../driver-secrets.ts';
+import { callProvisioner } from '../makers.ts';
 import { storageTableOf } from '../table.ts';
-import { isElsewhere, isUntouched, PROVISIONED_BY, specOf } from './object.ts';
+import { isClaimBoundElsewhere, wasNeverUsed, PROVISIONED_BY, volumeSpecOf } from './object.ts';
 
 const verify: PerformEffect = async (_params, scope) => {
-  const { claimRef } = specOf(scope.object);
+  const { claimRef } = volumeSpecOf(scope.object);
   const { namespace = '', name = '', uid } = claimRef ?? {};
   const id = { plural: 'persistentvolumeclaims', namespace, name };
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
-  const claim = await readKept(bucket, id);
+  const claim = await readPlainRecord(bucket, id);
   const { metadata, spec } = (claim?.record.object ?? {}) as Partial<VolumeClaim>;
   if (metadata?.uid === uid) {
-    return { type: isElsewhere(spec, scope.object) ? 'volume.unwanted' : 'volume.kept' };
+    return { type: isClaimBoundElsewhere(spec, scope.object) ? 'volume.unwanted' : 'volume.kept' };
   }
-  const last = await lastOf(bucket, keyOf(id), uid);
-  return { type: last && isUntouched(last, scope.object) ? 'volume.unwanted' : 'volume.released' };
+  const last = await lastClaimVersion(bucket, keyOf(id), uid);
+  return { type: last && wasNeverUsed(last, scope.object) ? 'volume.unwanted' : 'volume.released' };
 };
 
 /** Returns the last stored version of a deleted claim, or undefined if the history no longer has it. */
-async function lastOf(
+async function lastClaimVersion(
   bucket: Bucket,
   key: string,
   uid: string | undefined,
@@ -43,7 +43,7 @@ async function lastOf(
 
 const remove: PerformEffect = async (params: { lostMachines: readonly string[] } | undefined, scope) => {
   const { name, annotations = {} } = scope.object.metadata;
-  const { local, hostPath, nfs, csi, nodeAffinity } = specOf(scope.object);
+  const { local, hostPath, nfs, csi, nodeAffinity } = volumeSpecOf(scope.object);
   const provisioner = annotations[PROVISIONED_BY];
   // A statically provisioned volume is left for the user to delete, even if a driver could delete it.
   if (provisioner === undefined) {
@@ -53,20 +53,20 @@ const remove: PerformEffect = async (params: { lostMachines: readonly string[] }
       message: `error getting deleter volume plugin for volume "${name}": ${why}`,
     };
   }
-  const maker = storageTableOf(scope.view).makerFor(provisioner, scope.uid, nodeAffinity?.required);
-  if (maker === undefined) {
+  const target = storageTableOf(scope.view).selectProvisioner(provisioner, scope.uid, nodeAffinity?.required);
+  if (target === undefined) {
     return { type: 'volume.stuck', message: `no ready node with access to it runs ${provisioner}` };
   }
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi })) as VolumeSource;
   try {
-    const secrets = await secretsFor(deletionSecret(scope.object), scope);
+    const secrets = await readDriverSecrets(deletionSecret(scope.object), scope);
     const { lostMachines = [] } = params ?? {};
     const isLost = lostMachines.length > 0;
-    const attach = isLost ? await secretsFor(csi?.controllerPublishSecretRef, scope) : {};
+    const attach = isLost ? await readDriverSecrets(csi?.controllerPublishSecretRef, scope) : {};
     const lost = isLost && { lostMachines, attachSecrets: attach.secrets };
     const body = { name, provisioner, source, ...secrets, ...lost };
-    const order = { maker, verb: 'unprovision', body, answer: UnprovisionAnswer } as const;
-    return (await askMaker(order, scope)).done ? { type: 'volume.removed' } : undefined;
+    const request = { target, verb: 'unprovision', body, answer: UnprovisionAnswer } as const;
+    return (await callProvisioner(request, scope)).done ? { type: 'volume.removed' } : undefined;
   } catch (error) {
     return { type: 'volume.stuck', message: asTroupeError(error).message };
   }

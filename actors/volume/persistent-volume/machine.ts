@@ -8,22 +8,22 @@ import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
-import { isEnding, isProtectedBy, letGo, protectedBy, VOLUME_PROTECTION } from '../finalizers.ts';
-import { mismatch } from '../fit.ts';
+import { isBeingDeleted, isProtectedBy, releaseProtection, withProtection, VOLUME_PROTECTION } from '../finalizers.ts';
+import { volumeMismatch } from '../fit.ts';
 import {
   type Attachment,
   type Attachments,
-  attached,
-  DETACH_WITHIN_MS,
-  fateOf,
+  withAttachment,
+  FORCE_DETACH_MS,
+  describeNodeLoss,
   lostNodes,
-  machinesOf,
-  marked,
-  refusalOf,
-  without,
+  csiNodeIdsOf,
+  markAttachments,
+  attachRefusal,
+  withoutAttachments,
 } from './attachments.ts';
 import type { VolumeEvent } from './events.ts';
-import { boundTo, expandedTo, PROVISIONED_BY, specOf, withoutClaim } from './object.ts';
+import { withClaimRef, expandedTo, PROVISIONED_BY, volumeSpecOf, withoutClaimRef } from './object.ts';
 
 export interface VolumeContext {
   readonly object: PersistentVolume;
@@ -39,44 +39,44 @@ export interface VolumeContext {
 type Event<Type extends VolumeEvent['type']> = Extract<VolumeEvent, { type: Type }>;
 
 /** Returns why the claim cannot bind the volume, or undefined if it can or is already bound. */
-export function refusalFor(volume: KubeObject, { claim, spec }: Event<'volume.claim'>): string | undefined {
-  const { claimRef } = specOf(volume);
+export function volumeBindRefusal(volume: KubeObject, { claim, spec }: Event<'volume.claim'>): string | undefined {
+  const { claimRef } = volumeSpecOf(volume);
   const isNamed = claimRef?.namespace === claim.namespace && claimRef.name === claim.name;
   if (isNamed && claimRef?.uid === claim.uid) return undefined;
   if (claimRef?.name && (!isNamed || claimRef.uid)) {
     return `volume "${volume.metadata.name}" already bound to a different claim.`;
   }
-  if (isEnding(volume)) return `volume "${volume.metadata.name}" is being deleted`;
-  return mismatch(specOf(volume), spec as ClaimSpec);
+  if (isBeingDeleted(volume)) return `volume "${volume.metadata.name}" is being deleted`;
+  return volumeMismatch(volumeSpecOf(volume), spec as ClaimSpec);
 }
 
 const isProvisioned = ({ metadata }: KubeObject) => metadata.annotations?.[PROVISIONED_BY] !== undefined;
 
 /** Removes the selected attachments. A machine that still has the volume for another pod does not count as lost. */
-function givenUp(context: VolumeContext, isMeant: (one: Attachment) => boolean) {
-  const attachments = without(context.attachments, (_pod, one) => isMeant(one));
-  const machines = [...(context.lostMachines ?? []), ...machinesOf(context.attachments)];
-  const left = machinesOf(attachments);
+function forceDetach(context: VolumeContext, isSelected: (one: Attachment) => boolean) {
+  const attachments = withoutAttachments(context.attachments, (_pod, one) => isSelected(one));
+  const machines = [...(context.lostMachines ?? []), ...csiNodeIdsOf(context.attachments)];
+  const left = csiNodeIdsOf(attachments);
   return { attachments, lostMachines: [...new Set(machines)].filter((one) => !left.includes(one)) };
 }
 
-const failed = ({ event }: { event: VolumeEvent }): Occurrence => {
+const deleteFailedEvent = ({ event }: { event: VolumeEvent }): Occurrence => {
   const { message } = eventOf(event, 'volume.stuck');
   return { type: 'Warning', reason: 'VolumeFailedDelete', message };
 };
 
-const lostWords = (nodes: readonly string[], isReplaced: boolean): Occurrence => ({
+const nodeLostEvent = (nodes: readonly string[], isReplaced: boolean): Occurrence => ({
   type: 'Warning',
   reason: isReplaced ? 'NodeReplaced' : 'NodeDeleted',
   message:
-    `Node ${nodes.join(', ')} ${fateOf({ isReplaced })} while its pods were using the volume: waiting ` +
-    `up to ${DETACH_WITHIN_MS / 60_000} minutes for the machine to release it`,
+    `Node ${nodes.join(', ')} ${describeNodeLoss({ isReplaced })} while its pods were using the volume: waiting ` +
+    `up to ${FORCE_DETACH_MS / 60_000} minutes for the machine to release it`,
 });
-const givenUpWords = ({ attachments }: VolumeContext): Occurrence => {
+const forcedDetachEvent = ({ attachments }: VolumeContext): Occurrence => {
   const isReplaced = Object.values(attachments).some((one) => one.isLost && one.isReplaced);
   const nodes = lostNodes(attachments).join(', ');
   const message =
-    `Node ${nodes} ${fateOf({ isReplaced })} and did not release the ` +
+    `Node ${nodes} ${describeNodeLoss({ isReplaced })} and did not release the ` +
     'volume: it is now available to other nodes';
   return { type: 'Warning', reason: 'ForcedDetach', message };
 };
@@ -88,15 +88,15 @@ export const volumeMachine = setup({
     remove: effect<{ lostMachines: readonly string[] }>(),
     note: effect<Occurrence>(),
     announce: effect<{ fact: string }>(),
-    protect: assign({ object: ({ context }) => protectedBy(VOLUME_PROTECTION, context.object) }),
-    letGo: assign({ object: ({ context, event }) => letGo(VOLUME_PROTECTION, context.object, event.at) }),
+    protect: assign({ object: ({ context }) => withProtection(VOLUME_PROTECTION, context.object) }),
+    unprotect: assign({ object: ({ context, event }) => releaseProtection(VOLUME_PROTECTION, context.object, event.at) }),
     bind: assign({
-      object: ({ context, event }) => boundTo(context.object, eventOf(event, 'volume.claim').claim),
+      object: ({ context, event }) => withClaimRef(context.object, eventOf(event, 'volume.claim').claim),
     }),
-    unbind: assign({ object: ({ context }) => withoutClaim(context.object) }),
+    unbind: assign({ object: ({ context }) => withoutClaimRef(context.object) }),
     attach: assign({
       attachments: ({ context, event }) =>
-        attached(context.attachments, eventOf(event, 'volume.attach'), event.at),
+        withAttachment(context.attachments, eventOf(event, 'volume.attach'), event.at),
       lostMachines: ({ context: { lostMachines = [] }, event }) => {
         const { machine, takenFrom = [] } = eventOf(event, 'volume.attach');
         return lostMachines.filter((one) => one !== machine && !takenFrom.includes(one));
@@ -105,66 +105,66 @@ export const volumeMachine = setup({
     detach: assign({
       attachments: ({ context, event }) => {
         const { node, uid } = eventOf(event, 'volume.detach');
-        return without(context.attachments, (pod, one) => pod === uid && one.node === node);
+        return withoutAttachments(context.attachments, (pod, one) => pod === uid && one.node === node);
       },
     }),
-    giveUp: assign(({ context, event }) => {
+    detachOutOfService: assign(({ context, event }) => {
       const { nodes } = eventOf(event, 'volume.nodesGone');
-      return givenUp(context, ({ node }) => nodes.includes(node));
+      return forceDetach(context, ({ node }) => nodes.includes(node));
     }),
     /** Restarts the force-detach timer for each lost Node, so that the last one also gets the full period. */
-    loseNodes: enqueueActions(({ context, event, enqueue }) => {
+    markNodesLost: enqueueActions(({ context, event, enqueue }) => {
       const lost = eventOf(event, 'volume.nodesDeleted', 'volume.nodeReplaced');
       const isReplaced = lost.type === 'volume.nodeReplaced';
       const nodes = isReplaced ? [lost.node] : lost.nodes;
-      const isMeant = (pod: string, { node }: Attachment) =>
+      const isSelected = (pod: string, { node }: Attachment) =>
         nodes.includes(node) && (!isReplaced || lost.pods.includes(pod));
-      enqueue.assign({ attachments: marked(context.attachments, isMeant, { isLost: true, isReplaced }) });
-      enqueue(kernelEffect({ type: 'note', params: lostWords(nodes, isReplaced) }));
-      enqueue.raise({ type: 'detach.due', at: event.at }, { id: 'detach.due', delay: DETACH_WITHIN_MS });
+      enqueue.assign({ attachments: markAttachments(context.attachments, isSelected, { isLost: true, isReplaced }) });
+      enqueue(kernelEffect({ type: 'note', params: nodeLostEvent(nodes, isReplaced) }));
+      enqueue.raise({ type: 'detach.due', at: event.at }, { id: 'detach.due', delay: FORCE_DETACH_MS });
     }),
-    findPods: assign({
+    markNodesBack: assign({
       attachments: ({ context, event }) => {
         const { pods } = eventOf(event, 'volume.nodesBack');
-        return marked(context.attachments, (pod) => pods.includes(pod), { isLost: false });
+        return markAttachments(context.attachments, (pod) => pods.includes(pod), { isLost: false });
       },
     }),
-    giveUpLost: assign(({ context }) => givenUp(context, ({ isLost }) => isLost === true)),
-    grow: assign({
+    detachLost: assign(({ context }) => forceDetach(context, ({ isLost }) => isLost === true)),
+    storeCapacity: assign({
       object: ({ context: { object }, event }) => {
         const { sizeBytes, isNodeExpansionDeferred } = eventOf(event, 'volume.grown');
         return expandedTo(object, sizeBytes, isNodeExpansionDeferred);
       },
     }),
-    stumble: assign({ trouble: ({ event }) => eventOf(event, 'volume.stuck').message }),
-    tryAgain: assign({ attempts: ({ context }) => context.attempts + 1 }),
-    restart: assign({ attempts: 0, trouble: undefined }),
+    recordError: assign({ trouble: ({ event }) => eventOf(event, 'volume.stuck').message }),
+    countAttempt: assign({ attempts: ({ context }) => context.attempts + 1 }),
+    resetAttempts: assign({ attempts: 0, trouble: undefined }),
   },
   guards: {
-    hasLost: ({ context }) => lostNodes(context.attachments).length > 0,
-    hasClaim: ({ context }) => Boolean(specOf(context.object).claimRef?.uid),
-    isFree: ({ context: { object } }) => !specOf(object).claimRef?.uid && !isEnding(object),
+    hasLostNodes: ({ context }) => lostNodes(context.attachments).length > 0,
+    hasClaim: ({ context }) => Boolean(volumeSpecOf(context.object).claimRef?.uid),
+    isFree: ({ context: { object } }) => !volumeSpecOf(object).claimRef?.uid && !isBeingDeleted(object),
     /** The volume has no claim and is terminating. */
-    isAbandoned: ({ context: { object } }) => !specOf(object).claimRef?.uid && isEnding(object),
+    isAbandoned: ({ context: { object } }) => !volumeSpecOf(object).claimRef?.uid && isBeingDeleted(object),
     isProvisioned: ({ context }) => isProvisioned(context.object),
-    mayHave: ({ context, event }) => refusalFor(context.object, eventOf(event, 'volume.claim')) === undefined,
+    canBind: ({ context, event }) => volumeBindRefusal(context.object, eventOf(event, 'volume.claim')) === undefined,
     mayAttach: ({ context, event }) =>
-      refusalOf(specOf(context.object), context.attachments, eventOf(event, 'volume.attach')) === undefined,
+      attachRefusal(volumeSpecOf(context.object), context.attachments, eventOf(event, 'volume.attach')) === undefined,
     isAttached: ({ context, event }) => {
       const { node, uid } = eventOf(event, 'volume.detach');
       return context.attachments[uid]?.node === node;
     },
     /** The reclaim policy is Delete, and the volume is not attached. */
-    isToRemove: ({ context: { object, attachments } }) =>
-      specOf(object).persistentVolumeReclaimPolicy === 'Delete' && Object.keys(attachments).length === 0,
-    isToKeep: ({ context }) => specOf(context.object).persistentVolumeReclaimPolicy !== 'Delete',
-    isLeaving: ({ context: { object } }) =>
-      isEnding(object) && specOf(object).persistentVolumeReclaimPolicy !== 'Delete',
+    shouldDelete: ({ context: { object, attachments } }) =>
+      volumeSpecOf(object).persistentVolumeReclaimPolicy === 'Delete' && Object.keys(attachments).length === 0,
+    shouldRetain: ({ context }) => volumeSpecOf(context.object).persistentVolumeReclaimPolicy !== 'Delete',
+    isDeletedWithRetain: ({ context: { object } }) =>
+      isBeingDeleted(object) && volumeSpecOf(object).persistentVolumeReclaimPolicy !== 'Delete',
     /** The user deleted a statically provisioned volume, whose backing storage no provisioner can delete. */
-    isLeftAlone: ({ context: { object, trouble } }) =>
-      isEnding(object) && trouble !== undefined && !isProvisioned(object),
-    isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
-    isNewTrouble: ({ context, event }) => eventOf(event, 'volume.stuck').message !== context.trouble,
+    isUndeletableStatic: ({ context: { object, trouble } }) =>
+      isBeingDeleted(object) && trouble !== undefined && !isProvisioned(object),
+    isForced: ({ context }) => isBeingDeleted(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
+    isNewError: ({ context, event }) => eventOf(event, 'volume.stuck').message !== context.trouble,
   },
   delays: { again: ({ context }) => backOff(context.attempts, 1_000, 300_000) },
 }).createMachine({
@@ -177,13 +177,13 @@ export const volumeMachine = setup({
     'object.created': { actions: 'protect' },
     'object.deleted': { actions: 'protect' },
     'volume.detach': { guard: 'isAttached', actions: 'detach' },
-    'volume.nodesGone': { actions: 'giveUp' },
-    'volume.nodesDeleted': { actions: 'loseNodes' },
-    'volume.nodeReplaced': { actions: 'loseNodes' },
-    'volume.nodesBack': { actions: 'findPods' },
+    'volume.nodesGone': { actions: 'detachOutOfService' },
+    'volume.nodesDeleted': { actions: 'markNodesLost' },
+    'volume.nodeReplaced': { actions: 'markNodesLost' },
+    'volume.nodesBack': { actions: 'markNodesBack' },
     'detach.due': {
-      guard: 'hasLost',
-      actions: [{ type: 'note', params: ({ context }) => givenUpWords(context) }, 'giveUpLost'],
+      guard: 'hasLostNodes',
+      actions: [{ type: 'note', params: ({ context }) => forcedDetachEvent(context) }, 'detachLost'],
     },
   },
   states: {
@@ -191,10 +191,10 @@ export const volumeMachine = setup({
       tags: 'settled',
       always: [
         { guard: 'hasClaim', target: 'bound' },
-        { guard: 'isLeaving', target: 'gone' },
+        { guard: 'isDeletedWithRetain', target: 'gone' },
       ],
       on: {
-        'volume.claim': { guard: 'mayHave', target: 'bound', actions: 'bind' },
+        'volume.claim': { guard: 'canBind', target: 'bound', actions: 'bind' },
         // Deleting an unclaimed volume reclaims its storage only if it was dynamically provisioned.
         'object.deleted': [{ guard: 'isProvisioned', target: 'released' }, { target: 'gone' }],
       },
@@ -208,7 +208,7 @@ export const volumeMachine = setup({
       on: {
         'volume.look': 'verifying',
         'volume.attach': { guard: 'mayAttach', actions: 'attach' },
-        'volume.grown': { actions: 'grow' },
+        'volume.grown': { actions: 'storeCapacity' },
       },
     },
     // The view may lag, so data is deleted only after the store confirms that the claim is gone.
@@ -230,8 +230,8 @@ export const volumeMachine = setup({
     released: {
       tags: 'settled',
       always: [
-        { guard: 'isToRemove', target: 'removing', actions: 'restart' },
-        { guard: 'isLeaving', target: 'gone' },
+        { guard: 'shouldDelete', target: 'removing', actions: 'resetAttempts' },
+        { guard: 'isDeletedWithRetain', target: 'gone' },
         { guard: 'isFree', target: 'available' },
       ],
     },
@@ -241,15 +241,15 @@ export const volumeMachine = setup({
         params: ({ context: { lostMachines = [] } }) => ({ lostMachines }),
       },
       always: [
-        { guard: 'isToKeep', target: 'released', actions: 'restart' },
-        { guard: 'isLeftAlone', target: 'gone' },
+        { guard: 'shouldRetain', target: 'released', actions: 'resetAttempts' },
+        { guard: 'isUndeletableStatic', target: 'gone' },
       ],
-      after: { again: { target: 'removing', reenter: true, actions: 'tryAgain' } },
+      after: { again: { target: 'removing', reenter: true, actions: 'countAttempt' } },
       on: {
         'volume.removed': 'gone',
-        'volume.stuck': { guard: 'isNewTrouble', actions: [{ type: 'note', params: failed }, 'stumble'] },
+        'volume.stuck': { guard: 'isNewError', actions: [{ type: 'note', params: deleteFailedEvent }, 'recordError'] },
       },
     },
-    gone: { entry: 'letGo', type: 'final' },
+    gone: { entry: 'unprotect', type: 'final' },
   },
 });

@@ -9,21 +9,21 @@ export const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
 export const PROVISIONED_BY = 'pv.kubernetes.io/provisioned-by';
 const NODE_EXPANSION_BYTES = 'troupe.dev/node-expansion-bytes';
 
-export const specOf = ({ spec }: PersistentVolume): VolumeSpec => spec ?? {};
+export const volumeSpecOf = ({ spec }: PersistentVolume): VolumeSpec => spec ?? {};
 
-export function boundTo(
+export function withClaimRef(
   volume: KubeObject,
   claim: { namespace: string; name: string; uid: string },
 ): KubeObject {
   const claimRef = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim };
   const spec = { ...volume.spec, claimRef };
-  if (specOf(volume).claimRef) return { ...volume, spec };
+  if (volumeSpecOf(volume).claimRef) return { ...volume, spec };
   const annotations = { ...volume.metadata.annotations, [BOUND_BY_CONTROLLER]: 'yes' };
   return { ...volume, metadata: { ...volume.metadata, annotations }, spec };
 }
 
-export function withoutClaim(volume: KubeObject): KubeObject {
-  const { claimRef: _claim, ...spec } = specOf(volume);
+export function withoutClaimRef(volume: KubeObject): KubeObject {
+  const { claimRef: _claim, ...spec } = volumeSpecOf(volume);
   const { [BOUND_BY_CONTROLLER]: _by, ...annotations } = volume.metadata.annotations ?? {};
   return { ...volume, metadata: { ...volume.metadata, annotations }, spec };
 }
@@ -32,14 +32,14 @@ export function withoutClaim(volume: KubeObject): KubeObject {
  * True when the claim is bound to another volume. A volume that a user pre-bound to the claim is left for the user to
  * release.
  */
-export function isElsewhere(claim: ClaimSpec | undefined, { metadata }: KubeObject): boolean {
-  const { [BOUND_BY_CONTROLLER]: isOurs, [PROVISIONED_BY]: isMade } = metadata.annotations ?? {};
-  const isMeant = !claim?.volumeName || claim.volumeName === metadata.name;
-  return !isMeant && (isOurs ?? isMade) !== undefined;
+export function isClaimBoundElsewhere(claim: ClaimSpec | undefined, { metadata }: KubeObject): boolean {
+  const { [BOUND_BY_CONTROLLER]: boundByController, [PROVISIONED_BY]: provisionedBy } = metadata.annotations ?? {};
+  const wantsThisVolume = !claim?.volumeName || claim.volumeName === metadata.name;
+  return !wantsThisVolume && (boundByController ?? provisionedBy) !== undefined;
 }
 
 /** True when the claim was deleted before it recorded the binding, so no pod can have used the volume. */
-export function isUntouched({ spec }: VolumeClaim, { metadata }: KubeObject): boolean {
+export function wasNeverUsed({ spec }: VolumeClaim, { metadata }: KubeObject): boolean {
   return spec?.volumeName !== metadata.name && metadata.annotations?.[BOUND_BY_CONTROLLER] !== undefined;
 }
 
@@ -47,7 +47,7 @@ export function isUntouched({ spec }: VolumeClaim, { metadata }: KubeObject): bo
 export function expandedTo(volume: KubeObject, sizeBytes: number, isDeferred = false): KubeObject {
   const { [NODE_EXPANSION_BYTES]: _previous, ...others } = volume.metadata.annotations ?? {};
   const annotations = { ...others, ...(isDeferred && { [NODE_EXPANSION_BYTES]: String(sizeBytes) }) };
-  const capacity = { ...specOf(volume).capacity, storage: formatBytes(sizeBytes) };
+  const capacity = { ...volumeSpecOf(volume).capacity, storage: formatBytes(sizeBytes) };
   return { ...volume, metadata: { ...volume.metadata, annotations }, spec: { ...volume.spec, capacity } };
 }
 

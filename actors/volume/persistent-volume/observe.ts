@@ -6,11 +6,11 @@ import { podKind } from '../../../schemas/pod/kind.ts';
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import type { StorageTable } from '../table.ts';
-import { claimKey, claimsOf } from '../uses.ts';
-import { nextForVolume } from './next.ts';
+import { claimKey, podClaimsOf } from '../uses.ts';
+import { nextVolumeEvent } from './next.ts';
 
 function volumesOf(pod: KubeObject, table: StorageTable): string[] {
-  return claimsOf(pod).flatMap(
+  return podClaimsOf(pod).flatMap(
     ({ claim }) => table.claim(claimKey(pod.metadata.namespace, claim))?.object.spec?.volumeName ?? [],
   );
 }
@@ -18,10 +18,10 @@ function volumesOf(pod: KubeObject, table: StorageTable): string[] {
 export const volumeReconciliation = {
   ...reconcileBy((key, table) => {
     const volume = table.volume(idOfKey(key).name);
-    return volume && nextForVolume(volume, table);
+    return volume && nextVolumeEvent(volume, table);
   }),
   watches: [
-    tableWatch(claimKind, (_claim, table, key) => table.heldFor(key).map(({ metadata }) => metadata.name)),
+    tableWatch(claimKind, (_claim, table, key) => table.volumesOfClaim(key).map(({ metadata }) => metadata.name)),
     tableWatch(podKind, volumesOf, podSummary),
     tableWatch(
       nodeKind,

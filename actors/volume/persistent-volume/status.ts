@@ -3,10 +3,10 @@ import type { AnyEventObject } from 'xstate';
 import type { AttachAnswer, VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
-import { refusalOf } from './attachments.ts';
+import { attachRefusal } from './attachments.ts';
 import type { VolumeClaimAnswer, VolumeEvent } from './events.ts';
-import { refusalFor, type VolumeContext } from './machine.ts';
-import { specOf } from './object.ts';
+import { volumeBindRefusal, type VolumeContext } from './machine.ts';
+import { volumeSpecOf } from './object.ts';
 
 const PHASES: Readonly<Record<string, string>> = {
   available: 'Available',
@@ -21,14 +21,14 @@ export function volumeStatus({ value, context }: State): Record<string, unknown>
 }
 
 /** `after` is the context after the event was processed. */
-export function answerOfVolume(event: AnyEventObject, { object, actor }: ActorRecord, after: VolumeContext) {
+export function volumeReply(event: AnyEventObject, { object, actor }: ActorRecord, after: VolumeContext) {
   if (event.type === 'volume.claim') {
     // A released volume may still refer to its previous claim.
-    const isGivenUp = !Object.hasOwn(PHASES, String(actor.value));
+    const isReleased = !Object.hasOwn(PHASES, String(actor.value));
     return claimAnswer(
       event as Extract<VolumeEvent, { type: 'volume.claim' }>,
       object,
-      isGivenUp ? undefined : (after.object ?? object),
+      isReleased ? undefined : (after.object ?? object),
     );
   }
   if (event.type !== 'volume.attach') return undefined;
@@ -40,9 +40,9 @@ function claimAnswer(
   before: ActorRecord['object'],
   after: ActorRecord['object'] | undefined,
 ): VolumeClaimAnswer {
-  const { claimRef, capacity = {}, accessModes = [] } = after ? specOf(after) : {};
+  const { claimRef, capacity = {}, accessModes = [] } = after ? volumeSpecOf(after) : {};
   if (claimRef?.uid === event.claim.uid) return { granted: true, capacity, accessModes };
-  const reason = refusalFor(before, event) ?? `volume "${before.metadata.name}" is not available`;
+  const reason = volumeBindRefusal(before, event) ?? `volume "${before.metadata.name}" is not available`;
   return { granted: false, reason };
 }
 
@@ -52,6 +52,6 @@ function attachAnswer(event: VolumeAttach, before: VolumeContext, after: VolumeC
     return { granted: true, ...(lostMachines.length > 0 && { lostMachines: [...lostMachines] }) };
   }
   const reason =
-    refusalOf(specOf(before.object), before.attachments, event) ?? 'volume is not bound to a claim';
+    attachRefusal(volumeSpecOf(before.object), before.attachments, event) ?? 'volume is not bound to a claim';
   return { granted: false, reason };
 }

@@ -6,7 +6,7 @@ import { contentReconciliation } from '../snapshot/observe.ts';
 import { contentEffects } from './effects.ts';
 import { ContentEvent } from './events.ts';
 import { contentMachine } from './machine.ts';
-import { answerOfContent, contentStatus } from './status.ts';
+import { contentReply, contentStatus } from './status.ts';
 
 export const VolumeSnapshotContent = defineKind({
   schema: snapshotContentKind,
@@ -15,5 +15,5 @@ export const VolumeSnapshotContent = defineKind({
   ...contentReconciliation,
   effects: contentEffects,
   status: contentStatus,
-  answer: answerOfContent,
+  answer: contentReply,
 });

@@ -7,7 +7,7 @@ import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
-import { CONTENT_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
+import { CONTENT_PROTECTION, isBeingDeleted, isProtectedBy, releaseProtection, withProtection } from '../finalizers.ts';
 import type { ContentEvent } from './events.ts';
 
 type Event<Type extends ContentEvent['type']> = Extract<ContentEvent, { type: Type }>;
@@ -24,39 +24,39 @@ export interface ContentContext {
   readonly repeats: number;
 }
 
-export const specOf = ({ spec }: SnapshotContent) => spec!;
+export const contentSpecOf = ({ spec }: SnapshotContent) => spec!;
 
 /** Returns the driver's snapshot handle, or undefined if none is known yet. */
-export function handleOf({ object, taken }: Pick<ContentContext, 'object' | 'taken'>): string | undefined {
-  return taken?.handle ?? specOf(object).source.snapshotHandle;
+export function snapshotHandleOf({ object, taken }: Pick<ContentContext, 'object' | 'taken'>): string | undefined {
+  return taken?.handle ?? contentSpecOf(object).source.snapshotHandle;
 }
 
 /** Returns why the VolumeSnapshot cannot bind the content, or undefined if it can or is already bound. */
-export function refusalFor(
+export function contentBindRefusal(
   content: SnapshotContent,
   { snapshot }: Event<'content.claim'>,
 ): string | undefined {
   const { name } = content.metadata;
-  const { volumeSnapshotRef: ref } = specOf(content);
+  const { volumeSnapshotRef: ref } = contentSpecOf(content);
   const isNamed = ref.namespace === snapshot.namespace && ref.name === snapshot.name;
   if (!isNamed || (ref.uid && ref.uid !== snapshot.uid)) {
     return `VolumeSnapshotContent [${name}] is bound to a different snapshot`;
   }
-  return isEnding(content) ? `VolumeSnapshotContent [${name}] is being deleted` : undefined;
+  return isBeingDeleted(content) ? `VolumeSnapshotContent [${name}] is being deleted` : undefined;
 }
 
-const says = (reason: string, what: string) =>
+const recordWarning = (reason: string, prefix: string) =>
   ({
     type: 'note',
     params: ({ event }: { event: ContentEvent }): Occurrence => ({
       type: 'Warning',
       reason,
-      message: `${what}: ${eventOf(event, 'content.refused', 'content.stuck').message}`,
+      message: `${prefix}: ${eventOf(event, 'content.refused', 'content.stuck').message}`,
     }),
   }) as const;
-const UNTAKEN = [says('SnapshotCreationFailed', 'Failed to create snapshot'), 'stumble'] as const;
+const CREATION_FAILED = [recordWarning('SnapshotCreationFailed', 'Failed to create snapshot'), 'recordError'] as const;
 /** Records each distinct error once, not on every retry. */
-const STILL_UNTAKEN = { guard: 'isNewTrouble', actions: UNTAKEN } as const;
+const CREATION_STILL_FAILING = { guard: 'isNewError', actions: CREATION_FAILED } as const;
 
 export const contentMachine = setup({
   types: { context: {} as ContentContext, events: {} as ContentEvent, tags: {} as 'settled' },
@@ -65,40 +65,40 @@ export const contentMachine = setup({
     verify: effect(),
     remove: effect<{ handle: string }>(),
     note: effect<Occurrence>(),
-    protect: assign({ object: ({ context }) => protectedBy(CONTENT_PROTECTION, context.object) }),
-    letGo: assign({ object: ({ context, event }) => letGo(CONTENT_PROTECTION, context.object, event.at) }),
+    protect: assign({ object: ({ context }) => withProtection(CONTENT_PROTECTION, context.object) }),
+    unprotect: assign({ object: ({ context, event }) => releaseProtection(CONTENT_PROTECTION, context.object, event.at) }),
     bind: assign({
       object: ({ context: { object }, event }) => {
         const { uid } = eventOf(event, 'content.claim').snapshot;
-        const volumeSnapshotRef = { ...specOf(object).volumeSnapshotRef, uid };
+        const volumeSnapshotRef = { ...contentSpecOf(object).volumeSnapshotRef, uid };
         return { ...object, spec: { ...object.spec!, volumeSnapshotRef } };
       },
     }),
-    keep: assign(({ event }) => {
+    storeDriverStatus: assign(({ event }) => {
       const { type: _type, at: _at, ...taken } = eventOf(event, 'content.taken');
       return { taken, error: undefined, attempts: 0 };
     }),
-    stumble: assign({
+    recordError: assign({
       error: ({ event }) => ({
         message: eventOf(event, 'content.refused', 'content.stuck').message,
         time: timestamp(event.at),
       }),
     }),
-    fail: assign({ attempts: ({ context }) => context.attempts + 1 }),
-    repeat: assign({ repeats: ({ context }) => context.repeats + 1 }),
-    restart: assign({ repeats: 0 }),
+    countFailure: assign({ attempts: ({ context }) => context.attempts + 1 }),
+    countRetry: assign({ repeats: ({ context }) => context.repeats + 1 }),
+    resetRetries: assign({ repeats: 0 }),
   },
   guards: {
-    isEnding: ({ context }) => isEnding(context.object),
-    isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(CONTENT_PROTECTION, context.object),
-    isNothing: ({ context }) => isEnding(context.object) && handleOf(context) === undefined,
+    isTerminating: ({ context }) => isBeingDeleted(context.object),
+    isForced: ({ context }) => isBeingDeleted(context.object) && !isProtectedBy(CONTENT_PROTECTION, context.object),
+    hasNothingToDelete: ({ context }) => isBeingDeleted(context.object) && snapshotHandleOf(context) === undefined,
     isUnready: ({ context }) => context.taken?.isReady !== true,
-    saysReady: ({ event }) => eventOf(event, 'content.taken').isReady,
-    mayHave: ({ context, event }) =>
-      refusalFor(context.object, eventOf(event, 'content.claim')) === undefined,
-    isToRemove: ({ context }) => specOf(context.object).deletionPolicy === 'Delete',
-    isToKeep: ({ context }) => specOf(context.object).deletionPolicy !== 'Delete',
-    isNewTrouble: ({ context, event }) =>
+    reportsReady: ({ event }) => eventOf(event, 'content.taken').isReady,
+    canBind: ({ context, event }) =>
+      contentBindRefusal(context.object, eventOf(event, 'content.claim')) === undefined,
+    shouldDelete: ({ context }) => contentSpecOf(context.object).deletionPolicy === 'Delete',
+    shouldRetain: ({ context }) => contentSpecOf(context.object).deletionPolicy !== 'Delete',
+    isNewError: ({ context, event }) =>
       eventOf(event, 'content.refused', 'content.stuck').message !== context.error?.message,
   },
   delays: {
@@ -113,27 +113,27 @@ export const contentMachine = setup({
     // Removing the finalizer forces the deletion, even if the snapshot remains in the storage backend.
     'object.changed': [{ guard: 'isForced', target: '.gone' }, { actions: 'protect' }],
     'object.created': { actions: 'protect' },
-    'content.claim': { guard: 'mayHave', actions: 'bind' },
+    'content.claim': { guard: 'canBind', actions: 'bind' },
   },
   states: {
     // Retries the driver until it reports an outcome, even if the object is deleted meanwhile. A snapshot that was
     // created is then deleted.
     taking: {
       entry: { type: 'take', params: ({ context }) => ({ repeats: context.repeats }) },
-      after: { again: { target: 'taking', reenter: true, actions: 'repeat' } },
+      after: { again: { target: 'taking', reenter: true, actions: 'countRetry' } },
       on: {
         'content.taken': [
-          { guard: 'isEnding', target: 'verifying', actions: ['keep', 'restart'] },
-          { target: 'ready', actions: ['keep', 'restart'] },
+          { guard: 'isTerminating', target: 'verifying', actions: ['storeDriverStatus', 'resetRetries'] },
+          { target: 'ready', actions: ['storeDriverStatus', 'resetRetries'] },
         ],
-        'content.refused': { target: 'backingOff', actions: [...UNTAKEN, 'fail', 'restart'] },
-        'content.stuck': STILL_UNTAKEN,
+        'content.refused': { target: 'backingOff', actions: [...CREATION_FAILED, 'countFailure', 'resetRetries'] },
+        'content.stuck': CREATION_STILL_FAILING,
       },
     },
     backingOff: {
       always: [
-        { guard: 'isNothing', target: 'gone' },
-        { guard: 'isEnding', target: 'verifying' },
+        { guard: 'hasNothingToDelete', target: 'gone' },
+        { guard: 'isTerminating', target: 'verifying' },
       ],
       after: { later: 'taking' },
     },
@@ -144,16 +144,16 @@ export const contentMachine = setup({
     },
     preparing: {
       entry: { type: 'take', params: ({ context }) => ({ repeats: context.repeats }) },
-      after: { again: { target: 'preparing', reenter: true, actions: 'repeat' } },
+      after: { again: { target: 'preparing', reenter: true, actions: 'countRetry' } },
       on: {
         'object.deleted': 'verifying',
         'content.look': 'verifying',
         'content.taken': [
-          { guard: 'saysReady', target: 'ready', actions: ['keep', 'restart'] },
-          { actions: 'keep' },
+          { guard: 'reportsReady', target: 'ready', actions: ['storeDriverStatus', 'resetRetries'] },
+          { actions: 'storeDriverStatus' },
         ],
-        'content.refused': STILL_UNTAKEN,
-        'content.stuck': STILL_UNTAKEN,
+        'content.refused': CREATION_STILL_FAILING,
+        'content.stuck': CREATION_STILL_FAILING,
       },
     },
     // The view may lag, so the snapshot is deleted only after the store confirms that its VolumeSnapshot is gone.
@@ -163,24 +163,24 @@ export const contentMachine = setup({
       on: {
         'content.kept': 'ready',
         'content.free': [
-          { guard: 'isToRemove', target: 'removing' },
-          { guard: 'isEnding', target: 'gone' },
+          { guard: 'shouldDelete', target: 'removing' },
+          { guard: 'isTerminating', target: 'gone' },
           { target: 'ready' },
         ],
       },
     },
     removing: {
-      entry: { type: 'remove', params: ({ context }) => ({ handle: handleOf(context)! }) },
-      always: { guard: 'isToKeep', target: 'verifying', actions: 'restart' },
-      after: { again: { target: 'removing', reenter: true, actions: 'repeat' } },
+      entry: { type: 'remove', params: ({ context }) => ({ handle: snapshotHandleOf(context)! }) },
+      always: { guard: 'shouldRetain', target: 'verifying', actions: 'resetRetries' },
+      after: { again: { target: 'removing', reenter: true, actions: 'countRetry' } },
       on: {
         'content.removed': 'gone',
         'content.stuck': {
-          guard: 'isNewTrouble',
-          actions: [says('SnapshotDeleteError', 'Failed to delete snapshot'), 'stumble'],
+          guard: 'isNewError',
+          actions: [recordWarning('SnapshotDeleteError', 'Failed to delete snapshot'), 'recordError'],
         },
       },
     },
-    gone: { entry: 'letGo', type: 'final' },
+    gone: { entry: 'unprotect', type: 'final' },
   },
 });

@@ -5,9 +5,9 @@ import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.t
 import type { State } from '../../kernel/activation/step.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { ContentClaimAnswer, ContentEvent } from './events.ts';
-import { type ContentContext, refusalFor, specOf } from './machine.ts';
+import { type ContentContext, contentBindRefusal, contentSpecOf } from './machine.ts';
 
-const NANOS = 1e6;
+const NANOS_PER_MS = 1e6;
 
 export function contentStatus({ context }: State): Record<string, unknown> {
   const { taken, error } = context as ContentContext;
@@ -16,19 +16,19 @@ export function contentStatus({ context }: State): Record<string, unknown> {
     readyToUse: isReady,
     ...(handle !== undefined && { snapshotHandle: handle }),
     ...(sizeBytes !== undefined && { restoreSize: sizeBytes }),
-    ...(takenAt !== undefined && { creationTime: takenAt * NANOS }),
+    ...(takenAt !== undefined && { creationTime: takenAt * NANOS_PER_MS }),
     ...(error && { error }),
   };
 }
 
 /** `after` is the context after the event was processed. */
-export function answerOfContent(event: AnyEventObject, record: ActorRecord, after: ContentContext) {
+export function contentReply(event: AnyEventObject, record: ActorRecord, after: ContentContext) {
   if (event.type !== 'content.claim') return undefined;
   const { object } = record as ActorRecord<SnapshotContent>;
-  const { uid } = specOf(after.object ?? object).volumeSnapshotRef;
+  const { uid } = contentSpecOf(after.object ?? object).volumeSnapshotRef;
   if (uid === event.snapshot.uid) return { granted: true } satisfies ContentClaimAnswer;
   const reason =
-    refusalFor(object, event as Extract<ContentEvent, { type: 'content.claim' }>) ??
+    contentBindRefusal(object, event as Extract<ContentEvent, { type: 'content.claim' }>) ??
     'VolumeSnapshotContent is missing';
   return { granted: false, reason } satisfies ContentClaimAnswer;
 }

@@ -7,13 +7,13 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { PerformEffect } from '../../kernel/registry/definition.ts';
-import { readKept } from '../../kernel/store/kept.ts';
+import { readPlainRecord } from '../../kernel/store/kept.ts';
 import { catchUp } from '../catch-up.ts';
-import type { Waits } from '../claim/events.ts';
+import type { PendingReason } from '../claim/events.ts';
 import type { ContentClaimAnswer } from '../snapshot-content/events.ts';
 import { storageTableOf } from '../table.ts';
 import type { SnapshotContext } from './machine.ts';
-import { contentFor, contentNameFor } from './object.ts';
+import { buildSnapshotContent, contentNameFor } from './object.ts';
 
 const contentId = (name: string) => ({ plural: 'volumesnapshotcontents', namespace: '', name });
 
@@ -24,7 +24,7 @@ const bind: PerformEffect<VolumeSnapshot> = async (
   const refused = (message: string) => ({ type: 'snapshot.refused', message });
   try {
     if (order) {
-      const body = contentFor(scope.object, order);
+      const body = buildSnapshotContent(scope.object, order);
       await scope.ask(contentId(content), { type: 'object.create', body });
     } else {
       const { namespace, name } = scope.self;
@@ -47,7 +47,7 @@ const drop: PerformEffect<VolumeSnapshot> = async (_params, scope) => {
   const { source } = scope.object.spec!;
   const id = contentId(source.volumeSnapshotContentName ?? contentNameFor(scope.object));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
-  const content = (await readKept(bucket, id))?.record.object as SnapshotContent | undefined;
+  const content = (await readPlainRecord(bucket, id))?.record.object as SnapshotContent | undefined;
   const { volumeSnapshotRef, deletionPolicy } = content?.spec ?? {};
   if (volumeSnapshotRef?.uid !== scope.uid || deletionPolicy !== 'Delete') return { type: 'snapshot.free' };
   const { uid } = content!.metadata;
@@ -55,7 +55,7 @@ const drop: PerformEffect<VolumeSnapshot> = async (_params, scope) => {
   return undefined;
 };
 
-const report: PerformEffect<VolumeSnapshot> = async ({ notes }: { notes: readonly Waits[] }, scope) => {
+const report: PerformEffect<VolumeSnapshot> = async ({ notes }: { notes: readonly PendingReason[] }, scope) => {
   for (const one of notes) scope.note(one);
   return undefined;
 };

@@ -2,7 +2,7 @@
 // machine event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
-import { Waits } from '../claim/events.ts';
+import { PendingReason } from '../claim/events.ts';
 
 /** A snapshot to create, with the settings from its VolumeSnapshotClass. */
 export const SnapshotOrder = t.intersection(
@@ -22,7 +22,7 @@ export const SnapshotOrder = t.intersection(
 export type SnapshotOrder = t.TypeOf<typeof SnapshotOrder>;
 
 /** The status of the snapshot's content. */
-export const Seen = t.partial(
+export const ObservedContent = t.partial(
   {
     readyToUse: t.boolean,
     creationTime: meta(t.number, 'Epoch milliseconds.'),
@@ -31,10 +31,10 @@ export const Seen = t.partial(
   },
   'Seen',
 );
-export type Seen = t.TypeOf<typeof Seen>;
+export type ObservedContent = t.TypeOf<typeof ObservedContent>;
 
 /** The snapshot can be neither created nor bound now. */
-export const SnapshotWaits = t.type({ type: t.literal('snapshot.waits'), waits: Waits }, 'SnapshotWaits');
+export const SnapshotWaits = t.type({ type: t.literal('snapshot.waits'), waits: PendingReason }, 'SnapshotWaits');
 
 /** Assigns the driver's default class to a snapshot that names none. */
 export const SnapshotClassed = t.type(
@@ -67,7 +67,7 @@ export const SnapshotRefused = t.type(
 );
 
 /** The content's status changed. */
-export const SnapshotSeen = t.type({ type: t.literal('snapshot.seen'), seen: Seen }, 'SnapshotSeen');
+export const SnapshotSeen = t.type({ type: t.literal('snapshot.seen'), seen: ObservedContent }, 'SnapshotSeen');
 
 /** The view shows nothing that needs the snapshot, so it checks whether it can be removed. */
 export const SnapshotLook = t.type({ type: t.literal('snapshot.look') }, 'SnapshotLook');

@@ -6,30 +6,30 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
-import type { Waits } from '../claim/events.ts';
-import { isEnding, isProtectedBy, letGo, protectedBy, SNAPSHOT_PROTECTION } from '../finalizers.ts';
-import type { Seen, SnapshotEvent, SnapshotOrder } from './events.ts';
-import { begun, newsOf } from './news.ts';
+import type { PendingReason } from '../claim/events.ts';
+import { isBeingDeleted, isProtectedBy, releaseProtection, withProtection, SNAPSHOT_PROTECTION } from '../finalizers.ts';
+import type { ObservedContent, SnapshotEvent, SnapshotOrder } from './events.ts';
+import { creatingSnapshotEvents, statusChangeEvents } from './news.ts';
 import { contentNameFor } from './object.ts';
 
 export interface SnapshotContext {
   readonly object: VolumeSnapshot;
   /** Why the snapshot is pending. */
-  readonly waits?: Waits;
+  readonly waits?: PendingReason;
   /** Time at which `waits` was last set, in RFC 3339. */
   readonly since?: string;
   /** The content that the snapshot is binding or creating. */
   readonly asks?: { readonly content: string; readonly order?: SnapshotOrder };
   /** Name of the bound content. */
   readonly content?: string;
-  readonly seen?: Seen;
+  readonly seen?: ObservedContent;
   /** Number of times that the current state has repeated its effect. */
   readonly repeats: number;
 }
 
 type Event<Type extends SnapshotEvent['type']> = Extract<SnapshotEvent, { type: Type }>;
 
-const failed = ({ message }: Event<'snapshot.refused'>): Waits => ({
+const bindFailedEvent = ({ message }: Event<'snapshot.refused'>): PendingReason => ({
   type: 'Warning',
   reason: 'SnapshotBindFailed',
   message: `Snapshot failed to bind VolumeSnapshotContent, ${message}`,
@@ -40,46 +40,46 @@ export const snapshotMachine = setup({
   actions: {
     bind: effect<NonNullable<SnapshotContext['asks']>>(),
     drop: effect(),
-    report: effect<{ notes: readonly Waits[] }>(),
-    protect: assign({ object: ({ context }) => protectedBy(SNAPSHOT_PROTECTION, context.object) }),
-    letGo: assign({ object: ({ context, event }) => letGo(SNAPSHOT_PROTECTION, context.object, event.at) }),
-    classify: assign({
+    report: effect<{ notes: readonly PendingReason[] }>(),
+    protect: assign({ object: ({ context }) => withProtection(SNAPSHOT_PROTECTION, context.object) }),
+    unprotect: assign({ object: ({ context, event }) => releaseProtection(SNAPSHOT_PROTECTION, context.object, event.at) }),
+    assignClass: assign({
       object: ({ context: { object }, event }) => {
         const { name: volumeSnapshotClassName } = eventOf(event, 'snapshot.classed');
         return { ...object, spec: { ...object.spec!, volumeSnapshotClassName } };
       },
     }),
-    keepWhy: assign(({ event }) => {
+    storePendingReason: assign(({ event }) => {
       const { waits, at } = eventOf(event, 'snapshot.waits');
       return { waits, since: timestamp(at) };
     }),
-    order: assign(({ context, event }) => {
+    planContent: assign(({ context, event }) => {
       const { order } = eventOf(event, 'snapshot.take');
       return { asks: { content: contentNameFor(context.object), order } };
     }),
-    ask: assign(({ event }) => {
+    selectContent: assign(({ event }) => {
       const { content } = eventOf(event, 'snapshot.match');
       return { asks: { content } };
     }),
-    take: assign(({ event }) => {
+    storeBinding: assign(({ event }) => {
       const { content } = eventOf(event, 'snapshot.bound');
       return { content, asks: undefined, waits: undefined, since: undefined, repeats: 0 };
     }),
-    fail: assign(({ context, event }) => {
-      const waits = failed(eventOf(event, 'snapshot.refused'));
+    recordFailure: assign(({ context, event }) => {
+      const waits = bindFailedEvent(eventOf(event, 'snapshot.refused'));
       return { waits, since: timestamp(event.at), asks: undefined, repeats: context.repeats + 1 };
     }),
-    see: assign({ seen: ({ event }) => eventOf(event, 'snapshot.seen').seen }),
-    repeat: assign({ repeats: ({ context }) => context.repeats + 1 }),
+    storeContentStatus: assign({ seen: ({ event }) => eventOf(event, 'snapshot.seen').seen }),
+    countRetry: assign({ repeats: ({ context }) => context.repeats + 1 }),
   },
   guards: {
-    isNews: ({ context, event }) => {
+    hasReasonChanged: ({ context, event }) => {
       const { reason, message } = eventOf(event, 'snapshot.waits').waits;
       return reason !== context.waits?.reason || message !== context.waits.message;
     },
-    isEnding: ({ context }) => isEnding(context.object),
+    isTerminating: ({ context }) => isBeingDeleted(context.object),
     isForced: ({ context }) =>
-      isEnding(context.object) && !isProtectedBy(SNAPSHOT_PROTECTION, context.object),
+      isBeingDeleted(context.object) && !isProtectedBy(SNAPSHOT_PROTECTION, context.object),
   },
   delays: { again: ({ context }) => backOff(context.repeats, 1_000, 60_000) },
 }).createMachine({
@@ -92,31 +92,31 @@ export const snapshotMachine = setup({
     'object.created': { actions: 'protect' },
     'object.deleted': '.terminating',
     'snapshot.waits': {
-      guard: 'isNews',
-      actions: [{ type: 'report', params: ({ event }) => ({ notes: [event.waits] }) }, 'keepWhy'],
+      guard: 'hasReasonChanged',
+      actions: [{ type: 'report', params: ({ event }) => ({ notes: [event.waits] }) }, 'storePendingReason'],
     },
   },
   states: {
     pending: {
       tags: 'settled',
       on: {
-        'snapshot.classed': { actions: 'classify' },
+        'snapshot.classed': { actions: 'assignClass' },
         'snapshot.take': {
           target: 'binding',
-          actions: [{ type: 'report', params: ({ context }) => ({ notes: begun(context.object) }) }, 'order'],
+          actions: [{ type: 'report', params: ({ context }) => ({ notes: creatingSnapshotEvents(context.object) }) }, 'planContent'],
         },
-        'snapshot.match': { target: 'binding', actions: 'ask' },
+        'snapshot.match': { target: 'binding', actions: 'selectContent' },
       },
     },
     // If the snapshot is deleted meanwhile, the content detects that and cleans itself up.
     binding: {
       entry: { type: 'bind', params: ({ context }) => context.asks! },
-      after: { again: { target: 'binding', reenter: true, actions: 'repeat' } },
+      after: { again: { target: 'binding', reenter: true, actions: 'countRetry' } },
       on: {
-        'snapshot.bound': { target: 'bound', actions: 'take' },
+        'snapshot.bound': { target: 'bound', actions: 'storeBinding' },
         'snapshot.refused': {
           target: 'backingOff',
-          actions: [{ type: 'report', params: ({ event }) => ({ notes: [failed(event)] }) }, 'fail'],
+          actions: [{ type: 'report', params: ({ event }) => ({ notes: [bindFailedEvent(event)] }) }, 'recordFailure'],
         },
       },
     },
@@ -128,9 +128,9 @@ export const snapshotMachine = setup({
           actions: [
             {
               type: 'report',
-              params: ({ context, event }) => ({ notes: newsOf(context.object, context.seen, event.seen) }),
+              params: ({ context, event }) => ({ notes: statusChangeEvents(context.object, context.seen, event.seen) }),
             },
-            'see',
+            'storeContentStatus',
           ],
         },
       },
@@ -139,11 +139,11 @@ export const snapshotMachine = setup({
       tags: 'settled',
       entry: 'drop',
       on: {
-        'snapshot.look': { target: 'terminating', reenter: true, actions: 'repeat' },
+        'snapshot.look': { target: 'terminating', reenter: true, actions: 'countRetry' },
         'snapshot.free': 'gone',
         'object.deleted': {},
       },
     },
-    gone: { entry: 'letGo', type: 'final' },
+    gone: { entry: 'unprotect', type: 'final' },
   },
 });

@@ -3,8 +3,8 @@
 import type { KubeObject } from '../../../schemas/object.ts';
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
-import { keptSecret, snapshotterSecret } from '../driver-secrets.ts';
-import type { Seen, SnapshotOrder } from './events.ts';
+import { snapshotSecretAnnotations, snapshotterSecret } from '../driver-secrets.ts';
+import type { ObservedContent, SnapshotOrder } from './events.ts';
 
 const PREFIX = 'snapcontent-';
 /** The content label that names the only node with access to the snapshot. */
@@ -24,12 +24,12 @@ export function driverNameFor({ metadata }: KubeObject): string {
 }
 
 /** Errors: INVALID if the class has an invalid Secret reference. */
-export function contentFor(snapshot: KubeObject, order: SnapshotOrder): SnapshotContent {
+export function buildSnapshotContent(snapshot: KubeObject, order: SnapshotOrder): SnapshotContent {
   const { name, namespace, uid } = snapshot.metadata;
   const { driver, className, deletionPolicy, volumeHandle, volumeMode, parameters, node } = order;
   const contentName = contentNameFor(snapshot);
   const secret = snapshotterSecret(parameters, snapshot, contentName);
-  const annotations = { [PARAMETERS]: JSON.stringify(parameters), ...keptSecret(secret) };
+  const annotations = { [PARAMETERS]: JSON.stringify(parameters), ...snapshotSecretAnnotations(secret) };
   return {
     apiVersion: SNAPSHOT_API,
     kind: 'VolumeSnapshotContent',
@@ -45,17 +45,17 @@ export function contentFor(snapshot: KubeObject, order: SnapshotOrder): Snapshot
   };
 }
 
-export function parametersOf({ metadata }: KubeObject): Record<string, string> {
+export function snapshotParametersOf({ metadata }: KubeObject): Record<string, string> {
   const text = metadata.annotations?.[PARAMETERS];
   return text === undefined ? {} : JSON.parse(text);
 }
 
 /** Returns the only node with access to the snapshot, or undefined if every node that runs its driver has access. */
-export function managerOf({ metadata }: KubeObject): string | undefined {
+export function managingNodeOf({ metadata }: KubeObject): string | undefined {
   return metadata.labels?.[MANAGED_BY];
 }
 
-export function seenIn({ status = {} }: SnapshotContent): Seen {
+export function observedContentOf({ status = {} }: SnapshotContent): ObservedContent {
   const { readyToUse = false, creationTime, restoreSize, error } = status;
   return {
     readyToUse,

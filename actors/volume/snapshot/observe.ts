@@ -4,25 +4,25 @@ import { claimKind, type VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';
 import { snapshotClassKind } from '../../../schemas/volume/snapshot-class.ts';
 import { type SnapshotContent, snapshotContentKind } from '../../../schemas/volume/snapshot-content.ts';
-import { sourceKey } from '../claim/data-source.ts';
+import { dataSourceKey } from '../claim/data-source.ts';
 import { reconcileBy, tableWatch } from '../reconcile.ts';
-import { nextForContent, nextForSnapshot } from './next.ts';
+import { nextContentEvent, nextSnapshotEvent } from './next.ts';
 import { snapshotKeyOf } from './table.ts';
 
 export const snapshotReconciliation = {
   ...reconcileBy((key, table) => {
     const snapshot = table.snapshots.snapshot(key);
-    return snapshot && nextForSnapshot(snapshot, table);
+    return snapshot && nextSnapshotEvent(snapshot, table);
   }),
   watches: [
     tableWatch(snapshotContentKind, (content: SnapshotContent, { snapshots }) =>
-      [snapshotKeyOf(content), ...snapshots.namingContent(content.metadata.name)].map(idOfKey),
+      [snapshotKeyOf(content), ...snapshots.snapshotsNamingContent(content.metadata.name)].map(idOfKey),
     ),
     tableWatch(snapshotClassKind, (_class, { snapshots }) => [...snapshots.allPending()].map(idOfKey)),
     tableWatch(claimKind, (claim: VolumeClaim, { snapshots }, key) => {
-      const source = sourceKey(claim);
+      const source = dataSourceKey(claim);
       return [
-        ...snapshots.takenOf(key),
+        ...snapshots.snapshotsOfClaim(key),
         ...(source?.startsWith(`${snapshotKind.plural}.`) ? [source] : []),
       ].map(idOfKey);
     }),
@@ -32,7 +32,7 @@ export const snapshotReconciliation = {
 export const contentReconciliation = {
   ...reconcileBy((key, table) => {
     const content = table.snapshots.content(idOfKey(key).name);
-    return content && nextForContent(content, table);
+    return content && nextContentEvent(content, table);
   }),
-  watches: [tableWatch(snapshotKind, (_snapshot, { snapshots }, key) => snapshots.heldFor(key))],
+  watches: [tableWatch(snapshotKind, (_snapshot, { snapshots }, key) => snapshots.contentsOfSnapshot(key))],
 };

@@ -6,8 +6,8 @@ import type { SnapshotContext } from './machine.ts';
 
 export function snapshotStatus({ context }: State): Record<string, unknown> {
   const { content, seen = {}, waits, since: time } = context as SnapshotContext;
-  const { creationTime, restoreSize, readyToUse = false, error: trouble } = seen;
-  const error = waits?.type === 'Warning' ? { message: waits.message, time } : trouble;
+  const { creationTime, restoreSize, readyToUse = false, error: contentError } = seen;
+  const error = waits?.type === 'Warning' ? { message: waits.message, time } : contentError;
   return {
     readyToUse,
     ...(content && { boundVolumeSnapshotContentName: content }),

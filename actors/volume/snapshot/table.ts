@@ -7,10 +7,10 @@ import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.t
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { View } from '../../kernel/store/view.ts';
 import type { Change } from '../../kernel/store/view-entry.ts';
-import type { Waits } from '../claim/events.ts';
-import { Groups } from '../groups.ts';
+import type { PendingReason } from '../claim/events.ts';
+import { GroupIndex } from '../groups.ts';
 import { claimKey } from '../uses.ts';
-import type { Seen } from './events.ts';
+import type { ObservedContent } from './events.ts';
 import type { SnapshotContext } from './machine.ts';
 
 export const SNAPSHOT_PLURALS = [
@@ -19,41 +19,41 @@ export const SNAPSHOT_PLURALS = [
   'volumesnapshots',
 ] as const;
 
-export interface KnownSnapshot {
+export interface CachedSnapshot {
   readonly key: string;
   readonly object: VolumeSnapshot;
   readonly state: string;
   /** The stored reason why the snapshot is pending. */
-  readonly waits: Waits | undefined;
+  readonly waits: PendingReason | undefined;
   /** The content's status at the snapshot's last reconcile. */
-  readonly seen: Seen | undefined;
+  readonly seen: ObservedContent | undefined;
 }
 
-export interface KnownContent {
+export interface CachedContent {
   readonly object: SnapshotContent;
   readonly state: string;
 }
 
 export class SnapshotTable {
-  private readonly snapshots = new Map<string, KnownSnapshot>();
-  private readonly contents = new Map<string, KnownContent>();
+  private readonly snapshots = new Map<string, CachedSnapshot>();
+  private readonly contents = new Map<string, CachedContent>();
   private readonly classes = new Map<string, SnapshotClass>();
   /** Keys of snapshots, grouped by source claim. */
-  private readonly taken = new Groups();
+  private readonly bySourceClaim = new GroupIndex();
   /** Keys of pending snapshots, grouped by the content that they name. */
-  private readonly naming = new Groups();
+  private readonly byContentName = new GroupIndex();
   /** Names of contents, grouped by the key of the snapshot that they refer to. */
-  private readonly held = new Groups();
+  private readonly contentsBySnapshot = new GroupIndex();
 
   constructor(view: View) {
-    view.onEach(SNAPSHOT_PLURALS, (change) => this.take(change));
+    view.onEach(SNAPSHOT_PLURALS, (change) => this.applyChange(change));
   }
 
-  snapshot(key: string): KnownSnapshot | undefined {
+  snapshot(key: string): CachedSnapshot | undefined {
     return this.snapshots.get(key);
   }
 
-  content(name: string): KnownContent | undefined {
+  content(name: string): CachedContent | undefined {
     return this.contents.get(name);
   }
 
@@ -66,41 +66,41 @@ export class SnapshotTable {
   }
 
   /** Returns the keys of a claim's snapshots. */
-  takenOf(claim: string): Iterable<string> {
-    return this.taken.of(claim);
+  snapshotsOfClaim(claim: string): Iterable<string> {
+    return this.bySourceClaim.of(claim);
   }
 
   /** True while a driver is taking a snapshot of the claim's volume. */
   isBeingTaken(claim: string): boolean {
-    return [...this.taken.of(claim)].some((key) => {
+    return [...this.bySourceClaim.of(claim)].some((key) => {
       const { state, seen } = this.snapshots.get(key)!;
-      const isOver = seen?.readyToUse || seen?.creationTime !== undefined || seen?.error !== undefined;
-      return state === 'binding' || (state === 'bound' && !isOver);
+      const isFinished = seen?.readyToUse || seen?.creationTime !== undefined || seen?.error !== undefined;
+      return state === 'binding' || (state === 'bound' && !isFinished);
     });
   }
 
-  namingContent(name: string): Iterable<string> {
-    return this.naming.of(name);
+  snapshotsNamingContent(name: string): Iterable<string> {
+    return this.byContentName.of(name);
   }
 
   /** Returns the names of the contents that refer to a snapshot. */
-  heldFor(snapshot: string): Iterable<string> {
-    return this.held.of(snapshot);
+  contentsOfSnapshot(snapshot: string): Iterable<string> {
+    return this.contentsBySnapshot.of(snapshot);
   }
 
   allPending(): string[] {
     return [...this.snapshots.values()].filter(({ state }) => state === 'pending').map(({ key }) => key);
   }
 
-  private take({ key, now }: Change): void {
+  private applyChange({ key, now }: Change): void {
     const { plural, name } = idOfKey(key);
-    if (plural === 'volumesnapshots') this.takeSnapshot(key, now?.record);
-    else if (plural === 'volumesnapshotcontents') this.takeContent(name, now?.record);
+    if (plural === 'volumesnapshots') this.updateSnapshot(key, now?.record);
+    else if (plural === 'volumesnapshotcontents') this.updateContent(name, now?.record);
     else if (now) this.classes.set(name, now.record.object as SnapshotClass);
     else this.classes.delete(name);
   }
 
-  private takeSnapshot(key: string, record: ActorRecord | undefined): void {
+  private updateSnapshot(key: string, record: ActorRecord | undefined): void {
     const object = record?.object as VolumeSnapshot | undefined;
     if (!record || !object) this.snapshots.delete(key);
     else {
@@ -109,15 +109,15 @@ export class SnapshotTable {
     }
     const { persistentVolumeClaimName: claim, volumeSnapshotContentName: content } =
       object?.spec?.source ?? {};
-    this.taken.put(key, claim && claimKey(object!.metadata.namespace, claim));
-    this.naming.put(key, record?.actor.value === 'pending' ? content : undefined);
+    this.bySourceClaim.put(key, claim && claimKey(object!.metadata.namespace, claim));
+    this.byContentName.put(key, record?.actor.value === 'pending' ? content : undefined);
   }
 
-  private takeContent(name: string, record: ActorRecord | undefined): void {
+  private updateContent(name: string, record: ActorRecord | undefined): void {
     const object = record?.object as SnapshotContent | undefined;
     if (!record || !object) this.contents.delete(name);
     else this.contents.set(name, { object, state: String(record.actor.value) });
-    this.held.put(name, object && snapshotKeyOf(object));
+    this.contentsBySnapshot.put(name, object && snapshotKeyOf(object));
   }
 }
 

@@ -7,7 +7,7 @@ import { timestamp } from '../../../schemas/time.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { withChange } from './behavior.ts';
 import type { AutoscalerEvent, Failure, Rescale } from './events.ts';
-import { type AutoscalerContext, planFor, withConditions } from './plan.ts';
+import { type AutoscalerContext, planAutoscale, withConditions } from './plan.ts';
 
 function unableToScale(
   { object, status }: AutoscalerContext,
@@ -38,13 +38,13 @@ export const autoscalerMachine = setup({
         'metrics.read': {
           guard: ({ context, event }) => {
             if (event.generation !== context.object.metadata.generation) return false;
-            const { status, recommendations, rescale } = planFor(context, event);
+            const { status, recommendations, rescale } = planAutoscale(context, event);
             return (
               !!rescale || !sameJson([status, recommendations], [context.status, context.recommendations])
             );
           },
           actions: enqueueActions(({ context, event, enqueue }) => {
-            const { status, recommendations, rescale, failure } = planFor(context, event);
+            const { status, recommendations, rescale, failure } = planAutoscale(context, event);
             enqueue.assign({ status, recommendations, readAt: event.at });
             if (rescale) enqueue({ type: 'rescale', params: rescale });
             if (failure) enqueue({ type: 'note', params: { type: 'Warning', ...failure } });

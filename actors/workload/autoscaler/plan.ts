@@ -18,7 +18,7 @@ export interface AutoscalerContext {
   readonly readAt: number;
 }
 
-export interface Plan extends Pick<AutoscalerContext, 'status' | 'recommendations'> {
+export interface AutoscalePlan extends Pick<AutoscalerContext, 'status' | 'recommendations'> {
   readonly rescale?: Rescale;
   readonly failure?: Failure;
 }
@@ -32,7 +32,7 @@ const LIMITS = {
   ScaleUpLimit: 'the desired replica count is increasing faster than the maximum scale rate',
   ScaleDownLimit: 'the desired replica count is decreasing faster than the maximum scale rate',
 };
-const ABLE = {
+const ABLE_TO_SCALE_MESSAGES = {
   SucceededGetScale: "the HPA controller was able to get the target's current scale",
   ReadyForNewScale: 'recommended size matches current size',
   ScaleUpStabilized:
@@ -47,7 +47,7 @@ const DISABLED: Condition = [
   'scaling is disabled since the replica count of the target is zero',
 ];
 
-const able = (reason: keyof typeof ABLE): Condition => ['AbleToScale', true, reason, ABLE[reason]];
+const ableToScale = (reason: keyof typeof ABLE_TO_SCALE_MESSAGES): Condition => ['AbleToScale', true, reason, ABLE_TO_SCALE_MESSAGES[reason]];
 
 export function withConditions(
   status: AutoscalerStatus,
@@ -63,11 +63,11 @@ export function withConditions(
   return { ...status, conditions: [...byType.values()] };
 }
 
-export function planFor(context: AutoscalerContext, reading: MetricsRead & { readonly at: number }): Plan {
+export function planAutoscale(context: AutoscalerContext, reading: MetricsRead & { readonly at: number }): AutoscalePlan {
   const { replicas: current, results, generation, at } = reading;
   const spec = context.object.spec!;
   const { minReplicas = 1, maxReplicas, behavior } = spec;
-  const plan = (to: number, reason: string, ...conditions: Condition[]): Plan => ({
+  const plan = (to: number, reason: string, ...conditions: Condition[]): AutoscalePlan => ({
     // Without a recommendation, the windows start again.
     recommendations: [],
     rescale: to === current ? undefined : { from: current, to, reason },
@@ -79,7 +79,7 @@ export function planFor(context: AutoscalerContext, reading: MetricsRead & { rea
       currentMetrics: results.map((result) => ('status' in result ? result.status : { type: '' })),
     },
   });
-  const found = able('SucceededGetScale');
+  const found = ableToScale('SucceededGetScale');
   // A user who scales the target to zero pauses autoscaling. A zero that the autoscaler chose does not.
   const choseZero = context.recommendations.at(-1)?.replicas === 0 && context.status.desiredReplicas === 0;
   if (current === 0 && minReplicas > 0 && !choseZero) return plan(0, '', found, DISABLED);
@@ -100,14 +100,14 @@ export function planFor(context: AutoscalerContext, reading: MetricsRead & { rea
   const history = context.recommendations.length > 0 ? context.recommendations : [{ replicas: current }];
   const recommendations = recommend(history, best.replicas, behavior, at);
   const stable = stabilize(recommendations, current, behavior, at);
-  const [desired, limit] = limited(stable, spec, rateLimits(context.changes, current, behavior, at));
+  const [desired, limit] = applyLimits(stable, spec, rateLimits(context.changes, current, behavior, at));
   const stabilized = stable < best.replicas ? 'ScaleUpStabilized' : 'ScaleDownStabilized';
   const calculated = `the HPA was able to successfully calculate a replica count from ${best.description}`;
   return {
     ...plan(
       desired,
       desired > current ? `${best.description} above target` : 'All metrics below target',
-      able(stable === best.replicas ? 'ReadyForNewScale' : stabilized),
+      ableToScale(stable === best.replicas ? 'ReadyForNewScale' : stabilized),
       ['ScalingActive', true, 'ValidMetricFound', calculated],
       ['ScalingLimited', desired !== stable, limit, LIMITS[limit]],
     ),
@@ -115,7 +115,7 @@ export function planFor(context: AutoscalerContext, reading: MetricsRead & { rea
   };
 }
 
-function limited(
+function applyLimits(
   wanted: number,
   { minReplicas = 1, maxReplicas }: AutoscalerSpec,
   { fewest, most }: ReturnType<typeof rateLimits>,

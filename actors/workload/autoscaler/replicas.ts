@@ -62,8 +62,8 @@ export function estimateExternal(value: number, target: MetricTarget, workload: 
   const goal = millisOf(target.value!);
   const needed = Math.ceil((millis * Math.max(1, pods.filter(isPodReady).length)) / goal);
   // Do not scale down just because some pods are still starting.
-  const stays = replicas > 0 && (isTolerated(millis, goal, workload) || (millis > goal && needed < replicas));
-  return { replicas: stays ? replicas : needed, current: { value: quantityOf(millis) } };
+  const keepsReplicas = replicas > 0 && (isTolerated(millis, goal, workload) || (millis > goal && needed < replicas));
+  return { replicas: keepsReplicas ? replicas : needed, current: { value: quantityOf(millis) } };
 }
 
 /** Throws when the metric cannot be computed. */
@@ -86,10 +86,10 @@ export function estimateResource(metric: ResourceMetric, workload: Workload): Es
       request: averageUtilization ? requestOf(pod, metric) : 0,
     };
   });
-  const levelOf = (some: typeof pods) => {
-    const used = total(some.map((pod) => pod.used!));
+  const levelOf = (subset: typeof pods) => {
+    const used = total(subset.map((pod) => pod.used!));
     return Math.floor(
-      averageUtilization ? (used * 100) / total(some.map((pod) => pod.request)) : used / some.length,
+      averageUtilization ? (used * 100) / total(subset.map((pod) => pod.request)) : used / subset.length,
     );
   };
   const measured = pods.filter(({ isStarting, used }) => !isStarting && used !== undefined);

@@ -8,7 +8,7 @@ import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
 import { cronJobEffects } from './effects.ts';
-import { CronTold } from './events.ts';
+import { CronMessage } from './events.ts';
 import { cronJobMachine, stateFor } from './machine.ts';
 import { jobSummary, observeJobs } from './observe.ts';
 import type { CronContext } from './plan.ts';
@@ -16,7 +16,7 @@ import type { CronContext } from './plan.ts';
 export const CronJob = defineKind({
   schema: cronJobKind,
   machine: cronJobMachine,
-  events: CronTold,
+  events: CronMessage,
   owns: [{ kind: jobKind, summary: jobSummary }],
   observe: observeJobs,
   // COMPAT(0.1.0): converts the state names of stored records.

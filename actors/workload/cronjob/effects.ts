@@ -7,7 +7,7 @@ import { timestamp } from '../../../schemas/time.ts';
 import type { CronJob } from '../../../schemas/workload/cron-job.ts';
 import { SCHEDULED } from '../../../schemas/workload/notes.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
-import { tryCreate, UNKNOWN } from '../create.ts';
+import { tryCreate, UNKNOWN_OUTCOME } from '../create.ts';
 import type { CronContext } from './plan.ts';
 
 const jobId = ({ self }: EffectScope<CronJob>, name: string) => ({
@@ -16,16 +16,16 @@ const jobId = ({ self }: EffectScope<CronJob>, name: string) => ({
   name,
 });
 
-const make: PerformEffect<CronJob> = async (
+const createJob: PerformEffect<CronJob> = async (
   { making: name, madeFor = 0 }: Pick<CronContext, 'making' | 'madeFor'>,
   scope,
 ) => {
   if (name === undefined) return undefined;
   const body = jobFor(scope.object, name, madeFor);
   // The request ID prevents a second creation, even if the Job was deleted in between.
-  const how = { id: `${scope.uid}/${name}` };
+  const options = { id: `${scope.uid}/${name}` };
   const creation = await tryCreate(scope, () =>
-    scope.ask(jobId(scope, name), { type: 'object.create', body }, how),
+    scope.ask(jobId(scope, name), { type: 'object.create', body }, options),
   );
   const { outcome } = creation;
   if (outcome === 'created')
@@ -37,21 +37,21 @@ const make: PerformEffect<CronJob> = async (
   return { type: 'cronjob.refused', name };
 };
 
-const end: PerformEffect<CronJob> = async ({ jobs }: { jobs: CronContext['ending'] }, scope) => {
+const deleteJobs: PerformEffect<CronJob> = async ({ jobs }: { jobs: CronContext['ending'] }, scope) => {
   await Promise.all(
     Object.entries(jobs).map(async ([name, uid]) => {
       try {
         await scope.ask(jobId(scope, name), { type: 'object.delete', body: { preconditions: { uid } } });
         scope.note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted job ${name}` });
       } catch (error) {
-        if (!hasCode(error, 'NOT_FOUND', 'CONFLICT', ...UNKNOWN)) throw error;
+        if (!hasCode(error, 'NOT_FOUND', 'CONFLICT', ...UNKNOWN_OUTCOME)) throw error;
       }
     }),
   );
   return undefined;
 };
 
-export const cronJobEffects = { createJob: make, deleteJobs: end };
+export const cronJobEffects = { createJob: createJob, deleteJobs: deleteJobs };
 
 function jobFor(cronJob: CronJob, name: string, time: number): KubeObject {
   const { metadata = {}, spec } = cronJob.spec!.jobTemplate;

@@ -3,7 +3,7 @@
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 
-const RunSeen = t.intersection(
+const ObservedCronRun = t.intersection(
   [
     t.type({ name: t.string, uid: t.string, createdAt: t.number, leaving: t.boolean }),
     t.partial({
@@ -14,27 +14,27 @@ const RunSeen = t.intersection(
   ],
   'RunSeen',
 );
-export type RunSeen = t.TypeOf<typeof RunSeen>;
+export type ObservedCronRun = t.TypeOf<typeof ObservedCronRun>;
 
 /** The Jobs of a CronJob, as the view shows them at `revision`. */
-export const CronSeen = t.type(
+export const CronJobsObserved = t.type(
   {
     type: t.literal('cronjob.seen'),
     uid: t.string,
     generation: meta(t.number, "The CronJob's generation when the Jobs were observed."),
     revision: t.number,
-    jobs: t.array(RunSeen),
+    jobs: t.array(ObservedCronRun),
   },
   'CronSeen',
 );
-export type CronSeen = t.TypeOf<typeof CronSeen>;
+export type CronJobsObserved = t.TypeOf<typeof CronJobsObserved>;
 
 /** The Job was not created, because it has been created before or another object has its name. */
-export const CronUnmade = t.type({ type: t.literal('cronjob.unmade'), name: t.string }, 'CronUnmade');
-export type CronUnmade = t.TypeOf<typeof CronUnmade>;
+export const CronJobNotCreated = t.type({ type: t.literal('cronjob.unmade'), name: t.string }, 'CronUnmade');
+export type CronJobNotCreated = t.TypeOf<typeof CronJobNotCreated>;
 
 export const CronRefused = t.type({ type: t.literal('cronjob.refused'), name: t.string }, 'CronRefused');
 
-export const CronTold = t.union([CronSeen, CronUnmade, CronRefused]);
+export const CronMessage = t.union([CronJobsObserved, CronJobNotCreated, CronRefused]);
 
-export type CronEvent = t.TypeOf<typeof CronTold> | { readonly type: 'cronjob.due' };
+export type CronEvent = t.TypeOf<typeof CronMessage> | { readonly type: 'cronjob.due' };

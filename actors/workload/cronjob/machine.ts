@@ -2,11 +2,11 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
-import { refusedAgain } from '../back-off.ts';
+import { recordRefusal } from '../back-off.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { CronEvent } from './events.ts';
-import { type CronContext, dueAt, isNews, planOf } from './plan.ts';
+import { type CronContext, nextScheduleTime, needsCronUpdate, planCronJob } from './plan.ts';
 
 function hasPendingWrites({ making, ending }: CronContext): boolean {
   return making !== undefined || Object.keys(ending).length > 0;
@@ -33,7 +33,7 @@ export const cronJobMachine = setup({
     createJob: effect<Pick<CronContext, 'making' | 'madeFor'>>(),
     deleteJobs: effect<{ jobs: CronContext['ending'] }>(),
     setTimer: enqueueActions(({ context, event: { at }, enqueue }) => {
-      setDeadline(enqueue, 'cronjob.due', dueAt(context, at), at);
+      setDeadline(enqueue, 'cronjob.due', nextScheduleTime(context, at), at);
     }),
   },
   guards: states.guards,
@@ -43,10 +43,10 @@ export const cronJobMachine = setup({
   initial: 'waiting',
   on: {
     'cronjob.seen': {
-      guard: ({ context, event }) => isNews(context, event, event.at),
+      guard: ({ context, event }) => needsCronUpdate(context, event, event.at),
       target: '.syncing',
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const after = planOf(context, event, event.at);
+        const after = planCronJob(context, event, event.at);
         enqueue.assign({ making: undefined, refusal: undefined, ...after });
         enqueue('setTimer');
         if (after.madeFor !== context.madeFor)
@@ -69,7 +69,7 @@ export const cronJobMachine = setup({
           guard: ({ context, event }) => event.name === context.making,
           actions: assign(({ context, event }) => ({
             making: undefined,
-            refusal: refusedAgain(context.refusal, event.at),
+            refusal: recordRefusal(context.refusal, event.at),
           })),
         },
       },

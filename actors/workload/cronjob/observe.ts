@@ -6,12 +6,12 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { requeueAfter } from '../back-off.ts';
-import type { CronSeen, RunSeen } from './events.ts';
+import type { CronJobsObserved, ObservedCronRun } from './events.ts';
 import type { CronContext } from './plan.ts';
 
-export const jobSummary = summarize(knownJob);
+export const jobSummary = summarize(summarizeJob);
 
-export function observeJobs(scope: ObserveScope<CronContext>): CronSeen {
+export function observeJobs(scope: ObserveScope<CronContext>): CronJobsObserved {
   const { context, owned, view } = scope;
   requeueAfter(context.refusal, scope);
   const { uid = '', generation = 1 } = context.object.metadata;
@@ -24,7 +24,7 @@ export function observeJobs(scope: ObserveScope<CronContext>): CronSeen {
   };
 }
 
-function knownJob({ record }: ViewEntry<Job>): RunSeen {
+function summarizeJob({ record }: ViewEntry<Job>): ObservedCronRun {
   const { metadata, status } = record.object;
   const { name, uid = '', creationTimestamp = '', deletionTimestamp, annotations } = metadata;
   const end = status?.conditions?.find(({ type }) => type === 'Complete' || type === 'Failed');
@@ -33,7 +33,7 @@ function knownJob({ record }: ViewEntry<Job>): RunSeen {
     uid,
     createdAt: Date.parse(creationTimestamp) || 0,
     leaving: deletionTimestamp !== undefined,
-    ...(end && { end: end.type as RunSeen['end'], endedAt: Date.parse(end.lastTransitionTime ?? '') || 0 }),
+    ...(end && { end: end.type as ObservedCronRun['end'], endedAt: Date.parse(end.lastTransitionTime ?? '') || 0 }),
     ...(annotations?.[INSTANTIATE] === 'manual' && { manual: true }),
   };
 }

@@ -7,8 +7,8 @@
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
-import { type Refusal, retryAt } from '../back-off.ts';
-import type { CronSeen, RunSeen } from './events.ts';
+import { type CreateBackoff, retryAt } from '../back-off.ts';
+import type { CronJobsObserved, ObservedCronRun } from './events.ts';
 
 export interface CronContext {
   readonly object: CronJob;
@@ -17,7 +17,7 @@ export interface CronContext {
   /** Name of the Job that was requested but that the view has not shown yet. */
   readonly making?: string;
   /** Set while the API refuses the Job for `madeFor`. */
-  readonly refusal?: Refusal;
+  readonly refusal?: CreateBackoff;
   /** UIDs, by name, of the Jobs to delete. */
   readonly ending: Readonly<Record<string, string>>;
   /** The running Jobs. */
@@ -32,21 +32,21 @@ export interface CronContext {
 
 const MINUTE_MS = 60_000;
 
-export function planOf(before: CronContext, seen: CronSeen, at: number): CronContext {
+export function planCronJob(before: CronContext, observed: CronJobsObserved, at: number): CronContext {
   const { object, madeFor, succeededAt = 0, wokenAt } = before;
   const { metadata, spec } = object;
-  const { jobs } = seen;
+  const { jobs } = observed;
   const nameFor = (time: number) => `${metadata.name}-${Math.floor(time / MINUTE_MS)}`;
   const active = jobs.filter(({ end, leaving, manual }) => !end && !leaving && !manual);
-  const asked = jobs.some(({ name }) => name === before.making) ? undefined : before.making;
-  const isBusy = active.length > 0 || asked !== undefined;
+  const requested = jobs.some(({ name }) => name === before.making) ? undefined : before.making;
+  const isBusy = active.length > 0 || requested !== undefined;
   // The timer may have fired on a host whose clock is ahead of this one.
   const now = Math.max(at, wokenAt);
   const due = isBusy && spec!.concurrencyPolicy === 'Forbid' ? undefined : dueTime(before, now);
   const refusal = jobs.some(({ name }) => name === nameFor(madeFor ?? 0)) ? undefined : before.refusal;
-  const retried = refusal && isRetryDue(before, refusal, seen, at) ? madeFor : undefined;
+  const retried = refusal && isRetryDue(before, refusal, observed, at) ? madeFor : undefined;
   const time = due ?? retried;
-  const making = time === undefined ? asked : nameFor(time);
+  const making = time === undefined ? requested : nameFor(time);
   const newest = due ?? madeFor;
   const replaced =
     spec!.concurrencyPolicy === 'Replace' ? active.filter(({ name }) => name !== nameFor(newest ?? 0)) : [];
@@ -59,25 +59,25 @@ export function planOf(before: CronContext, seen: CronSeen, at: number): CronCon
     ...(newest !== undefined && { madeFor: newest }),
     ...(making !== undefined && { making }),
     ...(refusal && { refusal }),
-    ending: Object.fromEntries([...surplusOf(jobs, spec!), ...replaced].map(({ name, uid }) => [name, uid])),
+    ending: Object.fromEntries([...jobsBeyondHistoryLimit(jobs, spec!), ...replaced].map(({ name, uid }) => [name, uid])),
     active: active.map(({ name, uid }) => ({ name, uid })),
     ...(lastSuccess > 0 && { succeededAt: lastSuccess }),
     wokenAt,
-    seenAt: seen.revision,
-    generation: seen.generation,
+    seenAt: observed.revision,
+    generation: observed.generation,
   };
 }
 
 /** A refused Job is retried after the backoff or a spec change, but not past its starting deadline. */
 function isRetryDue(
   { object, madeFor = 0, generation }: CronContext,
-  refusal: Refusal,
-  seen: CronSeen,
+  refusal: CreateBackoff,
+  observed: CronJobsObserved,
   at: number,
 ): boolean {
   const { suspend, startingDeadlineSeconds = Number.POSITIVE_INFINITY } = object.spec!;
   if (suspend || at > madeFor + startingDeadlineSeconds * 1_000) return false;
-  return at >= retryAt(refusal) || seen.generation !== generation;
+  return at >= retryAt(refusal) || observed.generation !== generation;
 }
 
 /** Returns the latest scheduled time that has passed and has no Job yet. */
@@ -86,24 +86,24 @@ function dueTime(context: CronContext, at: number): number | undefined {
   const { suspend, startingDeadlineSeconds } = spec!;
   if (suspend) return undefined;
   const oldest = startingDeadlineSeconds === undefined ? 0 : at - startingDeadlineSeconds * 1_000;
-  return lastTime(spec!, Math.max(originOf(context), oldest), at, originOf(context));
+  return lastTime(spec!, Math.max(scheduleOrigin(context), oldest), at, scheduleOrigin(context));
 }
 
 /** The last scheduled time, or the creation time. */
-function originOf({ object, madeFor = 0 }: CronContext): number {
+function scheduleOrigin({ object, madeFor = 0 }: CronContext): number {
   return Math.max(madeFor, Date.parse(object.metadata.creationTimestamp ?? '') || 0);
 }
 
 /** Returns the next scheduled time, or undefined if there is none or the CronJob is suspended. */
-export function dueAt(context: CronContext, at: number): number | undefined {
+export function nextScheduleTime(context: CronContext, at: number): number | undefined {
   const { spec } = context.object;
-  return spec!.suspend ? undefined : nextTime(spec!, at, originOf(context));
+  return spec!.suspend ? undefined : nextTime(spec!, at, scheduleOrigin(context));
 }
 
 /** Returns the finished Jobs that exceed the history limits. The newest ones are kept. */
-function surplusOf(jobs: readonly RunSeen[], spec: CronJobSpec): RunSeen[] {
+function jobsBeyondHistoryLimit(jobs: readonly ObservedCronRun[], spec: CronJobSpec): ObservedCronRun[] {
   const { successfulJobsHistoryLimit = 3, failedJobsHistoryLimit = 1 } = spec;
-  const beyond = (end: RunSeen['end'], kept: number) => {
+  const beyond = (end: ObservedCronRun['end'], kept: number) => {
     const ended = jobs.filter((job) => job.end === end && !job.leaving);
     ended.sort((left, right) => right.createdAt - left.createdAt);
     return ended.slice(kept);
@@ -112,8 +112,8 @@ function surplusOf(jobs: readonly RunSeen[], spec: CronJobSpec): RunSeen[] {
 }
 
 /** True when the observation is current for this CronJob's UID and generation, and changes its context. */
-export function isNews(context: CronContext, seen: CronSeen, at: number): boolean {
+export function needsCronUpdate(context: CronContext, observed: CronJobsObserved, at: number): boolean {
   const { uid, generation } = context.object.metadata;
-  if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;
-  return !sameJson({ ...planOf(context, seen, at), seenAt: 0 }, { ...context, seenAt: 0 });
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  return !sameJson({ ...planCronJob(context, observed, at), seenAt: 0 }, { ...context, seenAt: 0 });
 }

@@ -4,31 +4,31 @@ import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workl
 import type { State } from '../../kernel/activation/step.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import type { PerformEffect } from '../../kernel/registry/definition.ts';
-import { end, makePods } from '../pods.ts';
-import { UpkeepTold } from '../revisioned-set/events.ts';
-import { upkeepMachine, upkeepUpgrade } from '../revisioned-set/machine.ts';
+import { deleteWorkloadPods, createWorkloadPods } from '../pods.ts';
+import { ControllerMessage } from '../revisioned-set/events.ts';
+import { controllerMachine, controllerUpgrade } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
 import { nodeChanges, observePods } from './observe.ts';
 import { strategy } from './plan.ts';
-import { podOn } from './pod.ts';
+import { buildDaemonPod } from './pod.ts';
 import { daemonStatus } from './status.ts';
 
 /** `pods` maps each pod's name to its node. */
-const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
-  const bodyOf = (name: string) => podOn(scope.object as Daemons, name, pods[name]!);
-  const unmade = await makePods(Object.keys(pods), bodyOf, scope);
-  return unmade && { type: 'pods.unmade', ...unmade };
+const createDaemonPods: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+  const bodyOf = (name: string) => buildDaemonPod(scope.object as Daemons, name, pods[name]!);
+  const failure = await createWorkloadPods(Object.keys(pods), bodyOf, scope);
+  return failure && { type: 'pods.unmade', ...failure };
 };
 
 export const DaemonSet = defineKind({
   schema: daemonSetKind,
-  machine: upkeepMachine(strategy),
-  events: UpkeepTold,
+  machine: controllerMachine(strategy),
+  events: ControllerMessage,
   owns: OWNS,
   watches: [adoption.orphans, nodeChanges],
   observe: observePods,
   // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [upkeepUpgrade(strategy)],
-  effects: { createPods: make, deletePods: end },
+  upgrades: [controllerUpgrade(strategy)],
+  effects: { createPods: createDaemonPods, deletePods: deleteWorkloadPods },
   status: (state: State) => daemonStatus(state),
 });

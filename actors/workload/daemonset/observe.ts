@@ -4,26 +4,26 @@ import { type DaemonSet, daemonSetKind } from '../../../schemas/workload/daemon-
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import type { SourceWatch } from '../../kernel/dispatch/watch.ts';
 import { nodeTableOf } from '../../pod/node-table.ts';
-import type { Fit } from '../revisioned-set/events.ts';
+import type { NodeFit } from '../revisioned-set/events.ts';
 import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
-import type { UpkeepContext } from '../revisioned-set/plan.ts';
+import type { ControllerContext } from '../revisioned-set/plan.ts';
 import { strategy } from './plan.ts';
-import { fitOf, wantedBy } from './pod.ts';
+import { daemonNodeFit, daemonPodInfo } from './pod.ts';
 
 /** Node changes that affect scheduling. */
 export const nodeChanges: SourceWatch = {
   source: ({ view }, notify) =>
-    nodeTableOf(view).onStir(({ help }) => {
+    nodeTableOf(view).onRequeueTrigger(({ help }) => {
       if (help === 'node') for (const { key } of view.all(daemonSetKind.plural)) notify(key);
     }),
 };
 
-export function observePods(scope: ObserveScope<UpkeepContext>): Observed {
+export function observePods(scope: ObserveScope<ControllerContext>): Observed {
   const owned = scope.owned(podKind);
   const pods = owned.map((entry) => podSummary(entry).seen);
-  const wanted = wantedBy(scope.context.object as DaemonSet);
-  const nodes: Record<string, Fit> = {};
-  for (const node of nodeTableOf(scope.view).nodes) nodes[node.name] = fitOf(wanted, node);
+  const podInfo = daemonPodInfo(scope.context.object as DaemonSet);
+  const nodes: Record<string, NodeFit> = {};
+  for (const node of nodeTableOf(scope.view).nodes) nodes[node.name] = daemonNodeFit(podInfo, node);
   // A Pending pod for a deleted node would wait forever. A running one is removed by its own actor.
   for (const { node, phase } of pods) if (phase === 'Pending' && node) nodes[node] ??= 'bars';
   return adoption.observe(scope, owned) ?? podsAndHistory(scope, strategy, { pods, nodes });

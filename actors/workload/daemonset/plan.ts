@@ -4,16 +4,16 @@
 // A node gets a new pod only after its previous pod is gone, unless `maxSurge` allows both to run together. Outdated
 // pods that are unavailable serve no traffic, so they are replaced first and without limit.
 
-import { shareOf } from '../../../schemas/share.ts';
+import { resolveIntOrPercent } from '../../../schemas/share.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
 import { generatedName } from '../../kernel/api/naming.ts';
-import type { Fit, PodSeen, PodsSeen } from '../revisioned-set/events.ts';
+import type { NodeFit, ObservedPod, PodsObserved } from '../revisioned-set/events.ts';
 import { templateHash } from '../revisioned-set/hash.ts';
-import type { Strategy } from '../revisioned-set/machine.ts';
-import { Look, NOTHING_YET, type Plan, type UpkeepContext } from '../revisioned-set/plan.ts';
+import type { ControllerStrategy } from '../revisioned-set/machine.ts';
+import { PodPlanner, INITIAL_CONTROLLER_CONTEXT, type ControllerPlan, type ControllerContext } from '../revisioned-set/plan.ts';
 
 /** Node counts for the DaemonSet's status. */
-export interface Tally {
+export interface DaemonCounts {
   readonly desired: number;
   readonly current: number;
   readonly misscheduled: number;
@@ -23,128 +23,128 @@ export interface Tally {
 }
 
 /** Each pending creation stores the name of its node. */
-export interface DaemonContext extends UpkeepContext<string> {
+export interface DaemonContext extends ControllerContext<string> {
   readonly object: DaemonSet;
-  readonly tally: Tally;
+  readonly tally: DaemonCounts;
 }
 
-const NO_NODES: Tally = { desired: 0, current: 0, misscheduled: 0, ready: 0, available: 0, updated: 0 };
-export const FIRST_CONTEXT = { ...NOTHING_YET, tally: NO_NODES };
+const NO_NODES: DaemonCounts = { desired: 0, current: 0, misscheduled: 0, ready: 0, available: 0, updated: 0 };
+export const INITIAL_DAEMON_CONTEXT = { ...INITIAL_CONTROLLER_CONTEXT, tally: NO_NODES };
 
-interface Post {
+interface NodePods {
   readonly node: string;
-  readonly fit: Fit;
+  readonly fit: NodeFit;
   /** Number of pods that exist or were requested on the node, including terminating ones. */
   readonly count: number;
   /** The remaining pods, oldest first: those with an outdated template, and those with the current one. */
-  readonly old: readonly PodSeen[];
-  readonly fresh: readonly PodSeen[];
+  readonly old: readonly ObservedPod[];
+  readonly fresh: readonly ObservedPod[];
 }
 
-export const strategy: Strategy<DaemonContext> = {
+export const strategy: ControllerStrategy<DaemonContext> = {
   id: 'daemonset',
-  initial: FIRST_CONTEXT,
-  plan: planOf,
+  initial: INITIAL_DAEMON_CONTEXT,
+  plan: planDaemonSet,
   isComplete({ object, tally }) {
     const { type } = object.spec!.updateStrategy ?? {};
     return tally.available === tally.desired && (type === 'OnDelete' || tally.updated === tally.desired);
   },
 };
 
-export function planOf(before: DaemonContext, seen: PodsSeen, at: number): Plan<DaemonContext> {
+export function planDaemonSet(before: DaemonContext, observed: PodsObserved, at: number): ControllerPlan<DaemonContext> {
   const { metadata, spec } = before.object;
-  const look = new Look(before, seen, at);
+  const planner = new PodPlanner(before, observed, at);
   const template = templateHash(before.object);
-  const posts = postsOf(seen, template, look);
-  const bounds = boundsOf(spec!, posts.filter(isWanted).length);
-  look.endFailed(({ node }) => node);
-  for (const post of posts) for (const pod of surplusOn(post, bounds, look)) look.end(pod);
-  if (bounds.isRolling) renew(posts, bounds, look);
-  const empty = posts.filter((post) => isWanted(post) && post.count === 0);
-  for (const { node } of [...empty, ...besideOld(posts, bounds, look)].slice(0, look.room)) {
+  const allNodes = groupByNode(observed, template, planner);
+  const bounds = updateLimits(spec!, allNodes.filter(shouldRun).length);
+  planner.deleteFailedPods(({ node }) => node);
+  for (const nodePods of allNodes) for (const pod of excessPodsOn(nodePods, bounds, planner)) planner.deletePod(pod);
+  if (bounds.isRolling) deleteOutdated(allNodes, bounds, planner);
+  const empty = allNodes.filter((nodePods) => shouldRun(nodePods) && nodePods.count === 0);
+  for (const { node } of [...empty, ...nodesToSurge(allNodes, bounds, planner)].slice(0, planner.creatableCount)) {
     const nameOf = (number: number) => generatedName(`${metadata.name}-`, `${metadata.uid}/${number}`);
-    look.make(nameOf, () => node);
+    planner.createPod(nameOf, () => node);
   }
-  const tally = tallyOf(posts, look);
-  return { context: { object: before.object, ...look.context, tally }, ...look.dueAt };
+  const tally = countNodes(allNodes, planner);
+  return { context: { object: before.object, ...planner.context, tally }, ...planner.dueAt };
 }
 
-const isWanted = ({ fit }: Post) => fit === 'runs';
+const shouldRun = ({ fit }: NodePods) => fit === 'runs';
 
-interface Bounds {
+interface UpdateLimits {
   readonly isRolling: boolean;
   readonly surge: number;
   readonly unavailable: number;
 }
 
-function boundsOf({ updateStrategy = {} }: DaemonSetSpec, desired: number): Bounds {
+function updateLimits({ updateStrategy = {} }: DaemonSetSpec, desired: number): UpdateLimits {
   const { maxSurge = 0, maxUnavailable = 1 } = updateStrategy.rollingUpdate ?? {};
   if (updateStrategy.type === 'OnDelete') return { isRolling: false, surge: 0, unavailable: 0 };
-  const surge = shareOf(maxSurge, desired, 'up');
-  return { isRolling: true, surge, unavailable: shareOf(maxUnavailable, desired, 'up') };
+  const surge = resolveIntOrPercent(maxSurge, desired, 'up');
+  return { isRolling: true, surge, unavailable: resolveIntOrPercent(maxUnavailable, desired, 'up') };
 }
 
-function postsOf({ nodes = {}, pods }: PodsSeen, template: string, look: Look<string>): Post[] {
-  const there = new Map<string, PodSeen[]>();
-  for (const pod of pods) there.set(pod.node, [...(there.get(pod.node) ?? []), pod]);
-  const asked = new Set(Object.values(look.making));
-  const byAge = (left: PodSeen, right: PodSeen) =>
+function groupByNode({ nodes = {}, pods }: PodsObserved, template: string, planner: PodPlanner<string>): NodePods[] {
+  const podsByNode = new Map<string, ObservedPod[]>();
+  for (const pod of pods) podsByNode.set(pod.node, [...(podsByNode.get(pod.node) ?? []), pod]);
+  const requested = new Set(Object.values(planner.making));
+  const byAge = (left: ObservedPod, right: ObservedPod) =>
     left.createdAt - right.createdAt || (left.uid < right.uid ? -1 : 1);
   return Object.entries(nodes).map(([node, fit]) => {
-    const mine = there.get(node) ?? [];
-    const staying = mine.filter((pod) => look.stays(pod)).sort(byAge);
+    const onNode = podsByNode.get(node) ?? [];
+    const remaining = onNode.filter((pod) => planner.isActive(pod)).sort(byAge);
     return {
       node,
       fit,
-      count: mine.length + (asked.has(node) ? 1 : 0),
-      old: staying.filter((pod) => pod.template !== template),
-      fresh: staying.filter((pod) => pod.template === template),
+      count: onNode.length + (requested.has(node) ? 1 : 0),
+      old: remaining.filter((pod) => pod.template !== template),
+      fresh: remaining.filter((pod) => pod.template === template),
     };
   });
 }
 
 /** Returns the excess pods on a node: all of them if the node must not run one, or else the duplicates. */
-function surplusOn({ fit, old, fresh }: Post, { surge }: Bounds, look: Look<string>): readonly PodSeen[] {
+function excessPodsOn({ fit, old, fresh }: NodePods, { surge }: UpdateLimits, planner: PodPlanner<string>): readonly ObservedPod[] {
   if (fit === 'bars') return [...old, ...fresh];
-  const doubles = [...old.slice(1), ...fresh.slice(1)];
-  const [former, next] = [old[0], fresh[0]];
-  if (!former || !next) return doubles;
-  if (look.isUp(next)) return [...doubles, former];
-  return surge > 0 ? doubles : [...doubles, next];
+  const duplicates = [...old.slice(1), ...fresh.slice(1)];
+  const [oldPod, newPod] = [old[0], fresh[0]];
+  if (!oldPod || !newPod) return duplicates;
+  if (planner.isAvailable(newPod)) return [...duplicates, oldPod];
+  return surge > 0 ? duplicates : [...duplicates, newPod];
 }
 
 /** Deletes outdated pods. Available ones are deleted only as far as `maxUnavailable` allows. */
-function renew(posts: readonly Post[], { unavailable }: Bounds, look: Look<string>): void {
-  const isServed = ({ old, fresh }: Post) => [...old, ...fresh].some((pod) => look.isUp(pod));
-  let spare = unavailable - posts.filter((post) => isWanted(post) && !isServed(post)).length;
-  for (const { old } of posts.filter(isWanted)) {
-    const pod = old.find((one) => look.stays(one));
+function deleteOutdated(allNodes: readonly NodePods[], { unavailable }: UpdateLimits, planner: PodPlanner<string>): void {
+  const hasAvailablePod = ({ old, fresh }: NodePods) => [...old, ...fresh].some((pod) => planner.isAvailable(pod));
+  let spare = unavailable - allNodes.filter((nodePods) => shouldRun(nodePods) && !hasAvailablePod(nodePods)).length;
+  for (const { old } of allNodes.filter(shouldRun)) {
+    const pod = old.find((one) => planner.isActive(one));
     if (!pod) continue;
-    const isUp = look.isUp(pod);
-    if (isUp && spare <= 0) continue;
-    if (isUp) spare -= 1;
-    look.end(pod);
+    const isAvailable = planner.isAvailable(pod);
+    if (isAvailable && spare <= 0) continue;
+    if (isAvailable) spare -= 1;
+    planner.deletePod(pod);
   }
 }
 
 /** Returns the nodes on which `maxSurge` allows a new pod next to an available old one. */
-function besideOld(posts: readonly Post[], { surge }: Bounds, look: Look<string>): readonly Post[] {
-  const doubled = posts.filter(({ count }) => count > 1).length;
-  const isAlone = ({ count, old }: Post) => count === 1 && old.some((pod) => look.isUp(pod));
-  return posts.filter((post) => isWanted(post) && isAlone(post)).slice(0, Math.max(0, surge - doubled));
+function nodesToSurge(allNodes: readonly NodePods[], { surge }: UpdateLimits, planner: PodPlanner<string>): readonly NodePods[] {
+  const surging = allNodes.filter(({ count }) => count > 1).length;
+  const hasOnlyOldPod = ({ count, old }: NodePods) => count === 1 && old.some((pod) => planner.isAvailable(pod));
+  return allNodes.filter((nodePods) => shouldRun(nodePods) && hasOnlyOldPod(nodePods)).slice(0, Math.max(0, surge - surging));
 }
 
 /** If a node has two pods, the older one counts, as in Kubernetes. */
-function tallyOf(posts: readonly Post[], look: Look<string>): Tally {
-  const wanted = posts.filter(isWanted);
+function countNodes(allNodes: readonly NodePods[], planner: PodPlanner<string>): DaemonCounts {
+  const wanted = allNodes.filter(shouldRun);
   const first = wanted.flatMap(({ old, fresh }) => old[0] ?? fresh[0] ?? []);
-  const has = (post: Post) => post.old.length + post.fresh.length > 0;
+  const hasPods = (nodePods: NodePods) => nodePods.old.length + nodePods.fresh.length > 0;
   return {
     desired: wanted.length,
     current: wanted.filter(({ count }) => count > 0).length,
-    misscheduled: posts.filter((post) => !isWanted(post) && has(post)).length,
-    ready: first.filter((pod) => look.stays(pod) && pod.readySince > 0).length,
-    available: first.filter((pod) => look.isUp(pod)).length,
+    misscheduled: allNodes.filter((nodePods) => !shouldRun(nodePods) && hasPods(nodePods)).length,
+    ready: first.filter((pod) => planner.isActive(pod) && pod.readySince > 0).length,
+    available: first.filter((pod) => planner.isAvailable(pod)).length,
     updated: wanted.filter(({ old, fresh }) => old.length === 0 && fresh.length > 0).length,
   };
 }

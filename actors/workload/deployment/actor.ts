@@ -7,7 +7,7 @@ import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
 import { scale } from '../scale.ts';
 import { deploymentEffects } from './effects.ts';
-import { DeploymentTold } from './events.ts';
+import { DeploymentMessage } from './events.ts';
 import { deploymentMachine, stateFor } from './machine.ts';
 import { adoption, observeSets, setSummary } from './observe.ts';
 import { deploymentStatus } from './status.ts';
@@ -15,7 +15,7 @@ import { deploymentStatus } from './status.ts';
 export const Deployment = defineKind({
   schema: deploymentKind,
   machine: deploymentMachine,
-  events: DeploymentTold,
+  events: DeploymentMessage,
   owns: [{ kind: replicaSetKind, summary: setSummary }],
   watches: [adoption.orphans],
   observe: observeSets,

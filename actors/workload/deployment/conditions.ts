@@ -2,7 +2,7 @@
 // rollout is progressing. Pure.
 import { findCondition } from '../../../schemas/conditions.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
-import { boundsOf } from './sizes.ts';
+import { rolloutBounds } from './sizes.ts';
 
 export interface Condition {
   readonly type: 'Available' | 'Progressing' | 'ReplicaFailure';
@@ -15,7 +15,7 @@ export interface Condition {
 }
 
 /** Pod counts, summed over all ReplicaSets. */
-export interface Sums {
+export interface ReplicaTotals {
   readonly replicas: number;
   /** Pods with the current template. */
   readonly updated: number;
@@ -26,16 +26,16 @@ export interface Sums {
   readonly wanted: number;
 }
 
-export const NO_SUMS: Sums = { replicas: 0, updated: 0, ready: 0, available: 0, terminating: 0, wanted: 0 };
+export const ZERO_TOTALS: ReplicaTotals = { replicas: 0, updated: 0, ready: 0, available: 0, terminating: 0, wanted: 0 };
 
-export interface Course {
+export interface ConditionInputs {
   readonly spec: DeploymentSpec;
   /** Name of the ReplicaSet with the current template. Undefined until it exists. */
   readonly set: string | undefined;
   /** True when that ReplicaSet has just been created. */
   readonly isMade: boolean;
-  readonly was: Sums;
-  readonly is: Sums;
+  readonly was: ReplicaTotals;
+  readonly is: ReplicaTotals;
   /** Why a ReplicaSet cannot create its pods. */
   readonly failure: string | undefined;
   /** Why the ReplicaSet for the current template cannot be created. */
@@ -45,14 +45,14 @@ export interface Course {
 
 export const CREATE_ERROR = 'ReplicaSetCreateError';
 const AVAILABLE = 'NewReplicaSetAvailable';
-export const OVERDUE = 'ProgressDeadlineExceeded';
+export const PROGRESS_DEADLINE_EXCEEDED = 'ProgressDeadlineExceeded';
 const PAUSED = 'DeploymentPaused';
 /** The value of `progressDeadlineSeconds` that disables the deadline. */
-const NEVER_SECONDS = 2 ** 31 - 1;
+const NO_DEADLINE_SECONDS = 2 ** 31 - 1;
 
-export function conditionsAfter(before: readonly Condition[], course: Course): Condition[] {
-  const former = (type: Condition['type']) => before.find((condition) => condition.type === type);
-  const { failure, at } = course;
+export function deploymentConditions(before: readonly Condition[], rollout: ConditionInputs): Condition[] {
+  const previous = (type: Condition['type']) => before.find((condition) => condition.type === type);
+  const { failure, at } = rollout;
   const failed = failure !== undefined && {
     type: 'ReplicaFailure' as const,
     status: 'True' as const,
@@ -60,76 +60,76 @@ export function conditionsAfter(before: readonly Condition[], course: Course): C
     message: failure,
   };
   const all = [
-    availability(former('Available'), course),
-    progress(former('Progressing'), course),
-    failed && said(former('ReplicaFailure'), failed, at),
+    availableCondition(previous('Available'), rollout),
+    progressingCondition(previous('Progressing'), rollout),
+    failed && mergeCondition(previous('ReplicaFailure'), failed, at),
   ];
   return all.filter((condition) => condition !== undefined && condition !== false);
 }
 
 /** Returns the progress deadline, or undefined if the rollout is complete, paused or already reported as failed. */
-export function overdueAt(conditions: readonly Condition[], spec: DeploymentSpec): number | undefined {
+export function progressDeadlineAt(conditions: readonly Condition[], spec: DeploymentSpec): number | undefined {
   const condition = findCondition(conditions, 'Progressing');
-  if (!condition || spec.paused || [AVAILABLE, OVERDUE, PAUSED, CREATE_ERROR].includes(condition.reason))
+  if (!condition || spec.paused || [AVAILABLE, PROGRESS_DEADLINE_EXCEEDED, PAUSED, CREATE_ERROR].includes(condition.reason))
     return undefined;
   return condition.updatedAt + (spec.progressDeadlineSeconds ?? 600) * 1_000;
 }
 
-function availability(former: Condition | undefined, { spec, is, at }: Course): Condition {
-  const { replicas, unavailable } = boundsOf(spec);
+function availableCondition(previous: Condition | undefined, { spec, is, at }: ConditionInputs): Condition {
+  const { replicas, unavailable } = rolloutBounds(spec);
   const isEnough = is.available >= replicas - unavailable;
-  const news = {
+  const next = {
     type: 'Available' as const,
     status: isEnough ? ('True' as const) : ('False' as const),
     reason: isEnough ? 'MinimumReplicasAvailable' : 'MinimumReplicasUnavailable',
     message: `Deployment ${isEnough ? 'has' : 'does not have'} minimum availability.`,
   };
-  return said(former, news, at);
+  return mergeCondition(previous, next, at);
 }
 
-function progress(former: Condition | undefined, course: Course): Condition | undefined {
-  const { spec, set, isMade, was, is, refusal, at } = course;
+function progressingCondition(previous: Condition | undefined, rollout: ConditionInputs): Condition | undefined {
+  const { spec, set, isMade, was, is, refusal, at } = rollout;
   const { replicas = 1, progressDeadlineSeconds = 600, paused } = spec;
-  if (progressDeadlineSeconds === NEVER_SECONDS) return undefined;
-  const say = (status: Condition['status'], reason: string, message: string, isNews = false) =>
-    said(former, { type: 'Progressing', status, reason, message }, at, isNews);
-  if (paused) return former?.reason === OVERDUE ? former : say('Unknown', PAUSED, 'Deployment is paused');
-  if (former?.reason === PAUSED) return say('Unknown', 'DeploymentResumed', 'Deployment is resumed');
-  if (refusal !== undefined) return say('False', CREATE_ERROR, refusal);
+  if (progressDeadlineSeconds === NO_DEADLINE_SECONDS) return undefined;
+  const progressing = (status: Condition['status'], reason: string, message: string, isUpdate = false) =>
+    mergeCondition(previous, { type: 'Progressing', status, reason, message }, at, isUpdate);
+  if (paused) return previous?.reason === PROGRESS_DEADLINE_EXCEEDED ? previous : progressing('Unknown', PAUSED, 'Deployment is paused');
+  if (previous?.reason === PAUSED) return progressing('Unknown', 'DeploymentResumed', 'Deployment is resumed');
+  if (refusal !== undefined) return progressing('False', CREATE_ERROR, refusal);
   if (set === undefined) {
-    const isOverdue = former && at >= (overdueAt([former], spec) ?? Number.POSITIVE_INFINITY);
-    return isOverdue ? say('False', OVERDUE, 'Deployment has timed out progressing.') : former;
+    const isOverdue = previous && at >= (progressDeadlineAt([previous], spec) ?? Number.POSITIVE_INFINITY);
+    return isOverdue ? progressing('False', PROGRESS_DEADLINE_EXCEEDED, 'Deployment has timed out progressing.') : previous;
   }
-  if (isMade) return say('True', 'NewReplicaSetCreated', `Created new replica set "${set}"`, true);
-  const isDone = former?.reason === AVAILABLE && is.replicas === is.updated;
-  if (isDone) return former;
+  if (isMade) return progressing('True', 'NewReplicaSetCreated', `Created new replica set "${set}"`, true);
+  const isDone = previous?.reason === AVAILABLE && is.replicas === is.updated;
+  if (isDone) return previous;
   if (is.updated === replicas && is.replicas === replicas && is.available === replicas) {
-    return say('True', AVAILABLE, `ReplicaSet "${set}" has successfully progressed.`);
+    return progressing('True', AVAILABLE, `ReplicaSet "${set}" has successfully progressed.`);
   }
-  const isMoving =
+  const hasProgressed =
     is.updated > was.updated ||
     is.replicas - is.updated < was.replicas - was.updated ||
     is.ready > was.ready ||
     is.available > was.available;
   // After a completed rollout or a create error, progress starts again.
-  if (!former || isMoving || [AVAILABLE, CREATE_ERROR].includes(former.reason)) {
-    return say('True', 'ReplicaSetUpdated', `ReplicaSet "${set}" is progressing.`, true);
+  if (!previous || hasProgressed || [AVAILABLE, CREATE_ERROR].includes(previous.reason)) {
+    return progressing('True', 'ReplicaSetUpdated', `ReplicaSet "${set}" is progressing.`, true);
   }
-  if (former.reason === OVERDUE || at < former.updatedAt + progressDeadlineSeconds * 1_000) return former;
-  return say('False', OVERDUE, `ReplicaSet "${set}" has timed out progressing.`);
+  if (previous.reason === PROGRESS_DEADLINE_EXCEEDED || at < previous.updatedAt + progressDeadlineSeconds * 1_000) return previous;
+  return progressing('False', PROGRESS_DEADLINE_EXCEEDED, `ReplicaSet "${set}" has timed out progressing.`);
 }
 
 /**
  * Merges a condition with its previous value. An unchanged status and reason keep their times, unless `isUpdate` is
  * set.
  */
-function said(
-  former: Condition | undefined,
-  news: Omit<Condition, 'changedAt' | 'updatedAt'>,
+function mergeCondition(
+  previous: Condition | undefined,
+  next: Omit<Condition, 'changedAt' | 'updatedAt'>,
   at: number,
-  isNews = false,
+  isUpdate = false,
 ): Condition {
-  if (former?.status !== news.status) return { ...news, changedAt: at, updatedAt: at };
-  if (former.reason === news.reason && !isNews) return { ...former, message: news.message };
-  return { ...news, changedAt: former.changedAt, updatedAt: at };
+  if (previous?.status !== next.status) return { ...next, changedAt: at, updatedAt: at };
+  if (previous.reason === next.reason && !isUpdate) return { ...previous, message: next.message };
+  return { ...next, changedAt: previous.changedAt, updatedAt: at };
 }

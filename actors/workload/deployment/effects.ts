@@ -6,17 +6,17 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { notesOf, REVISION } from '../../../schemas/workload/notes.ts';
+import { userAnnotationsOf, REVISION } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { tryCreate } from '../create.ts';
 import { CREATE_ERROR } from './conditions.ts';
-import type { DeploymentContext, Order } from './plan.ts';
-import { setFor, sizeNotes, textOf } from './template.ts';
+import type { DeploymentContext, ScaleRequest } from './plan.ts';
+import { buildReplicaSet, replicaAnnotations, canonicalTemplate } from './template.ts';
 
 /** Errors that a retry or the next reconcile resolves. */
-const PASSING = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'STALE_FENCE', 'NOT_FOUND', 'CONFLICT'] as const;
+const TRANSIENT_ERRORS = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'STALE_FENCE', 'NOT_FOUND', 'CONFLICT'] as const;
 
 const setId = ({ self }: EffectScope<Deployment>, name: string) => ({
   plural: 'replicasets',
@@ -24,16 +24,16 @@ const setId = ({ self }: EffectScope<Deployment>, name: string) => ({
   name,
 });
 
-const make: PerformEffect<Deployment> = async ({ making }: Pick<DeploymentContext, 'making'>, scope) => {
+const createSet: PerformEffect<Deployment> = async ({ making }: Pick<DeploymentContext, 'making'>, scope) => {
   if (!making) return undefined;
   const deployment = scope.object;
-  const body = setFor(deployment, making.hash, making.revision);
+  const body = buildReplicaSet(deployment, making.hash, making.revision);
   const { name } = body.metadata;
   const creation = await tryCreate(scope, () =>
     scope.ask(setId(scope, name), { type: 'object.create', body }),
   );
   if (creation.outcome === 'exists') {
-    const isOurs = await isMade(scope, name, deployment.spec!.template);
+    const isOurs = await isOwnReplicaSet(scope, name, deployment.spec!.template);
     return isOurs ? undefined : { type: 'deployment.collided', name };
   }
   if (creation.outcome !== 'refused') return undefined;
@@ -43,32 +43,32 @@ const make: PerformEffect<Deployment> = async ({ making }: Pick<DeploymentContex
 };
 
 /** Checks in the store whether an earlier attempt created this ReplicaSet, since the view may not show it yet. */
-async function isMade(scope: EffectScope<Deployment>, name: string, template: PodTemplate): Promise<boolean> {
+async function isOwnReplicaSet(scope: EffectScope<Deployment>, name: string, template: PodTemplate): Promise<boolean> {
   const key = keyOf(setId(scope, name));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const entry = await bucket.get(key);
   if (entry?.operation !== 'put') return true;
   const set = decodeRecord(entry.value, key).object as KubeObject<{ template: PodTemplate }>;
   const isOurs = controllerOf(set as KubeObject)?.uid === scope.uid;
-  return isOurs && textOf(set.spec!.template) === textOf(template);
+  return isOurs && canonicalTemplate(set.spec!.template) === canonicalTemplate(template);
 }
 
-const order: PerformEffect<Deployment> = async (
-  { orders }: { orders: Readonly<Record<string, Order>> },
+const scaleSets: PerformEffect<Deployment> = async (
+  { orders }: { orders: Readonly<Record<string, ScaleRequest>> },
   scope,
 ) => {
   const { spec } = scope.object;
   await Promise.all(
     Object.entries(orders).map(async ([name, one]) => {
       const { uid, number, replicas, from, revision, desired, allowed } = one;
-      const newest = revision !== undefined && { ...notesOf(scope.object), [REVISION]: String(revision) };
+      const newest = revision !== undefined && { ...userAnnotationsOf(scope.object), [REVISION]: String(revision) };
       const event = {
         type: 'replicaset.ordered',
         uid,
         by: scope.uid,
         number,
         replicas,
-        annotations: { ...newest, ...sizeNotes(desired, allowed) },
+        annotations: { ...newest, ...replicaAnnotations(desired, allowed) },
         ...(newest && { minReadySeconds: spec!.minReadySeconds ?? 0 }),
       };
       try {
@@ -77,14 +77,14 @@ const order: PerformEffect<Deployment> = async (
         const message = `Scaled ${replicas > from ? 'up' : 'down'} replica set ${name} from ${from} to ${replicas}`;
         scope.note({ type: 'Normal', reason: 'ScalingReplicaSet', message });
       } catch (error) {
-        if (!hasCode(error, ...PASSING)) throw error;
+        if (!hasCode(error, ...TRANSIENT_ERRORS)) throw error;
       }
     }),
   );
   return undefined;
 };
 
-const end: PerformEffect<Deployment> = async (
+const deleteSets: PerformEffect<Deployment> = async (
   { sets }: { sets: Readonly<Record<string, string>> },
   scope,
 ) => {
@@ -93,11 +93,11 @@ const end: PerformEffect<Deployment> = async (
       try {
         await scope.ask(setId(scope, name), { type: 'object.delete', body: { preconditions: { uid } } });
       } catch (error) {
-        if (!hasCode(error, ...PASSING)) throw error;
+        if (!hasCode(error, ...TRANSIENT_ERRORS)) throw error;
       }
     }),
   );
   return undefined;
 };
 
-export const deploymentEffects = { createSet: make, scaleSets: order, deleteSets: end };
+export const deploymentEffects = { createSet: createSet, scaleSets: scaleSets, deleteSets: deleteSets };

@@ -3,7 +3,7 @@
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 
-const SetSeen = t.intersection(
+const ObservedReplicaSet = t.intersection(
   [
     t.type({
       name: t.string,
@@ -28,20 +28,20 @@ const SetSeen = t.intersection(
   ],
   'SetSeen',
 );
-export type SetSeen = t.TypeOf<typeof SetSeen>;
+export type ObservedReplicaSet = t.TypeOf<typeof ObservedReplicaSet>;
 
 /** The ReplicaSets of a Deployment, as the view shows them at `revision`. */
-export const DeploymentSeen = t.type(
+export const DeploymentObserved = t.type(
   {
     type: t.literal('deployment.seen'),
     uid: t.string,
     generation: meta(t.number, "The Deployment's generation when the templates were compared."),
     revision: t.number,
-    sets: t.array(SetSeen),
+    sets: t.array(ObservedReplicaSet),
   },
   'DeploymentSeen',
 );
-export type DeploymentSeen = t.TypeOf<typeof DeploymentSeen>;
+export type DeploymentObserved = t.TypeOf<typeof DeploymentObserved>;
 
 /** Another object already has the name of the ReplicaSet to create. */
 export const DeploymentCollided = t.type(
@@ -54,6 +54,6 @@ export const DeploymentRefused = t.type(
   'DeploymentRefused',
 );
 
-export const DeploymentTold = t.union([DeploymentSeen, DeploymentCollided, DeploymentRefused]);
+export const DeploymentMessage = t.union([DeploymentObserved, DeploymentCollided, DeploymentRefused]);
 
-export type DeploymentEvent = t.TypeOf<typeof DeploymentTold> | { readonly type: 'deployment.overdue' };
+export type DeploymentEvent = t.TypeOf<typeof DeploymentMessage> | { readonly type: 'deployment.overdue' };

@@ -6,21 +6,21 @@ import { findCondition } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
-import { refusedAgain } from '../back-off.ts';
+import { recordRefusal } from '../back-off.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
-import { conditionsAfter, NO_SUMS, OVERDUE, overdueAt } from './conditions.ts';
+import { deploymentConditions, ZERO_TOTALS, PROGRESS_DEADLINE_EXCEEDED, progressDeadlineAt } from './conditions.ts';
 import type { DeploymentEvent } from './events.ts';
-import { type DeploymentContext, isNews, planOf } from './plan.ts';
+import { type DeploymentContext, needsDeploymentUpdate, planRollout } from './plan.ts';
 
 function hasPendingWrites({ making, orders, ending }: DeploymentContext): boolean {
   return !!making || Object.keys(orders).length + Object.keys(ending).length > 0;
 }
 
 function isPastDeadline({ conditions }: DeploymentContext): boolean {
-  return conditions.some(({ reason }) => reason === OVERDUE);
+  return conditions.some(({ reason }) => reason === PROGRESS_DEADLINE_EXCEEDED);
 }
 
 function isRolledOut({ object, sums, generation }: DeploymentContext): boolean {
@@ -57,7 +57,7 @@ export const deploymentMachine = setup({
     scaleSets: effect<Pick<DeploymentContext, 'orders'>>(),
     deleteSets: effect<{ sets: DeploymentContext['ending'] }>(),
     setProgressDeadline: enqueueActions(({ context, event: { at }, enqueue }) => {
-      setDeadline(enqueue, 'deployment.overdue', overdueAt(context.conditions, context.object.spec!), at);
+      setDeadline(enqueue, 'deployment.overdue', progressDeadlineAt(context.conditions, context.object.spec!), at);
     }),
     checkProgress: assign(({ context: { object, conditions, sums, newest, refusal }, event }) => {
       const failure = findCondition(conditions, 'ReplicaFailure')?.message;
@@ -70,7 +70,7 @@ export const deploymentMachine = setup({
         refusal: refusal?.message,
         at: event.at,
       };
-      return { conditions: conditionsAfter(conditions, { spec: object.spec!, ...course }) };
+      return { conditions: deploymentConditions(conditions, { spec: object.spec!, ...course }) };
     }),
   },
   guards: states.guards,
@@ -82,7 +82,7 @@ export const deploymentMachine = setup({
     orders: {},
     ending: {},
     collisions: 0,
-    sums: NO_SUMS,
+    sums: ZERO_TOTALS,
     conditions: [],
     seenAt: 0,
     generation: 0,
@@ -90,9 +90,9 @@ export const deploymentMachine = setup({
   initial: 'progressing',
   on: {
     'deployment.seen': {
-      guard: ({ context, event }) => isNews(context, event, event.at),
+      guard: ({ context, event }) => needsDeploymentUpdate(context, event, event.at),
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const { context: after, orders } = planOf(context, event, event.at);
+        const { context: after, orders } = planRollout(context, event, event.at);
         enqueue.assign({ making: undefined, newest: undefined, refusal: undefined, ...after });
         enqueue('setProgressDeadline');
         const { making } = after;
@@ -121,7 +121,7 @@ export const deploymentMachine = setup({
           guard: ({ context, event }) => isBeingCreated(context, event.name),
           actions: assign(({ context, event: { message, at } }) => ({
             making: undefined,
-            refusal: { ...refusedAgain(context.refusal, at), message },
+            refusal: { ...recordRefusal(context.refusal, at), message },
           })),
         },
       },

@@ -1,5 +1,5 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
-import { ALLOWED, DESIRED, notesOf, REVISION } from '../../../schemas/workload/notes.ts';
+import { ALLOWED, DESIRED, userAnnotationsOf, REVISION } from '../../../schemas/workload/notes.ts';
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
@@ -9,64 +9,64 @@ import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { requeueAfter } from '../back-off.ts';
 import type { SetContext } from '../replicaset/plan.ts';
-import type { DeploymentSeen, SetSeen } from './events.ts';
+import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
-import { textOf } from './template.ts';
+import { canonicalTemplate } from './template.ts';
 
-interface KnownSet extends Adoptable {
-  readonly seen: Omit<SetSeen, 'isNew' | 'isSynced' | 'order'>;
+interface ReplicaSetSummary extends Adoptable {
+  readonly seen: Omit<ObservedReplicaSet, 'isNew' | 'isSynced' | 'order'>;
   readonly order: SetContext['order'];
   readonly template: string;
   readonly annotations: Readonly<Record<string, string>>;
   readonly minReadySeconds: number;
 }
 
-export const setSummary = summarize(knownSet);
+export const setSummary = summarize(summarizeReplicaSet);
 export const adoption = new Adoption(replicaSetKind, setSummary);
 
 export function observeSets(
   scope: ObserveScope<DeploymentContext>,
-): DeploymentSeen | DependentsOutdated | undefined {
+): DeploymentObserved | DependentsOutdated | undefined {
   requeueAfter(scope.context.refusal, scope);
   const owned = scope.owned(replicaSetKind);
-  return adoption.observe(scope, owned) ?? setsSeen(scope, owned.map(setSummary));
+  return adoption.observe(scope, owned) ?? toObservedEvent(scope, owned.map(setSummary));
 }
 
-function setsSeen(
+function toObservedEvent(
   { context: { object }, view }: ObserveScope<DeploymentContext>,
-  all: readonly KnownSet[],
-): DeploymentSeen | undefined {
+  all: readonly ReplicaSetSummary[],
+): DeploymentObserved | undefined {
   const { metadata, spec } = object;
   const { uid = '', generation = 1 } = metadata;
-  const template = textOf(spec!.template);
+  const template = canonicalTemplate(spec!.template);
   // Wait, since the next ReplicaSet for this template needs the name of the one that is terminating.
   if (all.some((set) => set.isLeaving && set.template === template)) return undefined;
-  const notes = Object.entries(notesOf(object));
-  const mine = all.filter(({ isLeaving }) => !isLeaving);
-  mine.sort(
+  const inherited = Object.entries(userAnnotationsOf(object));
+  const active = all.filter(({ isLeaving }) => !isLeaving);
+  active.sort(
     (left, right) =>
       left.seen.createdAt - right.seen.createdAt || (left.seen.name < right.seen.name ? -1 : 1),
   );
   // If several ReplicaSets have this template, the one with the highest revision is current, then the oldest.
-  const [fresh] = mine
+  const [newSet] = active
     .filter((set) => set.template === template)
     .sort((left, right) => right.seen.revision - left.seen.revision);
-  const sets = mine.map((set) => ({
+  const sets = active.map((set) => ({
     ...set.seen,
-    isNew: set === fresh,
+    isNew: set === newSet,
     isSynced:
       set.minReadySeconds === (spec!.minReadySeconds ?? 0) &&
-      notes.every(([name, value]) => set.annotations[name] === value),
+      inherited.every(([name, value]) => set.annotations[name] === value),
     order: set.order?.by === uid ? set.order.number : 0,
   }));
   return { type: 'deployment.seen', uid, generation, revision: view.revision, sets };
 }
 
-function knownSet({ record }: ViewEntry<ReplicaSet>): KnownSet {
+function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSummary {
   const { metadata, spec } = record.object;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { tally, making, order, failure } = stateOf(record).context as SetContext;
-  const numberIn = (note: string) => Number.parseInt(annotations[note] ?? '', 10);
+  const numberIn = (annotation: string) => Number.parseInt(annotations[annotation] ?? '', 10);
   const [desired, allowed] = [numberIn(DESIRED), numberIn(ALLOWED)];
   const { replicas: wanted = 1, template, minReadySeconds = 0 } = spec!;
   const { replicas, ready, available, terminating } = tally;
@@ -89,7 +89,7 @@ function knownSet({ record }: ViewEntry<ReplicaSet>): KnownSet {
       ...(failure && { failure: failure.message }),
     },
     order,
-    template: textOf(template),
+    template: canonicalTemplate(template),
     annotations,
     minReadySeconds,
   };

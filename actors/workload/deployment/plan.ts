@@ -8,14 +8,14 @@
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { REVISION } from '../../../schemas/workload/notes.ts';
-import { type Refusal, retryAt } from '../back-off.ts';
+import { type CreateBackoff, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
-import { type Condition, conditionsAfter, type Sums } from './conditions.ts';
-import type { DeploymentSeen, SetSeen } from './events.ts';
-import { boundsOf, type Sized, sizesOf } from './sizes.ts';
-import { hashFor } from './template.ts';
+import { type Condition, deploymentConditions, type ReplicaTotals } from './conditions.ts';
+import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
+import { rolloutBounds, type ReplicaSetSize, nextReplicaSetSizes } from './sizes.ts';
+import { podTemplateHash } from './template.ts';
 
-export interface Order {
+export interface ScaleRequest {
   readonly uid: string;
   readonly number: number;
   readonly replicas: number;
@@ -36,118 +36,118 @@ export interface DeploymentContext extends RolloutContext {
   /** Sequence number of the latest scale request. */
   readonly number: number;
   /** By ReplicaSet name: scale requests that are not yet known to be applied. */
-  readonly orders: Readonly<Record<string, Order>>;
+  readonly orders: Readonly<Record<string, ScaleRequest>>;
   /** The ReplicaSet to create. */
   readonly making?: { readonly hash: string; readonly revision: number };
   /** Set while the API refuses that ReplicaSet. */
-  readonly refusal?: Refusal & { readonly message: string };
+  readonly refusal?: CreateBackoff & { readonly message: string };
   /** UIDs, by name, of the ReplicaSets to delete. */
   readonly ending: Readonly<Record<string, string>>;
   /** Number of ReplicaSet name collisions. */
   readonly collisions: number;
   /** Name of the ReplicaSet with the current template. */
   readonly newest?: string;
-  readonly sums: Sums;
+  readonly sums: ReplicaTotals;
   readonly conditions: readonly Condition[];
   /** View revision and generation at the last reconcile. */
   readonly seenAt: number;
   readonly generation: number;
 }
 
-export interface Plan {
+export interface RolloutPlan {
   readonly context: DeploymentContext;
   /** New scale requests, by ReplicaSet name. */
-  readonly orders: Readonly<Record<string, Order>>;
+  readonly orders: Readonly<Record<string, ScaleRequest>>;
 }
 
-export function planOf(before: DeploymentContext, seen: DeploymentSeen, at: number): Plan {
+export function planRollout(before: DeploymentContext, observed: DeploymentObserved, at: number): RolloutPlan {
   const { metadata, spec } = before.object;
-  const sets = seen.sets.map((set) => ({ ...set, ...sizedBy(set, before.orders[set.name]) }));
-  const fresh = sets.find(({ isNew }) => isNew);
+  const sets = observed.sets.map((set) => ({ ...set, ...sizeBounds(set, before.orders[set.name]) }));
+  const newSet = sets.find(({ isNew }) => isNew);
   const revision = Math.max(
-    fresh?.revision ?? 0,
-    1 + Math.max(0, ...sets.filter((set) => set !== fresh).map((set) => set.revision)),
+    newSet?.revision ?? 0,
+    1 + Math.max(0, ...sets.filter((set) => set !== newSet).map((set) => set.revision)),
   );
-  const { orders, number } = ordersFor(before, sets, revision);
-  const isOrdered = ({ name }: SetSeen) => Object.hasOwn(orders, name);
-  const sums = sumsOf(sets);
+  const { orders, number } = planScaleRequests(before, sets, revision);
+  const hasNewRequest = ({ name }: ObservedReplicaSet) => Object.hasOwn(orders, name);
+  const sums = sumReplicas(sets);
   // A changed spec may be accepted, so it is tried immediately.
-  const refusal = fresh || seen.generation !== before.generation ? undefined : before.refusal;
-  const course = {
+  const refusal = newSet || observed.generation !== before.generation ? undefined : before.refusal;
+  const rollout = {
     spec: spec!,
-    set: fresh?.name,
-    isMade: fresh !== undefined && before.making !== undefined,
+    set: newSet?.name,
+    isMade: newSet !== undefined && before.making !== undefined,
     was: before.sums,
     is: sums,
-    failure: fresh?.failure ?? sets.find(({ failure }) => failure !== undefined)?.failure,
+    failure: newSet?.failure ?? sets.find(({ failure }) => failure !== undefined)?.failure,
     refusal: refusal?.message,
     at,
   };
-  const still = sets.filter((set) => !isObeyed(set, before.orders[set.name]) && !isOrdered(set));
-  const mayMake = !spec!.paused && (spec!.strategy?.type !== 'Recreate' || sets.every(isEmpty));
+  const pending = sets.filter((set) => !isApplied(set, before.orders[set.name]) && !hasNewRequest(set));
+  const mayCreate = !spec!.paused && (spec!.strategy?.type !== 'Recreate' || sets.every(isEmpty));
   // The collision count is part of the hash, so that a taken name is not tried again.
   const attempt = before.collisions > 0 ? String(before.collisions) : '';
   const isBackingOff = refusal !== undefined && at < retryAt(refusal);
-  const making = !fresh && mayMake && !isBackingOff && { hash: hashFor(spec!.template, attempt), revision };
-  const { making: _made, newest: _former, refusal: _refused, ...rest } = before;
+  const making = !newSet && mayCreate && !isBackingOff && { hash: podTemplateHash(spec!.template, attempt), revision };
+  const { making: _making, newest: _former, refusal: _refused, ...rest } = before;
   const annotations = { ...metadata.annotations, [REVISION]: String(revision) };
-  const isNumbered = fresh === undefined || metadata.annotations?.[REVISION] === annotations[REVISION];
+  const hasRevision = newSet === undefined || metadata.annotations?.[REVISION] === annotations[REVISION];
   const context: DeploymentContext = {
     ...rest,
-    ...(!isNumbered && { object: { ...before.object, metadata: { ...metadata, annotations } } }),
+    ...(!hasRevision && { object: { ...before.object, metadata: { ...metadata, annotations } } }),
     number,
-    orders: { ...Object.fromEntries(still.map(({ name }) => [name, before.orders[name]!])), ...orders },
+    orders: { ...Object.fromEntries(pending.map(({ name }) => [name, before.orders[name]!])), ...orders },
     ...(making && { making }),
     ...(refusal && { refusal }),
-    ...(fresh && { newest: fresh.name }),
-    ending: surplusOf(sets, before),
+    ...(newSet && { newest: newSet.name }),
+    ending: setsBeyondHistoryLimit(sets, before),
     sums,
-    conditions: conditionsAfter(before.conditions, course),
-    seenAt: seen.revision,
-    generation: seen.generation,
+    conditions: deploymentConditions(before.conditions, rollout),
+    seenAt: observed.revision,
+    generation: observed.generation,
   };
   return { context, orders };
 }
 
-const isEmpty = ({ most, terminating }: Sized) => most + terminating === 0;
+const isEmpty = ({ most, terminating }: ReplicaSetSize) => most + terminating === 0;
 
-function isObeyed({ uid, order }: Pick<SetSeen, 'uid' | 'order'>, ordered: Order | undefined): boolean {
-  return !ordered || ordered.uid !== uid || order >= ordered.number;
+function isApplied({ uid, order }: Pick<ObservedReplicaSet, 'uid' | 'order'>, request: ScaleRequest | undefined): boolean {
+  return !request || request.uid !== uid || order >= request.number;
 }
 
 /** Returns conservative bounds for a ReplicaSet's size, given its pending scale request. */
-function sizedBy(set: SetSeen, ordered: Order | undefined): Partial<Sized> & Pick<Sized, 'wanted' | 'most'> {
+function sizeBounds(set: ObservedReplicaSet, request: ScaleRequest | undefined): Partial<ReplicaSetSize> & Pick<ReplicaSetSize, 'wanted' | 'most'> {
   const { wanted, most } = set;
   const available = Math.min(set.available, wanted);
-  if (isObeyed(set, ordered)) return { wanted, most, available };
-  const { replicas, desired, allowed } = ordered!;
+  if (isApplied(set, request)) return { wanted, most, available };
+  const { replicas, desired, allowed } = request!;
   return {
     wanted: replicas,
-    most: Math.max(most, ordered!.most),
-    available: Math.min(available, ordered!.least),
+    most: Math.max(most, request!.most),
+    available: Math.min(available, request!.least),
     desired,
     allowed,
   };
 }
 
 /** A ReplicaSet gets a request when its size must change, or when its annotations or settings are out of date. */
-function ordersFor(
+function planScaleRequests(
   { object, orders: before, number }: DeploymentContext,
-  sets: readonly (SetSeen & Sized)[],
+  sets: readonly (ObservedReplicaSet & ReplicaSetSize)[],
   revision: number,
-): { orders: Record<string, Order>; number: number } {
+): { orders: Record<string, ScaleRequest>; number: number } {
   const { spec } = object;
-  const sizes = sizesOf(sets, spec!);
-  const { replicas: desired, surge } = boundsOf(spec!);
-  const orders: Record<string, Order> = {};
+  const sizes = nextReplicaSetSizes(sets, spec!);
+  const { replicas: desired, surge } = rolloutBounds(spec!);
+  const orders: Record<string, ScaleRequest> = {};
   let next = number;
   for (const set of sets) {
     const { name, uid, wanted, isNew } = set;
     const replicas = sizes.get(name)!;
-    const former = isObeyed(set, before[name]) ? undefined : before[name];
-    const isTold = (wanted === 0 && !isNew) || set.desired === desired;
-    const isMarked = !isNew || former !== undefined || (set.isSynced && set.revision === revision);
-    if (replicas === wanted && isTold && isMarked) continue;
+    const previous = isApplied(set, before[name]) ? undefined : before[name];
+    const hasCurrentDesired = (wanted === 0 && !isNew) || set.desired === desired;
+    const isUpToDate = !isNew || previous !== undefined || (set.isSynced && set.revision === revision);
+    if (replicas === wanted && hasCurrentDesired && isUpToDate) continue;
     next += 1;
     orders[name] = {
       uid,
@@ -155,8 +155,8 @@ function ordersFor(
       replicas,
       from: wanted,
       ...(isNew && { revision }),
-      most: Math.max(replicas, former?.most ?? 0),
-      least: Math.min(replicas, former?.least ?? replicas),
+      most: Math.max(replicas, previous?.most ?? 0),
+      least: Math.min(replicas, previous?.least ?? replicas),
       desired,
       allowed: desired + surge,
     };
@@ -164,8 +164,8 @@ function ordersFor(
   return { orders, number: next };
 }
 
-function sumsOf(sets: readonly (SetSeen & Sized)[]): Sums {
-  const sum = (of: (set: SetSeen) => number) => sets.reduce((total, set) => total + of(set), 0);
+function sumReplicas(sets: readonly (ObservedReplicaSet & ReplicaSetSize)[]): ReplicaTotals {
+  const sum = (of: (set: ObservedReplicaSet) => number) => sets.reduce((total, set) => total + of(set), 0);
   return {
     replicas: sum(({ replicas }) => replicas),
     updated: sum(({ isNew, replicas }) => (isNew ? replicas : 0)),
@@ -177,27 +177,27 @@ function sumsOf(sets: readonly (SetSeen & Sized)[]): Sums {
 }
 
 /** Returns the empty old ReplicaSets beyond the revision history limit. Returns none while a rollout is in progress. */
-function surplusOf(
-  sets: readonly (SetSeen & Sized)[],
+function setsBeyondHistoryLimit(
+  sets: readonly (ObservedReplicaSet & ReplicaSetSize)[],
   { object }: DeploymentContext,
 ): Record<string, string> {
   const { replicas = 1, revisionHistoryLimit: kept = 10 } = object.spec!;
-  const fresh = sets.find(({ isNew }) => isNew);
-  if (!fresh || fresh.replicas !== replicas || fresh.available < replicas) return {};
-  const old = sets.filter((set) => set !== fresh && set.wanted === 0 && isEmpty(set));
-  const gone = old
+  const newSet = sets.find(({ isNew }) => isNew);
+  if (!newSet || newSet.replicas !== replicas || newSet.available < replicas) return {};
+  const old = sets.filter((set) => set !== newSet && set.wanted === 0 && isEmpty(set));
+  const excess = old
     .sort((left, right) => left.revision - right.revision)
     .slice(0, Math.max(0, old.length - kept));
-  return Object.fromEntries(gone.map(({ name, uid }) => [name, uid]));
+  return Object.fromEntries(excess.map(({ name, uid }) => [name, uid]));
 }
 
 /** True when the observation is current for this Deployment's UID and generation, and changes its context. */
-export function isNews(context: DeploymentContext, seen: DeploymentSeen, at: number): boolean {
+export function needsDeploymentUpdate(context: DeploymentContext, observed: DeploymentObserved, at: number): boolean {
   const { uid, generation } = context.object.metadata;
-  if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;
-  return !sameJson(shownBy(planOf(context, seen, at).context), shownBy(context));
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  return !sameJson(comparableContext(planRollout(context, observed, at).context), comparableContext(context));
 }
 
-function shownBy({ object, seenAt: _seenAt, ...context }: DeploymentContext): object {
+function comparableContext({ object, seenAt: _seenAt, ...context }: DeploymentContext): object {
   return { ...context, revision: object.metadata.annotations?.[REVISION] };
 }

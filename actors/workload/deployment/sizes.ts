@@ -4,11 +4,11 @@
 // - maxUnavailable` available pods. It therefore never relies on a pending request: a ReplicaSet that was scaled down
 // keeps its pods until its record shows them terminating, and one that was scaled up gains none until its record shows
 // them.
-import { shareOf } from '../../../schemas/share.ts';
+import { resolveIntOrPercent } from '../../../schemas/share.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
 
 /** The fields of a ReplicaSet that sizing needs. */
-export interface Sized {
+export interface ReplicaSetSize {
   readonly name: string;
   /** True when it has the current template. */
   readonly isNew: boolean;
@@ -25,7 +25,7 @@ export interface Sized {
   readonly allowed?: number;
 }
 
-export interface Bounds {
+export interface RolloutBounds {
   readonly replicas: number;
   readonly surge: number;
   readonly unavailable: number;
@@ -34,11 +34,11 @@ export interface Bounds {
 type Sizes = Map<string, number>;
 type Spec = Pick<DeploymentSpec, 'replicas' | 'strategy' | 'paused'>;
 
-export function boundsOf({ replicas = 1, strategy = {} }: Spec): Bounds {
+export function rolloutBounds({ replicas = 1, strategy = {} }: Spec): RolloutBounds {
   if (strategy.type === 'Recreate') return { replicas, surge: 0, unavailable: 0 };
   const { maxSurge = '25%', maxUnavailable = '25%' } = strategy.rollingUpdate ?? {};
-  const surge = shareOf(maxSurge, replicas, 'up');
-  const unavailable = Math.min(shareOf(maxUnavailable, replicas, 'down'), replicas);
+  const surge = resolveIntOrPercent(maxSurge, replicas, 'up');
+  const unavailable = Math.min(resolveIntOrPercent(maxUnavailable, replicas, 'down'), replicas);
   // Rounding can make both zero, which would block the rollout.
   return {
     replicas,
@@ -47,54 +47,54 @@ export function boundsOf({ replicas = 1, strategy = {} }: Spec): Bounds {
   };
 }
 
-const sum = (sets: readonly Sized[], of: (set: Sized) => number) =>
+const sum = (sets: readonly ReplicaSetSize[], of: (set: ReplicaSetSize) => number) =>
   sets.reduce((total, set) => total + of(set), 0);
-const byAge = (left: Sized, right: Sized) =>
+const byAge = (left: ReplicaSetSize, right: ReplicaSetSize) =>
   left.createdAt - right.createdAt || (left.name < right.name ? -1 : 1);
 
-export function sizesOf(sets: readonly Sized[], spec: Spec): Sizes {
-  const bounds = boundsOf(spec);
+export function nextReplicaSetSizes(sets: readonly ReplicaSetSize[], spec: Spec): Sizes {
+  const bounds = rolloutBounds(spec);
   const sizes: Sizes = new Map(sets.map(({ name, wanted }) => [name, wanted]));
   const active = sets.filter(({ wanted }) => wanted > 0);
   const isScaled = active.some(({ desired }) => desired !== undefined && desired !== bounds.replicas);
-  const fresh = sets.find(({ isNew }) => isNew);
+  const newSet = sets.find(({ isNew }) => isNew);
   if (spec.paused || isScaled) {
-    const only = active.length > 1 ? undefined : (active[0] ?? fresh ?? [...sets].sort(byAge).at(-1));
-    if (only) sizes.set(only.name, grown(only, sets, bounds));
-    else if (isScaled) share(sizes, sets, bounds);
+    const only = active.length > 1 ? undefined : (active[0] ?? newSet ?? [...sets].sort(byAge).at(-1));
+    if (only) sizes.set(only.name, scaledUpSize(only, sets, bounds));
+    else if (isScaled) scaleProportionally(sizes, sets, bounds);
   } else if (spec.strategy?.type === 'Recreate') {
-    const old = sets.filter((set) => set !== fresh);
+    const old = sets.filter((set) => set !== newSet);
     for (const { name } of old) sizes.set(name, 0);
-    const isAlone = old.every(({ most, terminating }) => most + terminating === 0);
-    if (fresh) sizes.set(fresh.name, isAlone ? bounds.replicas : Math.min(fresh.wanted, bounds.replicas));
-  } else if (fresh) roll(sizes, sets, fresh, bounds);
+    const areOldPodsGone = old.every(({ most, terminating }) => most + terminating === 0);
+    if (newSet) sizes.set(newSet.name, areOldPodsGone ? bounds.replicas : Math.min(newSet.wanted, bounds.replicas));
+  } else if (newSet) rollingUpdate(sizes, sets, newSet, bounds);
   return sizes;
 }
 
 /** Scales a ReplicaSet up to the desired replicas, as far as `maxSurge` allows. */
-function grown({ wanted }: Sized, sets: readonly Sized[], { replicas, surge }: Bounds): number {
-  const room = Math.max(0, replicas + surge - sum(sets, ({ most }) => most));
-  return Math.min(replicas, wanted + room);
+function scaledUpSize({ wanted }: ReplicaSetSize, sets: readonly ReplicaSetSize[], { replicas, surge }: RolloutBounds): number {
+  const headroom = Math.max(0, replicas + surge - sum(sets, ({ most }) => most));
+  return Math.min(replicas, wanted + headroom);
 }
 
-function roll(sizes: Sizes, sets: readonly Sized[], fresh: Sized, bounds: Bounds): void {
-  sizes.set(fresh.name, grown(fresh, sets, bounds));
-  const least = bounds.replicas - bounds.unavailable;
-  const old = sets.filter((set) => set !== fresh).sort(byAge);
-  const shrink = (set: Sized, by: number) => {
+function rollingUpdate(sizes: Sizes, sets: readonly ReplicaSetSize[], newSet: ReplicaSetSize, bounds: RolloutBounds): void {
+  sizes.set(newSet.name, scaledUpSize(newSet, sets, bounds));
+  const minAvailable = bounds.replicas - bounds.unavailable;
+  const old = sets.filter((set) => set !== newSet).sort(byAge);
+  const shrink = (set: ReplicaSetSize, by: number) => {
     const cut = Math.max(0, Math.min(by, sizes.get(set.name)!));
     sizes.set(set.name, sizes.get(set.name)! - cut);
     return cut;
   };
   // Remove unavailable pods first. Otherwise old pods that never become available would block the rollout.
-  let spare = sum(sets, ({ wanted }) => wanted) - least - (fresh.wanted - fresh.available);
+  let spare = sum(sets, ({ wanted }) => wanted) - minAvailable - (newSet.wanted - newSet.available);
   for (const set of old) spare -= shrink(set, Math.min(spare, set.wanted - set.available));
-  let free = sum(sets, ({ available }) => available) - least;
+  let free = sum(sets, ({ available }) => available) - minAvailable;
   for (const set of old) free -= shrink(set, free);
 }
 
 /** Proportional scaling: when a Deployment is scaled during a rollout, each ReplicaSet keeps its share of the total. */
-function share(sizes: Sizes, sets: readonly Sized[], { replicas, surge, unavailable }: Bounds): void {
+function scaleProportionally(sizes: Sizes, sets: readonly ReplicaSetSize[], { replicas, surge, unavailable }: RolloutBounds): void {
   const active = sets.filter(({ wanted }) => wanted > 0);
   const allowed = replicas > 0 ? replicas + surge : 0;
   const total = sum(active, ({ wanted }) => wanted);
@@ -115,8 +115,8 @@ function share(sizes: Sizes, sets: readonly Sized[], { replicas, surge, unavaila
   // available.
   let missing = replicas - unavailable - sum(active, (set) => Math.min(set.available, sizes.get(set.name)!));
   for (const { name, available } of sorted) {
-    const back = Math.max(0, Math.min(missing, available - sizes.get(name)!));
-    sizes.set(name, sizes.get(name)! + back);
-    missing -= back;
+    const restored = Math.max(0, Math.min(missing, available - sizes.get(name)!));
+    sizes.set(name, sizes.get(name)! + restored);
+    missing -= restored;
   }
 }

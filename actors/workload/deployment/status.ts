@@ -22,6 +22,6 @@ export function deploymentStatus({ context }: State<DeploymentContext>): Deploym
     lastTransitionTime: timestamp(changedAt),
   }));
   // As in Kubernetes, counts of zero are omitted.
-  const some = Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0));
-  return { ...some, ...(shown.length > 0 && { conditions: shown }) };
+  const nonZero = Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0));
+  return { ...nonZero, ...(shown.length > 0 && { conditions: shown }) };
 }

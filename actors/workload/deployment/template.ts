@@ -4,16 +4,16 @@ import { hashOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { ALLOWED, DESIRED, HASH_LABEL, notesOf, REVISION } from '../../../schemas/workload/notes.ts';
+import { ALLOWED, DESIRED, HASH_LABEL, userAnnotationsOf, REVISION } from '../../../schemas/workload/notes.ts';
 import { type PodTemplate, podTemplate } from '../../../schemas/workload/pod-template.ts';
 import { withoutZeroValues } from '../../../schemas/zero-values.ts';
-import { boundsOf } from './sizes.ts';
+import { rolloutBounds } from './sizes.ts';
 
 /** The alphabet that Kubernetes uses for generated names. */
 const LETTERS = 'bcdfghjklmnpqrstvwxz2456789';
 
 /** Returns a canonical text for a template. Equivalent templates have the same text. */
-export function textOf(template: PodTemplate): string {
+export function canonicalTemplate(template: PodTemplate): string {
   return literalText(
     withoutZeroValues(template, { apiVersion: 'v1', kind: 'PodTemplateSpec', codec: podTemplate }),
   );
@@ -34,23 +34,23 @@ function stableText(value: unknown): string {
 }
 
 /** `salt` distinguishes hashes of the same template, for example after a name collision. */
-export function hashFor(template: PodTemplate, more = ''): string {
-  const hash = hashOf(`${literalText(template)}${more}`);
+export function podTemplateHash(template: PodTemplate, salt = ''): string {
+  const hash = hashOf(`${literalText(template)}${salt}`);
   return [...String(hash)].map((digit) => LETTERS[digit.charCodeAt(0) % LETTERS.length]).join('');
 }
 
 /** Returns the ReplicaSet annotations for the Deployment's desired and maximum replicas. */
-export function sizeNotes(desired: number, allowed: number): Record<string, string> {
+export function replicaAnnotations(desired: number, allowed: number): Record<string, string> {
   return { [DESIRED]: String(desired), [ALLOWED]: String(allowed) };
 }
 
 /** Builds the ReplicaSet for the current template, with zero replicas. Scale requests set its size later. */
-export function setFor(deployment: Deployment, hash: string, revision: number): KubeObject {
+export function buildReplicaSet(deployment: Deployment, hash: string, revision: number): KubeObject {
   const { metadata, spec } = deployment;
   const { selector, template, minReadySeconds } = spec!;
   const labels = { ...template.metadata?.labels, [HASH_LABEL]: hash };
-  const { replicas, surge } = boundsOf(spec!);
-  const annotations = { ...notesOf(deployment as KubeObject), ...sizeNotes(replicas, replicas + surge) };
+  const { replicas, surge } = rolloutBounds(spec!);
+  const annotations = { ...userAnnotationsOf(deployment as KubeObject), ...replicaAnnotations(replicas, replicas + surge) };
   return {
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',

@@ -6,7 +6,7 @@ import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
 import { jobEffects } from './effects.ts';
-import { JobTold } from './events.ts';
+import { JobMessage } from './events.ts';
 import { jobMachine, stateFor } from './machine.ts';
 import { observePods, podSummary } from './observe.ts';
 import { jobStatus } from './status.ts';
@@ -14,7 +14,7 @@ import { jobStatus } from './status.ts';
 export const Job = defineKind({
   schema: jobKind,
   machine: jobMachine,
-  events: JobTold,
+  events: JobMessage,
   owns: [{ kind: podKind, summary: podSummary }],
   observe: observePods,
   // COMPAT(0.1.0): converts the state names of stored records.

@@ -2,10 +2,10 @@
 // and Complete or Failed follows when all pods have terminated. Pure.
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
-import type { Counts } from './count.ts';
+import type { JobCounts } from './count.ts';
 
 export interface Condition {
-  readonly type: 'Complete' | 'Failed' | 'Suspended' | Target['type'];
+  readonly type: 'Complete' | 'Failed' | 'Suspended' | JobOutcome['type'];
   readonly status: 'True' | 'False';
   readonly reason: string;
   readonly message: string;
@@ -13,72 +13,72 @@ export interface Condition {
   readonly changedAt: number;
 }
 
-export interface Target {
+export interface JobOutcome {
   readonly type: 'SuccessCriteriaMet' | 'FailureTarget';
   readonly reason: string;
   readonly message: string;
 }
 
-export const OVERDUE: Target = {
+export const DEADLINE_EXCEEDED: JobOutcome = {
   type: 'FailureTarget',
   reason: 'DeadlineExceeded',
   message: 'Job was active longer than specified deadline',
 };
-const FAILED_TOO_OFTEN: Target = {
+const BACKOFF_LIMIT_EXCEEDED: JobOutcome = {
   type: 'FailureTarget',
   reason: 'BackoffLimitExceeded',
   message: 'Job has reached the specified backoff limit',
 };
-const SUCCEEDED: Target = {
+const SUCCEEDED: JobOutcome = {
   type: 'SuccessCriteriaMet',
   reason: 'CompletionsReached',
   message: 'Reached expected number of succeeded pods',
 };
 
 /** `restarts` counts container restarts in active pods. With `restartPolicy: OnFailure`, they count as failures. */
-export function targetOf(
+export function jobOutcomeOf(
   { backoffLimit = 6, completions, template }: JobSpec,
-  { succeeded, failed }: Counts,
+  { succeeded, failed }: JobCounts,
   { active, restarts }: { readonly active: number; readonly restarts: number },
-): Target | undefined {
-  const isRestarted = template.spec.restartPolicy === 'OnFailure' && restarts >= Math.max(backoffLimit, 1);
-  if (failed > backoffLimit || isRestarted) return FAILED_TOO_OFTEN;
+): JobOutcome | undefined {
+  const hasTooManyRestarts = template.spec.restartPolicy === 'OnFailure' && restarts >= Math.max(backoffLimit, 1);
+  if (failed > backoffLimit || hasTooManyRestarts) return BACKOFF_LIMIT_EXCEEDED;
   return active === 0 && succeeded >= (completions ?? 1) ? SUCCEEDED : undefined;
 }
 
-interface Course {
-  readonly target: Target | undefined;
+interface JobProgress {
+  readonly target: JobOutcome | undefined;
   readonly isFinished: boolean;
   readonly suspend: boolean | undefined;
   readonly at: number;
 }
 
-export function conditionsAfter(
+export function jobConditions(
   before: readonly Condition[],
-  { target, isFinished, suspend, at }: Course,
+  { target, isFinished, suspend, at }: JobProgress,
 ): readonly Condition[] {
   const all = new Map(before.map((condition) => [condition.type, condition]));
-  const say = (type: Condition['type'], status: Condition['status'], reason: string, message: string) => {
+  const setCondition = (type: Condition['type'], status: Condition['status'], reason: string, message: string) => {
     if (all.get(type)?.status !== status) all.set(type, { type, status, reason, message, changedAt: at });
   };
   if (target) {
     const { type, reason, message } = target;
-    say(type, 'True', reason, message);
-    if (isFinished) say(type === 'FailureTarget' ? 'Failed' : 'Complete', 'True', reason, message);
-  } else if (suspend) say('Suspended', 'True', 'JobSuspended', 'Job suspended');
-  else if (all.has('Suspended')) say('Suspended', 'False', 'JobResumed', 'Job resumed');
+    setCondition(type, 'True', reason, message);
+    if (isFinished) setCondition(type === 'FailureTarget' ? 'Failed' : 'Complete', 'True', reason, message);
+  } else if (suspend) setCondition('Suspended', 'True', 'JobSuspended', 'Job suspended');
+  else if (all.has('Suspended')) setCondition('Suspended', 'False', 'JobResumed', 'Job resumed');
   return all.size === before.length && [...all.values()].every((one) => before.includes(one))
     ? before
     : [...all.values()];
 }
 
 /** Returns the Complete or Failed condition, if the Job has finished. */
-export function endOf(conditions: readonly Condition[]): Condition | undefined {
+export function finishedCondition(conditions: readonly Condition[]): Condition | undefined {
   return conditions.find(({ type }) => type === 'Complete' || type === 'Failed');
 }
 
 /** Returns the Events for conditions that have changed. */
-export function newsOf(before: readonly Condition[], after: readonly Condition[]): Occurrence[] {
+export function conditionEvents(before: readonly Condition[], after: readonly Condition[]): Occurrence[] {
   return after
     .filter((condition) => !before.includes(condition))
     .flatMap(({ type, status, reason, message }): Occurrence[] => {

@@ -9,27 +9,27 @@ import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/notes.t
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { inBatches } from '../batches.ts';
-import { UNKNOWN } from '../create.ts';
-import { end, makePods, podId } from '../pods.ts';
-import type { Drawn } from './count.ts';
-import { podFrom } from './pod.ts';
+import { UNKNOWN_OUTCOME } from '../create.ts';
+import { deleteWorkloadPods, createWorkloadPods, podId } from '../pods.ts';
+import type { TrackedPod } from './count.ts';
+import { buildJobPod } from './pod.ts';
 
 /** Attempts to patch a pod that is being modified concurrently. */
-const TRIES = 5;
+const MAX_PATCH_ATTEMPTS = 5;
 
-const make: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, Drawn>> }, scope) => {
-  const bodyOf = (name: string) => podFrom(scope.object, name, pods[name]!.index);
-  const unmade = await makePods(Object.keys(pods), bodyOf, scope);
-  return unmade && { type: 'job.unmade', ...unmade };
+const createJobPods: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, TrackedPod>> }, scope) => {
+  const bodyOf = (name: string) => buildJobPod(scope.object, name, pods[name]!.index);
+  const failure = await createWorkloadPods(Object.keys(pods), bodyOf, scope);
+  return failure && { type: 'job.unmade', ...failure };
 };
 
-const release: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+const releasePods: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
   await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
-    for (let attempt = 1; attempt <= TRIES; attempt += 1) {
+    for (let attempt = 1; attempt <= MAX_PATCH_ATTEMPTS; attempt += 1) {
       try {
-        return await letGo(name, uid, scope);
+        return await removeTrackingFinalizer(name, uid, scope);
       } catch (error) {
-        if (hasCode(error, 'NOT_FOUND', ...UNKNOWN)) return;
+        if (hasCode(error, 'NOT_FOUND', ...UNKNOWN_OUTCOME)) return;
         if (!hasCode(error, 'CONFLICT')) throw error;
       }
     }
@@ -41,7 +41,7 @@ const release: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<str
  * Reads the pod from the store first, since a patch replaces the whole list of finalizers. Errors: `CONFLICT` when the
  * pod has changed since.
  */
-async function letGo(name: string, uid: string, scope: EffectScope<Job>): Promise<void> {
+async function removeTrackingFinalizer(name: string, uid: string, scope: EffectScope<Job>): Promise<void> {
   const key = keyOf(podId(scope, name));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const entry = await bucket.get(key);
@@ -58,4 +58,4 @@ const expire: PerformEffect<Job> = async (_params, { ask, self, uid }) => {
   return undefined;
 };
 
-export const jobEffects = { createPods: make, deletePods: end, releasePods: release, expire };
+export const jobEffects = { createPods: createJobPods, deletePods: deleteWorkloadPods, releasePods: releasePods, expire };

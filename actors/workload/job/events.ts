@@ -4,7 +4,7 @@ import { meta } from '../../../schemas/meta.ts';
 
 const state = t.keyof({ running: null, succeeded: null, failed: null });
 
-const PodSeen = t.intersection(
+const ObservedJobPod = t.intersection(
   [
     t.type({
       name: t.string,
@@ -22,30 +22,30 @@ const PodSeen = t.intersection(
   ],
   'PodSeen',
 );
-export type PodSeen = t.TypeOf<typeof PodSeen>;
+export type ObservedJobPod = t.TypeOf<typeof ObservedJobPod>;
 
 /** The pods that a Job has not yet counted and released, as the view shows them at `revision`. */
-export const JobSeen = t.type(
+export const JobObserved = t.type(
   {
     type: t.literal('job.seen'),
     uid: t.string,
     generation: meta(t.number, "The Job's generation when the pods were observed."),
     revision: t.number,
-    pods: t.array(PodSeen),
+    pods: t.array(ObservedJobPod),
   },
   'JobSeen',
 );
-export type JobSeen = t.TypeOf<typeof JobSeen>;
+export type JobObserved = t.TypeOf<typeof JobObserved>;
 
 /** These pods were not created. `message` gives the reason if that was an error. */
-export const JobUnmade = t.intersection(
+export const JobPodsNotCreated = t.intersection(
   [t.type({ type: t.literal('job.unmade'), names: t.array(t.string) }), t.partial({ message: t.string })],
   'JobUnmade',
 );
-export type JobUnmade = t.TypeOf<typeof JobUnmade>;
+export type JobPodsNotCreated = t.TypeOf<typeof JobPodsNotCreated>;
 
-export const JobTold = t.union([JobSeen, JobUnmade]);
+export const JobMessage = t.union([JobObserved, JobPodsNotCreated]);
 
 export const JOB_TIMERS = ['job.again', 'job.overdue', 'job.expired'] as const;
 
-export type JobEvent = t.TypeOf<typeof JobTold> | { readonly type: (typeof JOB_TIMERS)[number] };
+export type JobEvent = t.TypeOf<typeof JobMessage> | { readonly type: (typeof JOB_TIMERS)[number] };

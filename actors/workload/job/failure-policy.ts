@@ -23,14 +23,14 @@ export function failureOf({ status }: Pod): Failure {
 }
 
 /** `why` is Kubernetes' message for the condition of a Job that fails because of the rule. */
-export function judged(
+export function matchFailurePolicy(
   { rules }: PodFailurePolicy,
   { exits, conditions }: Failure,
   pod: string,
 ): { action: Rule['action']; why: string } | undefined {
   for (const [at, { action, onExitCodes, onPodConditions = [] }] of rules.entries()) {
     const by = `matching ${action} rule at index ${at}`;
-    const exit = onExitCodes && exits.find((one) => fits(onExitCodes, one));
+    const exit = onExitCodes && exits.find((one) => matchesExitCodes(onExitCodes, one));
     if (exit) {
       return {
         action,
@@ -45,7 +45,7 @@ export function judged(
   return undefined;
 }
 
-function fits({ containerName, operator, values }: NonNullable<Rule['onExitCodes']>, exit: Exit): boolean {
+function matchesExitCodes({ containerName, operator, values }: NonNullable<Rule['onExitCodes']>, exit: Exit): boolean {
   if (containerName && containerName !== exit.name) return false;
   return values.includes(exit.exitCode) === (operator === 'In');
 }

@@ -1,13 +1,13 @@
 // The completed indexes of an Indexed Job, stored as ranges and shown as `0-2,5` in its status. Pure.
 
 /** Inclusive ranges that are sorted and not adjacent. */
-export type Ranges = readonly (readonly [number, number])[];
+export type IndexRanges = readonly (readonly [number, number])[];
 
-export function hasIndex(ranges: Ranges, index: number): boolean {
+export function hasIndex(ranges: IndexRanges, index: number): boolean {
   return ranges.some(([first, last]) => first <= index && index <= last);
 }
 
-export function withIndex(ranges: Ranges, index: number): Ranges {
+export function withIndex(ranges: IndexRanges, index: number): IndexRanges {
   if (hasIndex(ranges, index)) return ranges;
   const before = ranges.find(([, last]) => last === index - 1);
   const after = ranges.find(([first]) => first === index + 1);
@@ -17,13 +17,13 @@ export function withIndex(ranges: Ranges, index: number): Ranges {
 }
 
 /** Counts only the indexes below `end`, since an Indexed Job can be scaled down. */
-export function countBelow(ranges: Ranges, end: number): number {
+export function countBelow(ranges: IndexRanges, end: number): number {
   return ranges.reduce((sum, [first, last]) => sum + Math.max(0, Math.min(last + 1, end) - first), 0);
 }
 
 /** Returns the first `count` indexes below `end` that are neither completed nor in use. */
 export function freeIndexes(
-  ranges: Ranges,
+  ranges: IndexRanges,
   taken: ReadonlySet<number | undefined>,
   end: number,
   count: number,
@@ -37,7 +37,7 @@ export function freeIndexes(
   return free;
 }
 
-export function textOfIndexes(ranges: Ranges): string {
+export function formatIndexes(ranges: IndexRanges): string {
   // As in Kubernetes, two consecutive indexes are written as a list, not as a range.
   const text = ([first, last]: readonly [number, number]) =>
     first === last ? `${first}` : `${first}${last === first + 1 ? ',' : '-'}${last}`;

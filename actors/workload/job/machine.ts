@@ -10,11 +10,11 @@ import { REPEAT_MS } from '../batches.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
-import { endOf, newsOf, OVERDUE } from './conditions.ts';
-import type { Drawn } from './count.ts';
+import { finishedCondition, conditionEvents, DEADLINE_EXCEEDED } from './conditions.ts';
+import type { TrackedPod } from './count.ts';
 import type { JobEvent } from './events.ts';
 import { JOB_TIMERS } from './events.ts';
-import { isNews, type JobContext, planOf } from './plan.ts';
+import { needsJobUpdate, type JobContext, planJob } from './plan.ts';
 
 type Uids = Readonly<Record<string, string>>;
 
@@ -24,8 +24,8 @@ function hasPendingWrites({ making, ending, releasing }: JobContext): boolean {
 
 const states = derivedStates<JobContext>()([
   { state: 'scaling', guard: 'hasPendingWrites', when: hasPendingWrites },
-  { state: 'complete', guard: 'isComplete', when: (job) => endOf(job.conditions)?.type === 'Complete' },
-  { state: 'failed', guard: 'hasFailed', when: (job) => !!endOf(job.conditions) },
+  { state: 'complete', guard: 'isComplete', when: (job) => finishedCondition(job.conditions)?.type === 'Complete' },
+  { state: 'failed', guard: 'hasFailed', when: (job) => !!finishedCondition(job.conditions) },
   { state: 'suspended', guard: 'isSuspended', when: (job) => !!job.object.spec!.suspend },
   { state: 'running', guard: 'isActive' },
 ]);
@@ -33,7 +33,7 @@ const states = derivedStates<JobContext>()([
 export const { stateFor } = states;
 
 const writes = pendingWrites(states, 'scaling', {
-  createPods: (context) => ({ pods: drawnOf(context, context.making) }),
+  createPods: (context) => ({ pods: trackedPodsNamed(context, context.making) }),
   deletePods: ({ ending }) => ({ pods: ending }),
   releasePods: ({ releasing }) => ({ pods: releasing }),
 });
@@ -42,7 +42,7 @@ export const jobMachine = setup({
   types: machineTypes<JobContext, JobEvent>(),
   actions: {
     ...kernelEffects,
-    createPods: effect<{ pods: Readonly<Record<string, Drawn>> }>(),
+    createPods: effect<{ pods: Readonly<Record<string, TrackedPod>> }>(),
     deletePods: effect<{ pods: Uids }>(),
     releasePods: effect<{ pods: Uids }>(),
     expire: effect(),
@@ -73,20 +73,20 @@ export const jobMachine = setup({
   }),
   initial: 'running',
   on: {
-    'object.created': { actions: assign(({ context }) => ({ object: marked(context.object) })) },
+    'object.created': { actions: assign(({ context }) => ({ object: withGeneratedSelector(context.object) })) },
     'object.deleted': '.gone',
     'job.seen': {
-      guard: ({ context, event }) => isNews(context, event, event.at),
+      guard: ({ context, event }) => needsJobUpdate(context, event, event.at),
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const after = planOf(context, event, event.at);
+        const after = planJob(context, event, event.at);
         enqueue.assign({ heldUntil: undefined, ...after });
         enqueue('setTimers');
-        for (const params of newsOf(context.conditions, after.conditions)) enqueue({ type: 'note', params });
-        const end = !endOf(context.conditions) && endOf(after.conditions);
+        for (const params of conditionEvents(context.conditions, after.conditions)) enqueue({ type: 'note', params });
+        const end = !finishedCondition(context.conditions) && finishedCondition(after.conditions);
         if (end) enqueue({ type: 'announce', params: { fact: end.type.toLowerCase(), reason: end.reason } });
         const making = after.making.filter((name) => !context.making.includes(name));
         const added = writes.added(context, {
-          createPods: { pods: drawnOf(after, making) },
+          createPods: { pods: trackedPodsNamed(after, making) },
           deletePods: { pods: addedTo(context.ending, after.ending) },
           releasePods: { pods: addedTo(context.releasing, after.releasing) },
         });
@@ -94,7 +94,7 @@ export const jobMachine = setup({
       }),
     },
     'job.again': { actions: assign({ heldUntil: undefined }) },
-    'job.overdue': { guard: ({ context }) => !context.target, actions: assign({ target: OVERDUE }) },
+    'job.overdue': { guard: ({ context }) => !context.target, actions: assign({ target: DEADLINE_EXCEEDED }) },
     'job.expired': '.expiring',
   },
   states: {
@@ -125,25 +125,25 @@ export const jobMachine = setup({
   },
 });
 
-function drawnOf({ pods }: JobContext, names: readonly string[]): Record<string, Drawn> {
+function trackedPodsNamed({ pods }: JobContext, names: readonly string[]): Record<string, TrackedPod> {
   return Object.fromEntries(names.map((name) => [name, pods[name]!]));
 }
 
 /** Returns the deadline of each timer, or undefined for a timer that is not needed. */
 function deadlinesOf({ object, target, conditions, startedAt, heldUntil }: JobContext) {
   const { activeDeadlineSeconds, suspend, ttlSecondsAfterFinished } = object.spec!;
-  const end = endOf(conditions);
+  const end = finishedCondition(conditions);
   const isTimed = startedAt !== undefined && activeDeadlineSeconds !== undefined && !target && !suspend;
-  const isToGo = end && ttlSecondsAfterFinished !== undefined;
+  const hasTtl = end && ttlSecondsAfterFinished !== undefined;
   return {
     'job.again': target ? undefined : heldUntil,
     'job.overdue': isTimed ? startedAt + activeDeadlineSeconds * 1_000 : undefined,
-    'job.expired': isToGo ? end.changedAt + ttlSecondsAfterFinished * 1_000 : undefined,
+    'job.expired': hasTtl ? end.changedAt + ttlSecondsAfterFinished * 1_000 : undefined,
   };
 }
 
 /** Adds the generated labels and selector that identify the Job's pods, as kube-apiserver does. */
-function marked(job: Job): Job {
+function withGeneratedSelector(job: Job): Job {
   const { metadata, spec } = job;
   const { template, selector, manualSelector } = spec!;
   const labels = { ...template.metadata?.labels, ...(!manualSelector && labelsOfJob(metadata)) };

@@ -7,38 +7,38 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { stateOf } from '../../kernel/store/record.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
-import type { JobSeen, PodSeen } from './events.ts';
-import { type Failure, failureOf, judged } from './failure-policy.ts';
+import type { JobObserved, ObservedJobPod } from './events.ts';
+import { type Failure, failureOf, matchFailurePolicy } from './failure-policy.ts';
 import type { JobContext } from './plan.ts';
 
-interface KnownPod extends PodSeen {
+interface JobPodSummary extends ObservedJobPod {
   readonly failure?: Failure;
 }
 
-export const podSummary = summarize(knownPod);
+export const podSummary = summarize(summarizePod);
 
 /** Omits the pods that the Job has counted and released. */
-export function observePods({ context: { object, pods }, owned, view }: ObserveScope<JobContext>): JobSeen {
+export function observePods({ context: { object, pods }, owned, view }: ObserveScope<JobContext>): JobObserved {
   const { metadata, spec } = object;
   const all = owned(podKind).map(podSummary);
   const { uid = '', generation = 1, namespace } = metadata;
   const policy = spec!.podFailurePolicy;
-  const mine = all.filter(
+  const unreleased = all.filter(
     ({ name, state, held }) => held || state === 'running' || Object.hasOwn(pods, name),
   );
-  const told = mine.map(({ failure, ...pod }): PodSeen => {
-    return { ...pod, ...(policy && failure && judged(policy, failure, `${namespace}/${pod.name}`)) };
+  const observed = unreleased.map(({ failure, ...pod }): ObservedJobPod => {
+    return { ...pod, ...(policy && failure && matchFailurePolicy(policy, failure, `${namespace}/${pod.name}`)) };
   });
-  return { type: 'job.seen', uid, generation, revision: view.revision, pods: told };
+  return { type: 'job.seen', uid, generation, revision: view.revision, pods: observed };
 }
 
-function knownPod({ record }: ViewEntry<Pod>): KnownPod {
+function summarizePod({ record }: ViewEntry<Pod>): JobPodSummary {
   const pod = record.object;
   const { name, uid = '', finalizers = [], deletionTimestamp } = pod.metadata;
   const { phase, conditions = [], containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
   // A force-deleted pod may never have reported a final phase.
-  const isOver = phase === 'Failed' || stateOf(record).value === 'gone';
-  const state = phase === 'Succeeded' ? 'succeeded' : isOver ? 'failed' : 'running';
+  const isFailed = phase === 'Failed' || stateOf(record).value === 'gone';
+  const state = phase === 'Succeeded' ? 'succeeded' : isFailed ? 'failed' : 'running';
   const restarts = [...initContainerStatuses, ...containerStatuses].map(
     ({ restartCount = 0 }) => restartCount,
   );

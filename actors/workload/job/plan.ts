@@ -14,14 +14,14 @@ import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
-import { AT_ONCE, creatable } from '../back-off.ts';
-import { type Condition, conditionsAfter, type Target, targetOf } from './conditions.ts';
-import { type Counts, countsAfter, type Drawn } from './count.ts';
-import type { JobSeen, PodSeen } from './events.ts';
+import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
+import { type Condition, jobConditions, type JobOutcome, jobOutcomeOf } from './conditions.ts';
+import { type JobCounts, countFinishedPods, type TrackedPod } from './count.ts';
+import type { JobObserved, ObservedJobPod } from './events.ts';
 import { freeIndexes } from './indexes.ts';
-import { podNameOf } from './pod.ts';
+import { jobPodName } from './pod.ts';
 
-export interface JobContext extends Counts {
+export interface JobContext extends JobCounts {
   readonly object: Job;
   /** Number of pod names generated so far. */
   readonly drawn: number;
@@ -39,7 +39,7 @@ export interface JobContext extends Counts {
   readonly heldUntil?: number;
   readonly startedAt?: number;
   /** The outcome that the Job will have once all of its pods have terminated. */
-  readonly target?: Target;
+  readonly target?: JobOutcome;
   readonly conditions: readonly Condition[];
   /** View revision and generation at the last reconcile. */
   readonly seenAt: number;
@@ -48,55 +48,55 @@ export interface JobContext extends Counts {
 
 /** Kubernetes' backoff after a pod failure. It doubles with each consecutive failure, up to the maximum. */
 const FIRST_DELAY_MS = 10_000;
-const MOST_DELAY_MS = 360_000;
+const MAX_DELAY_MS = 360_000;
 
-export function planOf(before: JobContext, seen: JobSeen, at: number): JobContext {
+export function planJob(before: JobContext, observed: JobObserved, at: number): JobContext {
   const { object } = before;
   const spec = object.spec!;
-  const { counts, releasing, verdict } = countsAfter(before, seen.pods, spec);
-  const isOpen = ({ name }: PodSeen) => Object.hasOwn(counts.pods, name);
-  const running = seen.pods.filter(({ state }) => state === 'running');
-  const staying = running.filter((pod) => !pod.leaving && isOpen(pod));
-  const leaving = running.filter((pod) => pod.leaving);
-  const shown = new Set(seen.pods.map(({ name }) => name));
+  const { counts, releasing, verdict } = countFinishedPods(before, observed.pods, spec);
+  const isTracked = ({ name }: ObservedJobPod) => Object.hasOwn(counts.pods, name);
+  const running = observed.pods.filter(({ state }) => state === 'running');
+  const activePods = running.filter((pod) => !pod.leaving && isTracked(pod));
+  const terminatingPods = running.filter((pod) => pod.leaving);
+  const shown = new Set(observed.pods.map(({ name }) => name));
   const making = Object.keys(counts.pods).filter((name) => !shown.has(name));
-  const active = staying.length + making.length;
-  const restarts = staying.reduce((sum, pod) => sum + pod.restarts, 0);
-  const target = before.target ?? verdict ?? targetOf(spec, counts, { active, restarts });
-  const isFinished = target !== undefined && Object.keys(counts.pods).length + leaving.length === 0;
-  const wanted = target || spec.suspend ? 0 : wantedBy(spec, counts.succeeded, active);
-  const told = toldToEnd(staying, counts.pods, active - wanted, spec);
-  const heldUntil = heldAfter(before, counts, at);
+  const active = activePods.length + making.length;
+  const restarts = activePods.reduce((sum, pod) => sum + pod.restarts, 0);
+  const target = before.target ?? verdict ?? jobOutcomeOf(spec, counts, { active, restarts });
+  const isFinished = target !== undefined && Object.keys(counts.pods).length + terminatingPods.length === 0;
+  const wanted = target || spec.suspend ? 0 : desiredActivePods(spec, counts.succeeded, active);
+  const deletions = selectPodsToDelete(activePods, counts.pods, active - wanted, spec);
+  const heldUntil = backoffDeadline(before, counts, at);
   // With `podReplacementPolicy: Failed`, a terminating pod is not replaced until it has terminated.
-  const placed = active + leaving.filter(isOpen).length;
+  const occupied = active + terminatingPods.filter(isTracked).length;
   const refusals =
     before.making.length > 0 && making.length === 0 && heldUntil === undefined ? 0 : before.refusals;
   const missing =
-    heldUntil !== undefined ? 0 : Math.min(wanted - placed, creatable(making.length, refusals > 0));
-  const fresh = draw({ ...before, ...counts }, missing, spec);
-  const conditions = conditionsAfter(before.conditions, { target, isFinished, suspend: spec.suspend, at });
+    heldUntil !== undefined ? 0 : Math.min(wanted - occupied, remainingCreations(making.length, refusals > 0));
+  const created = generatePodNames({ ...before, ...counts }, missing, spec);
+  const conditions = jobConditions(before.conditions, { target, isFinished, suspend: spec.suspend, at });
   const isResumed = isSuspended(before.conditions) && !isSuspended(conditions);
   const startedAt = spec.suspend || (before.startedAt !== undefined && !isResumed) ? before.startedAt : at;
   return {
     object,
     ...counts,
-    pods: { ...counts.pods, ...told.pods, ...fresh },
-    drawn: before.drawn + Object.keys(fresh).length,
-    making: [...making, ...Object.keys(fresh)],
-    ending: told.uids,
+    pods: { ...counts.pods, ...deletions.pods, ...created },
+    drawn: before.drawn + Object.keys(created).length,
+    making: [...making, ...Object.keys(created)],
+    ending: deletions.uids,
     releasing,
     tally: {
-      active: staying.length,
-      ready: staying.filter(({ ready }) => ready).length,
-      terminating: leaving.length,
+      active: activePods.length,
+      ready: activePods.filter(({ ready }) => ready).length,
+      terminating: terminatingPods.length,
     },
     refusals,
     ...(heldUntil !== undefined && { heldUntil }),
     ...(startedAt !== undefined && { startedAt }),
     ...(target && { target }),
     conditions,
-    seenAt: seen.revision,
-    generation: seen.generation,
+    seenAt: observed.revision,
+    generation: observed.generation,
   };
 }
 
@@ -105,61 +105,61 @@ function isSuspended(conditions: readonly Condition[]): boolean {
 }
 
 /** A failed pod delays the next creations, and a successful pod ends the delay. */
-function heldAfter(
+function backoffDeadline(
   before: JobContext,
-  { succeeded, failed, failures }: Counts,
+  { succeeded, failed, failures }: JobCounts,
   at: number,
 ): number | undefined {
-  if (failed > before.failed) return at + backOff(failures - 1, FIRST_DELAY_MS, MOST_DELAY_MS);
-  const isOver = succeeded > before.succeeded || (before.heldUntil ?? 0) <= at;
-  return isOver ? undefined : before.heldUntil;
+  if (failed > before.failed) return at + backOff(failures - 1, FIRST_DELAY_MS, MAX_DELAY_MS);
+  const hasBackoffEnded = succeeded > before.succeeded || (before.heldUntil ?? 0) <= at;
+  return hasBackoffEnded ? undefined : before.heldUntil;
 }
 
 /** Without `completions`, one success is enough: no new pods are created, and the running ones finish. */
-function wantedBy({ completions, parallelism = 1 }: JobSpec, succeeded: number, active: number): number {
+function desiredActivePods({ completions, parallelism = 1 }: JobSpec, succeeded: number, active: number): number {
   if (completions === undefined) return succeeded > 0 ? active : parallelism;
   return Math.max(0, Math.min(parallelism, completions - succeeded));
 }
 
 /** Selects the pods to delete, in this order: already selected, beyond the last index, unready, newest. */
-function toldToEnd(
-  staying: readonly PodSeen[],
-  pods: Readonly<Record<string, Drawn>>,
+function selectPodsToDelete(
+  activePods: readonly ObservedJobPod[],
+  pods: Readonly<Record<string, TrackedPod>>,
   surplus: number,
   { completions }: JobSpec,
-): { pods: Record<string, Drawn>; uids: Record<string, string> } {
-  const rank = ({ name, ready }: PodSeen) => {
+): { pods: Record<string, TrackedPod>; uids: Record<string, string> } {
+  const rank = ({ name, ready }: ObservedJobPod) => {
     const { isTold, index = 0 } = pods[name]!;
     if (isTold) return 0;
     return index >= (completions ?? Number.POSITIVE_INFINITY) ? 1 : ready ? 3 : 2;
   };
-  const least = staying.filter((pod) => rank(pod) < 2).length;
-  const first = [...staying].reverse().sort((left, right) => rank(left) - rank(right));
-  const told = first.slice(0, Math.min(Math.max(surplus, least), AT_ONCE));
+  const mustDelete = activePods.filter((pod) => rank(pod) < 2).length;
+  const sorted = [...activePods].reverse().sort((left, right) => rank(left) - rank(right));
+  const deletions = sorted.slice(0, Math.min(Math.max(surplus, mustDelete), MAX_OUTSTANDING));
   return {
-    pods: Object.fromEntries(told.map(({ name }) => [name, { ...pods[name], isTold: true as const }])),
-    uids: Object.fromEntries(told.map(({ name, uid }) => [name, uid])),
+    pods: Object.fromEntries(deletions.map(({ name }) => [name, { ...pods[name], isTold: true as const }])),
+    uids: Object.fromEntries(deletions.map(({ name, uid }) => [name, uid])),
   };
 }
 
-function draw(
+function generatePodNames(
   { object: { metadata }, drawn, pods, completed }: JobContext,
   count: number,
   { completionMode, completions = 0 }: JobSpec,
-): Record<string, Drawn> {
+): Record<string, TrackedPod> {
   if (count <= 0) return {};
   if (completionMode !== 'Indexed') {
     const numbers = Array.from({ length: count }, (_, at) => drawn + at);
-    return Object.fromEntries(numbers.map((number) => [podNameOf(metadata, number), {}]));
+    return Object.fromEntries(numbers.map((number) => [jobPodName(metadata, number), {}]));
   }
   const taken = new Set(Object.values(pods).map(({ index }) => index));
   const free = freeIndexes(completed, taken, completions, count);
-  return Object.fromEntries(free.map((index, at) => [podNameOf(metadata, drawn + at, index), { index }]));
+  return Object.fromEntries(free.map((index, at) => [jobPodName(metadata, drawn + at, index), { index }]));
 }
 
 /** True when the observation is current for this Job's UID and generation, and changes its context. */
-export function isNews(context: JobContext, seen: JobSeen, at: number): boolean {
+export function needsJobUpdate(context: JobContext, observed: JobObserved, at: number): boolean {
   const { uid, generation } = context.object.metadata;
-  if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;
-  return !sameJson({ ...planOf(context, seen, at), seenAt: 0 }, { ...context, seenAt: 0 });
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  return !sameJson({ ...planJob(context, observed, at), seenAt: 0 }, { ...context, seenAt: 0 });
 }

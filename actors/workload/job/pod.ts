@@ -8,26 +8,26 @@ import { JOB_INDEX, JOB_TRACKING } from '../../../schemas/workload/notes.ts';
 
 /** Maximum length of a name before its generated suffix. The index is never truncated. */
 const MAX_PREFIX = 58;
-const LETTERS = 5;
-const ENDS = 36 ** LETTERS;
+const SUFFIX_LENGTH = 5;
+const SUFFIX_COUNT = 36 ** SUFFIX_LENGTH;
 /** Coprime with the number of suffixes, so every suffix is used before any repeats. */
 const STEP = 23_456_789;
 
 /** Returns the name of the Job's pod with this sequence number. It is unique within the Job. */
-export function podNameOf({ name, uid = '' }: ObjectMeta, number: number, index?: number): string {
-  const end = (hashOf(uid) + number * STEP) % ENDS;
-  return prefixOf(name, index) + end.toString(36).padStart(LETTERS, '0');
+export function jobPodName({ name, uid = '' }: ObjectMeta, number: number, index?: number): string {
+  const suffix = (hashOf(uid) + number * STEP) % SUFFIX_COUNT;
+  return prefixOf(name, index) + suffix.toString(36).padStart(SUFFIX_LENGTH, '0');
 }
 
 function prefixOf(job: string, index: number | undefined): string {
-  const end = index === undefined ? '-' : `-${index}-`;
-  return `${job.slice(0, MAX_PREFIX - end.length)}${end}`;
+  const suffix = index === undefined ? '-' : `-${index}-`;
+  return `${job.slice(0, MAX_PREFIX - suffix.length)}${suffix}`;
 }
 
-export function podFrom(job: Job, name: string, index: number | undefined): KubeObject {
+export function buildJobPod(job: Job, name: string, index: number | undefined): KubeObject {
   const { metadata = {}, spec } = job.spec!.template;
-  const mark = index !== undefined && { [JOB_INDEX]: String(index) };
-  const containers = (all: readonly Container[]) => (mark ? all.map(withIndex) : all);
+  const indexLabel = index !== undefined && { [JOB_INDEX]: String(index) };
+  const containers = (all: readonly Container[]) => (indexLabel ? all.map(withIndex) : all);
   return {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -35,14 +35,14 @@ export function podFrom(job: Job, name: string, index: number | undefined): Kube
       name,
       generateName: prefixOf(job.metadata.name, index),
       namespace: job.metadata.namespace,
-      labels: { ...metadata.labels, ...mark },
-      ...((metadata.annotations || mark) && { annotations: { ...metadata.annotations, ...mark } }),
+      labels: { ...metadata.labels, ...indexLabel },
+      ...((metadata.annotations || indexLabel) && { annotations: { ...metadata.annotations, ...indexLabel } }),
       finalizers: [...(metadata.finalizers ?? []), JOB_TRACKING],
       ownerReferences: [controlledBy(job as KubeObject)],
     },
     spec: {
       ...spec,
-      ...(mark && { hostname: `${job.metadata.name}-${index}` }),
+      ...(indexLabel && { hostname: `${job.metadata.name}-${index}` }),
       containers: containers(spec.containers),
       ...(spec.initContainers && { initContainers: containers(spec.initContainers) }),
     },

@@ -2,14 +2,14 @@
 import { timestamp } from '../../../schemas/time.ts';
 import type { JobStatus } from '../../../schemas/workload/job.ts';
 import type { State } from '../../kernel/activation/step.ts';
-import { endOf } from './conditions.ts';
-import { textOfIndexes } from './indexes.ts';
+import { finishedCondition } from './conditions.ts';
+import { formatIndexes } from './indexes.ts';
 import type { JobContext } from './plan.ts';
 
 export function jobStatus({ context }: State<JobContext>): JobStatus {
   const { object, tally, succeeded, failed, completed, startedAt, conditions } = context;
   const isIndexed = object.spec?.completionMode === 'Indexed';
-  const end = endOf(conditions);
+  const end = finishedCondition(conditions);
   const shown = conditions.map(({ changedAt, ...condition }) => {
     const time = timestamp(changedAt);
     return { ...condition, lastProbeTime: time, lastTransitionTime: time };
@@ -20,7 +20,7 @@ export function jobStatus({ context }: State<JobContext>): JobStatus {
     ...Object.fromEntries(counts),
     ready: tally.ready,
     terminating: tally.terminating,
-    ...(isIndexed && completed.length > 0 && { completedIndexes: textOfIndexes(completed) }),
+    ...(isIndexed && completed.length > 0 && { completedIndexes: formatIndexes(completed) }),
     ...(startedAt !== undefined && { startTime: timestamp(startedAt) }),
     ...(end?.type === 'Complete' && { completionTime: timestamp(end.changedAt) }),
     ...(shown.length > 0 && { conditions: shown }),

@@ -5,26 +5,26 @@ import { replicationControllerKind } from '../../../schemas/workload/replication
 import { defineKind, type KindOptions } from '../../kernel/registry/define-kind.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
-import { end, makePods, podOf } from '../pods.ts';
+import { deleteWorkloadPods, createWorkloadPods, podFromTemplate } from '../pods.ts';
 import { scale } from '../scale.ts';
-import { SetTold } from './events.ts';
+import { SetMessage } from './events.ts';
 import { replicaSetMachine, stateFor } from './machine.ts';
 import { adoption, observePods, podSummary } from './observe.ts';
-import { setStatus } from './status.ts';
+import { buildReplicaSetStatus } from './status.ts';
 
 const shared: Omit<KindOptions<typeof replicaSetMachine>, 'schema'> = {
   machine: replicaSetMachine,
-  events: SetTold,
+  events: SetMessage,
   owns: [{ kind: podKind, summary: podSummary }],
   watches: [adoption.orphans],
   observe: observePods,
   effects: {
     async createPods({ names }, scope) {
       const { object } = scope;
-      const failed = await makePods(names, (name) => podOf(object, name, object.spec!.template), scope);
+      const failed = await createWorkloadPods(names, (name) => podFromTemplate(object, name, object.spec!.template), scope);
       return failed && { type: 'replicaset.unmade', ...failed };
     },
-    deletePods: end,
+    deletePods: deleteWorkloadPods,
   },
   verbs: { scale },
 };
@@ -33,7 +33,7 @@ export const ReplicationController = defineKind({
   ...shared,
   schema: replicationControllerKind,
   status(state) {
-    const { terminatingReplicas: _, ...status } = setStatus(state);
+    const { terminatingReplicas: _, ...status } = buildReplicaSetStatus(state);
     return status;
   },
   checkLimits: limitReplicas(replicationControllerKind),
@@ -42,7 +42,7 @@ export const ReplicationController = defineKind({
 export const ReplicaSet = defineKind({
   ...shared,
   schema: replicaSetKind,
-  status: setStatus,
+  status: buildReplicaSetStatus,
   checkLimits: limitReplicas(replicaSetKind),
   // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [

@@ -35,17 +35,17 @@ export const SetCounted = t.intersection(
 export type SetCounted = t.TypeOf<typeof SetCounted>;
 
 /** These pods were not created. `message` gives the reason if that was an error. */
-export const SetUnmade = t.intersection(
+export const SetPodsNotCreated = t.intersection(
   [
     t.type({ type: t.literal('replicaset.unmade'), names: t.array(t.string) }),
     t.partial({ message: t.string }),
   ],
   'SetUnmade',
 );
-export type SetUnmade = t.TypeOf<typeof SetUnmade>;
+export type SetPodsNotCreated = t.TypeOf<typeof SetPodsNotCreated>;
 
 /** A scale request from the Deployment. Requests are numbered, so that a late one is ignored. */
-export const SetOrdered = t.intersection(
+export const SetScaleRequest = t.intersection(
   [
     t.type({
       type: t.literal('replicaset.ordered'),
@@ -59,8 +59,8 @@ export const SetOrdered = t.intersection(
   ],
   'SetOrdered',
 );
-export type SetOrdered = t.TypeOf<typeof SetOrdered>;
+export type SetScaleRequest = t.TypeOf<typeof SetScaleRequest>;
 
-export const SetTold = t.union([SetCounted, SetUnmade, SetOrdered]);
+export const SetMessage = t.union([SetCounted, SetPodsNotCreated, SetScaleRequest]);
 
-export type SetEvent = t.TypeOf<typeof SetTold> | { readonly type: 'replicaset.again' };
+export type SetEvent = t.TypeOf<typeof SetMessage> | { readonly type: 'replicaset.again' };

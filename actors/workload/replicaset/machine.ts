@@ -6,8 +6,8 @@ import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machi
 import { retryDelayMs } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';
-import { isOrder, obeyed } from './orders.ts';
-import { isNews, NOT_COUNTED, planOf, type SetContext } from './plan.ts';
+import { isNewScaleRequest, applyScaleRequest } from './orders.ts';
+import { needsReplicaSetUpdate, NOT_COUNTED, planReplicaSet, type SetContext } from './plan.ts';
 
 function hasPendingWrites({ making, ending }: SetContext): boolean {
   return making.length + Object.keys(ending).length > 0;
@@ -45,9 +45,9 @@ export const replicaSetMachine = setup({
   initial: 'progressing',
   on: {
     'replicaset.counted': {
-      guard: ({ context, event }) => isNews(context, event),
+      guard: ({ context, event }) => needsReplicaSetUpdate(context, event),
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const { make: names, end: pods, context: after } = planOf(context, event);
+        const { toCreate: names, toDelete: pods, context: after } = planReplicaSet(context, event);
         enqueue.assign({ failure: undefined, isHeldBack: undefined, ...after });
         const added = writes.added(context, {
           createPods: names.length > 0 && { names },
@@ -57,8 +57,8 @@ export const replicaSetMachine = setup({
       }),
     },
     'replicaset.ordered': {
-      guard: ({ context, event }) => isOrder(context, event),
-      actions: assign(({ context, event }) => obeyed(context, event)),
+      guard: ({ context, event }) => isNewScaleRequest(context, event),
+      actions: assign(({ context, event }) => applyScaleRequest(context, event)),
     },
     'replicaset.again': { actions: assign({ isHeldBack: undefined }) },
     'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },

@@ -14,13 +14,13 @@ import { Adoption } from '../adoption.ts';
 import { retryDelayMs } from '../back-off.ts';
 import type { SetCounted } from './events.ts';
 import type { SetContext } from './plan.ts';
-import { type KnownPod, ranked } from './ranking.ts';
+import { type ReplicaPodSummary, sortForDeletion } from './ranking.ts';
 
 const COST = 'controller.kubernetes.io/pod-deletion-cost';
 /** Failed pods older than this do not count toward the backoff. */
-const FAILED_OF_LATE_MS = 3_600_000;
+const FAILURE_WINDOW_MS = 3_600_000;
 
-export const podSummary = summarize(knownPod);
+export const podSummary = summarize(summarizePod);
 export const adoption = new Adoption(podKind, podSummary);
 
 export function observePods(scope: ObserveScope<SetContext>): SetCounted | DependentsOutdated | undefined {
@@ -31,7 +31,7 @@ export function observePods(scope: ObserveScope<SetContext>): SetCounted | Depen
 /**
  * Returns the active pods of all ReplicaSets with the same controller, or undefined when this one has no controller.
  */
-function familyOf({ context: { object }, view }: ObserveScope<SetContext>): KnownPod[] | undefined {
+function relatedPods({ context: { object }, view }: ObserveScope<SetContext>): ReplicaPodSummary[] | undefined {
   const uid = controllerOf(object)?.uid;
   if (uid === undefined) return undefined;
   return controlledEntries(view, replicaSetKind, { uid, namespace: object.metadata.namespace })
@@ -39,20 +39,20 @@ function familyOf({ context: { object }, view }: ObserveScope<SetContext>): Know
     .filter(({ isLeaving }) => !isLeaving);
 }
 
-function count(scope: ObserveScope<SetContext>, mine: readonly KnownPod[]): SetCounted {
+function count(scope: ObserveScope<SetContext>, ownedPods: readonly ReplicaPodSummary[]): SetCounted {
   const { view, nowMs: now } = scope;
   const { metadata, spec } = scope.context.object;
   const minReadyMs = (spec!.minReadySeconds ?? 0) * 1_000;
   const labels = Object.entries(spec!.template.metadata?.labels ?? {});
-  const waits = ({ isReady, readySince }: KnownPod) =>
+  const msUntilAvailable = ({ isReady, readySince }: ReplicaPodSummary) =>
     isReady && minReadyMs > 0 ? Math.max(0, readySince + minReadyMs - now) : 0;
-  const isAvailable = (pod: KnownPod) => pod.isReady && waits(pod) === 0;
+  const isAvailable = (pod: ReplicaPodSummary) => pod.isReady && msUntilAvailable(pod) === 0;
   const { replicas = 1 } = spec!;
-  const staying = mine.filter(({ isLeaving }) => !isLeaving);
+  const active = ownedPods.filter(({ isLeaving }) => !isLeaving);
   // Rank only when scaling down, since ranking a thousand pods takes longer than the rest of the reconcile.
-  const members = staying.length > replicas ? ranked(staying, familyOf(scope), isAvailable) : staying;
-  const failingMs = members.length < replicas ? heldUpMs(mine, replicas, now) : 0;
-  for (const ms of [failingMs, ...members.map(waits)]) if (ms > 0) scope.requeueIn(ms);
+  const members = active.length > replicas ? sortForDeletion(active, relatedPods(scope), isAvailable) : active;
+  const failingMs = members.length < replicas ? failureBackoffMs(ownedPods, replicas, now) : 0;
+  for (const ms of [failingMs, ...members.map(msUntilAvailable)]) if (ms > 0) scope.requeueIn(ms);
   return {
     type: 'replicaset.counted',
     uid: metadata.uid ?? '',
@@ -65,8 +65,8 @@ function count(scope: ObserveScope<SetContext>, mine: readonly KnownPod[]): SetC
       available: isAvailable(pod),
       labelled: labels.every(([name, value]) => pod.labels[name] === value),
     })),
-    leaving: mine.filter(({ isLeaving }) => isLeaving).map(({ name }) => name),
-    terminating: mine.filter(({ isTerminating }) => isTerminating).length,
+    leaving: ownedPods.filter(({ isLeaving }) => isLeaving).map(({ name }) => name),
+    terminating: ownedPods.filter(({ isTerminating }) => isTerminating).length,
     ...(failingMs > 0 && { failing: true }),
   };
 }
@@ -75,20 +75,20 @@ function count(scope: ObserveScope<SetContext>, mine: readonly KnownPod[]): SetC
  * Returns the delay before the next pod is created when pods keep failing, for example because a node rejects them.
  * Without it, failed pods would pile up. Up to `replicas` failed pods are replaced immediately.
  */
-function heldUpMs(pods: readonly KnownPod[], wanted: number, now: number): number {
-  const failed = pods.filter(({ hasFailed, createdAt }) => hasFailed && now - createdAt < FAILED_OF_LATE_MS);
-  if (failed.length <= wanted) return 0;
-  const waitMs = retryDelayMs(failed.length - wanted);
+function failureBackoffMs(pods: readonly ReplicaPodSummary[], desired: number, now: number): number {
+  const failed = pods.filter(({ hasFailed, createdAt }) => hasFailed && now - createdAt < FAILURE_WINDOW_MS);
+  if (failed.length <= desired) return 0;
+  const waitMs = retryDelayMs(failed.length - desired);
   return Math.max(0, Math.max(...failed.map(({ createdAt }) => createdAt)) + waitMs - now);
 }
 
-function knownPod({ record }: ViewEntry<Pod>): KnownPod {
+function summarizePod({ record }: ViewEntry<Pod>): ReplicaPodSummary {
   const { metadata, spec, status } = record.object;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { phase = 'Pending', conditions = [], containerStatuses = [] } = status ?? {};
   const ready = findCondition(conditions, 'Ready', 'True');
-  const isEnded = isTerminalPhase(phase);
-  const isEnding = metadata.deletionTimestamp !== undefined;
+  const isFinished = isTerminalPhase(phase);
+  const isDeleted = metadata.deletionTimestamp !== undefined;
   return {
     name,
     uid,
@@ -100,8 +100,8 @@ function knownPod({ record }: ViewEntry<Pod>): KnownPod {
     createdAt: Date.parse(creationTimestamp) || 0,
     restarts: Math.max(0, ...containerStatuses.map(({ restartCount = 0 }) => restartCount)),
     cost: Number.parseInt(annotations[COST] ?? '', 10) || 0,
-    isLeaving: isEnding || isEnded,
-    isTerminating: isEnding && !isEnded,
-    hasFailed: phase === 'Failed' && !isEnding,
+    isLeaving: isDeleted || isFinished,
+    isTerminating: isDeleted && !isFinished,
+    hasFailed: phase === 'Failed' && !isDeleted,
   };
 }

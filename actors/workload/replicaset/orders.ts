@@ -4,22 +4,22 @@
 import { controllerOf } from '../../../schemas/owner.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { REVISION, REVISION_HISTORY } from '../../../schemas/workload/notes.ts';
-import type { SetOrdered } from './events.ts';
+import type { SetScaleRequest } from './events.ts';
 import type { SetContext } from './plan.ts';
 
 /** True when the request comes from the ReplicaSet's controller and is newer than the last one applied. */
-export function isOrder({ object, order }: SetContext, { uid, by, number }: SetOrdered): boolean {
-  const known = order?.by === by ? order.number : 0;
-  return uid === object.metadata.uid && by === controllerOf(object)?.uid && number > known;
+export function isNewScaleRequest({ object, order }: SetContext, { uid, by, number }: SetScaleRequest): boolean {
+  const lastApplied = order?.by === by ? order.number : 0;
+  return uid === object.metadata.uid && by === controllerOf(object)?.uid && number > lastApplied;
 }
 
-export function obeyed({ object }: SetContext, order: SetOrdered): Partial<SetContext> {
+export function applyScaleRequest({ object }: SetContext, order: SetScaleRequest): Partial<SetContext> {
   const { by, number, replicas, minReadySeconds, annotations: given } = order;
   const { generation = 1, annotations = {} } = object.metadata;
   const spec = { ...object.spec!, replicas, ...(minReadySeconds !== undefined && { minReadySeconds }) };
-  const former = annotations[REVISION];
-  const isBack = former !== undefined && given[REVISION] !== undefined && given[REVISION] !== former;
-  const history = isBack && [annotations[REVISION_HISTORY], former].filter(Boolean).join(',');
+  const previous = annotations[REVISION];
+  const isRollback = previous !== undefined && given[REVISION] !== undefined && given[REVISION] !== previous;
+  const history = isRollback && [annotations[REVISION_HISTORY], previous].filter(Boolean).join(',');
   const metadata = {
     ...object.metadata,
     generation: sameJson(spec, object.spec) ? generation : generation + 1,

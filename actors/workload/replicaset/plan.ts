@@ -8,10 +8,10 @@
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import { generatedName } from '../../kernel/api/naming.ts';
-import { AT_ONCE, creatable } from '../back-off.ts';
+import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
 import type { Member, SetCounted } from './events.ts';
 
-export interface Tally {
+export interface ReplicaCounts {
   readonly revision: number;
   readonly generation: number;
   /** Pods that are neither finished nor terminating. The next three fields count subsets of them. */
@@ -31,7 +31,7 @@ export interface SetContext {
   readonly making: readonly string[];
   /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
   readonly ending: Readonly<Record<string, string>>;
-  readonly tally: Tally;
+  readonly tally: ReplicaCounts;
   /** Why pod creation fails, and since when in epoch milliseconds. */
   readonly failure?: { readonly message: string; readonly at: number };
   /** Consecutive creation failures. */
@@ -42,7 +42,7 @@ export interface SetContext {
   readonly order?: { readonly by: string; readonly number: number };
 }
 
-export const NOT_COUNTED: Tally = {
+export const NOT_COUNTED: ReplicaCounts = {
   revision: 0,
   generation: 0,
   replicas: 0,
@@ -52,57 +52,57 @@ export const NOT_COUNTED: Tally = {
   terminating: 0,
 };
 
-export interface Plan {
+export interface ReplicaSetPlan {
   readonly context: SetContext;
   /** Names of the pods to create. */
-  readonly make: readonly string[];
+  readonly toCreate: readonly string[];
   /** UIDs, by name, of the pods to delete. */
-  readonly end: Readonly<Record<string, string>>;
+  readonly toDelete: Readonly<Record<string, string>>;
 }
 
-export function planOf(
+export function planReplicaSet(
   before: SetContext,
   { members, leaving, terminating, revision, generation, failing }: SetCounted,
-): Plan {
+): ReplicaSetPlan {
   const { replicas: wanted = 1 } = before.object.spec!;
   const present = new Map(members.map(({ name, uid }) => [name, uid]));
   const gone = new Set(leaving);
   const making = before.making.filter((name) => !present.has(name) && !gone.has(name));
   const ending = Object.entries(before.ending).filter(([name, uid]) => present.get(name) === uid);
-  const told = new Set(ending.map(([name]) => name));
-  const staying = members.filter(({ name }) => !told.has(name));
-  const surplus = Math.max(0, staying.length - wanted);
-  const deletable = Math.max(0, AT_ONCE - ending.length);
-  const end = staying.slice(0, Math.min(surplus, deletable)).map(({ name, uid }) => [name, uid] as const);
+  const deleting = new Set(ending.map(([name]) => name));
+  const active = members.filter(({ name }) => !deleting.has(name));
+  const surplus = Math.max(0, active.length - wanted);
+  const deletable = Math.max(0, MAX_OUTSTANDING - ending.length);
+  const toDelete = active.slice(0, Math.min(surplus, deletable)).map(({ name, uid }) => [name, uid] as const);
   const missing = Math.max(0, wanted - members.length - making.length);
-  const { failure: former, attempts: failed, isHeldBack: wasHeldBack, ...rest } = before;
+  const { failure: previousFailure, attempts: failed, isHeldBack: wasHeldBack, ...rest } = before;
   // A changed spec may be accepted, so it is tried immediately.
   const isHeldBack = generation === before.tally.generation ? wasHeldBack : undefined;
   const hasRetrySucceeded = making.length < before.making.length && !wasHeldBack;
-  const isMended = members.length >= wanted || hasRetrySucceeded;
-  const failure = isMended ? undefined : former;
-  const most = isHeldBack || failing ? 0 : creatable(making.length, failure !== undefined);
-  const { names: make, drawn } = draw(
+  const isRecovered = members.length >= wanted || hasRetrySucceeded;
+  const failure = isRecovered ? undefined : previousFailure;
+  const maxCreations = isHeldBack || failing ? 0 : remainingCreations(making.length, failure !== undefined);
+  const { names: toCreate, drawn } = generatePodNames(
     before,
-    Math.min(missing, most),
+    Math.min(missing, maxCreations),
     (name) => present.has(name) || gone.has(name),
   );
-  const kept = staying.slice(end.length);
+  const kept = active.slice(toDelete.length);
   const context: SetContext = {
     ...rest,
     drawn,
-    making: [...making, ...make],
-    ending: Object.fromEntries([...ending, ...end]),
-    tally: { ...tallyOf(members, kept), terminating, revision, generation },
+    making: [...making, ...toCreate],
+    ending: Object.fromEntries([...ending, ...toDelete]),
+    tally: { ...countReplicas(members, kept), terminating, revision, generation },
     ...(failure && { failure }),
     attempts: failure ? failed : 0,
     ...(isHeldBack && failure && { isHeldBack }),
   };
-  return { context, make, end: Object.fromEntries(end) };
+  return { context, toCreate, toDelete: Object.fromEntries(toDelete) };
 }
 
 /** A pod whose deletion was requested still counts as a replica, but not as ready or available. */
-function tallyOf(members: readonly Member[], kept: readonly Member[]) {
+function countReplicas(members: readonly Member[], kept: readonly Member[]) {
   return {
     replicas: members.length,
     labelled: members.filter(({ labelled }) => labelled).length,
@@ -111,7 +111,7 @@ function tallyOf(members: readonly Member[], kept: readonly Member[]) {
   };
 }
 
-function draw(
+function generatePodNames(
   { object: { metadata }, drawn, making }: SetContext,
   count: number,
   isTaken: (name: string) => boolean,
@@ -127,14 +127,14 @@ function draw(
 }
 
 /** True when the count is for this ReplicaSet's UID and generation, is not stale, and changes its context. */
-export function isNews(context: SetContext, count: SetCounted): boolean {
+export function needsReplicaSetUpdate(context: SetContext, count: SetCounted): boolean {
   const { metadata } = context.object;
-  const isOfNow = count.uid === metadata.uid && count.generation === metadata.generation;
-  if (!isOfNow || count.revision < context.tally.revision) return false;
-  const next = planOf(context, count).context;
-  return !sameJson(shownBy(next), shownBy(context));
+  const isCurrent = count.uid === metadata.uid && count.generation === metadata.generation;
+  if (!isCurrent || count.revision < context.tally.revision) return false;
+  const next = planReplicaSet(context, count).context;
+  return !sameJson(comparableContext(next), comparableContext(context));
 }
 
-function shownBy({ object: _object, ...context }: SetContext): object {
+function comparableContext({ object: _object, ...context }: SetContext): object {
   return { ...context, tally: { ...context.tally, revision: 0 } };
 }

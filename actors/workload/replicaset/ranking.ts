@@ -1,7 +1,7 @@
 // Ranks a ReplicaSet's pods for scale-down, as Kubernetes does: the least valuable pods are deleted first. Pure.
 
 /** Summary of a pod that a ReplicaSet owns or could adopt. */
-export interface KnownPod {
+export interface ReplicaPodSummary {
   readonly name: string;
   readonly uid: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -29,15 +29,15 @@ const PHASES: readonly string[] = ['Pending', 'Unknown', 'Running'];
  * means ready for `minReadySeconds`. Kubernetes does not rank by it, but its Deployments, like Troupe's, assume that
  * unavailable pods are deleted first.
  */
-export function ranked(
-  pods: readonly KnownPod[],
-  family = pods,
-  isAvailable = ({ isReady }: KnownPod) => isReady,
-): KnownPod[] {
+export function sortForDeletion(
+  pods: readonly ReplicaPodSummary[],
+  related = pods,
+  isAvailable = ({ isReady }: ReplicaPodSummary) => isReady,
+): ReplicaPodSummary[] {
   const onNode = new Map<string, number>();
-  for (const { node } of family) if (node !== undefined) onNode.set(node, (onNode.get(node) ?? 0) + 1);
-  const mates = ({ node = '' }: KnownPod) => onNode.get(node) ?? 0;
-  const keys = new Map(pods.map((pod) => [pod, keysOf(pod, isAvailable(pod), mates(pod))]));
+  for (const { node } of related) if (node !== undefined) onNode.set(node, (onNode.get(node) ?? 0) + 1);
+  const colocated = ({ node = '' }: ReplicaPodSummary) => onNode.get(node) ?? 0;
+  const keys = new Map(pods.map((pod) => [pod, sortKeys(pod, isAvailable(pod), colocated(pod))]));
   return [...pods].sort((left, right) => {
     const [a, b] = [keys.get(left)!, keys.get(right)!];
     const at = a.findIndex((key, index) => key !== b[index]);
@@ -46,7 +46,7 @@ export function ranked(
 }
 
 /** Returns the sort keys. The pod with the lower value at the first difference is deleted first. */
-function keysOf(pod: KnownPod, isAvailable: boolean, mates: number): number[] {
+function sortKeys(pod: ReplicaPodSummary, isAvailable: boolean, colocated: number): number[] {
   return [
     // First unassigned pods, then pending, unready and unavailable ones.
     pod.node === undefined ? 0 : 1,
@@ -55,7 +55,7 @@ function keysOf(pod: KnownPod, isAvailable: boolean, mates: number): number[] {
     isAvailable ? 1 : 0,
     pod.cost,
     // Then pods with more related pods on their node, ready for a shorter time, restarted more often, or newer.
-    -mates,
+    -colocated,
     pod.isReady ? -pod.readySince : 0,
     -pod.restarts,
     -pod.createdAt,

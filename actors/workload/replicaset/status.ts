@@ -4,7 +4,7 @@ import type { ReplicaSetStatus } from '../../../schemas/workload/replica-set.ts'
 import type { State } from '../../kernel/activation/step.ts';
 import type { SetContext } from './plan.ts';
 
-export function setStatus({ context }: State<SetContext>): ReplicaSetStatus {
+export function buildReplicaSetStatus({ context }: State<SetContext>): ReplicaSetStatus {
   const { tally, failure } = context;
   const counts = {
     fullyLabeledReplicas: tally.labelled,
@@ -21,6 +21,6 @@ export function setStatus({ context }: State<SetContext>): ReplicaSetStatus {
     lastTransitionTime: timestamp(failure.at),
   };
   // As in Kubernetes, counts of zero are omitted, except for `replicas`.
-  const some = Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0));
-  return { replicas: tally.replicas, ...some, ...(condition && { conditions: [condition] }) };
+  const nonZero = Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0));
+  return { replicas: tally.replicas, ...nonZero, ...(condition && { conditions: [condition] }) };
 }

@@ -5,7 +5,7 @@ import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 
-const PodSeen = t.type(
+const ObservedPod = t.type(
   {
     name: t.string,
     uid: t.string,
@@ -18,38 +18,38 @@ const PodSeen = t.type(
   },
   'PodSeen',
 );
-export type PodSeen = t.TypeOf<typeof PodSeen>;
+export type ObservedPod = t.TypeOf<typeof ObservedPod>;
 
 /** Whether a node should run a pod (`runs`), may keep an existing one (`keeps`), or must not have one (`bars`). */
-const Fit = t.keyof({ runs: null, keeps: null, bars: null });
-export type Fit = t.TypeOf<typeof Fit>;
+const NodeFit = t.keyof({ runs: null, keeps: null, bars: null });
+export type NodeFit = t.TypeOf<typeof NodeFit>;
 
 /** The pods of a set, as the view shows them at `revision`. */
-export const PodsSeen = t.intersection(
+export const PodsObserved = t.intersection(
   [
     t.type({
       type: t.literal('pods.seen'),
       uid: t.string,
       generation: meta(t.number, "The set's generation when the pods were observed."),
       revision: t.number,
-      pods: t.array(PodSeen),
+      pods: t.array(ObservedPod),
     }),
-    t.partial({ nodes: meta(t.record(t.string, Fit), 'For a DaemonSet: all nodes.') }),
+    t.partial({ nodes: meta(t.record(t.string, NodeFit), 'For a DaemonSet: all nodes.') }),
   ],
   'PodsSeen',
 );
-export type PodsSeen = t.TypeOf<typeof PodsSeen> & {
+export type PodsObserved = t.TypeOf<typeof PodsObserved> & {
   /** Outstanding writes of ControllerRevisions. */
   readonly history?: DependentsOutdated;
 };
 
 /** These pods were not created. `message` gives the reason if that was an error. */
-export const PodsUnmade = t.intersection(
+export const PodsNotCreated = t.intersection(
   [t.type({ type: t.literal('pods.unmade'), names: t.array(t.string) }), t.partial({ message: t.string })],
   'PodsUnmade',
 );
-export type PodsUnmade = t.TypeOf<typeof PodsUnmade>;
+export type PodsNotCreated = t.TypeOf<typeof PodsNotCreated>;
 
-export const UpkeepTold = t.union([PodsSeen, PodsUnmade]);
+export const ControllerMessage = t.union([PodsObserved, PodsNotCreated]);
 
-export type UpkeepEvent = PodsSeen | PodsUnmade;
+export type ControllerEvent = PodsObserved | PodsNotCreated;

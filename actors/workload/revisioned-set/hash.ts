@@ -2,7 +2,7 @@
 import type { KubeObject } from '../../../schemas/object.ts';
 import { REVISION_LABEL } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate, Replicated } from '../../../schemas/workload/pod-template.ts';
-import { hashFor } from '../deployment/template.ts';
+import { podTemplateHash } from '../deployment/template.ts';
 
 type Set = Pick<KubeObject, 'kind' | 'spec'>;
 
@@ -11,7 +11,7 @@ type Set = Pick<KubeObject, 'kind' | 'spec'>;
  * template.
  */
 export function templateHash({ kind, spec }: Set, template?: PodTemplate): string {
-  return hashFor(template ?? (spec as unknown as Replicated).template, kind);
+  return podTemplateHash(template ?? (spec as unknown as Replicated).template, kind);
 }
 
 export function hashLabel(set: Set, template?: PodTemplate): Record<string, string> {

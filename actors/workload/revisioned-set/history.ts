@@ -7,7 +7,7 @@ import {
   controllerRevisionKind,
 } from '../../../schemas/workload/controller-revision.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
-import { notesOf } from '../../../schemas/workload/notes.ts';
+import { userAnnotationsOf } from '../../../schemas/workload/notes.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import {
@@ -59,7 +59,7 @@ function revisionFor(set: DaemonSet): KubeObject {
       name: `${metadata.name}-${templateHash(set as KubeObject)}`,
       namespace: metadata.namespace,
       labels: { ...spec!.template.metadata?.labels, ...hashLabel(set as KubeObject) },
-      annotations: notesOf(set as KubeObject),
+      annotations: userAnnotationsOf(set as KubeObject),
       ownerReferences: [controlledBy(set as KubeObject)],
     },
     data: { spec: { template: { ...spec!.template, $patch: 'replace' } } },

@@ -7,30 +7,30 @@ import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import type { RecordUpgrade } from '../../kernel/store/record.ts';
-import { refusedAgain } from '../back-off.ts';
+import { recordRefusal } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
-import type { PodsSeen, UpkeepEvent } from './events.ts';
-import { isNews, type Plan, type UpkeepContext } from './plan.ts';
+import type { PodsObserved, ControllerEvent } from './events.ts';
+import { needsControllerUpdate, type ControllerPlan, type ControllerContext } from './plan.ts';
 
 /** The behaviour that differs between the two kinds. */
-export interface Strategy<C extends UpkeepContext = AnyType> {
+export interface ControllerStrategy<C extends ControllerContext = AnyType> {
   readonly id: string;
-  readonly initial: Omit<UpkeepContext, 'object'>;
-  plan(before: C, seen: PodsSeen, at: number): Plan<C>;
+  readonly initial: Omit<ControllerContext, 'object'>;
+  plan(before: C, observed: PodsObserved, at: number): ControllerPlan<C>;
   /** True when every desired pod is updated and available. */
   isComplete(context: C): boolean;
 }
 
-function hasPendingWrites({ making, ending }: UpkeepContext): boolean {
+function hasPendingWrites({ making, ending }: ControllerContext): boolean {
   return Object.keys(making).length + Object.keys(ending).length > 0;
 }
 
-function statesOf(strategy: Strategy) {
-  const isRolledOut = (context: UpkeepContext) =>
+function statesOf(strategy: ControllerStrategy) {
+  const isRolledOut = (context: ControllerContext) =>
     context.generation === context.object.metadata.generation && strategy.isComplete(context);
-  return derivedStates<UpkeepContext>()([
+  return derivedStates<ControllerContext>()([
     { state: 'scaling', guard: 'hasPendingWrites', when: hasPendingWrites },
     { state: 'available', guard: 'isRolledOut', when: isRolledOut },
     { state: 'failing', guard: 'isCreationRefused', when: ({ refusal }) => !!refusal },
@@ -39,27 +39,27 @@ function statesOf(strategy: Strategy) {
 }
 
 // COMPAT(0.1.0): converts the state names of stored records.
-export function upkeepUpgrade(strategy: Strategy): RecordUpgrade {
-  return renameStates<UpkeepContext>({
+export function controllerUpgrade(strategy: ControllerStrategy): RecordUpgrade {
+  return renameStates<ControllerContext>({
     up: { working: 'scaling', resting: statesOf(strategy).stateFor },
     down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
     added: ['completedGeneration'],
   });
 }
 
-function setupFor(strategy: Strategy) {
+function setupFor(strategy: ControllerStrategy) {
   return setup({
-    types: machineTypes<UpkeepContext, UpkeepEvent>(),
+    types: machineTypes<ControllerContext, ControllerEvent>(),
     actions: {
       ...kernelEffects,
-      createPods: effect<{ pods: UpkeepContext['making'] }>(),
-      deletePods: effect<{ pods: UpkeepContext['ending'] }>(),
+      createPods: effect<{ pods: ControllerContext['making'] }>(),
+      deletePods: effect<{ pods: ControllerContext['ending'] }>(),
     },
     guards: statesOf(strategy).guards,
   });
 }
 
-export function upkeepMachine(strategy: Strategy) {
+export function controllerMachine(strategy: ControllerStrategy) {
   const states = statesOf(strategy);
   const writes = pendingWrites(states, 'scaling', {
     createPods: ({ making }) => ({ pods: making }),
@@ -72,9 +72,9 @@ export function upkeepMachine(strategy: Strategy) {
     on: {
       'pods.seen': {
         guard: ({ context, event }) =>
-          isNews(context, event, strategy.plan(context, event, event.at).context),
+          needsControllerUpdate(context, event, strategy.plan(context, event, event.at).context),
         actions: enqueueActions(({ context, event, enqueue }) => {
-          const after: UpkeepContext = strategy.plan(context, event, event.at).context;
+          const after: ControllerContext = strategy.plan(context, event, event.at).context;
           enqueue.assign({ refusal: undefined, ...after });
           if (event.history) enqueue({ type: 'writeObjects', params: event.history });
           const added = writes.added(context, {
@@ -95,7 +95,7 @@ export function upkeepMachine(strategy: Strategy) {
             actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
               const others = Object.entries(context.making).filter(([name]) => !names.includes(name));
               enqueue.assign({ making: Object.fromEntries(others) });
-              if (message !== undefined) enqueue.assign({ refusal: refusedAgain(context.refusal, at) });
+              if (message !== undefined) enqueue.assign({ refusal: recordRefusal(context.refusal, at) });
             }),
           },
         },

@@ -11,18 +11,18 @@ import type { Owns } from '../../kernel/dispatch/watch.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
-import type { PodSeen, PodsSeen } from './events.ts';
+import type { ObservedPod, PodsObserved } from './events.ts';
 import { observeHistory } from './history.ts';
-import type { Strategy } from './machine.ts';
-import { isNews, type UpkeepContext } from './plan.ts';
+import type { ControllerStrategy } from './machine.ts';
+import { needsControllerUpdate, type ControllerContext } from './plan.ts';
 
-interface KnownPod extends Adoptable {
-  readonly seen: PodSeen;
+interface OwnedPodSummary extends Adoptable {
+  readonly seen: ObservedPod;
 }
 
-export type Observed = PodsSeen | DependentsOutdated | undefined;
+export type Observed = PodsObserved | DependentsOutdated | undefined;
 
-export const podSummary = summarize(knownPod);
+export const podSummary = summarize(summarizePod);
 export const adoption = new Adoption(podKind, podSummary);
 export const OWNS: readonly Owns[] = [{ kind: podKind, summary: podSummary }, controllerRevisionKind];
 
@@ -31,29 +31,29 @@ export const OWNS: readonly Owns[] = [{ kind: podKind, summary: podSummary }, co
  * cannot block each other.
  */
 export function podsAndHistory(
-  scope: ObserveScope<UpkeepContext>,
-  strategy: Strategy,
-  found: Pick<PodsSeen, 'pods' | 'nodes'>,
+  scope: ObserveScope<ControllerContext>,
+  strategy: ControllerStrategy,
+  found: Pick<PodsObserved, 'pods' | 'nodes'>,
 ): Observed {
   const { context, view, nowMs } = scope;
   const { uid = '', generation = 1 } = context.object.metadata;
-  const seen: PodsSeen = { type: 'pods.seen', uid, generation, revision: view.revision, ...found };
+  const seen: PodsObserved = { type: 'pods.seen', uid, generation, revision: view.revision, ...found };
   const { context: after, dueAt } = strategy.plan(context, seen, nowMs);
   if (dueAt !== undefined) scope.requeueIn(dueAt - nowMs);
   const history = observeHistory(scope);
-  return isNews(context, seen, after) ? { ...seen, history } : history;
+  return needsControllerUpdate(context, seen, after) ? { ...seen, history } : history;
 }
 
-function knownPod({ record }: ViewEntry<Pod>): KnownPod {
+function summarizePod({ record }: ViewEntry<Pod>): OwnedPodSummary {
   const { metadata, spec, status } = record.object;
   const { name, uid = '', labels = {}, creationTimestamp = '', deletionTimestamp } = metadata;
   const { phase = 'Pending', conditions = [] } = status ?? {};
   const ready = findCondition(conditions, 'Ready', 'True');
   const leaving = deletionTimestamp !== undefined;
-  const seen: PodSeen = {
+  const seen: ObservedPod = {
     name,
     uid,
-    node: spec?.nodeName || nodeMeantBy(record.object) || '',
+    node: spec?.nodeName || targetNodeOf(record.object) || '',
     template: labels[REVISION_LABEL] ?? '',
     phase,
     leaving,
@@ -64,7 +64,7 @@ function knownPod({ record }: ViewEntry<Pod>): KnownPod {
 }
 
 /** Returns the node that a DaemonSet pod's node affinity targets. */
-function nodeMeantBy({ spec }: Pod): string | undefined {
+function targetNodeOf({ spec }: Pod): string | undefined {
   const { requiredDuringSchedulingIgnoredDuringExecution: required } = spec?.affinity?.nodeAffinity ?? {};
   return required?.nodeSelectorTerms[0]?.matchFields?.[0]?.values?.[0];
 }

@@ -9,139 +9,139 @@ import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
-import { creatable, type Refusal, retryAt } from '../back-off.ts';
+import { remainingCreations, type CreateBackoff, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
-import type { PodSeen, PodsSeen } from './events.ts';
+import type { ObservedPod, PodsObserved } from './events.ts';
 
 /** Number of consecutive failures, and the time of the last one in epoch milliseconds. */
-interface Trouble {
+interface FailureCount {
   readonly times: number;
   readonly at: number;
 }
 
-export interface UpkeepContext<Asked = unknown> extends RolloutContext {
+export interface ControllerContext<Params = unknown> extends RolloutContext {
   readonly object: DaemonSet | StatefulSet;
   /** Number of pods requested so far. */
   readonly drawn: number;
   /** By name: the parameters of pods that were requested but that the view has not shown yet. */
-  readonly making: Readonly<Record<string, Asked>>;
+  readonly making: Readonly<Record<string, Params>>;
   /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
   readonly ending: Readonly<Record<string, string>>;
   /** Failures of pods that terminated on their own and were replaced, by node or pod name. */
-  readonly failures: Readonly<Record<string, Trouble>>;
+  readonly failures: Readonly<Record<string, FailureCount>>;
   /** Set while the API refuses to create pods. */
-  readonly refusal?: Refusal;
+  readonly refusal?: CreateBackoff;
   /** View revision and generation at the last reconcile. */
   readonly seenAt: number;
   readonly generation: number;
 }
 
-export interface Plan<C extends UpkeepContext> {
+export interface ControllerPlan<C extends ControllerContext> {
   readonly context: C;
   /** Time at which the same pods may produce a different plan, in epoch milliseconds. */
   readonly dueAt?: number;
 }
 
-export const NOTHING_YET = { drawn: 0, making: {}, ending: {}, failures: {}, seenAt: 0, generation: 0 };
+export const INITIAL_CONTROLLER_CONTEXT = { drawn: 0, making: {}, ending: {}, failures: {}, seenAt: 0, generation: 0 };
 
 /** Kubernetes' backoff between pods that fail on the same node or with the same name. */
 const FIRST_DELAY_MS = 1_000;
-const MOST_DELAY_MS = 900_000;
-const FORGIVEN_MS = 2 * MOST_DELAY_MS;
+const MAX_DELAY_MS = 900_000;
+const FAILURE_RESET_MS = 2 * MAX_DELAY_MS;
 
 /** One planning pass. It classifies the pods, collects creations and deletions, and tracks when to reconcile again. */
-export class Look<Asked> {
-  readonly making: Record<string, Asked>;
+export class PodPlanner<Params> {
+  readonly making: Record<string, Params>;
   readonly ending: Record<string, string>;
   /** Future times at which the plan may change, in epoch milliseconds. */
-  private readonly waits: number[] = [];
-  private readonly failures: Record<string, Trouble>;
-  private readonly before: UpkeepContext<Asked>;
-  private readonly seen: PodsSeen;
+  private readonly deadlines: number[] = [];
+  private readonly failures: Record<string, FailureCount>;
+  private readonly before: ControllerContext<Params>;
+  private readonly observed: PodsObserved;
   private readonly minReadyMs: number;
   private readonly at: number;
   private drawn: number;
 
-  constructor(before: UpkeepContext<Asked>, seen: PodsSeen, at: number) {
+  constructor(before: ControllerContext<Params>, observed: PodsObserved, at: number) {
     const { minReadySeconds = 0 } = before.object.spec!;
     this.before = before;
-    this.seen = seen;
+    this.observed = observed;
     this.at = at;
     this.minReadyMs = minReadySeconds * 1_000;
     this.drawn = before.drawn;
-    const shown = new Map(seen.pods.map((pod) => [pod.name, pod]));
-    this.making = kept(before.making, (name) => !shown.has(name));
-    this.ending = kept(before.ending, (name, uid) => {
+    const shown = new Map(observed.pods.map((pod) => [pod.name, pod]));
+    this.making = filterRecord(before.making, (name) => !shown.has(name));
+    this.ending = filterRecord(before.ending, (name, uid) => {
       const pod = shown.get(name);
       return pod?.uid === uid && !pod.leaving;
     });
-    this.failures = kept(before.failures, (_place, failure) => at < failure.at + FORGIVEN_MS);
+    this.failures = filterRecord(before.failures, (_slot, failure) => at < failure.at + FAILURE_RESET_MS);
   }
 
   /** True when the pod is running or pending, and its deletion has not been requested. */
-  stays({ name, phase, leaving }: PodSeen): boolean {
+  isActive({ name, phase, leaving }: ObservedPod): boolean {
     return !leaving && !isTerminalPhase(phase) && !Object.hasOwn(this.ending, name);
   }
 
   /** True when the pod is active and has been ready for `minReadySeconds`. */
-  isUp(pod: PodSeen): boolean {
-    if (!this.stays(pod) || pod.phase !== 'Running' || pod.readySince === 0) return false;
+  isAvailable(pod: ObservedPod): boolean {
+    if (!this.isActive(pod) || pod.phase !== 'Running' || pod.readySince === 0) return false;
     return this.isPast(this.minReadyMs === 0 ? 0 : pod.readySince + this.minReadyMs);
   }
 
-  end({ name, uid }: PodSeen): void {
+  deletePod({ name, uid }: ObservedPod): void {
     this.ending[name] = uid;
   }
 
   /** Deletes pods that terminated on their own, with a growing backoff for each node or pod name. */
-  endFailed(placeOf: (pod: PodSeen) => string): void {
-    for (const pod of this.seen.pods) {
+  deleteFailedPods(slotOf: (pod: ObservedPod) => string): void {
+    for (const pod of this.observed.pods) {
       if (pod.leaving || !isTerminalPhase(pod.phase) || Object.hasOwn(this.ending, pod.name)) continue;
-      const { times, at } = this.failures[placeOf(pod)] ?? { times: 0, at: 0 };
-      if (!this.isPast(times && at + backOff(times - 1, FIRST_DELAY_MS, MOST_DELAY_MS))) continue;
-      this.failures[placeOf(pod)] = { times: times + 1, at: this.at };
-      this.end(pod);
+      const { times, at } = this.failures[slotOf(pod)] ?? { times: 0, at: 0 };
+      if (!this.isPast(times && at + backOff(times - 1, FIRST_DELAY_MS, MAX_DELAY_MS))) continue;
+      this.failures[slotOf(pod)] = { times: times + 1, at: this.at };
+      this.deletePod(pod);
     }
   }
 
   /** Number of pods that may be requested now. */
-  get room(): number {
+  get creatableCount(): number {
     const { refusal } = this;
-    const most = creatable(Object.keys(this.making).length, refusal !== undefined);
-    return refusal && most > 0 && !this.isPast(retryAt(refusal)) ? 0 : most;
+    const allowed = remainingCreations(Object.keys(this.making).length, refusal !== undefined);
+    return refusal && allowed > 0 && !this.isPast(retryAt(refusal)) ? 0 : allowed;
   }
 
   /** Requests a pod. `nameOf` returns the name for a sequence number. */
-  make(named: (number: number) => string, askedOf: (number: number) => Asked): void {
+  createPod(nameOf: (number: number) => string, paramsOf: (number: number) => Params): void {
     this.drawn += 1;
-    this.making[named(this.drawn)] = askedOf(this.drawn);
+    this.making[nameOf(this.drawn)] = paramsOf(this.drawn);
   }
 
   /** The context fields that both kinds store. */
-  get context(): Omit<UpkeepContext<Asked>, 'object'> {
-    const { drawn, making, ending, failures, refusal, seen } = this;
-    const { revision: seenAt, generation } = seen;
+  get context(): Omit<ControllerContext<Params>, 'object'> {
+    const { drawn, making, ending, failures, refusal, observed } = this;
+    const { revision: seenAt, generation } = observed;
     return { drawn, making, ending, failures, ...(refusal && { refusal }), seenAt, generation };
   }
 
   get dueAt(): { readonly dueAt?: number } {
-    return this.waits.length > 0 ? { dueAt: this.waits.reduce((a, b) => Math.min(a, b)) } : {};
+    return this.deadlines.length > 0 ? { dueAt: this.deadlines.reduce((a, b) => Math.min(a, b)) } : {};
   }
 
   /** A created pod or a changed spec ends the backoff. */
-  private get refusal(): Refusal | undefined {
+  private get refusal(): CreateBackoff | undefined {
     const { making, refusal, generation } = this.before;
-    if (generation !== this.seen.generation) return undefined;
+    if (generation !== this.observed.generation) return undefined;
     return Object.keys(making).some((name) => !Object.hasOwn(this.making, name)) ? undefined : refusal;
   }
 
   private isPast(time: number): boolean {
-    if (time > this.at) this.waits.push(time);
+    if (time > this.at) this.deadlines.push(time);
     return time <= this.at;
   }
 }
 
-function kept<T>(
+function filterRecord<T>(
   all: Readonly<Record<string, T>>,
   isKept: (name: string, value: T) => boolean,
 ): Record<string, T> {
@@ -149,17 +149,17 @@ function kept<T>(
 }
 
 /** True when the observation is current for this object's UID and generation, and changes its context. */
-export function isNews<C extends UpkeepContext>(context: C, seen: PodsSeen, next: C): boolean {
+export function needsControllerUpdate<C extends ControllerContext>(context: C, observed: PodsObserved, next: C): boolean {
   const { uid, generation } = context.object.metadata;
-  if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;
-  return !sameJson(shownBy(next), shownBy(context));
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  return !sameJson(comparableContext(next), comparableContext(context));
 }
 
-function shownBy({
+function comparableContext({
   object: _object,
   seenAt: _seenAt,
   completedGeneration: _completed,
   ...context
-}: UpkeepContext): object {
+}: ControllerContext): object {
   return context;
 }

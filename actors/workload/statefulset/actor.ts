@@ -4,8 +4,8 @@ import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { limitReplicas } from '../limits.ts';
-import { UpkeepTold } from '../revisioned-set/events.ts';
-import { upkeepMachine, upkeepUpgrade } from '../revisioned-set/machine.ts';
+import { ControllerMessage } from '../revisioned-set/events.ts';
+import { controllerMachine, controllerUpgrade } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
 import { scale } from '../scale.ts';
 import { statefulEffects } from './effects.ts';
@@ -15,13 +15,13 @@ import { statefulStatus } from './status.ts';
 
 export const StatefulSet = defineKind({
   schema: statefulSetKind,
-  machine: upkeepMachine(strategy),
-  events: UpkeepTold,
+  machine: controllerMachine(strategy),
+  events: ControllerMessage,
   owns: OWNS,
   watches: [adoption.orphans],
   observe: observePods,
   // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [upkeepUpgrade(strategy)],
+  upgrades: [controllerUpgrade(strategy)],
   effects: statefulEffects,
   status: (state: State) => statefulStatus(state),
   verbs: { scale },

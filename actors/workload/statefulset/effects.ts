@@ -8,35 +8,35 @@ import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
-import { end, makePods } from '../pods.ts';
-import type { Asked } from './plan.ts';
-import { claimsFor, podNamed } from './pod.ts';
+import { deleteWorkloadPods, createWorkloadPods } from '../pods.ts';
+import type { RequestedPod } from './plan.ts';
+import { statefulPodClaims, buildStatefulPod } from './pod.ts';
 
 /** Creates the pods, which are keyed by name, each after its claims. */
-const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, Asked>> }, scope) => {
+const createStatefulPods: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, RequestedPod>> }, scope) => {
   const set = scope.object as StatefulSet;
   const bodyOf = async (name: string) => {
-    await Promise.all(claimsFor(set, name).map((claim) => makeClaim(claim, scope)));
-    return podNamed(set, name, pods[name]!);
+    await Promise.all(statefulPodClaims(set, name).map((claim) => ensureClaim(claim, scope)));
+    return buildStatefulPod(set, name, pods[name]!);
   };
   const attemptOf = (name: string) => `${name}/${pods[name]!.number}`;
-  const unmade = await makePods(Object.keys(pods), bodyOf, scope, attemptOf);
-  return unmade && { type: 'pods.unmade', ...unmade };
+  const failure = await createWorkloadPods(Object.keys(pods), bodyOf, scope, attemptOf);
+  return failure && { type: 'pods.unmade', ...failure };
 };
 
 /**
  * Reuses an existing claim. Errors: `ALREADY_EXISTS` while the claim is being deleted, since a new pod would block its
  * deletion.
  */
-async function makeClaim(claim: VolumeClaim, scope: EffectScope): Promise<void> {
+async function ensureClaim(claim: VolumeClaim, scope: EffectScope): Promise<void> {
   const { name, namespace = '' } = claim.metadata;
   const id = { plural: 'persistentvolumeclaims', namespace, name };
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation === 'put') {
     const { metadata } = decodeRecord(entry.value, entry.key).object;
-    const isLeaving = metadata.deletionTimestamp !== undefined || metadata.ownerReferences?.some(isPod);
-    if (isLeaving)
+    const isBeingDeleted = metadata.deletionTimestamp !== undefined || metadata.ownerReferences?.some(isPod);
+    if (isBeingDeleted)
       throw new TroupeError('ALREADY_EXISTS', `persistentvolumeclaim "${name}" is being deleted`);
     return;
   }
@@ -49,4 +49,4 @@ async function makeClaim(claim: VolumeClaim, scope: EffectScope): Promise<void> 
 
 const isPod = ({ kind }: { readonly kind: string }) => kind === 'Pod';
 
-export const statefulEffects = { createPods: make, deletePods: end };
+export const statefulEffects = { createPods: createStatefulPods, deletePods: deleteWorkloadPods };

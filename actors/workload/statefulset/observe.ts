@@ -10,13 +10,13 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { outdated, patchMetadata, type Write } from '../../kernel/dispatch/writes.ts';
 import type { View } from '../../kernel/store/view.ts';
 import { claimKey } from '../../volume/uses.ts';
-import type { PodSeen } from '../revisioned-set/events.ts';
+import type { ObservedPod } from '../revisioned-set/events.ts';
 import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
-import type { UpkeepContext } from '../revisioned-set/plan.ts';
+import type { ControllerContext } from '../revisioned-set/plan.ts';
 import { strategy } from './plan.ts';
-import { claimsFor, ordinalOf } from './pod.ts';
+import { statefulPodClaims, ordinalOf } from './pod.ts';
 
-export function observePods(scope: ObserveScope<UpkeepContext>): Observed {
+export function observePods(scope: ObserveScope<ControllerContext>): Observed {
   const set = scope.context.object as StatefulSet;
   const hasOrdinal = ({ name }: { readonly name: string }) => ordinalOf(set, name) !== undefined;
   const owned = scope.owned(podKind);
@@ -28,9 +28,9 @@ export function observePods(scope: ObserveScope<UpkeepContext>): Observed {
   );
 }
 
-function claimPatches(set: StatefulSet, pod: PodSeen, view: View): Write[] {
+function claimPatches(set: StatefulSet, pod: ObservedPod, view: View): Write[] {
   const owner = ownerFor(set, pod);
-  return claimsFor(set, pod.name).flatMap(({ metadata }) => {
+  return statefulPodClaims(set, pod.name).flatMap(({ metadata }) => {
     const entry = view.get(claimKey(metadata.namespace, metadata.name));
     const { ownerReferences: before = [], deletionTimestamp } = entry?.record.object.metadata ?? {};
     const others = before.filter(({ kind, uid }) => uid !== set.metadata.uid && kind !== 'Pod');
@@ -43,7 +43,7 @@ function claimPatches(set: StatefulSet, pod: PodSeen, view: View): Write[] {
 /** Returns the owner whose deletion also deletes this pod's claims, or undefined if the claims are retained. */
 function ownerFor(
   { apiVersion, kind, metadata, spec }: StatefulSet,
-  pod: PodSeen,
+  pod: ObservedPod,
 ): OwnerReference | undefined {
   const { replicas = 1, ordinals, persistentVolumeClaimRetentionPolicy: policy } = spec!;
   const index = ordinalOf({ metadata }, pod.name)! - (ordinals?.start ?? 0);

@@ -7,24 +7,24 @@
 // waits forever for a pod with a broken template to become ready, until a user deletes it (kubernetes#67250). Here the
 // next pod to be replaced does not have to be ready.
 
-import { shareOf } from '../../../schemas/share.ts';
+import { resolveIntOrPercent } from '../../../schemas/share.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from '../../../schemas/workload/stateful-set.ts';
-import { AT_ONCE } from '../back-off.ts';
-import type { PodSeen, PodsSeen } from '../revisioned-set/events.ts';
+import { MAX_OUTSTANDING } from '../back-off.ts';
+import type { ObservedPod, PodsObserved } from '../revisioned-set/events.ts';
 import { templateHash } from '../revisioned-set/hash.ts';
-import type { Strategy } from '../revisioned-set/machine.ts';
-import { Look, NOTHING_YET, type Plan, type UpkeepContext } from '../revisioned-set/plan.ts';
+import type { ControllerStrategy } from '../revisioned-set/machine.ts';
+import { PodPlanner, INITIAL_CONTROLLER_CONTEXT, type ControllerPlan, type ControllerContext } from '../revisioned-set/plan.ts';
 import { ordinalOf } from './pod.ts';
 
 /** A requested pod. `number` distinguishes it from earlier pods with the same name. */
-export interface Asked {
+export interface RequestedPod {
   readonly number: number;
   /** Set when the pod must not use the latest template. */
   readonly template?: PodTemplate;
 }
 
-export interface Tally {
+export interface StatefulCounts {
   readonly replicas: number;
   readonly ready: number;
   readonly available: number;
@@ -33,27 +33,27 @@ export interface Tally {
   readonly updated: number;
 }
 
-export interface StatefulContext extends UpkeepContext<Asked> {
+export interface StatefulContext extends ControllerContext<RequestedPod> {
   readonly object: StatefulSet;
   /** The template of the last completed rollout. */
   readonly current?: PodTemplate;
-  readonly tally: Tally;
+  readonly tally: StatefulCounts;
 }
 
-const NO_PODS: Tally = { replicas: 0, ready: 0, available: 0, current: 0, updated: 0 };
-export const FIRST_CONTEXT = { ...NOTHING_YET, tally: NO_PODS };
+const NO_PODS: StatefulCounts = { replicas: 0, ready: 0, available: 0, current: 0, updated: 0 };
+export const INITIAL_STATEFUL_CONTEXT = { ...INITIAL_CONTROLLER_CONTEXT, tally: NO_PODS };
 
 /** An ordinal that should have a pod. */
-interface Place {
+interface Slot {
   readonly name: string;
   readonly index: number;
-  readonly pod: PodSeen | undefined;
+  readonly pod: ObservedPod | undefined;
 }
 
-export const strategy: Strategy<StatefulContext> = {
+export const strategy: ControllerStrategy<StatefulContext> = {
   id: 'statefulset',
-  initial: FIRST_CONTEXT,
-  plan: planOf,
+  initial: INITIAL_STATEFUL_CONTEXT,
+  plan: planStatefulSet,
   isComplete({ object, tally }) {
     const { replicas = 1, updateStrategy: update } = object.spec!;
     const toUpdate = update?.type === 'OnDelete' ? 0 : replicas - (update?.rollingUpdate?.partition ?? 0);
@@ -61,60 +61,60 @@ export const strategy: Strategy<StatefulContext> = {
   },
 };
 
-export function planOf(before: StatefulContext, seen: PodsSeen, at: number): Plan<StatefulContext> {
+export function planStatefulSet(before: StatefulContext, observed: PodsObserved, at: number): ControllerPlan<StatefulContext> {
   const set = before.object;
   const { template, podManagementPolicy } = set.spec!;
-  const look = new Look(before, seen, at);
+  const planner = new PodPlanner(before, observed, at);
   const current = before.current ?? template;
   const newest = templateHash(before.object);
-  const { places, surplus } = placesOf(set, seen.pods);
+  const { places: slots, surplus } = assignSlots(set, observed.pods);
   const isOrdered = podManagementPolicy !== 'Parallel';
-  look.endFailed(({ name }) => name);
-  const isComplete = fill(places, { look, isOrdered, former: formerFor(set.spec!, current) });
-  const isReduced = reduce(surplus, { look, isOrdered, mayEnd: isComplete || !isOrdered });
-  if (isReduced || !isOrdered) renew(places, set.spec!, { look, isOrdered, newest });
-  const tally = tallyOf(seen.pods, look, templateHash(before.object, current), newest);
-  const isRenewed = tally.updated === tally.replicas && tally.ready === tally.replicas;
+  planner.deleteFailedPods(({ name }) => name);
+  const isComplete = createMissing(slots, { planner, isOrdered, former: templateBelowPartition(set.spec!, current) });
+  const isScaledDown = deleteExcess(surplus, { planner, isOrdered, mayEnd: isComplete || !isOrdered });
+  if (isScaledDown || !isOrdered) deleteOutdated(slots, set.spec!, { planner, isOrdered, newest });
+  const tally = countReplicas(observed.pods, planner, templateHash(before.object, current), newest);
+  const isUpdated = tally.updated === tally.replicas && tally.ready === tally.replicas;
   const isRolling = set.spec!.updateStrategy?.type !== 'OnDelete';
-  const next = isRenewed && isRolling && isComplete ? template : current;
-  return { context: { object: before.object, ...look.context, current: next, tally }, ...look.dueAt };
+  const next = isUpdated && isRolling && isComplete ? template : current;
+  return { context: { object: before.object, ...planner.context, current: next, tally }, ...planner.dueAt };
 }
 
-function placesOf(set: StatefulSet, pods: readonly PodSeen[]): { places: Place[]; surplus: PodSeen[] } {
+function assignSlots(set: StatefulSet, pods: readonly ObservedPod[]): { places: Slot[]; surplus: ObservedPod[] } {
   const { replicas = 1, ordinals } = set.spec!;
   const start = ordinals?.start ?? 0;
   const named = new Map(pods.map((pod) => [pod.name, pod]));
-  const ordinal = ({ name }: PodSeen) => ordinalOf(set, name) ?? 0;
+  const ordinal = ({ name }: ObservedPod) => ordinalOf(set, name) ?? 0;
   // Slots more than two batches beyond the last pod are all empty, and none of them is filled in this step.
-  const used = pods.reduce((most, pod) => Math.max(most, ordinal(pod) - start + 1), 0);
-  const places = Array.from({ length: Math.min(replicas, used + 2 * AT_ONCE) }, (_, index) => {
+  const used = pods.reduce((max, pod) => Math.max(max, ordinal(pod) - start + 1), 0);
+  const slots = Array.from({ length: Math.min(replicas, used + 2 * MAX_OUTSTANDING) }, (_, index) => {
     const name = `${set.metadata.name}-${start + index}`;
     return { name, index, pod: named.get(name) };
   });
-  const wanted = new Set(places.map(({ name }) => name));
+  const wanted = new Set(slots.map(({ name }) => name));
   const surplus = pods.filter(({ name }) => !wanted.has(name)).sort((a, b) => ordinal(b) - ordinal(a));
-  return { places, surplus };
+  return { places: slots, surplus };
 }
 
-interface Filling {
-  readonly look: Look<Asked>;
+interface StepOptions {
+  readonly planner: PodPlanner<RequestedPod>;
   readonly isOrdered: boolean;
   /** Returns the previous template for an ordinal that must not be updated. */
   readonly former: (index: number) => PodTemplate | undefined;
 }
 
 /** Creates missing pods. Returns true when all pods exist and are available. */
-function fill(places: readonly Place[], { look, isOrdered, former }: Filling): boolean {
+function createMissing(slots: readonly Slot[], { planner, isOrdered, former }: StepOptions): boolean {
   let isComplete = true;
-  for (const { name, index, pod } of places) {
-    if (!pod && !Object.hasOwn(look.making, name) && look.room > 0) {
+  for (const { name, index, pod } of slots) {
+    if (!pod && !Object.hasOwn(planner.making, name) && planner.creatableCount > 0) {
       const template = former(index);
-      look.make(
+      planner.createPod(
         () => name,
         (number) => ({ number, ...(template && { template }) }),
       );
     }
-    if (pod && look.isUp(pod)) continue;
+    if (pod && planner.isAvailable(pod)) continue;
     isComplete = false;
     if (isOrdered) break;
   }
@@ -122,19 +122,19 @@ function fill(places: readonly Place[], { look, isOrdered, former }: Filling): b
 }
 
 /** Pods below the partition keep the previous template. */
-function formerFor({ updateStrategy }: StatefulSetSpec, current: PodTemplate): Filling['former'] {
+function templateBelowPartition({ updateStrategy }: StatefulSetSpec, current: PodTemplate): StepOptions['former'] {
   const { type, rollingUpdate } = updateStrategy ?? {};
   const { partition = 0 } = type === 'OnDelete' ? {} : (rollingUpdate ?? {});
   return (index) => (index < partition ? current : undefined);
 }
 
 /** Deletes excess pods, highest ordinal first. Returns true when none remain. */
-function reduce(
-  surplus: readonly PodSeen[],
-  { look, isOrdered, mayEnd }: Pick<Filling, 'look' | 'isOrdered'> & { readonly mayEnd: boolean },
+function deleteExcess(
+  surplus: readonly ObservedPod[],
+  { planner, isOrdered, mayEnd: mayDelete }: Pick<StepOptions, 'planner' | 'isOrdered'> & { readonly mayEnd: boolean },
 ): boolean {
-  for (const pod of isOrdered ? surplus : surplus.filter(({ leaving }) => !leaving).slice(0, AT_ONCE)) {
-    if (mayEnd && look.stays(pod)) look.end(pod);
+  for (const pod of isOrdered ? surplus : surplus.filter(({ leaving }) => !leaving).slice(0, MAX_OUTSTANDING)) {
+    if (mayDelete && planner.isActive(pod)) planner.deletePod(pod);
     if (isOrdered) break;
   }
   return surplus.length === 0;
@@ -144,36 +144,36 @@ function reduce(
  * Deletes outdated pods so that they are recreated with the latest template, highest ordinal first. With OrderedReady,
  * an available pod is deleted only when all of its predecessors are available.
  */
-function renew(
-  places: readonly Place[],
+function deleteOutdated(
+  slots: readonly Slot[],
   spec: StatefulSetSpec,
-  { look, isOrdered, newest }: Omit<Filling, 'former'> & { readonly newest: string },
+  { planner, isOrdered, newest }: Omit<StepOptions, 'former'> & { readonly newest: string },
 ): void {
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
   if (type === 'OnDelete') return;
   const { partition = 0, maxUnavailable = 1 } = rollingUpdate ?? {};
-  const most = Math.max(1, shareOf(maxUnavailable, spec.replicas ?? 1, 'down'));
-  const isUp = ({ pod }: Place) => pod !== undefined && look.isUp(pod);
+  const max = Math.max(1, resolveIntOrPercent(maxUnavailable, spec.replicas ?? 1, 'down'));
+  const isAvailable = ({ pod }: Slot) => pod !== undefined && planner.isAvailable(pod);
   let missing = 0;
-  for (const place of places.slice(partition).reverse()) {
-    const { pod, name, index } = place;
-    const isThere = isUp(place);
-    if (pod && look.stays(pod) && pod.template !== newest) {
-      if (isThere && isOrdered && !places.slice(0, index).every(isUp)) return;
-      look.end(pod);
+  for (const slot of slots.slice(partition).reverse()) {
+    const { pod, name, index } = slot;
+    const isSlotAvailable = isAvailable(slot);
+    if (pod && planner.isActive(pod) && pod.template !== newest) {
+      if (isSlotAvailable && isOrdered && !slots.slice(0, index).every(isAvailable)) return;
+      planner.deletePod(pod);
       missing += 1;
-    } else if (!isThere && (pod || Object.hasOwn(look.making, name))) missing += 1;
-    if (missing >= most) return;
+    } else if (!isSlotAvailable && (pod || Object.hasOwn(planner.making, name))) missing += 1;
+    if (missing >= max) return;
   }
 }
 
-function tallyOf(pods: readonly PodSeen[], look: Look<Asked>, current: string, newest: string): Tally {
-  const staying = pods.filter((pod) => look.stays(pod));
-  const of = (template: string) => staying.filter((pod) => pod.template === template).length;
+function countReplicas(pods: readonly ObservedPod[], planner: PodPlanner<RequestedPod>, current: string, newest: string): StatefulCounts {
+  const active = pods.filter((pod) => planner.isActive(pod));
+  const of = (template: string) => active.filter((pod) => pod.template === template).length;
   return {
     replicas: pods.length,
-    ready: staying.filter(({ readySince }) => readySince > 0).length,
-    available: staying.filter((pod) => look.isUp(pod)).length,
+    ready: active.filter(({ readySince }) => readySince > 0).length,
+    available: active.filter((pod) => planner.isAvailable(pod)).length,
     current: of(current),
     updated: of(newest),
   };

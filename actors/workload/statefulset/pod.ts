@@ -3,30 +3,30 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { withClaims } from '../../../schemas/workload/stateful-rules.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
-import { podOf } from '../pods.ts';
+import { podFromTemplate } from '../pods.ts';
 import { hashLabel } from '../revisioned-set/hash.ts';
-import type { Asked } from './plan.ts';
+import type { RequestedPod } from './plan.ts';
 
 const NAME_LABEL = 'statefulset.kubernetes.io/pod-name';
 const INDEX_LABEL = 'apps.kubernetes.io/pod-index';
 
 /** Returns the ordinal in a pod's name, or undefined if the name does not belong to the StatefulSet. */
 export function ordinalOf({ metadata }: Pick<KubeObject, 'metadata'>, pod: string): number | undefined {
-  const end = pod.startsWith(`${metadata.name}-`) ? pod.slice(metadata.name.length + 1) : '';
-  return /^(0|[1-9]\d*)$/.test(end) ? Number(end) : undefined;
+  const suffix = pod.startsWith(`${metadata.name}-`) ? pod.slice(metadata.name.length + 1) : '';
+  return /^(0|[1-9]\d*)$/.test(suffix) ? Number(suffix) : undefined;
 }
 
-export function podNamed(set: StatefulSet, name: string, { template }: Asked): KubeObject {
+export function buildStatefulPod(set: StatefulSet, name: string, { template }: RequestedPod): KubeObject {
   const spec = { ...set.spec!, ...(template && { template }) };
   const identity = { [NAME_LABEL]: name, [INDEX_LABEL]: String(ordinalOf(set, name)) };
   const labels = { ...hashLabel(set as KubeObject, template), ...identity };
-  const pod = podOf(set as KubeObject, name, spec.template, labels);
+  const pod = podFromTemplate(set as KubeObject, name, spec.template, labels);
   const own = { hostname: name, ...(spec.serviceName && { subdomain: spec.serviceName }) };
   return { ...pod, spec: { ...withClaims(spec, (claim) => `${claim}-${name}`).spec, ...own } };
 }
 
 /** Returns the claims of the pod with this name. They are created before the pod, and reused when it is recreated. */
-export function claimsFor({ metadata, spec }: StatefulSet, pod: string): VolumeClaim[] {
+export function statefulPodClaims({ metadata, spec }: StatefulSet, pod: string): VolumeClaim[] {
   return (spec!.volumeClaimTemplates ?? []).map((template) => {
     const { name, labels, annotations } = template.metadata ?? {};
     return {

@@ -18,10 +18,10 @@ export function* checkCounters(evidence: Evidence): Generator<Finding> {
     }
     for (const operation of evidence.history.operations) {
       const count = operation.plural === plural && operation.objects.find((one) => one.name === name)?.count;
-      const least = acknowledged(operation.start);
-      if (typeof count !== 'number' || count >= least) continue;
+      const minimum = acknowledged(operation.start);
+      if (typeof count !== 'number' || count >= minimum) continue;
       const check = operation.isFinal || isEvent(operation) ? 'lost-write' : 'stale-read';
-      yield finding(check, operation, `shows a count of ${count} after ${least} acknowledged events`);
+      yield finding(check, operation, `shows a count of ${count} after ${minimum} acknowledged events`);
     }
   }
 }

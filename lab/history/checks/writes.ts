@@ -67,8 +67,8 @@ function* checkFields(evidence: Evidence, versions: readonly SeenVersion[]): Gen
 function mayConflict(evidence: Evidence, write: Operation): boolean {
   const { verb, ifRevision, end } = write;
   const key = keyOf(write);
-  const isRival = (other: Operation): boolean => other !== write && other.start < end && !isRefused(other);
-  if (verb === 'create') return evidence.writesTo(key).some((other) => other.verb === verb && isRival(other));
+  const isCompeting = (other: Operation): boolean => other !== write && other.start < end && !isRefused(other);
+  if (verb === 'create') return evidence.writesTo(key).some((other) => other.verb === verb && isCompeting(other));
   if (ifRevision === undefined) return false;
   const log = evidence.ofKey(key);
   const next = log.versions[log.indexAfter(ifRevision)];
@@ -76,5 +76,5 @@ function mayConflict(evidence: Evidence, write: Operation): boolean {
   // A competing write whose version no client saw.
   const mayBeHidden = (other: Operation): boolean =>
     !evidence.byWriter.has(other.id) && (other.verb === 'delete' || !hasSucceeded(other));
-  return evidence.writesTo(key).some((other) => isRival(other) && mayBeHidden(other));
+  return evidence.writesTo(key).some((other) => isCompeting(other) && mayBeHidden(other));
 }

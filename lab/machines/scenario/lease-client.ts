@@ -20,14 +20,14 @@ export class LeaseClient implements AsyncDisposable {
 
   /** A temporary lab is removed when this client is disposed or its process dies. */
   constructor({ name, directory }: LabPlan, isTemporary: boolean) {
-    const place = ['--name', name, '--directory', directory];
-    const words = [programPath(), 'lab', 'serve-leases', isTemporary ? 'remove' : 'heal', ...place];
+    const labFlags = ['--name', name, '--directory', directory];
+    const args = [programPath(), 'lab', 'serve-leases', isTemporary ? 'remove' : 'heal', ...labFlags];
     // In its own session, the server does not get the signals of the runner's process group.
-    this.#server = spawn(process.execPath, words, {
+    this.#server = spawn(process.execPath, args, {
       detached: true,
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
-    this.#failure = `the lease server failed: run troupe lab ${isTemporary ? 'down' : 'heal'} ${place.join(' ')}`;
+    this.#failure = `the lease server failed: run troupe lab ${isTemporary ? 'down' : 'heal'} ${labFlags.join(' ')}`;
     this.#exit = new Promise((resolve) => this.#server.on('exit', resolve).on('error', () => resolve(null)));
     this.#server.on('message', (reply: LeaseReply) => this.#pending.get(reply.id)?.(reply));
     this.#listening = this.#reply(0);

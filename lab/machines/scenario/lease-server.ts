@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect } from '../../../library/connect.ts';
 import { scopedClock } from '../../../library/scoped-clock.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { type LabPlan, placesOf } from '../plan.ts';
+import { type LabPlan, labPaths } from '../plan.ts';
 import { removeLab } from '../removal.ts';
 import { FaultLeases, type MachineFault } from './leases.ts';
 
@@ -65,7 +65,7 @@ export async function serveLeases(
 async function uncordon(plan: LabPlan, node: string, clock: Clock): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      await using client = await connect({ contextFile: placesOf(plan.directory).context });
+      await using client = await connect({ contextFile: labPaths(plan.directory).context });
       await client.patch('nodes', node, { spec: { unschedulable: null } });
       return;
     } catch (error) {

@@ -1,13 +1,13 @@
 // The faults that are leased on a lab's machines. Leases may overlap, so each change reconciles the machines with all
 // of them.
 
-import { holdsWithin } from '../../../actors/node/drivers/runtime/processes.ts';
+import { pollUntilTrue } from '../../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { cutsOf } from '../cuts.ts';
+import { partitionCuts } from '../cuts.ts';
 import { type Faults, setFaults } from '../faults.ts';
 import { killMachine, pauseMachine, resumeMachine, startMachine } from '../lab.ts';
-import { type LabPlan, placesOf } from '../plan.ts';
+import { type LabPlan, labPaths } from '../plan.ts';
 import {
   killProcesses,
   type ProcessName,
@@ -15,7 +15,7 @@ import {
   pauseProcesses,
   runningProcesses,
 } from '../processes.ts';
-import type { Slowness } from '../relay.ts';
+import type { LinkImpairment } from '../relay.ts';
 
 const PROCESS_START_MS = 15_000;
 
@@ -26,13 +26,13 @@ export type MachineFault = { readonly machine: string } & (
   /** A machine restarts a dead process at once, so `crash` freezes it and kills it when the lease ends. */
   | { readonly type: 'freeze' | 'crash'; readonly process: ProcessName }
   | { readonly type: 'cut'; readonly oneWay?: 'in' | 'out' }
-  | ({ readonly type: 'slow' } & Slowness)
+  | ({ readonly type: 'slow' } & LinkImpairment)
   | { readonly type: 'skew'; readonly offsetMs: number }
 );
 
 /** Delays, losses and offsets of the same machine add up. */
 export function combinedFaults(leased: readonly MachineFault[]): Faults {
-  const slow: Record<string, Slowness> = {};
+  const slow: Record<string, LinkImpairment> = {};
   const clocks: Record<string, number> = {};
   for (const fault of leased) {
     const { machine } = fault;
@@ -45,7 +45,7 @@ export function combinedFaults(leased: readonly MachineFault[]): Faults {
     };
   }
   const cuts = leased.flatMap((fault) =>
-    fault.type === 'cut' ? cutsOf({ machines: [fault.machine], others: [], oneWay: fault.oneWay }) : [],
+    fault.type === 'cut' ? partitionCuts({ machines: [fault.machine], others: [], oneWay: fault.oneWay }) : [],
   );
   return { cuts, slow, clocks, full: [] };
 }
@@ -70,7 +70,7 @@ export class FaultLeases {
     const fault = this.active.get(id);
     if (!fault) return;
     this.active.delete(id);
-    const directory = placesOf(this.#plan.directory).machine(fault.machine);
+    const directory = labPaths(this.#plan.directory).machine(fault.machine);
     const isHeld = [...this.active.values()].some((other) => sameJson(other, fault));
     if (fault.type === 'crash' && !isHeld && pausedProcesses(directory).includes(fault.process)) {
       killProcesses(directory, [fault.process]);
@@ -91,10 +91,10 @@ export class FaultLeases {
     await startMachine(plan, machine, { clock });
     if (own.some((fault) => fault.type === 'pause')) return pauseMachine(plan, machine, { clock });
     resumeMachine(plan, machine);
-    const directory = placesOf(plan.directory).machine(name);
+    const directory = labPaths(plan.directory).machine(name);
     const frozen = own.flatMap((fault) => ('process' in fault ? [fault.process] : []));
     // After a boot or an earlier crash, a process may not have started yet.
-    await holdsWithin(clock, PROCESS_START_MS, () =>
+    await pollUntilTrue(clock, PROCESS_START_MS, () =>
       frozen.every((one) => runningProcesses(directory).includes(one)),
     );
     await pauseProcesses(directory, frozen, clock);

@@ -6,13 +6,13 @@ import type { RunResult } from '../../engine/result.ts';
 import { type RunOptions, runScenario } from '../../engine/run.ts';
 import { redacted } from '../../reports/redaction.ts';
 import { flattenSteps } from '../../scenarios/scenario.ts';
-import { statesOf } from '../lab.ts';
+import { machineStates } from '../lab.ts';
 import type { LabPlan } from '../plan.ts';
 import type { MachineWorld } from './machine-world.ts';
 
 /** Other faults would distort the verdict, and the run would heal them. Errors: `SETUP`. */
 export function checkHealthy(plan: LabPlan): void {
-  const faulty = statesOf(plan).filter(
+  const faulty = machineStates(plan).filter(
     ({ power, cuts, slow, paused, clockOffsetMs, isDiskFull }) =>
       power !== 'on' || cuts.length > 0 || slow || paused || clockOffsetMs || isDiskFull,
   );

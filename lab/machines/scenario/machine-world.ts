@@ -1,9 +1,9 @@
 // Implements the scenario engine's LabWorld on the lab's machines.
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
-import { preferred } from '../../../actors/kernel/sharding/shards.ts';
+import { preferredHost } from '../../../actors/kernel/sharding/shards.ts';
 import { View } from '../../../actors/kernel/store/view.ts';
 import { LABEL } from '../../../actors/node/agent/scope.ts';
-import { type ConnectedWorld, connectFrom } from '../../../daemon/connect.ts';
+import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
 import { type Client, clientOf } from '../../../messaging/client/index.ts';
 import { idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
@@ -14,7 +14,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { hasCondition, ObjectIndex, pathOf } from '../../engine/objects.ts';
 import type { Heal, Injection, LabWorld, RunningContainer, WorldFault } from '../../engine/world.ts';
 import type { FaultStep } from '../../scenarios/scenario.ts';
-import { hostNameOf, type LabPlan, type MachinePlan, type Part, placesOf } from '../plan.ts';
+import { hostNameOf, type LabPlan, type MachinePlan, type MachineRole, labPaths } from '../plan.ts';
 import type { LeaseClient } from './lease-client.ts';
 import type { MachineFault } from './leases.ts';
 import { addressOf, NodeObserver } from './node-observer.ts';
@@ -40,7 +40,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     clock: Clock,
     signal: AbortSignal,
   ): Promise<MachineWorld> {
-    const contextFile = placesOf(plan.directory).context;
+    const contextFile = labPaths(plan.directory).context;
     const options = {
       contextFile,
       name: 'troupe lab run',
@@ -49,7 +49,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       signal,
       withinMs: CONNECT_MS,
     };
-    const world = new MachineWorld(plan, leases, await connectFrom(options));
+    const world = new MachineWorld(plan, leases, await connectWithContext(options));
     try {
       await world.#observe();
       return world;
@@ -114,7 +114,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     const live = this.#machines('host').filter(
       ({ name }) => !this.#leases.has(name, 'off', 'pause', 'cut', 'freeze', 'crash'),
     );
-    return preferred(shardOf(idOfKey(key), KERNEL_LIMITS.shards), live.map(hostNameOf));
+    return preferredHost(shardOf(idOfKey(key), KERNEL_LIMITS.shards), live.map(hostNameOf));
   }
 
   lease(_drain: FaultStep, { target, durationMs }: Injection): Promise<Heal> {
@@ -151,8 +151,8 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     await this.#connection.nats.close();
   }
 
-  #machines(part: Part): MachinePlan[] {
-    return this.#plan.machines.filter(({ parts }) => parts.includes(part));
+  #machines(role: MachineRole): MachinePlan[] {
+    return this.#plan.machines.filter(({ parts }) => parts.includes(role));
   }
 
   #isReachable(node: string): boolean {
@@ -175,7 +175,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
       for (const listener of this.#listeners) listener();
     };
     for (const { name } of this.#machines('node')) {
-      const directory = placesOf(this.#plan.directory).machine(name);
+      const directory = labPaths(this.#plan.directory).machine(name);
       this.#observers.set(name, new NodeObserver({ directory, clock, services, onChange }));
     }
   }

@@ -8,13 +8,13 @@ import { containerdPaths } from '../../../actors/node/drivers/runtime/containerd
 import { connectCri } from '../../../actors/node/drivers/runtime/cri.ts';
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import type { Container } from '../../../actors/node/ports/runtime-types.ts';
-import { placeOf } from '../../../daemon/place.ts';
+import { statePaths } from '../../../daemon/place.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { ownFile } from '../../../messaging/system/own-files.ts';
+import { packageFile } from '../../../messaging/system/own-files.ts';
 import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { pathOf } from '../../engine/objects.ts';
-import { enter } from '../power.ts';
+import { enterMachineCommand } from '../power.ts';
 
 const INTERVAL_MS = 250;
 
@@ -59,7 +59,7 @@ export class NodeObserver {
 
   get runtime(): Runtime {
     const { directory, clock } = this.#options;
-    const { socket } = containerdPaths(join(placeOf(directory).node, 'containerd'));
+    const { socket } = containerdPaths(join(statePaths(directory).node, 'containerd'));
     this.#runtime ??= connectCri({ socket, clock });
     return this.#runtime;
   }
@@ -83,7 +83,7 @@ export class NodeObserver {
     try {
       this.containers = await this.runtime.listContainers({ state: 'running' });
     } catch {
-      if (!enter(this.#options.directory)) this.containers = [];
+      if (!enterMachineCommand(this.#options.directory)) this.containers = [];
       // A new connection does not wait out the back-off of the old one.
       this.#runtime?.close();
       this.#runtime = undefined;
@@ -93,10 +93,10 @@ export class NodeObserver {
   /** Runs until the machine loses power or the observer stops. */
   async #sendRequests(): Promise<void> {
     const { directory, clock, services, onChange } = this.#options;
-    const [program, ...words] = enter(directory) ?? [];
+    const [program, ...args] = enterMachineCommand(directory) ?? [];
     if (!program) return;
-    const script = ownFile('lab/machines/scenario/request-probe.mjs');
-    const probe = spawn(program, [...words, process.execPath, script], { stdio: ['pipe', 'pipe', 'ignore'] });
+    const script = packageFile('lab/machines/scenario/request-probe.mjs');
+    const probe = spawn(program, [...args, process.execPath, script], { stdio: ['pipe', 'pipe', 'ignore'] });
     this.#probe = probe;
     // The end of the probe's output signals that it has exited.
     for (const emitter of [probe, probe.stdin]) emitter.on('error', () => {});

@@ -3,7 +3,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
 import { type FaultType, flattenSteps, type Scenario } from '../../scenarios/scenario.ts';
 import { FAULT_FIELDS } from '../../scenarios/step-schema.ts';
-import { MOST_NODES } from '../plan.ts';
+import { MAX_LAB_NODES } from '../plan.ts';
 
 export const MACHINE_FAULTS: readonly FaultType[] = [
   'node-kill',
@@ -34,7 +34,7 @@ export function checkMachineSupport({ steps, cluster }: Scenario): void {
     else if (step.type === 'message-delay' && step.percent < 100)
       refuse(`${id}.percent`, 'delaying only some messages');
   }
-  if (cluster.nodes.length > MOST_NODES) refuse('spec.cluster.nodes', `more than ${MOST_NODES} nodes`);
+  if (cluster.nodes.length > MAX_LAB_NODES) refuse('spec.cluster.nodes', `more than ${MAX_LAB_NODES} nodes`);
   for (const [index, { name, capacity }] of cluster.nodes.entries()) {
     if (name !== `n${index + 1}`)
       refuse(`spec.cluster.nodes[${index}].name`, `a name other than n${index + 1}`);

@@ -11,7 +11,7 @@ import type { Client } from '../client.ts';
 import { RolloutError } from './error.ts';
 
 /** A current or previous pod template of a workload. */
-export interface Former {
+export interface WorkloadRevision {
   readonly number: number;
   readonly template: PodTemplate;
   /** The ReplicaSet or ControllerRevision that stores the template. */
@@ -19,9 +19,9 @@ export interface Former {
 }
 
 /** Returns the revisions, oldest first. */
-export async function historyOf(client: Client, owner: KubeObject): Promise<Former[]> {
+export async function listRevisions(client: Client, owner: KubeObject): Promise<WorkloadRevision[]> {
   if (owner.kind === 'Deployment') {
-    return (await setsOf(client, owner as Deployment)).map((set) => {
+    return (await ownedReplicaSets(client, owner as Deployment)).map((set) => {
       return { number: revisionOf(set), template: set.spec!.template, object: set as KubeObject };
     });
   }
@@ -30,7 +30,7 @@ export async function historyOf(client: Client, owner: KubeObject): Promise<Form
     .filter((one) => controllerOf(one)?.uid === owner.metadata.uid)
     .sort((left, right) => left.revision - right.revision)
     .map((object) => {
-      const { $patch: _how, ...template } = (
+      const { $patch: _directive, ...template } = (
         object.data as { spec: { template: PodTemplate & { $patch?: string } } }
       ).spec.template;
       return { number: object.revision, template, object };
@@ -38,7 +38,7 @@ export async function historyOf(client: Client, owner: KubeObject): Promise<Form
 }
 
 /** Returns the ReplicaSets that the Deployment owns, oldest revision first. */
-export async function setsOf(client: Client, { metadata }: Deployment): Promise<ReplicaSet[]> {
+export async function ownedReplicaSets(client: Client, { metadata }: Deployment): Promise<ReplicaSet[]> {
   const { items } = await client.list('replicasets', { namespace: metadata.namespace });
   return (items as ReplicaSet[])
     .filter((set) => set.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid))
@@ -50,12 +50,12 @@ export function revisionOf({ metadata }: Pick<ReplicaSet, 'metadata'>): number {
 }
 
 /** Finds the revision to roll back to; 0 means the previous one. Errors: a RolloutError with kubectl's message. */
-export function formerToGoBackTo(
+export function findRollbackTarget(
   { kind, metadata }: KubeObject,
-  formers: readonly Former[],
+  history: readonly WorkloadRevision[],
   revision: number,
-): Former {
-  const found = revision === 0 ? formers.at(-2) : formers.find(({ number }) => number === revision);
+): WorkloadRevision {
+  const found = revision === 0 ? history.at(-2) : history.find(({ number }) => number === revision);
   if (found) return found;
   throw new RolloutError(
     revision === 0

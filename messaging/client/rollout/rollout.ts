@@ -2,14 +2,14 @@
 import type { UntypedObject } from '../../../schemas/any.ts';
 import { RESTARTED } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
-import { again } from '../again.ts';
+import { retryOnConflict } from '../again.ts';
 import type { Client } from '../client.ts';
 import type { Patch } from '../kind-types.ts';
 import type { ObjectRef } from '../object-ref.ts';
 import type { UntilOptions } from '../types.ts';
 import { RolloutError } from './error.ts';
-import { progressOf } from './progress.ts';
-import { formerToGoBackTo, historyOf } from './revisions.ts';
+import { rolloutProgress } from './progress.ts';
+import { findRollbackTarget, listRevisions } from './revisions.ts';
 import { rolledBack } from './undo.ts';
 
 export class Rollout<T extends UntypedObject> {
@@ -27,13 +27,13 @@ export class Rollout<T extends UntypedObject> {
    * or with the OnDelete strategy.
    */
   untilComplete(options: UntilOptions = {}): Promise<T> {
-    const isComplete = (object: T): boolean => progressOf(object, 0).isDone;
+    const isComplete = (object: T): boolean => rolloutProgress(object, 0).isDone;
     return this.#workload.until(isComplete, { expected: 'a complete rollout', ...options });
   }
 
   /** The retained pod templates, oldest first. */
   async history(): Promise<{ revision: number; template: PodTemplate }[]> {
-    const history = await historyOf(this.#client, await this.#workload.get());
+    const history = await listRevisions(this.#client, await this.#workload.get());
     return history.map(({ number, template }) => ({ revision: number, template }));
   }
 
@@ -48,10 +48,10 @@ export class Rollout<T extends UntypedObject> {
 
   /** Restores the template of `revision`; by default the previous one. Errors: `INVALID` if paused or not retained. */
   undo(revision = 0): Promise<T> {
-    return again(async () => {
+    return retryOnConflict(async () => {
       const workload = await this.#unpaused();
-      const former = formerToGoBackTo(workload, await historyOf(this.#client, workload), revision);
-      return (await this.#client.replace(rolledBack(workload, former))) as T;
+      const target = findRollbackTarget(workload, await listRevisions(this.#client, workload), revision);
+      return (await this.#client.replace(rolledBack(workload, target))) as T;
     });
   }
 

@@ -2,24 +2,24 @@
 // Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { HASH_LABEL, notesOf } from '../../../schemas/workload/notes.ts';
+import { HASH_LABEL, userAnnotationsOf } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
-import type { Former } from './revisions.ts';
+import type { WorkloadRevision } from './revisions.ts';
 
-export function rolledBack(workload: KubeObject, { template, object }: Former): KubeObject {
-  if (workload.kind === 'Deployment') return deploymentBack(workload as Deployment, template, object);
+export function rolledBack(workload: KubeObject, { template, object }: WorkloadRevision): KubeObject {
+  if (workload.kind === 'Deployment') return rolledBackDeployment(workload as Deployment, template, object);
   return { ...workload, spec: { ...workload.spec, template } };
 }
 
-function deploymentBack(deployment: Deployment, template: PodTemplate, set: KubeObject): KubeObject {
+function rolledBackDeployment(deployment: Deployment, template: PodTemplate, set: KubeObject): KubeObject {
   const { metadata, spec } = deployment;
   const { [HASH_LABEL]: _hash, ...labels } = template.metadata?.labels ?? {};
   // The Deployment keeps its own revision and last-applied annotations.
-  const users = notesOf(deployment as KubeObject);
-  const own = Object.entries(metadata.annotations ?? {}).filter(([name]) => !Object.hasOwn(users, name));
+  const userAnnotations = userAnnotationsOf(deployment as KubeObject);
+  const own = Object.entries(metadata.annotations ?? {}).filter(([name]) => !Object.hasOwn(userAnnotations, name));
   return {
     ...deployment,
-    metadata: { ...metadata, annotations: { ...Object.fromEntries(own), ...notesOf(set) } },
+    metadata: { ...metadata, annotations: { ...Object.fromEntries(own), ...userAnnotationsOf(set) } },
     spec: { ...spec!, template: { ...template, metadata: { ...template.metadata, labels } } },
   };
 }

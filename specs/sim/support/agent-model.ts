@@ -5,7 +5,7 @@
 
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
-import { requestsOf } from '../../../actors/pod/requests.ts';
+import { podRequestsOf } from '../../../actors/pod/requests.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
 import { decode, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Message, Subscription, Timer } from '../../../messaging/ports.ts';
@@ -14,7 +14,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Offer, ReportAnswer, Run, Stop } from '../../../schemas/protocols/node.ts';
 
-export interface Running {
+export interface ModelPod {
   readonly uid: string;
   readonly namespace: string;
   readonly name: string;
@@ -23,10 +23,10 @@ export interface Running {
 }
 
 /** The state of a machine that survives agent restarts. */
-export class Machine {
+export class ModelMachine {
   readonly node: string;
   readonly cpuMillis: number;
-  readonly pods = new Map<string, Running>();
+  readonly pods = new Map<string, ModelPod>();
   /** The highest fence seen, by uid. */
   readonly fences = new Map<string, number>();
   counter = 0;
@@ -44,9 +44,9 @@ export class Machine {
 }
 
 /** Callbacks through which the invariants observe an agent. */
-export interface AgentWitness {
+export interface AgentObserver {
   /** Called when the agent accepts a request. */
-  obeyed(
+  accepted(
     node: string,
     verb: 'offer' | 'run' | 'stop',
     uid: string,
@@ -55,40 +55,40 @@ export interface AgentWitness {
     arrival?: number,
     machine?: string,
   ): void;
-  started(machine: Machine, pod: Running): void;
+  started(machine: ModelMachine, pod: ModelPod): void;
 }
 
-export interface AgentOptions {
+export interface AgentModelOptions {
   readonly process: SimProcess;
   readonly cluster: string;
   readonly shards: number;
-  readonly machine: Machine;
+  readonly machine: ModelMachine;
   readonly promiseMs: number;
   /** Reports running pods as Ready. */
   readonly saysReady?: boolean;
-  readonly witness: AgentWitness;
+  readonly witness: AgentObserver;
 }
 
-const REPORT_AGAIN_MS = 2_000;
-const REGISTER_AGAIN_MS = 3_000;
-const BEAT_MS = 1_000;
+const REPORT_RETRY_MS = 2_000;
+const REGISTER_RETRY_MS = 3_000;
+const HEARTBEAT_MS = 1_000;
 const START_MS = 300;
 /** Every pod is reported again this often, since a stop request may have been lost with the host that sent it. */
-const CONFIRM_EVERY_BEATS = 30;
+const CONFIRM_EVERY_HEARTBEATS = 30;
 
 export class AgentModel {
-  protected readonly options: AgentOptions;
+  protected readonly options: AgentModelOptions;
   private readonly router: Router;
   private readonly subjects: Subjects;
-  private readonly promises = new Map<string, { cpuMillis: number; until: number }>();
+  private readonly reservations = new Map<string, { cpuMillis: number; until: number }>();
   private readonly reporting = new Set<string>();
   private readonly dirty = new Set<string>();
   private mailbox: Subscription | undefined;
-  private beating: Timer | undefined;
+  private heartbeatTimer: Timer | undefined;
   private stopped = false;
-  private beats = 0;
+  private heartbeats = 0;
 
-  constructor(options: AgentOptions) {
+  constructor(options: AgentModelOptions) {
     const { process, cluster, shards } = options;
     const { bus, clock, random } = process.world;
     this.options = options;
@@ -102,11 +102,11 @@ export class AgentModel {
     this.mailbox = process.world.bus.subscribe(this.subjects.nodeAll(machine.node), (message) =>
       this.receive(message),
     );
-    this.beat();
+    this.sendHeartbeat();
     void this.register();
     for (const pod of machine.pods.values()) {
       if (pod.state === 'starting') this.launch(pod);
-      if (pod.state === 'stopping') this.end(pod, 0);
+      if (pod.state === 'stopping') this.terminate(pod, 0);
       this.report(pod);
     }
   }
@@ -114,16 +114,16 @@ export class AgentModel {
   stop(): void {
     this.stopped = true;
     this.mailbox?.unsubscribe();
-    this.beating?.cancel();
+    this.heartbeatTimer?.cancel();
   }
 
-  private beat(): void {
+  private sendHeartbeat(): void {
     const { process, machine } = this.options;
     const { bus, clock } = process.world;
     bus.publish(this.subjects.beat(machine.node), encode({ node: machine.node }));
-    this.beating = clock.after(BEAT_MS, () => this.beat());
-    this.beats += 1;
-    if (this.beats % CONFIRM_EVERY_BEATS === 0)
+    this.heartbeatTimer = clock.after(HEARTBEAT_MS, () => this.sendHeartbeat());
+    this.heartbeats += 1;
+    if (this.heartbeats % CONFIRM_EVERY_HEARTBEATS === 0)
       for (const pod of machine.pods.values()) this.report(pod, false);
   }
 
@@ -131,9 +131,9 @@ export class AgentModel {
     const { process, machine } = this.options;
     const id = { plural: 'nodes', namespace: '', name: machine.node };
     const body = { apiVersion: 'v1', kind: 'Node', metadata: { name: machine.node } };
-    const room = { cpu: `${machine.cpuMillis}m`, memory: '8Gi', pods: '110' };
+    const capacity = { cpu: `${machine.cpuMillis}m`, memory: '8Gi', pods: '110' };
     const conditions = [{ type: 'Ready', status: 'True' }];
-    const status = { capacity: room, allocatable: room, conditions };
+    const status = { capacity: capacity, allocatable: capacity, conditions };
     const from = `node/${machine.node}`;
     while (!this.stopped) {
       try {
@@ -141,31 +141,31 @@ export class AgentModel {
         await this.router.ask(id, { type: 'node.described', status }, { from });
         return;
       } catch {
-        await process.clock.sleep(REGISTER_AGAIN_MS);
+        await process.clock.sleep(REGISTER_RETRY_MS);
       }
     }
   }
 
   private receive(message: Message): void {
     try {
-      message.respond(encode(this.answer(parseNodeVerb(message.subject), decode(message.data))));
+      message.respond(encode(this.handleRequest(parseNodeVerb(message.subject), decode(message.data))));
     } catch (error) {
       respondError(message, error as TroupeError);
     }
   }
 
-  private answer(verb: string, body: unknown): object {
-    if (verb === 'offer') return this.offered(body as Offer);
+  private handleRequest(verb: string, body: unknown): object {
+    if (verb === 'offer') return this.handleOffer(body as Offer);
     if (verb === 'run') return this.run(body as Run);
     return this.stopPod(body as Stop);
   }
 
-  private offered({ uid, namespace, name, requests, fence }: Offer): object {
-    this.options.witness.obeyed(this.options.machine.node, 'offer', uid, `pods.${namespace}.${name}`, fence);
+  private handleOffer({ uid, namespace, name, requests, fence }: Offer): object {
+    this.options.witness.accepted(this.options.machine.node, 'offer', uid, `pods.${namespace}.${name}`, fence);
     if (!this.options.machine.pods.has(uid)) {
       if (this.free(uid) < requests.cpuMillis) return { granted: false, reason: 'Insufficient cpu' };
       const until = this.options.process.clock.monotonic() + this.options.promiseMs;
-      this.promises.set(uid, { cpuMillis: requests.cpuMillis, until });
+      this.reservations.set(uid, { cpuMillis: requests.cpuMillis, until });
     }
     return { granted: true };
   }
@@ -180,11 +180,11 @@ export class AgentModel {
       this.report(known);
       return { accepted: true, gone: false };
     }
-    witness.obeyed(machine.node, 'run', uid, `pods.${namespace}.${name}`, fence);
-    const { cpuMillis } = requestsOf(object);
+    witness.accepted(machine.node, 'run', uid, `pods.${namespace}.${name}`, fence);
+    const { cpuMillis } = podRequestsOf(object);
     if (this.free(uid) < cpuMillis) throw new TroupeError('REFUSED', 'Insufficient cpu');
-    this.promises.delete(uid);
-    const running: Running = { uid, namespace, name, cpuMillis, state: 'starting' };
+    this.reservations.delete(uid);
+    const running: ModelPod = { uid, namespace, name, cpuMillis, state: 'starting' };
     machine.pods.set(uid, running);
     this.launch(running);
     this.report(running);
@@ -194,10 +194,10 @@ export class AgentModel {
   private stopPod({ uid, namespace, name, graceSeconds, fence }: Stop): object {
     const { machine, witness } = this.options;
     this.checkFence(uid, fence);
-    witness.obeyed(machine.node, 'stop', uid, `pods.${namespace}.${name}`, fence);
-    this.promises.delete(uid);
+    witness.accepted(machine.node, 'stop', uid, `pods.${namespace}.${name}`, fence);
+    this.reservations.delete(uid);
     const pod = machine.pods.get(uid);
-    if (pod && pod.state !== 'stopping') this.end(pod, graceSeconds * 1_000);
+    if (pod && pod.state !== 'stopping') this.terminate(pod, graceSeconds * 1_000);
     return { accepted: true, gone: pod === undefined };
   }
 
@@ -205,9 +205,9 @@ export class AgentModel {
   private free(uid: string): number {
     const { machine, process } = this.options;
     let free = machine.cpuMillis - machine.usedMillis;
-    for (const [other, promise] of this.promises) {
-      if (promise.until <= process.clock.monotonic()) this.promises.delete(other);
-      else if (other !== uid) free -= promise.cpuMillis;
+    for (const [other, reservation] of this.reservations) {
+      if (reservation.until <= process.clock.monotonic()) this.reservations.delete(other);
+      else if (other !== uid) free -= reservation.cpuMillis;
     }
     return free;
   }
@@ -219,7 +219,7 @@ export class AgentModel {
     fences.set(uid, fence);
   }
 
-  private launch(pod: Running): void {
+  private launch(pod: ModelPod): void {
     const { process, machine, witness } = this.options;
     process.clock.after(START_MS, () => {
       if (this.stopped || pod.state !== 'starting' || machine.pods.get(pod.uid) !== pod) return;
@@ -229,7 +229,7 @@ export class AgentModel {
     });
   }
 
-  private end(pod: Running, graceMs: number): void {
+  private terminate(pod: ModelPod, graceMs: number): void {
     const { process, machine } = this.options;
     pod.state = 'stopping';
     process.clock.after(process.world.random.next() * graceMs, () => {
@@ -243,13 +243,13 @@ export class AgentModel {
    * Reports the pod's status to its actor until it is acknowledged, then reports any changes made in the meantime. An
    * unchanged status keeps its counter, so it causes no write, and the reply shows whether the pod is still bound here.
    */
-  private report(pod: Running, isNews = true): void {
-    if (isNews) this.options.machine.counter += 1;
+  private report(pod: ModelPod, hasChanged = true): void {
+    if (hasChanged) this.options.machine.counter += 1;
     this.dirty.add(pod.uid);
     if (!this.reporting.has(pod.uid)) void this.keepReporting(pod);
   }
 
-  private async keepReporting(pod: Running): Promise<void> {
+  private async keepReporting(pod: ModelPod): Promise<void> {
     const { process, machine } = this.options;
     const { uid, namespace, name } = pod;
     this.reporting.add(uid);
@@ -272,11 +272,11 @@ export class AgentModel {
       try {
         const sender = { from: `node/${machine.node}` };
         const { value } = await this.router.ask({ plural: 'pods', namespace, name }, event, sender);
-        if ((value as ReportAnswer).unknown && !gone && pod.state !== 'stopping') this.end(pod, 0);
+        if ((value as ReportAnswer).unknown && !gone && pod.state !== 'stopping') this.terminate(pod, 0);
       } catch (error) {
         process.world.trace.log('info', 'not reported', { uid, message: String(error) });
         this.dirty.add(uid);
-        await process.clock.sleep(REPORT_AGAIN_MS);
+        await process.clock.sleep(REPORT_RETRY_MS);
       }
     }
     this.reporting.delete(uid);

@@ -11,11 +11,11 @@ import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { latencyRule } from './faults.ts';
 import { History } from './history.ts';
-import { type Broken, Invariants } from './invariants.ts';
+import { type BrokenInvariant, Invariants } from './invariants.ts';
 import { labKinds } from './kinds.ts';
-import { Nemesis, WRONG_MS } from './nemesis.ts';
+import { Nemesis, WRONG_CLOCK_MS } from './nemesis.ts';
 import { type CheckedNode, ModelNode, RealNode } from './nodes.ts';
-import { drawSwarm, isOrderly, type Swarm } from './swarm.ts';
+import { drawSwarm, hasOnlyGracefulRestarts, type Swarm } from './swarm.ts';
 import { SimClient } from './workload.ts';
 
 export { CLUSTER };
@@ -41,7 +41,7 @@ export class SwarmCluster extends SimCluster {
   readonly nemesis: Nemesis;
   private readonly options: SimOptions;
 
-  constructor(options: SimOptions, onBroken: (broken: Broken) => void) {
+  constructor(options: SimOptions, onBroken: (broken: BrokenInvariant) => void) {
     const { seed } = options;
     const swarm = { ...drawSwarm(seededRandom(seed).fork('swarm')), ...options.swarm };
     super({ seed, shards: swarm.shards, drawnTies: swarm.drawnTies });
@@ -53,10 +53,10 @@ export class SwarmCluster extends SimCluster {
     this.invariants = new Invariants({
       bucket: bucketsOf(CLUSTER).objects,
       history: this.history,
-      isOrderly: isOrderly(swarm),
-      isCalm: isOrderly(swarm) && !swarm.blows.rollHost,
+      isOrderly: hasOnlyGracefulRestarts(swarm),
+      isCalm: hasOnlyGracefulRestarts(swarm) && !swarm.blows.rollHost,
       clocksDifferMs:
-        swarm.skewMs + (swarm.blows.jumpClock ? JUMPS_MS : 0) + (swarm.blows.wrongClock ? WRONG_MS : 0),
+        swarm.skewMs + (swarm.blows.jumpClock ? JUMPS_MS : 0) + (swarm.blows.wrongClock ? WRONG_CLOCK_MS : 0),
       onBroken,
     });
     this.nemesis = new Nemesis(this, random.fork('nemesis'));
@@ -68,7 +68,7 @@ export class SwarmCluster extends SimCluster {
     const wrapBucket = name.startsWith('h') ? this.options.wrapBucket : undefined;
     const onAcknowledged = invariants.acknowledged.bind(invariants);
     const process = super.newProcess(name, {
-      log: (line) => history.say(line),
+      log: (line) => history.log(line),
       onAcknowledged,
       wrapBucket,
       ...more,
@@ -93,7 +93,7 @@ export class SwarmCluster extends SimCluster {
   private populate(): void {
     const { swarm, invariants } = this;
     const definitions = labKinds((scope, check) =>
-      invariants.witnessed(keyOf(scope.self), scope.fence, check),
+      invariants.effectPerformed(keyOf(scope.self), scope.fence, check),
     );
     for (let n = 0; n < swarm.hosts; n += 1) this.hosts.push(new SimHost(this, `h${n}`, definitions));
     const sizes = this.random.fork('machines');

@@ -24,14 +24,14 @@ export const counterMachine = setup({
       const { op } = event as Extract<CounterEvent, { type: 'counter.add' }>;
       return { counted: [...context.counted, op] };
     }),
-    hear: assign(({ context, event }) => {
+    recordRound: assign(({ context, event }) => {
       const { alarm, round } = event as Extract<CounterEvent, { type: 'counter.round' }>;
       return { rounds: { ...context.rounds, [alarm]: round } };
     }),
   },
   guards: {
     isNew: ({ context, event }) => !context.counted.includes((event as { op: string }).op),
-    isOther: ({ context, event }) => {
+    isNewRound: ({ context, event }) => {
       const { alarm, round } = event as Extract<CounterEvent, { type: 'counter.round' }>;
       return context.rounds[alarm] !== round;
     },
@@ -45,7 +45,7 @@ export const counterMachine = setup({
       tags: 'settled',
       on: {
         'counter.add': { guard: 'isNew', target: 'told', actions: 'count' },
-        'counter.round': { guard: 'isOther', actions: 'hear' },
+        'counter.round': { guard: 'isNewRound', actions: 'recordRound' },
         'object.deleted': 'gone',
       },
     },
@@ -55,7 +55,7 @@ export const counterMachine = setup({
       entry: { type: 'witness', params: ({ context }) => ({ counted: context.counted.length }) },
       on: {
         'counter.add': { guard: 'isNew', target: 'told', reenter: true, actions: 'count' },
-        'counter.round': { guard: 'isOther', actions: 'hear' },
+        'counter.round': { guard: 'isNewRound', actions: 'recordRound' },
         'object.deleted': 'gone',
       },
     },

@@ -5,7 +5,7 @@ import type { Random } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
 import { LAB } from './shapes.ts';
-import type { Asked } from './stores.ts';
+import type { ClientRequest } from './stores.ts';
 
 const NAMES = 4;
 const NODE_PORTS = [30_001, 30_002] as const;
@@ -16,27 +16,27 @@ const TYPES = ['ClusterIP', 'NodePort', 'LoadBalancer', 'ExternalName'] as const
 export const POOL: KubeObject = poolConfig('198.51.100.1-198.51.100.2');
 
 /** Draws a client's next Service request. */
-export function serviceRequest(random: Random): Asked {
-  const asked = { plural: 'services', name: `s${random.below(NAMES)}` };
+export function serviceRequest(random: Random): ClientRequest {
+  const target = { plural: 'services', name: `s${random.below(NAMES)}` };
   const draw = random.next();
-  if (draw < 0.2) return { ...asked, verb: 'delete', body: {} };
+  if (draw < 0.2) return { ...target, verb: 'delete', body: {} };
   const spec = specOf(random);
-  if (draw < 0.6) return { ...asked, verb: 'patch', body: { spec } };
-  const metadata = { name: asked.name, namespace: NAMESPACE };
+  if (draw < 0.6) return { ...target, verb: 'patch', body: { spec } };
+  const metadata = { name: target.name, namespace: NAMESPACE };
   const clusterIP =
     spec.type !== 'ExternalName' && random.next() < 0.5 ? { clusterIP: oneOf(ADDRESSES, random) } : {};
   const body = { apiVersion: 'v1', kind: 'Service', metadata, spec: { ...spec, ...clusterIP } };
-  return { ...asked, verb: 'create', body };
+  return { ...target, verb: 'create', body };
 }
 
 function specOf(random: Random) {
   const type = oneOf(TYPES, random);
-  const isAsked = type !== 'ClusterIP' && random.next() < 0.5;
+  const hasNodePort = type !== 'ClusterIP' && random.next() < 0.5;
   const port = {
     name: 'tcp',
     port: 80,
     targetPort: 80 + random.below(2),
-    ...(isAsked && { nodePort: oneOf(NODE_PORTS, random) }),
+    ...(hasNodePort && { nodePort: oneOf(NODE_PORTS, random) }),
   };
   const isLocal = type === 'LoadBalancer' && random.next() < 0.5;
   return {

@@ -4,7 +4,7 @@ import type { Random } from '../../../messaging/ports.ts';
 import type { Rates } from './swarm.ts';
 
 /** Longer than the store's timeout, so that a write can be stored after its writer has given up. */
-const LONGEST_WRITE_MS = 4_000;
+const MAX_WRITE_DELAY_MS = 4_000;
 const LATE_WATCH = { delayMs: 3_000 };
 
 /** Each site has one server. */
@@ -26,7 +26,7 @@ export function storeRule(rates: Rates, random: Random): NetworkFaults {
     onWrite: () => {
       if (random.next() < rates.lostRequest) return 'loseRequest';
       return random.next() < rates.lateWrite
-        ? { delayMs: mostlyShort(LONGEST_WRITE_MS), replyDelayMs: mostlyShort(LONGEST_WRITE_MS) }
+        ? { delayMs: mostlyShort(MAX_WRITE_DELAY_MS), replyDelayMs: mostlyShort(MAX_WRITE_DELAY_MS) }
         : 'ok';
     },
     onRead: () =>

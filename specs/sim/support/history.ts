@@ -11,7 +11,7 @@ export class History {
     this.timeline = timeline;
   }
 
-  say(text: string): void {
+  log(text: string): void {
     this.lines.push({ atMs: this.timeline.elapsedMs, text });
     if (this.lines.length > 2 * KEPT_LINES) this.lines.splice(0, KEPT_LINES);
   }

@@ -4,19 +4,19 @@
 import { isOutcomeOnly } from '../../../actors/kernel/history/changes.ts';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
-import type { Acknowledged } from '../../../lab/sim/process.ts';
-import { NEVER } from '../../../messaging/buckets.ts';
+import type { AcknowledgedWrite } from '../../../lab/sim/process.ts';
+import { NO_ENTRY } from '../../../messaging/buckets.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import type { AlarmContext } from './alarm-machine.ts';
 import type { CounterContext } from './counter-machine.ts';
 import type { History } from './history.ts';
 import { NameChecks } from './name-checks.ts';
 import { NodeChecks } from './node-checks.ts';
-import type { CheckedNode, NodeWitness } from './nodes.ts';
-import { checkOwn, leadingTo } from './service-checks.ts';
+import type { CheckedNode, NodeObserverHooks } from './nodes.ts';
+import { checkUniqueAllocations, findRouteToStoppingPod } from './service-checks.ts';
 import { StorageChecks } from './storage-checks.ts';
 
-export interface Broken {
+export interface BrokenInvariant {
   readonly invariant: string;
   readonly expected: string;
   readonly actual: string;
@@ -30,32 +30,32 @@ export interface Committed {
   readonly former: number;
 }
 
-const ASKED_IN: Readonly<Record<string, readonly string[]>> = {
+const REQUESTING_STATES: Readonly<Record<string, readonly string[]>> = {
   offer: ['placing'],
   run: ['bound', 'running'],
   stop: ['stopping', 'yielding'],
 };
 
-export class Invariants implements NodeWitness {
+export class Invariants implements NodeObserverHooks {
   readonly log = new Map<number, Committed>();
   /** Newest entry of each key, deletions included. */
   readonly newest = new Map<string, Committed>();
   readonly nodes: CheckedNode[] = [];
-  private readonly onNodes = new NodeChecks(this.nodes, this.check.bind(this), (node) =>
-    this.onNames.isHolder(node),
+  private readonly nodeChecks = new NodeChecks(this.nodes, this.check.bind(this), (node) =>
+    this.nameChecks.isHolder(node),
   );
   readonly storage = new StorageChecks(this.newest, this.nodes, this.check.bind(this));
-  private readonly onNames = new NameChecks(this.newest, this.check.bind(this));
+  private readonly nameChecks = new NameChecks(this.newest, this.check.bind(this));
   private readonly bucket: string;
   private readonly history: History;
-  private readonly onBroken: (broken: Broken) => void;
+  private readonly onBroken: (broken: BrokenInvariant) => void;
   /** The maximum difference between clocks in this simulation. */
   private readonly clocksDifferMs: number;
   private readonly uids = new Map<string, string>();
-  private readonly ended = new Set<string>();
+  private readonly deletedUids = new Set<string>();
   private readonly creations = new Map<string, string>();
   private readonly labels = new Map<string, Set<number>>();
-  private readonly obeyedFences = new Map<string, { fence: number; arrival: number }[]>();
+  private readonly acceptedFences = new Map<string, { fence: number; arrival: number }[]>();
   /**
    * The effects that have run, by key and requesting revision. Checked only in runs without faults other than
    * handovers.
@@ -74,7 +74,7 @@ export class Invariants implements NodeWitness {
     /** True if the only faults are graceful host restarts. */
     isOrderly: boolean;
     isCalm: boolean;
-    onBroken: (broken: Broken) => void;
+    onBroken: (broken: BrokenInvariant) => void;
   }) {
     this.isOrderly = options.isOrderly;
     this.isCalm = options.isCalm;
@@ -92,24 +92,24 @@ export class Invariants implements NodeWitness {
     this.newest.set(entry.key, committed);
     const { metadata } = record?.object ?? {};
     const state = record ? JSON.stringify(record.actor.value) : '';
-    this.history.say(
+    this.history.log(
       `  commit ${entry.key}@${entry.revision} after ${committed.former} ${entry.operation} ${state}`,
     );
     this.check(entry.revision > this.latest, 'revisions only grow', `> ${this.latest}`, entry.revision);
     this.latest = entry.revision;
     if (!record) {
-      if (former?.record) this.ended.add(former.record.object.metadata.uid!);
+      if (former?.record) this.deletedUids.add(former.record.object.metadata.uid!);
       return;
     }
     const uid = metadata?.uid ?? '';
     if (uid === '') return;
-    if (entry.key.startsWith('pods.')) this.onNodes.learn(uid, record.object);
-    if (entry.key.startsWith('nodes.')) this.onNames.learn(entry.key, record);
-    if (entry.key.startsWith('services.')) checkOwn(entry.key, record, this);
+    if (entry.key.startsWith('pods.')) this.nodeChecks.onStored(uid, record.object);
+    if (entry.key.startsWith('nodes.')) this.nameChecks.onStored(entry.key, record);
+    if (entry.key.startsWith('services.')) checkUniqueAllocations(entry.key, record, this);
     this.checkIdentity(entry.key, uid, record, former?.record);
     const before = former?.record?.object.metadata.uid === uid ? former.record : undefined;
-    this.storage.learn(entry.key, record, before);
-    if (before) this.checkDescent(entry, before, record);
+    this.storage.onStored(entry.key, record, before);
+    if (before) this.checkUpdate(entry, before, record);
   }
 
   private checkIdentity(
@@ -118,7 +118,7 @@ export class Invariants implements NodeWitness {
     record: ActorRecord,
     former: ActorRecord | undefined,
   ): void {
-    this.check(!this.ended.has(uid), 'a deleted uid never reappears', 'another uid', `${key} ${uid}`);
+    this.check(!this.deletedUids.has(uid), 'a deleted uid never reappears', 'another uid', `${key} ${uid}`);
     const formerUid = former?.object.metadata.uid;
     const same = formerUid === undefined || formerUid === uid;
     this.check(same, 'the uid of a living name never changes', formerUid, `${uid} of ${key}`);
@@ -137,7 +137,7 @@ export class Invariants implements NodeWitness {
     this.creations.set(`${key} ${createdBy}`, uid);
   }
 
-  private checkDescent({ key, revision }: Entry, before: ActorRecord, after: ActorRecord): void {
+  private checkUpdate({ key, revision }: Entry, before: ActorRecord, after: ActorRecord): void {
     const generations = [before, after].map((record) => record.object.metadata.generation ?? 1);
     const at = `${key}@${revision}`;
     this.check(
@@ -166,12 +166,12 @@ export class Invariants implements NodeWitness {
       `${now!.counted.join()} in ${at}`,
     );
     for (const [alarm, round] of Object.entries(former!.rounds)) {
-      const heard = now!.rounds[alarm] ?? 0;
+      const recorded = now!.rounds[alarm] ?? 0;
       this.check(
-        heard >= round,
+        recorded >= round,
         'a deposed sender is not obeyed',
         `${alarm} ≥ ${round}`,
-        `${heard} in ${at}`,
+        `${recorded} in ${at}`,
       );
     }
   }
@@ -189,15 +189,15 @@ export class Invariants implements NodeWitness {
     const formerAt = this.log.get(Number(at.split('@')[1]))!;
     let armed = this.log.get(formerAt.former)!;
     while (isOutcomeOnly(armed.entry)) armed = this.log.get(armed.former)!;
-    const begun = armed.entry.createdAt;
+    const armedAt = armed.entry.createdAt;
     const { everyMs } = after.object.spec as { everyMs: number };
-    const least = begun + everyMs - 2 * this.clocksDifferMs - 5_000;
+    const earliest = armedAt + everyMs - 2 * this.clocksDifferMs - 5_000;
     const passed = formerAt.entry.createdAt;
     this.check(
-      passed >= least,
+      passed >= earliest,
       'a deadline does not fire early',
       `≥ ${everyMs} ms after`,
-      `${passed - begun} in ${at}`,
+      `${passed - armedAt} in ${at}`,
     );
   }
 
@@ -205,8 +205,8 @@ export class Invariants implements NodeWitness {
     const [former, now] = [before, after].map(
       ({ object }) => (object.spec as { nodeName?: string }).nodeName,
     );
-    const isRefused = after.actor.value === 'unschedulable' || before.actor.value === 'yielding';
-    const unbound = now === undefined && isRefused;
+    const wasRejected = after.actor.value === 'unschedulable' || before.actor.value === 'yielding';
+    const unbound = now === undefined && wasRejected;
     const allowed = former === undefined || former === now || unbound;
     this.check(allowed, 'a bound pod changes its node only when refused', former, `${now} in ${at}`);
     const counters = [before, after].map(({ actor }) => Number(actor.context.counter ?? 0));
@@ -242,7 +242,7 @@ export class Invariants implements NodeWitness {
   }
 
   /** Called when a client receives a reply that this object is stored at this revision. */
-  answered(key: string, uid: string | undefined, revision: number): void {
+  replied(key: string, uid: string | undefined, revision: number): void {
     const committed = this.log.get(revision);
     const stored = committed?.entry.key === key && committed.record?.object.metadata.uid === uid;
     this.check(
@@ -254,13 +254,13 @@ export class Invariants implements NodeWitness {
   }
 
   /** Called when a host's write is acknowledged. */
-  acknowledged({ by, key, expected, revision }: Acknowledged): void {
+  acknowledged({ by, key, expected, revision }: AcknowledgedWrite): void {
     const [bucket, ...rest] = key.split('/');
     if (bucket !== this.bucket) return;
     const committed = this.log.get(revision);
     const former = committed && this.log.get(committed.former);
     const isFree = expected === 0 && !former?.record;
-    const matches = isFree || committed?.former === (expected === NEVER ? 0 : expected);
+    const matches = isFree || committed?.former === (expected === NO_ENTRY ? 0 : expected);
     this.check(
       committed?.entry.key === rest.join('/') && matches,
       'nobody commits on a revision that is not the newest',
@@ -270,12 +270,12 @@ export class Invariants implements NodeWitness {
   }
 
   /** Called when an effect of a test kind runs with this fence. */
-  witnessed(key: string, fence: number, asks: (context: Record<string, unknown>) => boolean): void {
+  effectPerformed(key: string, fence: number, isRequested: (context: Record<string, unknown>) => boolean): void {
     const once = !this.isOrderly || !this.performed.has(`${key}@${fence}`);
     this.check(once, 'an orderly hand-over does nothing twice', 'once', `again: ${key}@${fence}`);
     this.performed.add(`${key}@${fence}`);
     const committed = this.log.get(fence);
-    const stored = committed?.entry.key === key && committed.record && asks(committed.record.actor.context);
+    const stored = committed?.entry.key === key && committed.record && isRequested(committed.record.actor.context);
     this.check(
       stored === true,
       'effects follow the commit',
@@ -288,7 +288,7 @@ export class Invariants implements NodeWitness {
    * Called when a node accepts a request. `arrival` is the request's position in arrival order, which may differ from
    * the order of the replies.
    */
-  obeyed(
+  accepted(
     node: string,
     verb: 'offer' | 'run' | 'stop',
     uid: string,
@@ -297,46 +297,46 @@ export class Invariants implements NodeWitness {
     arrival = ++this.arrivals,
     machine = node,
   ): void {
-    this.history.say(`  ${node} obeys ${verb} ${key} of ${fence}`);
+    this.history.log(`  ${node} obeys ${verb} ${key} of ${fence}`);
     const committed = this.log.get(fence);
     const isHere = committed?.entry.key === key;
     // A pod that is deleted without a grace period is removed by the same commit that requests the stop.
     const isForced = verb === 'stop' && isHere && committed.record === undefined;
     const record = isForced ? this.log.get(committed.former)?.record : isHere ? committed.record : undefined;
     const at = `${verb} ${key}@${fence} at ${node}`;
-    const isAsked = isForced || ASKED_IN[verb]!.includes(String(record?.actor.value));
-    const asks = isAsked && record?.object.metadata.uid === uid;
+    const isRequestingState = isForced || REQUESTING_STATES[verb]!.includes(String(record?.actor.value));
+    const isRequested = isRequestingState && record?.object.metadata.uid === uid;
     this.check(
-      asks,
+      isRequested,
       'effects follow the commit',
-      `${at}: state ${ASKED_IN[verb]!.join(' or ')}`,
+      `${at}: state ${REQUESTING_STATES[verb]!.join(' or ')}`,
       JSON.stringify(record?.actor.value),
     );
     if (verb === 'offer') return;
     const { nodeName } = (record?.object.spec ?? {}) as { nodeName?: string };
     this.check(nodeName === node, 'a pod runs where it is bound', nodeName, at);
-    const obeyed = this.obeyedFences.get(`${machine} ${uid}`) ?? [];
+    const earlierRequests = this.acceptedFences.get(`${machine} ${uid}`) ?? [];
     const seen = Math.max(
       0,
-      ...obeyed.filter((order) => order.arrival < arrival).map((order) => order.fence),
+      ...earlierRequests.filter((request) => request.arrival < arrival).map((request) => request.fence),
     );
     this.check(fence >= seen, 'a node never obeys a lower fence', `≥ ${seen}`, at);
-    this.obeyedFences.set(`${machine} ${uid}`, [...obeyed, { fence, arrival }]);
+    this.acceptedFences.set(`${machine} ${uid}`, [...earlierRequests, { fence, arrival }]);
   }
 
   /** Called when an agent crashes. It kept the fences of deleted pods only in memory, so they are lost. */
-  forgot(machine: string): void {
-    for (const of of this.obeyedFences.keys()) {
-      const [where, uid = ''] = of.split(' ');
-      if (where === machine && this.ended.has(uid)) this.obeyedFences.delete(of);
+  agentCrashed(machine: string): void {
+    for (const entryKey of this.acceptedFences.keys()) {
+      const [where, uid = ''] = entryKey.split(' ');
+      if (where === machine && this.deletedUids.has(uid)) this.acceptedFences.delete(entryKey);
     }
   }
 
   started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
-    this.history.say(`  ${node.machine} starts ${container} of ${uid}`);
-    this.onNames.started(node, uid);
+    this.history.log(`  ${node.machine} starts ${container} of ${uid}`);
+    this.nameChecks.started(node, uid);
     if (runs.length > 0) this.storage.started(uid);
-    this.onNodes.started(node, uid, container, runs);
+    this.nodeChecks.started(node, uid, container, runs);
   }
 
   stopping(
@@ -346,8 +346,8 @@ export class Invariants implements NodeWitness {
     runs: readonly ContainerStatus[],
     graceSeconds: number,
   ): void {
-    this.onNodes.stopping(node, uid, container, runs);
-    const fault = this.isCalm ? leadingTo({ uid, graceSeconds }, this.newest, this.nodes) : undefined;
+    this.nodeChecks.stopping(node, uid, container, runs);
+    const fault = this.isCalm ? findRouteToStoppingPod({ uid, graceSeconds }, this.newest, this.nodes) : undefined;
     this.check(!fault, 'packets have left a pod before it is told to end', uid, fault);
   }
 

@@ -39,10 +39,10 @@ export const counterId = (name: string) => ({ plural: 'counters', namespace: NAM
 export const alarmId = (name: string) => ({ plural: 'alarms', namespace: NAMESPACE, name });
 
 /** Called when an effect is performed. */
-export type Witness = (scope: EffectScope, check: (context: Record<string, unknown>) => boolean) => void;
+export type EffectObserver = (scope: EffectScope, check: (context: Record<string, unknown>) => boolean) => void;
 
 /** The definitions of both kinds. Their effects call `witness`. */
-export function labKinds(witness: Witness): ActorDefinition[] {
+export function labKinds(witness: EffectObserver): ActorDefinition[] {
   const decodeEvent = (types: readonly string[]) => (value: unknown) => {
     const event = value as { type: string };
     if (!types.includes(event.type)) throw new TroupeError('BAD_REQUEST', `unknown event ${event.type}`);

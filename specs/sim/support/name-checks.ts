@@ -19,32 +19,32 @@ export class NameChecks {
   }
 
   /** Called when a Node is stored. */
-  learn(key: string, record: ActorRecord): void {
+  onStored(key: string, record: ActorRecord): void {
     const { holder, epoch = 0 } = record.actor.context as unknown as Held;
     if (holder) this.granted.add(`${key} ${holder.machine}`);
     const cidr = cidrOf(record);
-    for (const [other, { record: its }] of this.newest) {
-      if (other === key || !other.startsWith('nodes.') || !its || cidr === undefined) continue;
+    for (const [other, { record: otherRecord }] of this.newest) {
+      if (other === key || !other.startsWith('nodes.') || !otherRecord || cidr === undefined) continue;
       const invariant = 'no two nodes have one range of pod addresses';
-      this.check(cidrOf(its) !== cidr, invariant, `${cidr} of ${other}`, `${key} at ${epoch}`);
+      this.check(cidrOf(otherRecord) !== cidr, invariant, `${cidr} of ${other}`, `${key} at ${epoch}`);
     }
   }
 
   started(node: CheckedNode, uid: string): void {
     const key = `nodes._.${node.name}`;
-    const { holder } = this.heldOf(key);
-    const may = holder === undefined || this.granted.has(`${key} ${node.machine}`);
+    const { holder } = this.contextOf(key);
+    const isAllowed = holder === undefined || this.granted.has(`${key} ${node.machine}`);
     const invariant = 'a machine that was never the node starts nothing';
-    this.check(may, invariant, holder?.machine, `${uid} on ${node.machine}`);
+    this.check(isAllowed, invariant, holder?.machine, `${uid} on ${node.machine}`);
   }
 
   /** If no machine holds the node's name, any machine that uses the name counts as its holder. */
   isHolder({ name, machine }: CheckedNode): boolean {
-    const { holder } = this.heldOf(`nodes._.${name}`);
+    const { holder } = this.contextOf(`nodes._.${name}`);
     return holder === undefined || holder.machine === machine;
   }
 
-  private heldOf(key: string): Held {
+  private contextOf(key: string): Held {
     return (this.newest.get(key)?.record?.actor.context ?? {}) as unknown as Held;
   }
 }

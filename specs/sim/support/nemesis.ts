@@ -6,22 +6,22 @@ import type { WorldFault } from '../../../lab/engine/world.ts';
 import { injectClusterFault } from '../../../lab/sim/faults.ts';
 import { SimHost } from '../../../lab/sim/host.ts';
 import type { Member } from '../../../lab/sim/member.ts';
-import { sharedEnding } from '../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../messaging/ending.ts';
 import type { NetworkFaults } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import type { SwarmCluster } from './cluster.ts';
 import { fullLeaderRule, SITES, splitRule, storeRule } from './faults.ts';
-import type { Blows } from './swarm.ts';
+import type { ProcessFaults } from './swarm.ts';
 
 /** The offset of the `wrongClock` fault. */
-export const WRONG_MS = 600_000;
-const ONE_ALONE = [0, 0, 1] as const;
+export const WRONG_CLOCK_MS = 600_000;
+const ONE_ISOLATED = [0, 0, 1] as const;
 /** The side of the partition for each site. */
-const SPLITS = [ONE_ALONE, [0, 1, 0], [1, 0, 0], [0, 1, 2]] as const;
+const SPLITS = [ONE_ISOLATED, [0, 1, 0], [1, 0, 0], [0, 1, 2]] as const;
 /** The maximum time that a process stays paused, partitioned or down. It is much longer than a lease. */
-const LONGEST_MS = 15_000;
+const MAX_FAULT_MS = 15_000;
 /** Longer than one attempt of the router, so that retries race with their originals. */
-const LONGEST_DELAY_MS = 8_000;
+const MAX_DELAY_MS = 8_000;
 
 const RATE_FAULTS = [
   ['doubled', 'message-duplication'],
@@ -40,8 +40,8 @@ type MemberFault =
 export class Nemesis {
   private readonly cluster: SwarmCluster;
   private readonly random: Random;
-  private readonly blows: (keyof Blows)[];
-  private readonly phase = sharedEnding();
+  private readonly faultTypes: (keyof ProcessFaults)[];
+  private readonly phase = sharedAbortController();
   private readonly driver: FaultDriver;
   private readonly held: Promise<void>[] = [];
 
@@ -49,7 +49,7 @@ export class Nemesis {
     this.cluster = cluster;
     this.random = random;
     const { clock, swarm } = cluster;
-    this.blows = (Object.keys(swarm.blows) as (keyof Blows)[]).filter((blow) => swarm.blows[blow]);
+    this.faultTypes = (Object.keys(swarm.blows) as (keyof ProcessFaults)[]).filter((faultType) => swarm.blows[faultType]);
     this.driver = new FaultDriver({ clock, signal: this.phase.signal, durationMs: Number.POSITIVE_INFINITY });
   }
 
@@ -58,8 +58,8 @@ export class Nemesis {
     const { rates } = cluster.swarm;
     this.hold(Number.POSITIVE_INFINITY, () => cluster.addRule(storeRule(rates, random.fork('store'))));
     for (const [id, type] of RATE_FAULTS.filter(([rate]) => rates[rate] > 0))
-      this.runStep({ id, type, percent: 100 * rates[id], delayMs: LONGEST_DELAY_MS });
-    if (this.blows.length > 0) this.schedule().catch((error) => cluster.timeline.fail(error));
+      this.runStep({ id, type, percent: 100 * rates[id], delayMs: MAX_DELAY_MS });
+    if (this.faultTypes.length > 0) this.schedule().catch((error) => cluster.timeline.fail(error));
   }
 
   /** Ends the fault phase, and resolves when every fault is healed. */
@@ -78,34 +78,34 @@ export class Nemesis {
   }
 
   private async schedule(): Promise<void> {
-    const { cluster, random, blows } = this;
+    const { cluster, random, faultTypes: blows } = this;
     for (;;) {
-      await this.driver.sleep(random.next() * 2 * cluster.swarm.blowEveryMs);
+      await this.driver.sleep(random.next() * 2 * cluster.swarm.faultEveryMs);
       if (this.phase.signal.aborted) return;
-      this.strike(blows[random.below(blows.length)]!);
+      this.inject(blows[random.below(blows.length)]!);
     }
   }
 
-  private strike(blow: keyof Blows): void {
+  private inject(faultType: keyof ProcessFaults): void {
     const { cluster, random } = this;
     const { hosts, agents, history, network } = cluster;
     const host = hosts[random.below(hosts.length)]!;
     const agent = agents[random.below(agents.length)]!;
-    const forMs = LONGEST_MS * random.next() ** 2;
+    const forMs = MAX_FAULT_MS * random.next() ** 2;
     const either = (hostShare: number) => (random.next() < hostShare ? host : agent);
     const hit = (member: Member, fault: MemberFault, durationMs = forMs) => {
       const target = { kind: member instanceof SimHost ? 'Host' : 'Node', name: member.machine };
-      this.runStep({ ...fault, id: blow, target, count: 1, durationMs }, member);
+      this.runStep({ ...fault, id: faultType, target, count: 1, durationMs }, member);
     };
-    const restartStore = () => this.runStep({ id: blow, type: 'store-restart' });
+    const restartStore = () => this.runStep({ id: faultType, type: 'store-restart' });
     const holdRule = (rule: NetworkFaults) => this.hold(forMs, () => cluster.addRule(rule));
-    const strikes: Record<keyof Blows, () => void> = {
+    const injectors: Record<keyof ProcessFaults, () => void> = {
       crashHost: () => hit(host, { type: 'host-crash' }),
       rollHost: () => hit(host, { type: 'host-restart' }),
       crashAgent: () => hit(agent, { type: 'agent-crash' }),
       pauseHost: () => hit(host, { type: 'host-pause' }),
       wrongClock: () =>
-        hit(either(0.7), { type: 'clock-skew', offsetMs: random.next() < 0.5 ? WRONG_MS : -WRONG_MS }),
+        hit(either(0.7), { type: 'clock-skew', offsetMs: random.next() < 0.5 ? WRONG_CLOCK_MS : -WRONG_CLOCK_MS }),
       restartServer: restartStore,
       restartAll: () => {
         for (const member of hosts) hit(member, { type: 'host-crash' }, forMs * random.next());
@@ -120,15 +120,15 @@ export class Nemesis {
       split: () => holdRule(splitRule(SPLITS[random.below(SPLITS.length)]!)),
       oldClaims: () =>
         this.hold(forMs, () => {
-          const [goBack, join] = [network.markVolatile(), cluster.addRule(splitRule(ONE_ALONE))];
+          const [rollBack, join] = [network.markVolatile(), cluster.addRule(splitRule(ONE_ISOLATED))];
           return () => {
-            goBack();
+            rollBack();
             join();
           };
         }),
       fullDisk: () => holdRule(fullLeaderRule(random.below(SITES))),
     };
-    history.say(`${blow} (${host.machine} or ${agent.machine}) for ${Math.round(forMs)} ms`);
-    strikes[blow]();
+    history.log(`${faultType} (${host.machine} or ${agent.machine}) for ${Math.round(forMs)} ms`);
+    injectors[faultType]();
   }
 }

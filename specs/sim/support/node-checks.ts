@@ -1,15 +1,15 @@
 // Invariants that are checked on the machines whenever a container starts or stops: where a pod runs, the order of its
 // containers, and the node's capacity. They query the nodes directly, not the stored status.
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
-import { requestsOf } from '../../../actors/pod/requests.ts';
+import { podRequestsOf } from '../../../actors/pod/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { CheckedNode } from './nodes.ts';
-import { startFault, stopFault } from './order.ts';
+import { startOrderViolation, stopOrderViolation } from './order.ts';
 
 type Check = (holds: boolean, invariant: string, expected: unknown, actual: unknown) => void;
 
-interface Known {
+interface KnownPod {
   readonly spec: PodSpec;
   readonly cpuMillis: number;
 }
@@ -17,7 +17,7 @@ interface Known {
 export class NodeChecks {
   private readonly nodes: readonly CheckedNode[];
   private readonly check: Check;
-  private readonly pods = new Map<string, Known>();
+  private readonly pods = new Map<string, KnownPod>();
 
   private readonly isHolder: (node: CheckedNode) => boolean;
 
@@ -29,27 +29,27 @@ export class NodeChecks {
   }
 
   /** Called when a pod is stored. */
-  learn(uid: string, pod: KubeObject): void {
-    this.pods.set(uid, { spec: pod.spec as PodSpec, cpuMillis: requestsOf(pod).cpuMillis });
+  onStored(uid: string, pod: KubeObject): void {
+    this.pods.set(uid, { spec: pod.spec as PodSpec, cpuMillis: podRequestsOf(pod).cpuMillis });
   }
 
   /** Also queries every node for the pods that it runs at this instant. */
   started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     const spec = this.pods.get(uid)?.spec;
-    const fault = spec && runs.length > 0 ? startFault(spec, container, runs) : undefined;
+    const violation = spec && runs.length > 0 ? startOrderViolation(spec, container, runs) : undefined;
     const invariant = 'init containers end well, once and in order, before others start';
-    this.check(!fault, invariant, 'order', `${node.name}: ${fault}`);
-    void this.lookEverywhere(node, uid);
+    this.check(!violation, invariant, 'order', `${node.name}: ${violation}`);
+    void this.checkAllNodes(node, uid);
   }
 
   stopping(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     const spec = this.pods.get(uid)?.spec;
-    const fault = spec && stopFault(spec, container, runs);
+    const violation = spec && stopOrderViolation(spec, container, runs);
     const invariant = 'a sidecar is told to stop when the others have ended';
-    this.check(!fault, invariant, 'order', `${node.name}: ${fault}`);
+    this.check(!violation, invariant, 'order', `${node.name}: ${violation}`);
   }
 
-  private async lookEverywhere(node: CheckedNode, uid: string): Promise<void> {
+  private async checkAllNodes(node: CheckedNode, uid: string): Promise<void> {
     const valid = this.nodes.filter((one) => one === node || this.isHolder(one));
     if (!this.isHolder(node)) return;
     const everywhere = await Promise.all(valid.map(async (one) => ({ one, pods: await one.pods() })));
@@ -63,8 +63,8 @@ export class NodeChecks {
       everywhere.flatMap(({ one, pods }) => pods.map((pod) => ({ ...pod, on: one.machine }))),
     );
     const used = here.reduce((sum, pod) => sum + (this.pods.get(pod.uid)?.cpuMillis ?? 0), 0);
-    const most = `≤ ${node.cpuMillis}`;
-    this.check(used <= node.cpuMillis, 'no node is oversold', most, `${used} on ${node.name}`);
+    const limit = `≤ ${node.cpuMillis}`;
+    this.check(used <= node.cpuMillis, 'no node is oversold', limit, `${used} on ${node.name}`);
   }
 
   private checkAddresses(pods: readonly { uid: string; address?: string; on: string }[]): void {

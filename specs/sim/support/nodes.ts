@@ -14,13 +14,13 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { Headers, Message, Random } from '../../../messaging/ports.ts';
 import { parseNodeVerb } from '../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { AgentModel, type AgentWitness, Machine } from './agent-model.ts';
-import type { Led } from './service-checks.ts';
+import { AgentModel, type AgentObserver, ModelMachine } from './agent-model.ts';
+import type { ServiceRouting } from './service-checks.ts';
 import { IMAGE } from './shapes.ts';
 import type { StorageChecks } from './storage-checks.ts';
 
 /** A pod that exists on a machine. */
-export interface PodHere {
+export interface PodOnMachine {
   readonly uid: string;
   readonly name: string;
   readonly isRunning: boolean;
@@ -33,11 +33,11 @@ export interface CheckedNode extends Member {
   readonly cpuMillis: number;
   /** Makes all containers on this node healthy from now on. */
   heal(): void;
-  pods(): Promise<PodHere[]>;
+  pods(): Promise<PodOnMachine[]>;
   /** The routes to other nodes' pods. Undefined if the node does not manage routes. */
   routes(): Promise<readonly PodRoute[]> | undefined;
   /** The node's Service routing rules and DNS resolver. Undefined if it has none. */
-  led(): Led | undefined;
+  serviceRouting(): ServiceRouting | undefined;
   readonly address: string;
   /** Reads a file as the pod's main container sees it. Undefined if it cannot be read. */
   read(uid: string, path: string): Promise<string | undefined>;
@@ -53,13 +53,13 @@ export interface CheckedNodeOptions {
   readonly promiseMs: number;
   readonly saysReady?: boolean;
   readonly random: Random;
-  readonly witness: NodeWitness;
+  readonly witness: NodeObserverHooks;
 }
 
-export interface NodeWitness extends Pick<AgentWitness, 'obeyed'> {
+export interface NodeObserverHooks extends Pick<AgentObserver, 'accepted'> {
   readonly storage: Pick<StorageChecks, 'provisioned' | 'unprovisioned'>;
   /** Called when the node's agent crashes and loses its in-memory state. */
-  forgot(node: string): void;
+  agentCrashed(node: string): void;
   /** Called when a container has started. `runs` lists all container instances in its sandbox. */
   started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void;
   /** Called when a container is stopped with a grace period. */
@@ -77,7 +77,7 @@ export class ModelNode extends Member implements CheckedNode {
   readonly address: string;
   readonly cpuMillis: number;
   private readonly options: CheckedNodeOptions;
-  private readonly disk: Machine;
+  private readonly disk: ModelMachine;
   private model: AgentModel | undefined;
 
   constructor(options: CheckedNodeOptions) {
@@ -86,7 +86,7 @@ export class ModelNode extends Member implements CheckedNode {
     this.name = options.name;
     this.address = options.address;
     this.cpuMillis = options.cpuMillis;
-    this.disk = new Machine(options.name, options.cpuMillis);
+    this.disk = new ModelMachine(options.name, options.cpuMillis);
   }
 
   protected boot(process: SimProcess): void {
@@ -99,7 +99,7 @@ export class ModelNode extends Member implements CheckedNode {
       promiseMs,
       saysReady,
       witness: {
-        obeyed: witness.obeyed.bind(witness),
+        accepted: witness.accepted.bind(witness),
         started: (_machine, { uid }) => witness.started(this, uid, 'main', []),
       },
     });
@@ -116,17 +116,17 @@ export class ModelNode extends Member implements CheckedNode {
 
   routes(): undefined {}
 
-  led(): undefined {}
+  serviceRouting(): undefined {}
 
   async read(): Promise<undefined> {}
 
-  async pods(): Promise<PodHere[]> {
+  async pods(): Promise<PodOnMachine[]> {
     const pods = [...this.disk.pods.values()];
     return pods.map(({ uid, name, state }) => ({ uid, name, isRunning: state !== 'starting' }));
   }
 }
 
-const ORDERS: ReadonlySet<string> = new Set(['offer', 'run', 'stop']);
+const POD_VERBS: ReadonlySet<string> = new Set(['offer', 'run', 'stop']);
 const POD_UID = 'io.kubernetes.pod.uid';
 const CONTAINER = 'io.kubernetes.container.name';
 
@@ -138,7 +138,7 @@ export class RealNode extends SimNode implements CheckedNode {
 
   constructor(options: CheckedNodeOptions) {
     const { cpuMillis, random } = options;
-    const lives = random.fork('lives');
+    const behavior = random.fork('lives');
     super(options.cluster, {
       ...options,
       agent: {
@@ -147,24 +147,24 @@ export class RealNode extends SimNode implements CheckedNode {
       },
       runtime: {
         images: {
-          [IMAGE.job]: { run: () => ({ exitAfterMs: 500 + lives.below(20_000), exitCode: lives.below(2) }) },
-          [IMAGE.step]: { run: ({ attempt }) => stepOf(attempt, lives) },
-          [IMAGE.web]: { run: { serve: () => (!this.isHealed && lives.next() < 0.2 ? undefined : {}) } },
+          [IMAGE.job]: { run: () => ({ exitAfterMs: 500 + behavior.below(20_000), exitCode: behavior.below(2) }) },
+          [IMAGE.step]: { run: ({ attempt }) => initContainerRun(attempt, behavior) },
+          [IMAGE.web]: { run: { serve: () => (!this.isHealed && behavior.next() < 0.2 ? undefined : {}) } },
         },
-        onEvent: (event) => event.type === 'started' && void this.tell('started', event.id),
+        onEvent: (event) => event.type === 'started' && void this.notifyObserver('started', event.id),
       },
     });
     this.options = options;
     this.cpuMillis = cpuMillis;
     const stopContainer = this.runtime.stopContainer.bind(this.runtime);
     this.runtime.stopContainer = async (id, graceSeconds) => {
-      if (graceSeconds > 0) await this.tell('stopping', id, graceSeconds);
+      if (graceSeconds > 0) await this.notifyObserver('stopping', id, graceSeconds);
       return stopContainer(id, graceSeconds);
     };
   }
 
   override crash(): void {
-    this.options.witness.forgot(this.machine);
+    this.options.witness.agentCrashed(this.machine);
     super.crash();
   }
 
@@ -172,16 +172,16 @@ export class RealNode extends SimNode implements CheckedNode {
     const wrapMessage = (message: Message): Message => {
       const { subject, data, headers, reply } = message;
       const arrival = ++this.arrivals;
-      const respond: Message['respond'] = (answer, more) => {
-        this.overhear(subject, data, more ?? {}, arrival);
-        message.respond(answer, more);
+      const respond: Message['respond'] = (replyData, more) => {
+        this.observeReply(subject, data, more ?? {}, arrival);
+        message.respond(replyData, more);
       };
       return { subject, data, headers, reply, respond };
     };
     return { wrapMessage };
   }
 
-  async pods(): Promise<PodHere[]> {
+  async pods(): Promise<PodOnMachine[]> {
     const [sandboxes, containers] = await Promise.all([
       this.runtime.listPodSandbox(),
       this.runtime.listContainers({ state: 'running' }),
@@ -203,7 +203,7 @@ export class RealNode extends SimNode implements CheckedNode {
     return this.podRoutes.list();
   }
 
-  led(): Led | undefined {
+  serviceRouting(): ServiceRouting | undefined {
     const { names } = this;
     if (!names || this.podCIDR === '') return undefined;
     const server = { address: gatewayAddress(this.podCIDR), port: DNS_LIMITS.port };
@@ -213,7 +213,7 @@ export class RealNode extends SimNode implements CheckedNode {
   }
 
   /** Observes a reply of the agent. A reply without an error means that the request was accepted. */
-  private overhear(subject: string, request: Uint8Array, headers: Headers, arrival: number): void {
+  private observeReply(subject: string, request: Uint8Array, headers: Headers, arrival: number): void {
     if (headers[HEADER.serviceErrorCode] !== undefined || !/\.node\.[^.]+\.[a-z]+$/.test(subject)) return;
     const verb = parseNodeVerb(subject);
     const { storage } = this.options.witness;
@@ -221,12 +221,12 @@ export class RealNode extends SimNode implements CheckedNode {
     const { name: volume } = body;
     if (verb === 'provision') storage.provisioned(this.machine, volume);
     if (verb === 'unprovision') storage.unprovisioned(this.machine, volume);
-    if (!ORDERS.has(verb)) return;
+    if (!POD_VERBS.has(verb)) return;
     const { pod } = body as unknown as { pod?: KubeObject };
     const { uid, namespace, name } = pod ? { ...body, ...(pod.metadata as typeof body) } : body;
     const key = keyOf({ plural: 'pods', namespace, name });
     const { witness } = this.options;
-    witness.obeyed(this.name, verb as 'offer', uid, key, body.fence, arrival, this.machine);
+    witness.accepted(this.name, verb as 'offer', uid, key, body.fence, arrival, this.machine);
   }
 
   heal(): void {
@@ -239,19 +239,19 @@ export class RealNode extends SimNode implements CheckedNode {
     return main && this.volumes.read(this.runtime.mountsOf(main.id), path);
   }
 
-  private async tell(what: 'started' | 'stopping', id: string, graceSeconds = 0): Promise<void> {
+  private async notifyObserver(hook: 'started' | 'stopping', id: string, graceSeconds = 0): Promise<void> {
     const [container] = await this.runtime.listContainers({ id });
     const { [POD_UID]: uid = '', [CONTAINER]: name = '' } = container?.labels ?? {};
     if (!container || uid === '' || name === '') return;
     const { sandboxId } = container;
     const siblings = await this.runtime.listContainers({ sandboxId });
     const runs = await Promise.all(siblings.map((one) => this.runtime.containerStatus(one.id)));
-    this.options.witness[what](this, uid, name, runs, graceSeconds);
+    this.options.witness[hook](this, uid, name, runs, graceSeconds);
   }
 }
 
 /** An init container that may fail once or twice, and then succeeds. */
-function stepOf(attempt: number, lives: Random) {
-  const exitCode = attempt < 2 && lives.next() < 0.2 ? 1 : 0;
-  return { exitAfterMs: 100 + lives.below(3_000), exitCode };
+function initContainerRun(attempt: number, behavior: Random) {
+  const exitCode = attempt < 2 && behavior.next() < 0.2 ? 1 : 0;
+  return { exitAfterMs: 100 + behavior.below(3_000), exitCode };
 }

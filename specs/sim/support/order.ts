@@ -6,7 +6,7 @@ import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 const isSidecar = ({ restartPolicy }: Container) => restartPolicy === 'Always';
 
 /** Describes why this container must not start now. `runs` lists all instances in its sandbox, including this one. */
-export function startFault(
+export function startOrderViolation(
   spec: PodSpec,
   name: string,
   runs: readonly ContainerStatus[],
@@ -22,12 +22,12 @@ export function startFault(
     if (newest.exitCode !== 0) return `${name} started although ${container.name} had failed`;
   }
   const isOnce = own >= 0 && !isSidecar(inits[own]!);
-  const ended = runs.some((run) => run.name === name && run.state === 'exited' && run.exitCode === 0);
-  return isOnce && ended ? `${name} started again although it had ended well` : undefined;
+  const hasSucceeded = runs.some((run) => run.name === name && run.state === 'exited' && run.exitCode === 0);
+  return isOnce && hasSucceeded ? `${name} started again although it had ended well` : undefined;
 }
 
 /** Describes why this container must not be stopped now. */
-export function stopFault(spec: PodSpec, name: string, runs: readonly ContainerStatus[]): string | undefined {
+export function stopOrderViolation(spec: PodSpec, name: string, runs: readonly ContainerStatus[]): string | undefined {
   const inits = spec.initContainers ?? [];
   const own = inits.find((container) => container.name === name);
   if (!own || !isSidecar(own)) return undefined;

@@ -1,19 +1,19 @@
 // Planted bugs in a node's name, pods, routes and pod CIDR, and in the allocation and routing of Services.
 
 import { Peers } from '../../../actors/node/agent/network/peers.ts';
-import { Drain } from '../../../actors/node/agent/network/proxy/drain.ts';
+import { ServiceDrainer } from '../../../actors/node/agent/network/proxy/drain.ts';
 import { ServiceProxy } from '../../../actors/node/agent/network/proxy/proxy.ts';
-import { Roster } from '../../../actors/node/agent/pod/roster.ts';
+import { PodWorkers } from '../../../actors/node/agent/pod/roster.ts';
 import { Membership } from '../../../actors/node/agent/registration/membership.ts';
 import { nodeEffects } from '../../../actors/node/effects.ts';
-import { free } from '../../../actors/service/claim-key.ts';
-import { ClaimSweep } from '../../../actors/service/sweep.ts';
+import { deleteAllocation } from '../../../actors/service/claim-key.ts';
+import { LeakDetector } from '../../../actors/service/sweep.ts';
 import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
-import { type Planted, replaced } from './planting.ts';
-import { CALM, type Swarm } from './swarm.ts';
+import { type PlantedBug, replaceMethod } from './planting.ts';
+import { NO_FAULTS, type Swarm } from './swarm.ts';
 
 /** A small cluster with real agents. Services are enabled only for the bugs that concern them. */
-export const REAL: Partial<Swarm> = {
+export const REAL_AGENTS: Partial<Swarm> = {
   realAgents: true,
   services: false,
   nodes: 2,
@@ -21,7 +21,7 @@ export const REAL: Partial<Swarm> = {
   thinkMs: 500,
 };
 
-export const PLANTED_IN_NODES: readonly Planted[] = [
+export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
   {
     name: 'a machine that is refused the name of a node takes it all the same',
     noticed: [
@@ -31,16 +31,16 @@ export const PLANTED_IN_NODES: readonly Planted[] = [
       'a pod runs where it is bound',
     ],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, nodes: 1, twins: true },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, nodes: 1, twins: true },
     plant: () =>
-      replaced(
+      replaceMethod(
         Membership,
         'claim',
         (claim) =>
-          async function stubborn(this: any) {
+          async function ignoringRefusal(this: any) {
             const verdict = await claim.call(this);
             if (verdict !== 'taken') return verdict;
-            await this.hold(undefined);
+            await this.onNameGranted(undefined);
             return 'held';
           },
       ),
@@ -50,39 +50,39 @@ export const PLANTED_IN_NODES: readonly Planted[] = [
     noticed: ['everything settles'],
     withinSeeds: 10,
     swarm: {
-      ...CALM,
-      ...REAL,
+      ...NO_FAULTS,
+      ...REAL_AGENTS,
       nodes: 1,
       twins: true,
-      blowEveryMs: 8_000,
-      blows: { ...CALM.blows, cutOff: true },
+      faultEveryMs: 8_000,
+      blows: { ...NO_FAULTS.blows, cutOff: true },
     },
-    plant: () => replaced(Roster, 'removeAll', () => async () => {}),
+    plant: () => replaceMethod(PodWorkers, 'removeAll', () => async () => {}),
   },
   {
     name: 'a pod that was given away is run on by the node that had it',
     noticed: ['everything settles', 'a pod runs on one node'],
     withinSeeds: 10,
     swarm: {
-      ...CALM,
-      ...REAL,
-      blowEveryMs: 4_000,
-      blows: { ...CALM.blows, cutOff: true },
+      ...NO_FAULTS,
+      ...REAL_AGENTS,
+      faultEveryMs: 4_000,
+      blows: { ...NO_FAULTS.blows, cutOff: true },
     },
-    plant: () => replaced(Roster, 'unknown', () => () => {}),
+    plant: () => replaceMethod(PodWorkers, 'terminateUnassigned', () => () => {}),
   },
   {
     name: 'routes are kept from what was known first: nodes that come later are not reached',
     noticed: ['everything settles'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, nodes: 3, latencyMs: 40 },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, nodes: 3, latencyMs: 40 },
     plant: () =>
-      replaced(
+      replaceMethod(
         Peers,
-        'learn',
+        'refreshNodes',
         (learn) =>
           async function once(this: any) {
-            if (this.known.size === 0) await learn.call(this);
+            if (this.nodesByName.size === 0) await learn.call(this);
             this.listAt = Number.POSITIVE_INFINITY;
           },
       ),
@@ -91,14 +91,14 @@ export const PLANTED_IN_NODES: readonly Planted[] = [
     name: 'changes of slices are taken in, and the packets stay where they were led first',
     noticed: ['everything settles'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, services: true, shapes: ['server'] },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'] },
     plant: () =>
-      replaced(
+      replaceMethod(
         ServiceProxy,
         'compile',
         (compile) =>
           function once(this: any) {
-            if (this.isKept) this.changed.clear();
+            if (this.isApplied) this.changed.clear();
             else compile.call(this);
           },
       ),
@@ -107,14 +107,14 @@ export const PLANTED_IN_NODES: readonly Planted[] = [
     name: 'what a Service has claimed is swept up without a look whether it has it',
     noticed: ['no two Services have one address or port'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, services: true, shapes: ['server'] },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'] },
     plant: () =>
-      replaced(
-        ClaimSweep,
-        'judge',
+      replaceMethod(
+        LeakDetector,
+        'checkInUse',
         () =>
-          function hasty(this: any, claim: { key: string; revision: number }) {
-            free(this.host.bucket, claim.key, claim.revision).catch(() => {});
+          function withoutCheck(this: any, claim: { key: string; revision: number }) {
+            deleteAllocation(this.host.bucket, claim.key, claim.revision).catch(() => {});
           },
       ),
   },
@@ -122,20 +122,20 @@ export const PLANTED_IN_NODES: readonly Planted[] = [
     name: 'a pod is told to end without a word to those who lead packets to it',
     noticed: ['packets have left a pod before it is told to end'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, services: true, shapes: ['server'], latencyMs: 20 },
-    plant: () => replaced(Drain, 'leave', () => async () => {}),
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'], latencyMs: 20 },
+    plant: () => replaceMethod(ServiceDrainer, 'leave', () => async () => {}),
   },
   {
     name: 'a node’s last pod is told to end while packets that are to stay there go on to it',
     noticed: ['packets have left a pod before it is told to end'],
     withinSeeds: 10,
-    swarm: { ...CALM, ...REAL, services: true, shapes: ['server'] },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'] },
     plant: () =>
-      replaced(
-        Drain,
-        'isLedTo',
+      replaceMethod(
+        ServiceDrainer,
+        'routesTo',
         () =>
-          function unaware(this: any, key: string, uid: string) {
+          function readyEndpointsOnly(this: any, key: string, uid: string) {
             const all: EndpointSlice[] = this.options.services.slices(key);
             const own = all.flatMap(({ endpoints }) => endpoints.filter((one) => one.targetRef?.uid === uid));
             return own.some(({ conditions }) => conditions?.ready);
@@ -146,7 +146,7 @@ export const PLANTED_IN_NODES: readonly Planted[] = [
     name: 'a range of pod addresses is taken without asking whose it is',
     noticed: ['no two nodes have one range of pod addresses', 'no two pods have one address'],
     withinSeeds: 2,
-    swarm: { ...CALM, ...REAL, nodes: 3 },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, nodes: 3 },
     plant: () => {
       const { claimCidr } = nodeEffects;
       nodeEffects.claimCidr = async () => ({ type: 'node.cidrClaimed', cidr: '10.244.7.0/24' });

@@ -3,11 +3,11 @@
 import type { CheckName } from '../../../lab/history/checks/finding.ts';
 import { SimCluster } from '../../../lab/sim/cluster.ts';
 import type { ProcessOptions } from '../../../lab/sim/process.ts';
-import { InOrder } from '../../../messaging/client/in-order.ts';
+import { ReorderBuffer } from '../../../messaging/client/in-order.ts';
 import { HEADER, respondError } from '../../../messaging/envelope.ts';
 import type { Bus, Message } from '../../../messaging/ports.ts';
 import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
-import { replaced } from './planting.ts';
+import { replaceMethod } from './planting.ts';
 
 export interface PlantedOutcome {
   readonly name: string;
@@ -29,7 +29,7 @@ interface Tools {
 function atHosts(subject: RegExp, intercept: (message: Message, tools: Tools) => Message) {
   const buses = new WeakMap<SimCluster, Bus>();
   let copies = 0;
-  return replaced(
+  return replaceMethod(
     SimCluster,
     'newProcess',
     (newProcess: SimCluster['newProcess']) =>
@@ -134,11 +134,11 @@ export const PLANTED_OUTCOMES: readonly PlantedOutcome[] = [
     name: 'a watch skips versions of a hot key without 410',
     noticed: 'watch-gap',
     plant: () =>
-      replaced(
-        InOrder,
-        'take',
-        (take: InOrder<Message>['take']) =>
-          function skipping(this: InOrder<Message>, message: Message, number?: number) {
+      replaceMethod(
+        ReorderBuffer,
+        'add',
+        (take: ReorderBuffer<Message>['add']) =>
+          function skipping(this: ReorderBuffer<Message>, message: Message, number?: number) {
             const isSkipped = ({ data }: Message) =>
               /"MODIFIED".*"Secret".*"writer":"\d*[05]"/.test(Buffer.from(data).toString());
             return [...take.call(this, message, number)].filter((one) => !isSkipped(one));

@@ -5,11 +5,11 @@ import type { PerformEffect } from '../../../actors/kernel/registry/definition.t
 import { NodeTable } from '../../../actors/pod/node-table.ts';
 import { PersistentVolumeClaim } from '../../../actors/volume/claim/actor.ts';
 import { volumeMachine } from '../../../actors/volume/persistent-volume/machine.ts';
-import { type Planted, replaced } from './planting.ts';
-import { CALM, type Swarm } from './swarm.ts';
+import { type PlantedBug, replaceMethod } from './planting.ts';
+import { NO_FAULTS, type Swarm } from './swarm.ts';
 
 /** Real agents, and clients that send storage requests half of the time. */
-export const STORING: Partial<Swarm> = {
+export const STORAGE_SWARM: Partial<Swarm> = {
   realAgents: true,
   twins: false,
   services: false,
@@ -27,20 +27,20 @@ const claimEffects = PersistentVolumeClaim.effects as Record<'bind' | 'provision
 type Guards = Record<string, (...args: any[]) => boolean>;
 
 /** Replaces guards of the volume's machine with constants. */
-function deaf(answers: Readonly<Record<string, boolean>>) {
+function stubGuards(results: Readonly<Record<string, boolean>>) {
   const guards = volumeMachine.implementations.guards as unknown as Guards;
   const originals = { ...guards };
-  for (const [guard, answer] of Object.entries(answers)) guards[guard] = () => answer;
+  for (const [guard, result] of Object.entries(results)) guards[guard] = () => result;
   return { remove: () => void Object.assign(guards, originals) };
 }
 
-export const PLANTED_IN_STORAGE: readonly Planted[] = [
+export const PLANTED_STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'a claim takes the volume that it found without asking it',
     noticed: ['a volume is bound to one claim'],
     withinSeeds: 5,
     // Several hosts with latency, so that each acts before it sees the others' writes.
-    swarm: { ...CALM, ...STORING, hosts: 3, latencyMs: 40 },
+    swarm: { ...NO_FAULTS, ...STORAGE_SWARM, hosts: 3, latencyMs: 40 },
     plant: () => {
       const { bind } = claimEffects;
       claimEffects.bind = async ({ volume }: { volume: string }) => {
@@ -57,9 +57,9 @@ export const PLANTED_IN_STORAGE: readonly Planted[] = [
     name: 'neither placement nor the volume looks who has it',
     noticed: ['a volume of one pod is in one pod'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...STORING, shapes: ['storing'] },
+    swarm: { ...NO_FAULTS, ...STORAGE_SWARM, shapes: ['storing'] },
     plant: () => {
-      const plants = [deaf({ mayAttach: true }), replaced(NodeTable, 'usersOf', () => () => [])];
+      const plants = [stubGuards({ mayAttach: true }), replaceMethod(NodeTable, 'usersOf', () => () => [])];
       return { remove: () => plants.forEach(({ remove }) => void remove()) };
     },
   },
@@ -67,18 +67,18 @@ export const PLANTED_IN_STORAGE: readonly Planted[] = [
     name: 'a volume is removed whatever is to become of it',
     noticed: ['what is to be kept is never removed'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...STORING },
-    plant: () => deaf({ isToRemove: true, isToKeep: false }),
+    swarm: { ...NO_FAULTS, ...STORAGE_SWARM },
+    plant: () => stubGuards({ isToRemove: true, isToKeep: false }),
   },
   {
     name: 'a claim asks two nodes for its volume and takes what the second makes',
     noticed: ['nothing is made twice for one claim'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...STORING },
+    swarm: { ...NO_FAULTS, ...STORAGE_SWARM },
     plant: () => {
       const { provision } = claimEffects;
       claimEffects.provision = async (params, scope) => {
-        const next = (Number(params.order.node.slice(1)) + 1) % STORING.nodes!;
+        const next = (Number(params.order.node.slice(1)) + 1) % STORAGE_SWARM.nodes!;
         await provision({ ...params, order: { ...params.order, node: `n${next}` } }, scope);
         return provision(params, scope);
       };

@@ -2,32 +2,33 @@
 // agent, and must be detected within a stated number of seeds. None needs a hook in production code: it wraps a port,
 // or temporarily replaces one method of a class.
 
+import { CachedRecord } from '../../../actors/kernel/activation/held-record.ts';
 import { Activation } from '../../../actors/kernel/activation/activation.ts';
 import type { Decision } from '../../../actors/kernel/activation/decide.ts';
 import { Fences } from '../../../actors/kernel/activation/fences.ts';
 import { Host } from '../../../actors/kernel/host.ts';
-import { Hosts } from '../../../actors/kernel/sharding/hosts.ts';
+import { HostMembership } from '../../../actors/kernel/sharding/hosts.ts';
 import { Shards } from '../../../actors/kernel/sharding/shards.ts';
 import { Deadlines } from '../../../actors/kernel/timers/deadlines.ts';
 import { Timers } from '../../../actors/kernel/timers/timers.ts';
-import { Roster } from '../../../actors/node/agent/pod/roster.ts';
+import { PodWorkers } from '../../../actors/node/agent/pod/roster.ts';
 import { PodWorker } from '../../../actors/node/agent/pod/worker.ts';
 import { ClusterReferences } from '../../../actors/node/agent/references/cluster.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { AgentModel } from './agent-model.ts';
-import { PLANTED_IN_NODES, REAL } from './planted-nodes.ts';
-import { PLANTED_IN_STORAGE } from './planted-storage.ts';
-import { type Planted, replaced, together } from './planting.ts';
-import { CALM, type Swarm } from './swarm.ts';
+import { PLANTED_NODE_BUGS, REAL_AGENTS } from './planted-nodes.ts';
+import { PLANTED_STORAGE_BUGS } from './planted-storage.ts';
+import { type PlantedBug, replaceMethod, combineBugs } from './planting.ts';
+import { NO_FAULTS, type Swarm } from './swarm.ts';
 
 function wrapping(wrap: (bucket: Bucket) => Partial<Bucket>) {
-  const wrapBucket = (bucket: Bucket): Bucket => ({ ...passedOn(bucket), ...wrap(bucket) });
+  const wrapBucket = (bucket: Bucket): Bucket => ({ ...delegateTo(bucket), ...wrap(bucket) });
   return { options: { wrapBucket }, remove: () => {} };
 }
 
-function passedOn(bucket: Bucket): Bucket {
+function delegateTo(bucket: Bucket): Bucket {
   return {
     name: bucket.name,
     get: (key) => bucket.get(key),
@@ -46,25 +47,25 @@ function passedOn(bucket: Bucket): Bucket {
 const isObjects = (bucket: Bucket) => !/_(leases|events)$/.test(bucket.name);
 
 const LATE_MESSAGES: Partial<Swarm> = {
-  ...CALM,
+  ...NO_FAULTS,
   clients: 3,
   thinkMs: 300,
-  rates: { ...CALM.rates, delayed: 0.4, doubled: 0.2, lost: 0.05 },
+  rates: { ...NO_FAULTS.rates, delayed: 0.4, doubled: 0.2, lost: 0.05 },
 };
 
 /** Graceful host restarts, and no other faults. */
-export const ROLLING: Partial<Swarm> = {
-  ...CALM,
+export const ROLLING_RESTARTS: Partial<Swarm> = {
+  ...NO_FAULTS,
   hosts: 3,
   alarms: 3,
   shards: 16,
   thinkMs: 300,
-  blowEveryMs: 3_000,
+  faultEveryMs: 3_000,
   safetyMs: 20_000,
-  blows: { ...CALM.blows, rollHost: true },
+  blows: { ...NO_FAULTS.blows, rollHost: true },
 };
 
-export const PLANTED: readonly Planted[] = [
+export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'compare-and-set removed: a write does not look at the revision it replaces',
     noticed: [
@@ -85,14 +86,14 @@ export const PLANTED: readonly Planted[] = [
     noticed: ['effects follow the commit'],
     withinSeeds: 2,
     plant: () =>
-      replaced(
+      replaceMethod(
         Activation,
         'commit',
         (commit) =>
-          async function early(this: any, mail: unknown, decision: Decision) {
-            const revision = this.held.now?.revision ?? 0;
+          async function early(this: any, message: unknown, decision: Decision) {
+            const revision = this.cache.current?.revision ?? 0;
             for (const effect of decision.effects) this.host.perform(this, effect, decision.record, revision);
-            return commit.call(this, mail, { ...decision, effects: [] });
+            return commit.call(this, message, { ...decision, effects: [] });
           },
       ),
   },
@@ -100,14 +101,14 @@ export const PLANTED: readonly Planted[] = [
     name: 'fence ignored by actors: a deposed sender is obeyed',
     noticed: ['a deposed sender is not obeyed'],
     withinSeeds: 10,
-    plant: () => replaced(Fences, 'check', () => () => {}),
+    plant: () => replaceMethod(Fences, 'check', () => () => {}),
   },
   {
     name: 'fence ignored by the model of an agent: a late order is obeyed',
     noticed: ['a node never obeys a lower fence'],
     withinSeeds: 10,
     swarm: { ...LATE_MESSAGES, realAgents: false },
-    plant: () => replaced(AgentModel, 'checkFence', () => () => {}),
+    plant: () => replaceMethod(AgentModel, 'checkFence', () => () => {}),
   },
   {
     name: 'fence ignored by the agent: a late order is obeyed',
@@ -115,11 +116,11 @@ export const PLANTED: readonly Planted[] = [
     withinSeeds: 10,
     swarm: { ...LATE_MESSAGES, realAgents: true },
     plant: () =>
-      replaced(
-        Roster,
+      replaceMethod(
+        PodWorkers,
         'checkFence',
         () =>
-          function trusting(this: any, uid: string) {
+          function ignoringFence(this: any, uid: string) {
             return this.seen.get(uid);
           },
       ),
@@ -144,26 +145,32 @@ export const PLANTED: readonly Planted[] = [
     ],
     withinSeeds: 10,
     plant: () =>
-      wrapping((bucket) => ({
-        update: (key, value, expected) =>
-          bucket.update(key, value, expected).catch((error) => {
-            if (!isObjects(bucket) || !hasCode(error, 'UNSURE')) throw error;
-            return Math.max(expected, 0) + 1;
-          }),
-      })),
+      replaceMethod(
+        CachedRecord,
+        'write',
+        (write) =>
+          function assumingStored(this: unknown, value: Uint8Array, send: (expected: number) => Promise<number>) {
+            const assumed = (expected: number) =>
+              send(expected).catch((error) => {
+                if (!hasCode(error, 'UNSURE')) throw error;
+                return Math.max(expected, 0) + 1;
+              });
+            return write.call(this, value, assumed);
+          },
+      ),
   },
   {
     name: 'answered before the commit: what was acknowledged may never be stored',
     noticed: ['an acknowledged write is never lost', 'an acknowledged change is a stored change'],
     withinSeeds: 15,
     plant: () =>
-      replaced(
+      replaceMethod(
         Activation,
         'process',
         (process) =>
-          function hasty(this: any, mail: any) {
-            if (mail.event.type === 'counter.add') mail.answer({ ok: true, value: { accepted: true } });
-            return process.call(this, mail);
+          function tooEarly(this: any, message: any) {
+            if (message.event.type === 'counter.add') message.answer({ ok: true, value: { accepted: true } });
+            return process.call(this, message);
           },
       ),
   },
@@ -174,16 +181,16 @@ export const PLANTED: readonly Planted[] = [
     swarm: {
       hosts: 3,
       shards: 16,
-      blowEveryMs: 4_000,
-      rates: { ...CALM.rates, lostRequest: 0.15 },
-      blows: { ...CALM.blows, rollHost: true },
+      faultEveryMs: 4_000,
+      rates: { ...NO_FAULTS.rates, lostRequest: 0.15 },
+      blows: { ...NO_FAULTS.blows, rollHost: true },
     },
     plant: () =>
-      together(
-        replaced(Hosts, 'denies', () => () => false),
-        replaced(
+      combineBugs(
+        replaceMethod(HostMembership, 'disownsShard', () => () => false),
+        replaceMethod(
           Shards,
-          'give',
+          'startRelease',
           (give) =>
             async function once(this: any, shard: number) {
               this.given ??= new Set();
@@ -198,20 +205,20 @@ export const PLANTED: readonly Planted[] = [
     name: 'who takes over asks again for what its former holder has brought to its end',
     noticed: ['an orderly hand-over does nothing twice'],
     withinSeeds: 10,
-    swarm: ROLLING,
-    plant: () => replaced(Host, 'asksAgain', () => () => true),
+    swarm: ROLLING_RESTARTS,
+    plant: () => replaceMethod(Host, 'mustResumeEffects', () => () => true),
   },
   {
     name: 'a deadline that comes due is forgotten instead of told',
     noticed: ['everything settles'],
     withinSeeds: 10,
-    swarm: { hosts: 1, alarms: 3, blowEveryMs: 4_000, ...CALM, blows: { ...CALM.blows, pauseHost: true } },
+    swarm: { hosts: 1, alarms: 3, faultEveryMs: 4_000, ...NO_FAULTS, blows: { ...NO_FAULTS.blows, pauseHost: true } },
     plant: () =>
-      replaced(
+      replaceMethod(
         Deadlines,
         'fire',
         () =>
-          function careless(this: any, key: string) {
+          function droppingDeadline(this: any, key: string) {
             this.timers.forget(key);
           },
       ),
@@ -220,20 +227,20 @@ export const PLANTED: readonly Planted[] = [
     name: 'a fired deadline that could not be stored is not fired again',
     noticed: ['everything settles'],
     withinSeeds: 15,
-    swarm: { ...CALM, alarms: 9, rates: { ...CALM.rates, lostRequest: 0.4, lostReply: 0.4 } },
-    plant: () => replaced(Timers, 'retry', () => () => {}),
+    swarm: { ...NO_FAULTS, alarms: 9, rates: { ...NO_FAULTS.rates, lostRequest: 0.4, lostReply: 0.4 } },
+    plant: () => replaceMethod(Timers, 'retry', () => () => {}),
   },
   {
     name: 'sidecars are told to stop together with the containers they serve',
     noticed: ['a sidecar is told to stop when the others have ended'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, shapes: ['accompanied'] },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, shapes: ['accompanied'] },
     plant: () =>
-      replaced(
+      replaceMethod(
         PodWorker,
         'stopContainers',
         (stop) =>
-          function hasty(this: any, _names: readonly string[], by: number) {
+          function tooEarly(this: any, _names: readonly string[], by: number) {
             stop.call(this, this.state.context.live, by, []);
           },
       ),
@@ -242,27 +249,27 @@ export const PLANTED: readonly Planted[] = [
     name: 'containers do not wait for the init containers',
     noticed: ['init containers end well, once and in order, before others start'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, shapes: ['prepared'] },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, shapes: ['prepared'] },
     plant: () =>
-      replaced(
+      replaceMethod(
         PodWorker,
         'startContainers',
         (start) =>
-          function hasty(this: any, names: readonly string[]) {
+          function tooEarly(this: any, names: readonly string[]) {
             start.call(this, [...names, 'main']);
           },
       ),
   },
-  ...PLANTED_IN_NODES,
-  ...PLANTED_IN_STORAGE,
+  ...PLANTED_NODE_BUGS,
+  ...PLANTED_STORAGE_BUGS,
   {
     name: 'a ConfigMap is not asked for again when the news of its change was lost, as all news is here',
     noticed: ['everything settles'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, shapes: ['configured'], configures: 0.4 },
+    swarm: { ...NO_FAULTS, ...REAL_AGENTS, shapes: ['configured'], configures: 0.4 },
     plant: () => {
-      const plants = ['heard', 'look'].map((method) =>
-        replaced(ClusterReferences, method, () => async () => {}),
+      const plants = ['onFact', 'look'].map((method) =>
+        replaceMethod(ClusterReferences, method, () => async () => {}),
       );
       return { remove: () => plants.forEach(({ remove }) => void remove()) };
     },

@@ -2,7 +2,7 @@
 import type { SimOptions } from './cluster.ts';
 import type { Swarm } from './swarm.ts';
 
-export interface Planted {
+export interface PlantedBug {
   readonly name: string;
   /** The invariants that may detect the bug. The first violation ends the run. */
   readonly noticed: readonly string[];
@@ -17,8 +17,8 @@ export interface Planted {
 type Methods = Record<string, (this: any, ...args: any[]) => unknown>;
 
 /** Replaces one method of a class. `replacement` receives the original method. */
-export function replaced(of: { prototype: object }, method: string, replacement: (original: any) => unknown) {
-  const prototype = of.prototype as Methods;
+export function replaceMethod(target: { prototype: object }, method: string, replacement: (original: any) => unknown) {
+  const prototype = target.prototype as Methods;
   const original = prototype[method];
   if (!original) throw new Error(`there is no method ${method} to plant a fault in`);
   prototype[method] = replacement(original) as Methods[string];
@@ -30,7 +30,7 @@ export function replaced(of: { prototype: object }, method: string, replacement:
 }
 
 /** Combines several planted bugs, for a failure that more than one safeguard prevents. */
-export function together(...plants: readonly { readonly remove: () => void }[]) {
+export function combineBugs(...plants: readonly { readonly remove: () => void }[]) {
   return {
     remove: () => {
       for (const { remove } of plants) remove();

@@ -1,14 +1,14 @@
 // Runs one seed to completion and returns its outcome: the trace digest, or the violated invariant with its time and
 // the command that replays it.
-import { routesWanted } from '../../../actors/node/drivers/network/routes.ts';
+import { desiredPodRoutes } from '../../../actors/node/drivers/network/routes.ts';
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { CLUSTER, type SimOptions, SwarmCluster } from './cluster.ts';
-import type { Broken } from './invariants.ts';
+import type { BrokenInvariant } from './invariants.ts';
 import { NAMESPACE } from './kinds.ts';
 import type { CheckedNode } from './nodes.ts';
-import { misclaimed, misled } from './service-checks.ts';
+import { findAllocationProblem, findServiceRoutingProblem } from './service-checks.ts';
 import { IMAGE, SETTINGS, SETTINGS_FILE, SHAPE_LABEL, type Shape } from './shapes.ts';
 
 export interface Outcome {
@@ -27,9 +27,9 @@ export interface Outcome {
 /** A violated invariant. */
 export class SimFailure extends Error {
   override readonly name = 'SimFailure';
-  readonly broken: Broken;
+  readonly broken: BrokenInvariant;
 
-  constructor(broken: Broken, cluster: { seed: number | string; steps: number; virtualMs: number }) {
+  constructor(broken: BrokenInvariant, cluster: { seed: number | string; steps: number; virtualMs: number }) {
     const { seed, steps, virtualMs } = cluster;
     super(
       [
@@ -46,7 +46,7 @@ export class SimFailure extends Error {
 
 /** After healing, the cluster must settle within this much virtual time. */
 const SETTLE_WITHIN_MS = 180_000;
-const LOOK_EVERY_MS = 1_000;
+const POLL_MS = 1_000;
 /** Bounds the wait for `removals`, since clients that get no replies delete nothing. */
 const REMOVED_WITHIN_MS = 1_800_000;
 /** After this time, the nodes' heartbeats have expired and every idle actor has been deactivated. */
@@ -61,7 +61,7 @@ export async function runSeed(options: SimOptions): Promise<Outcome> {
     if (failure) return;
     const { steps, elapsedMs } = cluster.timeline;
     failure = new SimFailure(broken, { seed: options.seed, steps, virtualMs: elapsedMs });
-    cluster.history.say(`BROKEN ${broken.invariant}: expected ${broken.expected}, actual ${broken.actual}`);
+    cluster.history.log(`BROKEN ${broken.invariant}: expected ${broken.expected}, actual ${broken.actual}`);
     cluster.timeline.fail(failure);
   });
   try {
@@ -88,13 +88,13 @@ export async function runSeed(options: SimOptions): Promise<Outcome> {
 
 async function phases(cluster: SwarmCluster): Promise<void> {
   const { timeline, swarm, history } = cluster;
-  history.say(JSON.stringify(swarm));
+  history.log(JSON.stringify(swarm));
   await cluster.start();
   await timeline.advance(swarm.safetyMs);
   const { removals = 0 } = swarm;
   const until = timeline.elapsedMs + REMOVED_WITHIN_MS;
-  while (removedPods(cluster) < removals && timeline.elapsedMs < until) await timeline.advance(LOOK_EVERY_MS);
-  history.say('healing');
+  while (removedPods(cluster) < removals && timeline.elapsedMs < until) await timeline.advance(POLL_MS);
+  history.log('healing');
   for (const client of cluster.clients) client.stop();
   await cluster.nemesis.heal();
   for (const agent of cluster.agents) agent.heal();
@@ -114,17 +114,17 @@ function removedPods({ clients }: SwarmCluster): number {
 async function settle(cluster: SwarmCluster): Promise<void> {
   const { timeline, invariants } = cluster;
   const until = timeline.elapsedMs + SETTLE_WITHIN_MS;
-  let reason = await unsettled(cluster);
+  let reason = await unsettledReason(cluster);
   while (reason !== undefined && timeline.elapsedMs < until) {
-    await timeline.advance(LOOK_EVERY_MS);
-    reason = await unsettled(cluster);
+    await timeline.advance(POLL_MS);
+    reason = await unsettledReason(cluster);
   }
   invariants.check(reason === undefined, 'everything settles', `within ${SETTLE_WITHIN_MS} ms`, reason);
   await timeline.advance(0);
 }
 
 /** The reason why the cluster has not settled, or undefined if it has. */
-export async function unsettled(cluster: SwarmCluster): Promise<string | undefined> {
+export async function unsettledReason(cluster: SwarmCluster): Promise<string | undefined> {
   const held = new Map<string, number>();
   for (const { machine: name, running } of cluster.hosts) {
     if (!running) return `${name} is not up`;
@@ -133,52 +133,52 @@ export async function unsettled(cluster: SwarmCluster): Promise<string | undefin
   const shards = [...held.values()].reduce((sum, count) => sum + count, 0);
   if (shards !== cluster.swarm.shards) return `shards held: ${JSON.stringify([...held])}`;
   const bound = new Map<string, string>();
-  const ended = new Set<string>();
+  const finishedUids = new Set<string>();
   for (const [key, { record }] of cluster.invariants.newest) {
     if (!record) continue;
     const { value } = record.actor;
     if (record.actor.quarantine) return `${key} is quarantined: ${record.actor.quarantine.message}`;
     if (key.startsWith('alarms.') && value !== 'finished') return `${key} is ${value}`;
     if (key.startsWith('nodes.') && value !== 'ready') return `${key} is ${value}`;
-    const stuck = cluster.invariants.storage.unsettled(key, record);
+    const stuck = cluster.invariants.storage.unsettledReason(key, record);
     if (stuck) return stuck;
     if (!key.startsWith('pods.')) continue;
     if (isWaiting(record.object, cluster)) continue;
     const reason = unsettledPod(record.object);
     if (reason) return `${key} is ${value}: ${reason}`;
     const { nodeName } = record.object.spec as { nodeName?: string };
-    if (isEnded(record.object)) ended.add(record.object.metadata.uid!);
+    if (isFinished(record.object)) finishedUids.add(record.object.metadata.uid!);
     else if (nodeName) bound.set(`${nodeName}/${record.object.metadata.uid}`, key);
   }
   for (const node of cluster.agents) {
     for (const { uid, name } of await node.pods()) {
-      if (ended.has(uid)) continue;
+      if (finishedUids.has(uid)) continue;
       if (!bound.delete(`${node.name}/${uid}`))
         return `${node.name} has ${name} ${uid}, which is not bound to it`;
     }
   }
   for (const [where, key] of bound) return `${key} does not run on ${where}`;
   // Another Service may be waiting for a leaked allocation to be freed.
-  const claim = misclaimed(cluster.invariants.newest);
-  if (claim) return claim;
+  const allocationIssue = findAllocationProblem(cluster.invariants.newest);
+  if (allocationIssue) return allocationIssue;
   if (!cluster.swarm.realAgents) return undefined;
-  return (await astray(cluster)) ?? (await unlikeItsSpec(cluster)) ?? (await led(cluster));
+  return (await podRouteProblem(cluster)) ?? (await podSpecProblem(cluster)) ?? (await serviceRoutingProblem(cluster));
 }
 
 /**
  * Finds a node that does not route and resolve Services to the ready pods. Skips machines that do not hold a node name.
  */
-function led({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
+function serviceRoutingProblem({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
   const { newest } = invariants;
   const isNode = ({ name, address }: CheckedNode) => {
     const { status } = (newest.get(`nodes._.${name}`)?.record?.object ?? {}) as Node;
     return status?.addresses?.some((one) => one.address === address);
   };
-  return misled(newest, agents.filter(isNode));
+  return findServiceRoutingProblem(newest, agents.filter(isNode));
 }
 
 /** Finds a machine whose routes differ from the pod CIDRs of the other nodes. */
-async function astray({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
+async function podRouteProblem({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
   const nodes = [...invariants.newest].flatMap(([key, { record }]) =>
     record && key.startsWith('nodes.') ? [record.object as Node] : [],
   );
@@ -188,12 +188,12 @@ async function astray({ agents, invariants }: SwarmCluster): Promise<string | un
     const self = nodes.find(({ metadata }) => metadata.name === node);
     // A machine whose node name is held by another machine keeps its old routes.
     if (!routes || !self?.status?.addresses?.some((one) => one.address === address)) continue;
-    const wanted = routesWanted(nodes, { node, address, segments: ['192.0.2.0/24'] });
-    const [is, should] = [routes, wanted].map((all) =>
+    const wanted = desiredPodRoutes(nodes, { node, address, segments: ['192.0.2.0/24'] });
+    const [actual, expected] = [routes, wanted].map((all) =>
       all.map(({ podCIDR, via }) => `${podCIDR} ${via}`).join(),
     );
-    if (wanted.length !== nodes.length - 1 || is !== should)
-      return `${agent.machine} has routes "${is}" instead of "${should}"`;
+    if (wanted.length !== nodes.length - 1 || actual !== expected)
+      return `${agent.machine} has routes "${actual}" instead of "${expected}"`;
   }
   return undefined;
 }
@@ -201,15 +201,15 @@ async function astray({ agents, invariants }: SwarmCluster): Promise<string | un
 /** Whether the pod is correctly Pending without a sandbox, because its ConfigMap or volume is unavailable. */
 function isWaiting(pod: KubeObject, { invariants }: SwarmCluster): boolean {
   const { metadata, status } = pod;
-  const isThere = invariants.newest.get(`configmaps.${NAMESPACE}.${SETTINGS}`)?.record !== undefined;
+  const hasSettings = invariants.newest.get(`configmaps.${NAMESPACE}.${SETTINGS}`)?.record !== undefined;
   const { phase } = status as { phase?: string };
   if (metadata.deletionTimestamp || phase !== 'Pending') return false;
   if (invariants.storage.isWaiting(pod)) return true;
-  return !isThere && metadata.labels?.[SHAPE_LABEL] === 'configured';
+  return !hasSettings && metadata.labels?.[SHAPE_LABEL] === 'configured';
 }
 
 /** Finds a pod on a real agent that is not ready or has an outdated ConfigMap volume. */
-async function unlikeItsSpec({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
+async function podSpecProblem({ agents, invariants }: SwarmCluster): Promise<string | undefined> {
   const settings = invariants.newest.get(`configmaps.${NAMESPACE}.${SETTINGS}`)?.record?.object;
   const version = (settings as { data?: { version: string } } | undefined)?.data?.version;
   for (const [key, { record }] of invariants.newest) {
@@ -228,7 +228,7 @@ async function unlikeItsSpec({ agents, invariants }: SwarmCluster): Promise<stri
   return undefined;
 }
 
-function isEnded({ status }: KubeObject): boolean {
+function isFinished({ status }: KubeObject): boolean {
   const { phase } = status as { phase?: string };
   return phase === 'Succeeded' || phase === 'Failed';
 }

@@ -19,7 +19,7 @@ import { watchChecks } from './watch-checks.ts';
 
 const COMPLETIONS = 3;
 /** A short toleration, so that lost nodes cause evictions within a run. */
-const IMPATIENT = {
+const SHORT_TOLERATION = {
   tolerations: [
     { key: 'node.kubernetes.io/unreachable', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 5 },
   ],
@@ -41,7 +41,7 @@ class CheckedWorld extends SimWorld {
 
   override newProcess(name: string): SimProcess {
     return super.newProcess(name, {
-      log: (line) => this.history.say(line),
+      log: (line) => this.history.log(line),
       onAcknowledged: (write) => this.invariants.acknowledged(write),
     });
   }
@@ -60,7 +60,7 @@ function drawWorkloads(random: Random): { objects: KubeObject[]; steps: object[]
     { type: 'scale', object: name, replicas: random.below(4) },
   ];
   const task = {
-    template: template('task', {}, { restartPolicy: pick('Never', 'OnFailure'), ...IMPATIENT }),
+    template: template('task', {}, { restartPolicy: pick('Never', 'OnFailure'), ...SHORT_TOLERATION }),
   };
   const job = object('batch/v1', 'Job', 'task', {
     ...task,
@@ -74,7 +74,7 @@ function drawWorkloads(random: Random): { objects: KubeObject[]; steps: object[]
     podManagementPolicy: pick('OrderedReady', 'Parallel'),
     volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: CLAIM }],
   };
-  const web = app('web', 2, PROBED, IMPATIENT);
+  const web = app('web', 2, PROBED, SHORT_TOLERATION);
   const recreate = [
     { type: 'delete', object: pick('deployment/web', 'service/web') },
     { type: 'apply', objects: web },
@@ -86,7 +86,7 @@ function drawWorkloads(random: Random): { objects: KubeObject[]; steps: object[]
       steps: [...changes('deployment/web', 'web:2'), { type: 'serial', steps: recreate }],
     },
     {
-      objects: [DISK, service('db'), workload('StatefulSet', 'db', db, MOUNTED, IMPATIENT)],
+      objects: [DISK, service('db'), workload('StatefulSet', 'db', db, MOUNTED, SHORT_TOLERATION)],
       steps: changes('statefulset/db', 'db:2'),
     },
     {

@@ -4,11 +4,11 @@
 import { decode, encode } from 'dns-packet';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
-import { routesOf } from '../../../actors/node/agent/network/proxy/compile.ts';
+import { compileServiceRoutes } from '../../../actors/node/agent/network/proxy/compile.ts';
 import { RouteTable } from '../../../actors/node/agent/network/proxy/route-table.ts';
 import { ServiceTable } from '../../../actors/node/agent/network/services/table.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../actors/node/ports/proxy.ts';
-import { CLAIM_PLURALS, claimIn, claimKey } from '../../../actors/service/claim-key.ts';
+import { ALLOCATION_PLURALS, allocationSpecOf, allocationKey } from '../../../actors/service/claim-key.ts';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
@@ -17,19 +17,19 @@ import type { Committed, Invariants } from './invariants.ts';
 import type { CheckedNode } from './nodes.ts';
 import { LAB, SERVICES } from './shapes.ts';
 
-const CLAIMS: readonly string[] = Object.values(CLAIM_PLURALS);
+const CLAIMS: readonly string[] = Object.values(ALLOCATION_PLURALS);
 
 /** A node's Service routing rules and DNS server. */
-export interface Led {
+export interface ServiceRouting {
   readonly routes: PortRoutes;
   /** Sends a query to the node's DNS server. */
-  resolve(question: Uint8Array): Promise<Uint8Array>;
+  resolve(query: Uint8Array): Promise<Uint8Array>;
 }
 
 /**
  * Finds EndpointSlices that differ from the ready pods, or a node whose routes or DNS answers differ from the slices.
  */
-export async function misled(
+export async function findServiceRoutingProblem(
   newest: ReadonlyMap<string, Committed>,
   nodes: readonly CheckedNode[],
 ): Promise<string | undefined> {
@@ -38,18 +38,18 @@ export async function misled(
   for (const name of Object.values(SERVICES)) {
     const key = `default/${name}`;
     if (!table.service(key)) continue;
-    const named = addressesIn(table.slicesOf(key)).join();
-    if (named !== ready.join()) return `the slices of ${key} name ${named}, ready are ${ready.join()}`;
+    const listed = addressesIn(table.slicesOf(key)).join();
+    if (listed !== ready.join()) return `the slices of ${key} name ${listed}, ready are ${ready.join()}`;
   }
   for (const node of nodes) {
-    const led = node.led();
-    if (!led) continue;
-    const [is, should] = [led.routes, routesFor(table, node.name)].map((routes) =>
+    const routing = node.serviceRouting();
+    if (!routing) continue;
+    const [actual, expected] = [routing.routes, routesFor(table, node.name)].map((routes) =>
       JSON.stringify([...routes]),
     );
-    if (is !== should) return `${node.machine} leads packets by ${is} instead of ${should}`;
-    const isNamed = table.service(`default/${SERVICES.names}`) !== undefined;
-    const resolved = isNamed ? (await resolvedBy(led)).join() : ready.join();
+    if (actual !== expected) return `${node.machine} leads packets by ${actual} instead of ${expected}`;
+    const hasHeadlessService = table.service(`default/${SERVICES.names}`) !== undefined;
+    const resolved = hasHeadlessService ? (await resolvedBy(routing)).join() : ready.join();
     if (resolved !== ready.join())
       return `${node.machine} resolves to ${resolved}, ready are ${ready.join()}`;
   }
@@ -60,33 +60,33 @@ export async function misled(
  * Finds a node that routes new connections to a pod that is being stopped, although other endpoints remain. Node-local
  * traffic still goes to the node's last pod, which must wait for it to drain for as long as it is allowed to.
  */
-export function leadingTo(
-  told: { readonly uid: string; readonly graceSeconds: number },
+export function findRouteToStoppingPod(
+  stopping: { readonly uid: string; readonly graceSeconds: number },
   newest: ReadonlyMap<string, Committed>,
   nodes: readonly CheckedNode[],
 ): string | undefined {
   const pods = [...newest].flatMap(([key, { record }]) =>
     record && key.startsWith('pods.') ? [record.object as Pod] : [],
   );
-  const ending = pods.find(({ metadata }) => metadata.uid === told.uid);
-  const { deletionTimestamp, deletionGracePeriodSeconds: seconds = 0 } = ending?.metadata ?? {};
+  const terminating = pods.find(({ metadata }) => metadata.uid === stopping.uid);
+  const { deletionTimestamp, deletionGracePeriodSeconds: seconds = 0 } = terminating?.metadata ?? {};
   if (deletionTimestamp === undefined) return undefined;
   const staying = pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
-  const askedAt = Date.parse(deletionTimestamp) - seconds * 1_000;
+  const deletedAt = Date.parse(deletionTimestamp) - seconds * 1_000;
   const among = (some: readonly Pod[]) => {
     const addresses = new Set(some.map(({ status }) => status?.podIP));
     return (targets: readonly Target[]) => targets.some(({ ip }) => addresses.has(ip));
   };
-  const isLed = among([ending!]);
+  const isRouted = among([terminating!]);
   const hasOther = among(staying);
-  const hadOther = among(staying.filter((pod) => wasReady(pod, askedAt)));
+  const hadOther = among(staying.filter((pod) => wasReady(pod, deletedAt)));
   const waitSeconds = Math.min(AGENT_LIMITS.drainMs / 1_000, seconds / 2);
-  const isEarly = told.graceSeconds > Math.ceil(seconds - waitSeconds);
+  const isEarly = stopping.graceSeconds > Math.ceil(seconds - waitSeconds);
   const isWrong = ({ targets, local }: PortRoute) =>
-    [targets, local].some((some) => isLed(some) && hasOther(some)) ||
-    (isEarly && isLed(local) && hadOther(targets));
-  const wrong = nodes.find((node) => [...(node.led()?.routes.values() ?? [])].some(isWrong));
-  return wrong && `${wrong.machine} leads packets to ${ending!.status?.podIP}`;
+    [targets, local].some((some) => isRouted(some) && hasOther(some)) ||
+    (isEarly && isRouted(local) && hadOther(targets));
+  const wrong = nodes.find((node) => [...(node.serviceRouting()?.routes.values() ?? [])].some(isWrong));
+  return wrong && `${wrong.machine} leads packets to ${terminating!.status?.podIP}`;
 }
 
 /** Whether the pod has been Ready since before `at`. The condition's time has a resolution of one second. */
@@ -96,28 +96,28 @@ function wasReady({ status }: Pod, at: number): boolean {
 }
 
 /** Checks that a stored Service shares no IP or node port with another Service, and uses none twice. */
-export function checkOwn(
+export function checkUniqueAllocations(
   key: string,
   record: ActorRecord,
   invariants: Pick<Invariants, 'newest' | 'check'>,
 ): void {
-  const own = ownOf(record);
-  const all = [...invariants.newest].flatMap(([other, { record: its }]) =>
-    its && other !== key && other.startsWith('services.') ? ownOf(its) : [],
+  const own = allocationKeysOf(record);
+  const all = [...invariants.newest].flatMap(([other, { record: otherRecord }]) =>
+    otherRecord && other !== key && other.startsWith('services.') ? allocationKeysOf(otherRecord) : [],
   );
   const shared = own.find((one, i) => own.indexOf(one) < i || all.includes(one));
   invariants.check(!shared, 'no two Services have one address or port', `${key} alone`, shared);
 }
 
 /** Finds an allocation that its Service does not use, or an IP or node port that is used without an allocation. */
-export function misclaimed(newest: ReadonlyMap<string, Committed>): string | undefined {
+export function findAllocationProblem(newest: ReadonlyMap<string, Committed>): string | undefined {
   const owners = new Map<string, string>();
   for (const [key, { record }] of newest) {
-    if (record && key.startsWith('services.')) for (const one of ownOf(record)) owners.set(one, key);
+    if (record && key.startsWith('services.')) for (const one of allocationKeysOf(record)) owners.set(one, key);
   }
   for (const [key, { record }] of newest) {
     if (!record || !CLAIMS.includes(idOfKey(key).plural)) continue;
-    const { namespace, service: name } = claimIn(record);
+    const { namespace, service: name } = allocationSpecOf(record);
     const holder = keyOf({ plural: 'services', namespace, name });
     if (owners.get(key) !== holder) return `${key} is claimed for ${holder}, which does not have it`;
     owners.delete(key);
@@ -127,18 +127,18 @@ export function misclaimed(newest: ReadonlyMap<string, Committed>): string | und
 }
 
 /** The keys of the allocations that a Service needs: its cluster IP, load balancer IPs and node ports. */
-function ownOf({ object }: ActorRecord): string[] {
+function allocationKeysOf({ object }: ActorRecord): string[] {
   const { spec = {}, status } = object as Service;
   if (spec.type === 'ExternalName') return [];
   const address = spec.clusterIP && spec.clusterIP !== 'None' ? [spec.clusterIP] : [];
-  const outside = (status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip!);
+  const balancerIPs = (status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip!);
   // Ports with the same number and different protocols share one node port.
   const nodePorts = new Map(spec.ports?.map(({ port, nodePort }) => [`${port} ${nodePort}`, nodePort]));
   const ports = [...nodePorts.values(), spec.healthCheckNodePort];
   return [
-    ...address.map((one) => claimKey('address', one)),
-    ...outside.map((one) => claimKey('balancer', one)),
-    ...ports.filter(Boolean).map((one) => claimKey('port', String(one))),
+    ...address.map((one) => allocationKey('address', one)),
+    ...balancerIPs.map((one) => allocationKey('balancer', one)),
+    ...ports.filter(Boolean).map((one) => allocationKey('port', String(one))),
   ];
 }
 
@@ -155,7 +155,7 @@ function routesFor(table: ServiceTable, node: string): PortRoutes {
   const routes = new RouteTable();
   for (const key of table.keys()) {
     const service = table.service(key);
-    if (service) routes.set(key, routesOf(service, table.slicesOf(key), node));
+    if (service) routes.set(key, compileServiceRoutes(service, table.slicesOf(key), node));
   }
   return routes.routes();
 }
@@ -165,8 +165,8 @@ function readyIn(newest: ReadonlyMap<string, Committed>): string[] {
     if (!record || !key.startsWith('pods.')) return [];
     const { metadata, status } = record.object as Pod;
     const isReady = status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True');
-    const isTaken = metadata.labels?.app === LAB && !metadata.deletionTimestamp;
-    return isReady && isTaken && status?.podIP ? [status.podIP] : [];
+    const isSelected = metadata.labels?.app === LAB && !metadata.deletionTimestamp;
+    return isReady && isSelected && status?.podIP ? [status.podIP] : [];
   });
   return ready.sort();
 }
@@ -176,7 +176,7 @@ function addressesIn(slices: readonly EndpointSlice[]): string[] {
   return ready.flatMap(({ addresses }) => addresses).sort();
 }
 
-async function resolvedBy({ resolve }: Led): Promise<string[]> {
+async function resolvedBy({ resolve }: ServiceRouting): Promise<string[]> {
   const name = `${SERVICES.names}.default.svc.cluster.local`;
   const answer = await resolve(encode({ type: 'query', id: 1, questions: [{ type: 'A', name }] }));
   const { answers = [] } = decode(Buffer.from(answer));

@@ -42,8 +42,8 @@ export function podOf(shape: Shape, name: string, random: Random): KubeObject {
  * A Service that selects all pods of the clients. Its traffic is node-local, to test the draining of a node's last pod.
  */
 export function serviceOf(name: string): KubeObject {
-  const way = name === SERVICES.names ? { clusterIP: 'None' } : { internalTrafficPolicy: 'Local' };
-  const spec = { selector: { app: LAB }, ports: [{ port: 80 }], ...way };
+  const routing = name === SERVICES.names ? { clusterIP: 'None' } : { internalTrafficPolicy: 'Local' };
+  const spec = { selector: { app: LAB }, ports: [{ port: 80 }], ...routing };
   return { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace: NAMESPACE }, spec };
 }
 
@@ -59,10 +59,10 @@ function specOf(shape: Shape, main: object, random: Random): object {
     case 'prepared':
       return { initContainers: steps };
     case 'accompanied': {
-      const side = { name: 'side', image: IMAGE.server, restartPolicy: 'Always' };
+      const sidecar = { name: 'side', image: IMAGE.server, restartPolicy: 'Always' };
       const isJob = random.next() < 0.5;
       const work = isJob ? { restartPolicy: 'Never', containers: [{ ...main, image: IMAGE.job }] } : {};
-      return { ...work, initContainers: [steps[0], side, steps[1]] };
+      return { ...work, initContainers: [steps[0], sidecar, steps[1]] };
     }
     case 'configured': {
       const volumeMounts = [{ name: SETTINGS, mountPath: '/etc/settings' }];

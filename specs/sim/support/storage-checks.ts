@@ -3,7 +3,7 @@
 // and run.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { VolumeContext } from '../../../actors/volume/persistent-volume/machine.ts';
-import { claimKey, claimsOf } from '../../../actors/volume/uses.ts';
+import { claimKey, podClaimsOf } from '../../../actors/volume/uses.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
@@ -15,18 +15,18 @@ type Check = (holds: boolean, invariant: string, expected: unknown, actual: unkn
 const CLAIMS = 'persistentvolumeclaims.';
 const VOLUMES = 'persistentvolumes.';
 /** The states in which a claim or volume has settled. */
-const AT_REST = new Set(['pending', 'bound', 'lost', 'available', 'released']);
+const SETTLED_STATES = new Set(['pending', 'bound', 'lost', 'available', 'released']);
 
 export class StorageChecks {
   private readonly newest: ReadonlyMap<string, Committed>;
   private readonly nodes: readonly CheckedNode[];
   private readonly check: Check;
   /** The machine that provisioned each volume. */
-  private readonly made = new Map<string, string>();
+  private readonly provisionedOn = new Map<string, string>();
   /** The reclaim policy of each volume in its last record. */
   private readonly policies = new Map<string, string | undefined>();
   /** The ReadWriteOncePod volumes of each pod, by pod uid. */
-  private readonly alone = new Map<string, readonly string[]>();
+  private readonly exclusiveVolumes = new Map<string, readonly string[]>();
 
   constructor(newest: ReadonlyMap<string, Committed>, nodes: readonly CheckedNode[], check: Check) {
     this.newest = newest;
@@ -35,12 +35,12 @@ export class StorageChecks {
   }
 
   /** Called when a record is stored. */
-  learn(key: string, record: ActorRecord, before: ActorRecord | undefined): void {
-    if (key.startsWith(CLAIMS)) this.learnClaim(key, record.object);
-    if (key.startsWith(VOLUMES)) this.learnVolume(key, record, before);
+  onStored(key: string, record: ActorRecord, before: ActorRecord | undefined): void {
+    if (key.startsWith(CLAIMS)) this.checkClaim(key, record.object);
+    if (key.startsWith(VOLUMES)) this.checkVolume(key, record, before);
   }
 
-  private learnClaim(key: string, object: VolumeClaim): void {
+  private checkClaim(key: string, object: VolumeClaim): void {
     if (!isBound(object)) return;
     const { volumeName } = object.spec!;
     for (const [other, { record }] of this.newest) {
@@ -56,24 +56,24 @@ export class StorageChecks {
     return (volume?.spec as VolumeSpec | undefined)?.claimRef?.uid;
   }
 
-  private learnVolume(key: string, { object, actor }: ActorRecord, before: ActorRecord | undefined): void {
+  private checkVolume(key: string, { object, actor }: ActorRecord, before: ActorRecord | undefined): void {
     const spec = (object.spec ?? {}) as VolumeSpec;
-    const was = (before?.object.spec ?? {}) as VolumeSpec;
-    const [former, now] = [was.claimRef?.uid, spec.claimRef?.uid];
+    const formerSpec = (before?.object.spec ?? {}) as VolumeSpec;
+    const [former, now] = [formerSpec.claimRef?.uid, spec.claimRef?.uid];
     const isKept = !former || !now || former === now;
     this.check(isKept, 'a volume is bound to one claim', `${former} of ${key}`, now);
     this.policies.set(object.metadata.name, spec.persistentVolumeReclaimPolicy);
     const { attachments } = actor.context as unknown as VolumeContext;
     const pods = Object.keys(attachments);
-    const isAlone = !spec.accessModes?.includes('ReadWriteOncePod') || pods.length <= 1;
-    this.check(isAlone, 'a volume of one pod is in one pod', key, pods.join());
+    const isExclusive = !spec.accessModes?.includes('ReadWriteOncePod') || pods.length <= 1;
+    this.check(isExclusive, 'a volume of one pod is in one pod', key, pods.join());
   }
 
   /** Called when a machine accepts a request to provision the volume. */
   provisioned(machine: string, name: string): void {
-    const maker = this.made.get(name) ?? machine;
-    this.check(maker === machine, 'nothing is made twice for one claim', `${name} on ${maker}`, machine);
-    this.made.set(name, maker);
+    const provisioner = this.provisionedOn.get(name) ?? machine;
+    this.check(provisioner === machine, 'nothing is made twice for one claim', `${name} on ${provisioner}`, machine);
+    this.provisionedOn.set(name, provisioner);
   }
 
   /** Called when a machine has deleted the volume and its data. */
@@ -83,49 +83,49 @@ export class StorageChecks {
     this.check(policy === 'Delete', 'what is to be kept is never removed', `${name} on ${machine}`, policy);
     const state = record?.actor.value ?? 'removing';
     this.check(state === 'removing', 'a volume that is in use is never removed', name, state);
-    this.made.delete(name);
+    this.provisionedOn.delete(name);
   }
 
   /** Called when a container of this pod has started. */
   started(uid: string): void {
-    if (!this.alone.has(uid)) this.alone.set(uid, this.aloneIn(uid));
-    const mine = this.alone.get(uid)!;
-    if (mine.length > 0) void this.lookEverywhere(uid, mine);
+    if (!this.exclusiveVolumes.has(uid)) this.exclusiveVolumes.set(uid, this.exclusiveVolumesOf(uid));
+    const ownVolumes = this.exclusiveVolumes.get(uid)!;
+    if (ownVolumes.length > 0) void this.checkAllNodes(uid, ownVolumes);
   }
 
-  private aloneIn(uid: string): string[] {
-    const isMeant = ({ record }: Committed) => record?.object.metadata.uid === uid;
-    const pod = [...this.newest.values()].find(isMeant)?.record?.object;
-    return (pod ? claimsOf(pod) : []).flatMap(({ claim }) => {
+  private exclusiveVolumesOf(uid: string): string[] {
+    const isPod = ({ record }: Committed) => record?.object.metadata.uid === uid;
+    const pod = [...this.newest.values()].find(isPod)?.record?.object;
+    return (pod ? podClaimsOf(pod) : []).flatMap(({ claim }) => {
       const { spec } = (this.newest.get(claimKey(pod!.metadata.namespace, claim))?.record?.object ??
         {}) as Partial<VolumeClaim>;
       return spec?.volumeName && spec.accessModes?.includes('ReadWriteOncePod') ? [spec.volumeName] : [];
     });
   }
 
-  private async lookEverywhere(uid: string, mine: readonly string[]): Promise<void> {
+  private async checkAllNodes(uid: string, ownVolumes: readonly string[]): Promise<void> {
     const everywhere = await Promise.all(this.nodes.map((node) => node.pods()));
     for (const pod of everywhere.flat()) {
-      const theirs = this.alone.get(pod.uid) ?? [];
-      const isShared = pod.isRunning && pod.uid !== uid && theirs.some((volume) => mine.includes(volume));
-      this.check(!isShared, 'a volume of one pod is in one pod', `${mine.join()} in ${uid}`, pod.uid);
+      const otherVolumes = this.exclusiveVolumes.get(pod.uid) ?? [];
+      const isShared = pod.isRunning && pod.uid !== uid && otherVolumes.some((volume) => ownVolumes.includes(volume));
+      this.check(!isShared, 'a volume of one pod is in one pod', `${ownVolumes.join()} in ${uid}`, pod.uid);
     }
   }
 
   /** The reason why a claim or volume has not settled, or undefined if it has. */
-  unsettled(key: string, { object, actor }: ActorRecord): string | undefined {
+  unsettledReason(key: string, { object, actor }: ActorRecord): string | undefined {
     const state = String(actor.value);
-    if (key.startsWith(VOLUMES)) return AT_REST.has(state) ? undefined : `${key} is ${state}`;
+    if (key.startsWith(VOLUMES)) return SETTLED_STATES.has(state) ? undefined : `${key} is ${state}`;
     if (key.startsWith(CLAIMS) && state === 'bound' && this.ownerOf(object) !== object.metadata.uid)
       return `${key} is bound to a volume that is not its own`;
-    if (!key.startsWith(CLAIMS) || AT_REST.has(state)) return undefined;
+    if (!key.startsWith(CLAIMS) || SETTLED_STATES.has(state)) return undefined;
     const isUsed = [...this.newest].some(([, { record }]) => record && usesClaim(record.object, object));
     return state === 'terminating' && isUsed ? undefined : `${key} is ${state}`;
   }
 
   /** Whether the pod is correctly waiting, because one of its claims is terminating or unbound. */
   isWaiting(pod: KubeObject): boolean {
-    return claimsOf(pod).some(({ claim }) => {
+    return podClaimsOf(pod).some(({ claim }) => {
       const { metadata, status } = (this.newest.get(claimKey(pod.metadata.namespace, claim))?.record
         ?.object ?? {}) as Partial<VolumeClaim>;
       return metadata?.deletionTimestamp !== undefined || status?.phase !== 'Bound';
@@ -139,7 +139,7 @@ function isBound(object: KubeObject | undefined): boolean {
 
 function usesClaim(pod: KubeObject, { metadata }: KubeObject): boolean {
   const { nodeName } = (pod.spec ?? {}) as { nodeName?: string };
-  const isThere =
+  const isScheduledPod =
     pod.kind === 'Pod' && pod.metadata.namespace === metadata.namespace && nodeName !== undefined;
-  return isThere && claimsOf(pod).some(({ claim }) => claim === metadata.name);
+  return isScheduledPod && podClaimsOf(pod).some(({ claim }) => claim === metadata.name);
 }

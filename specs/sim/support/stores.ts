@@ -5,9 +5,9 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
 
 export const PROVISIONER = 'troupe.dev/local-path';
-const MADE = 'made';
+const DYNAMIC_CLASS = 'made';
 /** The claims that pods use. The `alone-` claims are ReadWriteOncePod. */
-const USED = ['data-0', 'data-1', 'alone-0', 'alone-1'] as const;
+const POD_CLAIMS = ['data-0', 'data-1', 'alone-0', 'alone-1'] as const;
 const RACING = 4;
 const VOLUMES = 3;
 
@@ -15,7 +15,7 @@ export const CLASSES: readonly KubeObject[] = [
   {
     apiVersion: 'storage.k8s.io/v1',
     kind: 'StorageClass',
-    metadata: { name: MADE },
+    metadata: { name: DYNAMIC_CLASS },
     provisioner: PROVISIONER,
     volumeBindingMode: 'WaitForFirstConsumer',
   },
@@ -30,10 +30,10 @@ export const CLASSES: readonly KubeObject[] = [
 
 /** One of the claims that pods use. */
 export function usedClaim(random: Random): string {
-  return USED[random.below(USED.length)]!;
+  return POD_CLAIMS[random.below(POD_CLAIMS.length)]!;
 }
 
-export interface Asked {
+export interface ClientRequest {
   readonly verb: 'create' | 'delete' | 'patch';
   readonly plural: string;
   readonly name: string;
@@ -41,13 +41,13 @@ export interface Asked {
 }
 
 /** Draws a client's next storage request. */
-export function storeRequest(random: Random): Asked {
+export function storageRequest(random: Random): ClientRequest {
   const draw = random.next();
   const claims = 'persistentvolumeclaims';
   if (draw < 0.35) {
     const name = usedClaim(random);
     const mode = name.startsWith('alone') ? 'ReadWriteOncePod' : 'ReadWriteOnce';
-    const storageClassName = random.next() < 0.7 ? MADE : 'kept';
+    const storageClassName = random.next() < 0.7 ? DYNAMIC_CLASS : 'kept';
     return { verb: 'create', plural: claims, name, body: claimOf(name, mode, storageClassName) };
   }
   if (draw < 0.5) return { verb: 'delete', plural: claims, name: usedClaim(random), body: {} };

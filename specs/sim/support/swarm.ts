@@ -2,7 +2,7 @@
 // subset of the faults (swarm testing), because faults that are always on mask each other.
 
 import type { Random } from '../../../messaging/ports.ts';
-import { PROMISE_MS } from '../../../schemas/protocols/node.ts';
+import { RESERVATION_MS } from '../../../schemas/protocols/node.ts';
 import { SHAPES, type Shape } from './shapes.ts';
 
 /** Probabilities per message, write, read or watch entry, in [0, 1). 0 disables the fault. */
@@ -21,7 +21,7 @@ export interface Rates {
 }
 
 /** The faults that the nemesis injects into whole processes. */
-export interface Blows {
+export interface ProcessFaults {
   readonly crashHost: boolean;
   readonly pauseHost: boolean;
   readonly crashAgent: boolean;
@@ -75,13 +75,13 @@ export interface Swarm {
   /** The maximum difference between the hosts' clocks. */
   readonly skewMs: number;
   readonly rates: Rates;
-  readonly blows: Blows;
+  readonly blows: ProcessFaults;
   /** The agent model reports running pods as Ready. */
   readonly saysReady?: boolean;
   /** How long the agent model keeps a reservation. With a short time, it rejects pods whose offers it has granted. */
   readonly promiseMs: number;
   /** Mean time between two process faults. */
-  readonly blowEveryMs: number;
+  readonly faultEveryMs: number;
   /** Mean time between two requests of one client. */
   readonly thinkMs: number;
   readonly safetyMs: number;
@@ -98,7 +98,7 @@ export interface Swarm {
 }
 
 /** Faults of whole machines are tested separately, one type at a time, in specs/sim/fault-scenarios.spec.ts. */
-const MACHINE_BLOWS = {
+const MACHINE_FAULTS_OFF = {
   pauseAgent: false,
   split: false,
   restartAll: false,
@@ -108,7 +108,7 @@ const MACHINE_BLOWS = {
 };
 
 /** No faults. A base for swarms that enable a single fault. */
-export const CALM: Pick<Swarm, 'rates' | 'blows'> = {
+export const NO_FAULTS: Pick<Swarm, 'rates' | 'blows'> = {
   rates: {
     lost: 0,
     doubled: 0,
@@ -130,22 +130,22 @@ export const CALM: Pick<Swarm, 'rates' | 'blows'> = {
     jumpClock: false,
     rollHost: false,
     oneWay: false,
-    ...MACHINE_BLOWS,
+    ...MACHINE_FAULTS_OFF,
   },
 };
 
 /** Whether graceful host restarts are the only enabled fault. */
-export function isOrderly({ rates, blows }: Swarm): boolean {
-  const struck = Object.entries(blows).filter(([blow, on]) => on && blow !== 'rollHost');
-  return struck.length === 0 && Object.values(rates).every((rate) => rate === 0);
+export function hasOnlyGracefulRestarts({ rates, blows }: Swarm): boolean {
+  const enabled = Object.entries(blows).filter(([fault, on]) => on && fault !== 'rollHost');
+  return enabled.length === 0 && Object.values(rates).every((rate) => rate === 0);
 }
 
 /** Draws the swarm of a seed. */
 export function drawSwarm(random: Random): Swarm {
   const on = (chance: number) => random.next() < chance;
-  const rate = (chance: number, most: number) => (on(chance) ? most * random.next() ** 2 : 0);
+  const rate = (chance: number, max: number) => (on(chance) ? max * random.next() ** 2 : 0);
   const deposed = random.fork('deposed');
-  const between = (least: number, most: number) => least + random.below(most - least + 1);
+  const between = (min: number, max: number) => min + random.below(max - min + 1);
   return {
     hosts: between(1, 4),
     nodes: between(1, 4),
@@ -184,10 +184,10 @@ export function drawSwarm(random: Random): Swarm {
       jumpClock: on(0.2),
       rollHost: on(0.4),
       oneWay: random.fork('one way').next() < 0.3,
-      ...MACHINE_BLOWS,
+      ...MACHINE_FAULTS_OFF,
     },
-    promiseMs: on(0.3) ? 50 + random.below(500) : PROMISE_MS,
-    blowEveryMs: 2_000 + random.next() * 13_000,
+    promiseMs: on(0.3) ? 50 + random.below(500) : RESERVATION_MS,
+    faultEveryMs: 2_000 + random.next() * 13_000,
     thinkMs: 200 + random.next() * 1_800,
     safetyMs: 40_000 + random.next() * 60_000,
     idles: on(0.1),

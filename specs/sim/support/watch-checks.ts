@@ -15,7 +15,7 @@ export function watchChecks(
 ): Invariant[] {
   const cache = new Map<string, number>();
   let problem: string | undefined;
-  const take = (type: string, object: KubeObject) => {
+  const applyEvent = (type: string, object: KubeObject) => {
     const [path, revision] = [pathOf(object), Number(object.metadata.resourceVersion)];
     const known = cache.get(path);
     const isStored = store.log.get(revision)?.record?.object.metadata.uid === object.metadata.uid;
@@ -30,7 +30,7 @@ export function watchChecks(
       cache.clear();
       try {
         for await (const { type, object } of client.watch(plural, { labelSelector: selector })) {
-          if (type !== 'BOOKMARK') take(type, object);
+          if (type !== 'BOOKMARK') applyEvent(type, object);
         }
         problem ??= 'the watch ended';
       } catch (error) {

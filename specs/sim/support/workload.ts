@@ -4,7 +4,7 @@
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
-import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import { decodeReply, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -14,7 +14,7 @@ import { POOL, serviceRequest } from './exposures.ts';
 import type { Invariants } from './invariants.ts';
 import { alarmId, counterId, NAMESPACE } from './kinds.ts';
 import { podOf, SERVICES, SETTINGS, serviceOf } from './shapes.ts';
-import { type Asked, CLASSES, storeRequest } from './stores.ts';
+import { type ClientRequest, CLASSES, storageRequest } from './stores.ts';
 import type { Swarm } from './swarm.ts';
 
 export interface ClientOptions {
@@ -27,11 +27,11 @@ export interface ClientOptions {
 }
 
 /** A request is retried for this long. */
-const PATIENCE_MS = 20_000;
-const TRY_MS = 4_000;
+const RETRY_TIMEOUT_MS = 20_000;
+const ATTEMPT_TIMEOUT_MS = 4_000;
 /** The share of requests for Services, if the swarm has Services. */
-const EXPOSES = 0.2;
-const FURNISHED: Readonly<Record<string, string>> = {
+const SERVICE_SHARE = 0.2;
+const PLURALS: Readonly<Record<string, string>> = {
   ConfigMap: 'configmaps',
   Service: 'services',
   StorageClass: 'storageclasses',
@@ -46,7 +46,7 @@ export class SimClient {
   private readonly options: ClientOptions;
   private readonly router: Router;
   /** A separate random generator for Service requests. Undefined if the swarm has no Services. */
-  private readonly exposures: Random | undefined;
+  private readonly serviceRandom: Random | undefined;
   private stopped = false;
   private sequence = 0;
 
@@ -56,7 +56,7 @@ export class SimClient {
     this.options = options;
     const limits = { ...KERNEL_LIMITS, shards: swarm.shards };
     const ids = random.fork('ids');
-    this.exposures = swarm.services && swarm.realAgents ? random.fork('services') : undefined;
+    this.serviceRandom = swarm.services && swarm.realAgents ? random.fork('services') : undefined;
     this.router = new Router({ bus, clock, subjects: subjectsOf(cluster), limits, newId: () => ids.uuid() });
   }
 
@@ -66,7 +66,7 @@ export class SimClient {
 
   async run(): Promise<void> {
     const { process, random, swarm } = this.options;
-    await this.furnish();
+    await this.createFixtures();
     while (!this.stopped) {
       await process.clock.sleep(random.next() * 2 * swarm.thinkMs);
       if (!this.stopped) await this.act();
@@ -74,30 +74,30 @@ export class SimClient {
   }
 
   /** Creates the Services and their pool, the StorageClasses, counters and alarms. Only client 0 does this. */
-  private async furnish(): Promise<void> {
+  private async createFixtures(): Promise<void> {
     const { index, random, swarm, process } = this.options;
     if (index !== 0) return;
-    const services = this.exposures ? [...Object.values(SERVICES).map(serviceOf), POOL] : [];
+    const services = this.serviceRandom ? [...Object.values(SERVICES).map(serviceOf), POOL] : [];
     for (const body of [...services, ...(swarm.stores > 0 ? CLASSES : [])]) {
       const { name, namespace = '' } = body.metadata;
-      const id = { plural: FURNISHED[body.kind]!, namespace, name };
+      const id = { plural: PLURALS[body.kind]!, namespace, name };
       // The initial namespaces may not exist yet.
       while (!this.stopped && !(await this.request('apply', id, body))) {
         await process.clock.sleep(swarm.thinkMs);
       }
     }
-    for (let n = 0; n < swarm.counters; n += 1) await this.insist(counterId(`c${n}`), 'Counter', {});
+    for (let n = 0; n < swarm.counters; n += 1) await this.applyUntilAcknowledged(counterId(`c${n}`), 'Counter', {});
     for (let n = 0; n < swarm.alarms; n += 1) {
       const spec = {
         everyMs: 1_000 + random.below(9_000),
         times: 2 + random.below(6),
         counter: `c${random.below(swarm.counters)}`,
       };
-      await this.insist(alarmId(`a${n}`), 'Alarm', spec);
+      await this.applyUntilAcknowledged(alarmId(`a${n}`), 'Alarm', spec);
     }
   }
 
-  private async insist(id: ActorId, kind: string, spec: object): Promise<void> {
+  private async applyUntilAcknowledged(id: ActorId, kind: string, spec: object): Promise<void> {
     const body = {
       apiVersion: 'lab.troupe.dev/v1',
       kind,
@@ -117,8 +117,8 @@ export class SimClient {
     const name = `p${random.below(swarm.pods)}`;
     const draw = random.next();
     this.requests += 1;
-    if (this.exposures && this.exposures.next() < EXPOSES) await this.ask(serviceRequest(this.exposures));
-    else if (swarm.stores > 0 && random.next() < swarm.stores) await this.ask(storeRequest(random));
+    if (this.serviceRandom && this.serviceRandom.next() < SERVICE_SHARE) await this.sendRequest(serviceRequest(this.serviceRandom));
+    else if (swarm.stores > 0 && random.next() < swarm.stores) await this.sendRequest(storageRequest(random));
     else if (random.next() < swarm.configures) await this.configure();
     else if (draw < 0.3) await this.add(`c${random.below(swarm.counters)}`);
     else if (draw < 0.6) await this.create(name);
@@ -130,8 +130,8 @@ export class SimClient {
     this.sequence += 1;
     const op = `${this.options.index}.${this.sequence}`;
     const event = { type: 'counter.add', op };
-    const answer = await this.attempt(() => this.router.ask(counterId(counter), event, { from: 'lab' }));
-    if (!answer) return;
+    const reply = await this.attempt(() => this.router.ask(counterId(counter), event, { from: 'lab' }));
+    if (!reply) return;
     const known = this.added.get(counter) ?? [];
     this.added.set(counter, [...known, op]);
   }
@@ -151,7 +151,7 @@ export class SimClient {
     await this.request('apply', { plural: 'configmaps', namespace: NAMESPACE, name: SETTINGS }, body);
   }
 
-  private async ask({ verb, plural, name, body }: Asked): Promise<void> {
+  private async sendRequest({ verb, plural, name, body }: ClientRequest): Promise<void> {
     const namespace = plural === 'persistentvolumes' ? '' : NAMESPACE;
     await this.request(verb, { plural, namespace, name }, body);
   }
@@ -170,8 +170,8 @@ export class SimClient {
   private async remove(name: string): Promise<void> {
     const { random } = this.options;
     const options = random.next() < 0.3 ? { gracePeriodSeconds: 0 } : {};
-    const gone = await this.request('delete', podId(name), options);
-    if (gone?.metadata.uid) this.removed.add(gone.metadata.uid);
+    const deleted = await this.request('delete', podId(name), options);
+    if (deleted?.metadata.uid) this.removed.add(deleted.metadata.uid);
   }
 
   /** Sends one request through the NATS API. Resolves to the object if the request was acknowledged. */
@@ -180,27 +180,27 @@ export class SimClient {
     const { bus, clock } = process.world;
     const subject = subjectsOf(cluster).api(verb, id);
     const headers = { [HEADER.id]: random.uuid(), [HEADER.from]: 'client' };
-    const until = clock.monotonic() + PATIENCE_MS;
+    const until = clock.monotonic() + RETRY_TIMEOUT_MS;
     while (clock.monotonic() < until && !this.stopped) {
-      const answer = await this.attempt(() =>
-        bus.request(subject, encode(body), { timeoutMs: TRY_MS, headers }),
+      const reply = await this.attempt(() =>
+        bus.request(subject, encode(body), { timeoutMs: ATTEMPT_TIMEOUT_MS, headers }),
       );
-      if (answer) {
-        const said = await this.attempt(async () => answerOf(answer) as KubeObject);
-        const { metadata } = said ?? {};
-        if (said && verb !== 'delete') {
-          invariants.answered(keyOf(id), metadata?.uid, Number(metadata?.resourceVersion));
+      if (reply) {
+        const result = await this.attempt(async () => decodeReply(reply) as KubeObject);
+        const { metadata } = result ?? {};
+        if (result && verb !== 'delete') {
+          invariants.replied(keyOf(id), metadata?.uid, Number(metadata?.resourceVersion));
         }
-        if (said || !isWorthRepeating(decode(answer.data))) return said;
+        if (result || !isRetriable(decode(reply.data))) return result;
       }
       await clock.sleep(100 + random.below(400));
     }
     return undefined;
   }
 
-  private async attempt<T>(ask: () => Promise<T>): Promise<T | undefined> {
+  private async attempt<T>(send: () => Promise<T>): Promise<T | undefined> {
     try {
-      return await ask();
+      return await send();
     } catch (error) {
       const { code } = error as TroupeError;
       if (code === 'INTERNAL' || !hasCode(error, code)) {
@@ -221,6 +221,6 @@ function podId(name: string): ActorId {
   return { plural: 'pods', namespace: NAMESPACE, name };
 }
 
-function isWorthRepeating(status: unknown): boolean {
+function isRetriable(status: unknown): boolean {
   return [503, 504, 429].includes(Number((status as { code?: number }).code));
 }

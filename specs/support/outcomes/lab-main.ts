@@ -8,7 +8,7 @@ import { type ApiClient, libraryClient } from '../../../lab/history/api-client.t
 import { checkHistory, summarize } from '../../../lab/history/check.ts';
 import { hasSucceeded, isRefused } from '../../../lab/history/history.ts';
 import { Workload } from '../../../lab/history/workload.ts';
-import { placesOf } from '../../../lab/machines/plan.ts';
+import { labPaths } from '../../../lab/machines/plan.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { systemClock, systemRandom } from '../../../messaging/system/index.ts';
@@ -108,7 +108,7 @@ async function main(faults: string[]): Promise<number> {
   }
   const lab = await startLab('--nats', '3', '--hosts', '2', '--nodes', '1');
   const services = [1, 2].map(
-    (n) => new CounterService(`counters-${n}`, placesOf(lab.plan.directory).context),
+    (n) => new CounterService(`counters-${n}`, labPaths(lab.plan.directory).context),
   );
   try {
     for (const service of services) await service.start();

@@ -1,7 +1,7 @@
 // Node authorization. A node, identified by the request's subject, can access only its own Node, its pods and the
 // objects that they reference. Errors use Kubernetes' messages.
 
-import { ANNOUNCED_BY_NODES, TOLD_BY_NODES } from '../../../actors/access/node-authorizer/rules.ts';
+import { NODE_FACT_TYPES, NODE_EVENT_TYPES } from '../../../actors/access/node-authorizer/rules.ts';
 import { FACT_MESSAGES } from '../../../actors/fact-messages.ts';
 import { MAIL_MESSAGES } from '../../../actors/messages.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
@@ -47,26 +47,26 @@ async function started() {
     await world.clock.until(bound);
   }
   const bus = world.network.bus('machine');
-  const say = async (subject: string, body?: unknown, headers: Record<string, string> = {}) => {
+  const rawRequest = async (subject: string, body?: unknown, headers: Record<string, string> = {}) => {
     const data = body === undefined ? new Uint8Array(0) : encode(body);
-    const answer = await world.clock.until(bus.request(subject, data, { timeoutMs: 30_000, headers }));
-    return decode(answer.data) as any;
+    const reply = await world.clock.until(bus.request(subject, data, { timeoutMs: 30_000, headers }));
+    return decode(reply.data) as any;
   };
-  const asks = (node: string, verb: string, id: ActorId, body?: unknown, options: object = {}) =>
-    say(subjects.fromNode(node).api(verb, id), body, { [HEADER.options]: JSON.stringify(options) });
-  const tells = (node: string, id: ActorId, event: object, headers: Record<string, string> = {}) =>
-    say(subjects.fromNode(node).mail(shardOf(id, 64), id), event, headers);
-  return { world, kernel, client, agents, asks, tells, say };
+  const apiRequest = (node: string, verb: string, id: ActorId, body?: unknown, options: object = {}) =>
+    rawRequest(subjects.fromNode(node).api(verb, id), body, { [HEADER.options]: JSON.stringify(options) });
+  const sendToActor = (node: string, id: ActorId, event: object, headers: Record<string, string> = {}) =>
+    rawRequest(subjects.fromNode(node).mail(shardOf(id, 64), id), event, headers);
+  return { world, kernel, client, agents, apiRequest, sendToActor, rawRequest };
 }
 
-let scene: Awaited<ReturnType<typeof started>>;
+let fixture: Awaited<ReturnType<typeof started>>;
 beforeAll(async () => {
-  scene = await started();
+  fixture = await started();
 });
 
 test.each([
   ['its own Node', 'get', nodeId('n1'), undefined, {}],
-  ['another Node, to have routes to it', 'get', nodeId('n2'), undefined, {}],
+  ['another Node, for pod routes', 'get', nodeId('n2'), undefined, {}],
   ['its own pod', 'get', pod('mine'), undefined, {}],
   ['the pods bound to it', 'list', pod(''), undefined, { fieldSelector: 'spec.nodeName=n1' }],
   ['a secret that its pod refers to', 'get', secret('mine'), undefined, {}],
@@ -74,13 +74,13 @@ test.each([
   ['all EndpointSlices', 'list', { plural: 'endpointslices', namespace: '', name: '' }, undefined, {}],
   ['the apply of its own Node', 'apply', nodeId('n1'), { metadata: { labels: { zone: 'a' } } }, {}],
 ] as const)("a node is allowed: %s", async (_what, verb, id, body, options) => {
-  const answer = await scene.asks('n1', verb, id, body && { ...object('Node', 'n1'), ...body }, options);
-  expect(answer).not.toHaveProperty('status', 'Failure');
-  expect(answer.kind).toMatch(/^(Node|Pod|PodList|Secret|ServiceList|EndpointSliceList)$/);
+  const reply = await fixture.apiRequest('n1', verb, id, body && { ...object('Node', 'n1'), ...body }, options);
+  expect(reply).not.toHaveProperty('status', 'Failure');
+  expect(reply.kind).toMatch(/^(Node|Pod|PodList|Secret|ServiceList|EndpointSliceList)$/);
 });
 
 test("a node can read the CSI Secrets only of volumes that its pods use", async () => {
-  const { world, client, asks } = scene;
+  const { world, client, apiRequest } = fixture;
   for (const [name, node] of [
     ['ours', 'n1'],
     ['others', 'n2'],
@@ -93,8 +93,8 @@ test("a node can read the CSI Secrets only of volumes that its pods use", async 
     await world.clock.advance(1_000);
     await world.clock.until(client.create(podUsing(`with-${name}`, [name], { nodeName: node })));
   }
-  expect(await asks('n1', 'get', secret('key-of-ours'))).toMatchObject({ kind: 'Secret' });
-  expect(await asks('n1', 'get', secret('key-of-others'))).toMatchObject({ reason: 'Forbidden' });
+  expect(await apiRequest('n1', 'get', secret('key-of-ours'))).toMatchObject({ kind: 'Secret' });
+  expect(await apiRequest('n1', 'get', secret('key-of-others'))).toMatchObject({ reason: 'Forbidden' });
 });
 
 function object(kind: string, name: string) {
@@ -154,9 +154,9 @@ test.each([
     `namespaces is forbidden: ${user} list resource "namespaces" in API group "" at the cluster scope`,
   ],
 ] as const)("forbids a node to %s %j", async (verb, id, options, message) => {
-  const answer = await scene.asks('n1', verb, id, undefined, options);
-  expect(answer.message ?? answer).toBe(message);
-  expect(answer).toMatchObject({ status: 'Failure', reason: 'Forbidden', code: 403 });
+  const reply = await fixture.apiRequest('n1', verb, id, undefined, options);
+  expect(reply.message ?? reply).toBe(message);
+  expect(reply).toMatchObject({ status: 'Failure', reason: 'Forbidden', code: 403 });
 });
 
 test.each([
@@ -177,8 +177,8 @@ test.each([
     'nodes "n1" is forbidden: node "n1" is not allowed to modify taints',
   ],
 ] as const)("forbids a node to apply %j with %j", async (id, more, message) => {
-  const answer = await scene.asks('n1', 'apply', id, { ...object('Node', id.name), ...more });
-  expect(answer.message).toBe(message);
+  const reply = await fixture.apiRequest('n1', 'apply', id, { ...object('Node', id.name), ...more });
+  expect(reply.message).toBe(message);
 });
 
 /** An owner that does not exist, so the garbage collector would delete its dependents. */
@@ -192,13 +192,13 @@ test.each([
   [{ metadata: { ownerReferences: [OWNER] } }, 'modify ownerReferences'],
   [{ metadata: { labels: null } }, 'set the following labels: node-restriction.kubernetes.io/zone'],
 ] as const)("forbids a node to patch itself with %j", async (patch, what) => {
-  const { asks, client, world } = scene;
+  const { apiRequest, client, world } = fixture;
   const labels = { 'node-restriction.kubernetes.io/zone': 'secure' };
   const taints = [{ key: 'a', effect: 'PreferNoSchedule' }];
   await world.clock.until(client.patch('nodes', 'n1', { metadata: { labels }, spec: { taints } }));
   const before = await world.clock.until(client.get('nodes', 'n1'));
-  const answer = await asks('n1', 'patch', nodeId('n1'), patch);
-  expect(answer.message).toBe(`nodes "n1" is forbidden: node "n1" is not allowed to ${what}`);
+  const reply = await apiRequest('n1', 'patch', nodeId('n1'), patch);
+  expect(reply.message).toBe(`nodes "n1" is forbidden: node "n1" is not allowed to ${what}`);
   expect(await world.clock.until(client.get('nodes', 'n1'))).toMatchObject({
     metadata: { labels: before.metadata.labels },
     spec: before.spec!,
@@ -206,7 +206,7 @@ test.each([
 });
 
 test("rejects a change of a node's podCIDR from any client", async () => {
-  const { client, world } = scene;
+  const { client, world } = fixture;
   const changed = client.patch('nodes', 'n1', { spec: { podCIDR: '10.244.9.0/24' } });
   await expect(world.clock.until(changed)).rejects.toMatchObject({
     message:
@@ -215,9 +215,9 @@ test("rejects a change of a node's podCIDR from any client", async () => {
 });
 
 test("takes the sender of a report from the subject, not from the body or headers", async () => {
-  const { client, world, tells } = scene;
+  const { client, world, sendToActor } = fixture;
   const { metadata } = await world.clock.until(client.get('pods', 'theirs'));
-  const lie = {
+  const forged = {
     type: 'node.reported',
     node: 'n2',
     uid: metadata.uid,
@@ -225,10 +225,10 @@ test("takes the sender of a report from the subject, not from the body or header
     status: { phase: 'Failed' },
     gone: false,
   };
-  const asOther = await tells('n1', pod('theirs'), lie, { [HEADER.from]: 'node/n2' });
+  const asOther = await sendToActor('n1', pod('theirs'), forged, { [HEADER.from]: 'node/n2' });
   expect(asOther.message).toBe('pods "theirs" is forbidden: node "n1" is not allowed to act as node "n2"');
   // Under its own name the report is authorized, and the reply says that the pod is unknown.
-  expect(await tells('n1', pod('theirs'), { ...lie, node: 'n1' })).toMatchObject({
+  expect(await sendToActor('n1', pod('theirs'), { ...forged, node: 'n1' })).toMatchObject({
     accepted: false,
     unknown: true,
   });
@@ -243,12 +243,12 @@ test.each([
   [pod('mine'), { type: 'object.delete', body: {} }, 'node "n1" is not allowed to send "object.delete"'],
   [secret('mine'), { type: 'object.patch', body: {} }, 'node "n1" is not allowed to send "object.patch"'],
 ])("forbids a node to send %j the message %j", async (id, event, message) => {
-  const answer = await scene.tells('n1', id, event);
-  expect(answer).toMatchObject({ code: 403, message: `${id.plural} "${id.name}" is forbidden: ${message}` });
+  const reply = await fixture.sendToActor('n1', id, event);
+  expect(reply).toMatchObject({ code: 403, message: `${id.plural} "${id.name}" is forbidden: ${message}` });
 });
 
 test("a node can create and update only Events whose source is that node", async () => {
-  const { asks, kernel, world } = scene;
+  const { apiRequest, kernel, world } = fixture;
   const id = { plural: 'events', namespace: 'default', name: 'mine.1' };
   const event = (host: string, count: number) => ({
     ...object('Event', 'mine.1'),
@@ -257,25 +257,25 @@ test("a node can create and update only Events whose source is that node", async
     reportingInstance: host,
     count,
   });
-  expect((await asks('n1', 'apply', id, event('n2', 1))).message).toBe(
+  expect((await apiRequest('n1', 'apply', id, event('n2', 1))).message).toBe(
     'events "mine.1" is forbidden: node "n1" is not allowed to record Events for another source',
   );
-  expect(await asks('n1', 'create', id, event('n1', 1))).toMatchObject({ kind: 'Event', count: 1 });
-  expect((await asks('n1', 'create', id, event('n1', 3))).message).toBe('events "mine.1" already exists');
-  expect(await asks('n1', 'apply', id, event('n1', 2))).toMatchObject({ kind: 'Event', count: 2 });
-  expect((await asks('n2', 'apply', id, event('n2', 7))).message).toBe(
+  expect(await apiRequest('n1', 'create', id, event('n1', 1))).toMatchObject({ kind: 'Event', count: 1 });
+  expect((await apiRequest('n1', 'create', id, event('n1', 3))).message).toBe('events "mine.1" already exists');
+  expect(await apiRequest('n1', 'apply', id, event('n1', 2))).toMatchObject({ kind: 'Event', count: 2 });
+  expect((await apiRequest('n2', 'apply', id, event('n2', 7))).message).toBe(
     'events "mine.1" is forbidden: node "n2" is not allowed to change Events of another source',
   );
-  expect((await asks('n1', 'apply', { ...id, name: 'other' }, event('n1', 1))).message).toBe(
+  expect((await apiRequest('n1', 'apply', { ...id, name: 'other' }, event('n1', 1))).message).toBe(
     'metadata.name: Invalid value: "mine.1": must match the request',
   );
-  expect(await asks('n1', 'get', id)).toMatchObject({ count: 2 });
+  expect(await apiRequest('n1', 'get', id)).toMatchObject({ count: 2 });
   expect(kernel.notes.dropped).toBe(0);
   expect(await world.clock.until(world.client('c2').list('events'))).toMatchObject({ kind: 'EventList' });
 });
 
 test("forwards a pod's facts only from the node that runs it", async () => {
-  const { world } = scene;
+  const { world } = fixture;
   const facts = world.facts();
   const machine = world.network.bus('machine');
   const announce = (node: string, id: ActorId, fact: string) =>
@@ -289,27 +289,27 @@ test("forwards a pod's facts only from the node that runs it", async () => {
 });
 
 test("any host serves the cluster's name, shard count and networks to a node", async () => {
-  expect(await scene.say(subjects.fromNode('n1').cluster('shape'))).toEqual({
+  expect(await fixture.rawRequest(subjects.fromNode('n1').cluster('shape'))).toEqual({
     cluster: 'spec',
     shards: 64,
     networks: { podNetwork: '10.244.0.0/16', serviceNetwork: '10.96.0.0/16' },
   });
-  expect(await scene.say(subjects.fromNode('n1').cluster('guess'))).toMatchObject({ code: 405 });
+  expect(await fixture.rawRequest(subjects.fromNode('n1').cluster('guess'))).toMatchObject({ code: 405 });
 });
 
 test("the message table lists exactly the messages and facts that agents are authorized to send", () => {
-  const said = MAIL_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject, body }) => {
+  const documented = MAIL_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject, body }) => {
     expect(subject).toMatch(/^troupe\.<cluster>\.from\.<node>\.mail\.<shard>\./);
     return `${subject.split('.')[6]} ${JSON.stringify(body)}`;
   });
-  expect(said).toHaveLength(Object.values(TOLD_BY_NODES).flat().length);
-  expect(said.map((line) => line.split(' ')[0]).sort()).toEqual(
-    Object.entries(TOLD_BY_NODES)
+  expect(documented).toHaveLength(Object.values(NODE_EVENT_TYPES).flat().length);
+  expect(documented.map((line) => line.split(' ')[0]).sort()).toEqual(
+    Object.entries(NODE_EVENT_TYPES)
       .flatMap(([plural, events]) => events.map(() => plural))
       .sort(),
   );
-  const announced = FACT_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject }) =>
+  const documentedFacts = FACT_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject }) =>
     subject.split('.').at(-1),
   );
-  expect(announced).toEqual(ANNOUNCED_BY_NODES);
+  expect(documentedFacts).toEqual(NODE_FACT_TYPES);
 });

@@ -54,31 +54,31 @@ test("a pod without references has no keys", () => {
 });
 
 /** A fake view that emits the changes that the spec gives it. */
-function scene() {
-  let tell: (change: object) => void = () => {};
+function setup() {
+  let emit: (change: object) => void = () => {};
   const view = {
     all: () => [],
     onChange: (listener: (change: object) => void) => {
-      tell = listener;
+      emit = listener;
     },
   };
   const bound = new BoundPods(view as unknown as View);
   const show = (name: string, object?: KubeObject) =>
-    tell({ key: `pods.shop.${name}`, now: object && { record: { object } } });
+    emit({ key: `pods.shop.${name}`, now: object && { record: { object } } });
   return { bound, show };
 }
 
 const spec = { imagePullSecrets: [{ name: 'x' }] };
 
 test("a node can read a pod's references from its binding until its deletion", () => {
-  const { bound, show } = scene();
-  const state = () => [bound.isBound('n1', 'pods.shop.web'), bound.isReferred('n1', key('secrets'))];
+  const { bound, show } = setup();
+  const state = () => [bound.isBound('n1', 'pods.shop.web'), bound.isReferenced('n1', key('secrets'))];
   expect(state()).toEqual([false, false]);
   show('web', podOf(spec));
   expect(state()).toEqual([false, false]);
   show('web', podOf({ ...spec, nodeName: 'n1' }));
   expect(state()).toEqual([true, true]);
-  expect(bound.isReferred('n2', key('secrets'))).toBe(false);
+  expect(bound.isReferenced('n2', key('secrets'))).toBe(false);
   show('web', podOf({ nodeName: 'n1' }));
   expect(state()).toEqual([true, false]);
   show('web', podOf({ ...spec, nodeName: 'n1' }));
@@ -87,10 +87,10 @@ test("a node can read a pod's references from its binding until its deletion", (
 });
 
 test("an object that two pods reference stays readable until both are deleted", () => {
-  const { bound, show } = scene();
+  const { bound, show } = setup();
   for (const name of ['a', 'b']) show(name, podOf({ ...spec, nodeName: 'n1' }, name));
   show('a');
-  expect(bound.isReferred('n1', key('secrets'))).toBe(true);
+  expect(bound.isReferenced('n1', key('secrets'))).toBe(true);
   show('b');
-  expect(bound.isReferred('n1', key('secrets'))).toBe(false);
+  expect(bound.isReferenced('n1', key('secrets'))).toBe(false);
 });

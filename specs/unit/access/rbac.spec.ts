@@ -17,7 +17,7 @@ beforeAll(async () => {
 afterAll(() => api.close());
 
 const as = (user: string, method: string, path: string, body?: unknown, type?: string) =>
-  api.ask(method, path, { body, type, headers: { 'Impersonate-User': user } });
+  api.request(method, path, { body, type, headers: { 'Impersonate-User': user } });
 const code = async (...request: Parameters<typeof as>) => (await as(...request)).status;
 const grant = (user: string, rules: PolicyRule[], namespace?: string) =>
   api.cluster.apply(grantOf(user, rules, namespace));
@@ -35,14 +35,14 @@ test("stores each default role complete, in one write, at first use", async () =
 });
 
 test("a denial uses Kubernetes' message", async () => {
-  const said = async (path: string) => (await as('a', 'GET', path)).value.message;
-  expect(await said('/api/v1/nodes')).toBe(
+  const denialFor = async (path: string) => (await as('a', 'GET', path)).value.message;
+  expect(await denialFor('/api/v1/nodes')).toBe(
     'nodes is forbidden: User "a" cannot list resource "nodes" in API group "" at the cluster scope',
   );
-  expect(await said('/apis/apps/v1/namespaces/default/deployments/x')).toBe(
+  expect(await denialFor('/apis/apps/v1/namespaces/default/deployments/x')).toBe(
     'deployments.apps "x" is forbidden: User "a" cannot get resource "deployments" in API group "apps" in the namespace "default"',
   );
-  expect(await said('/metrics')).toBe('forbidden: User "a" cannot get path "/metrics"');
+  expect(await denialFor('/metrics')).toBe('forbidden: User "a" cannot get path "/metrics"');
 });
 
 test.each([
@@ -55,7 +55,7 @@ test.each([
   const codes = (...paths: string[]) => Promise.all(paths.map((path) => code(user, 'GET', path)));
   expect(await codes(CORE, `${CORE}/pods`, `${CORE}/secrets`, `${LOCAL}/roles`)).toEqual(expected);
   expect(await codes('/api/v1/pods', '/api/v1/namespaces/kube-system/pods')).toEqual([403, 403]);
-  await api.ask('DELETE', `${LOCAL}/rolebindings/${user}`);
+  await api.request('DELETE', `${LOCAL}/rolebindings/${user}`);
   expect(await codes(`${CORE}/pods`)).toEqual([403]);
 });
 
@@ -216,10 +216,10 @@ test('a ServiceAccount token authenticates, is reviewed, and impersonates only w
       subjects: [{ kind: 'ServiceAccount', namespace: 'default', name: 'bot' }],
     },
   ]);
-  const { token } = (await api.ask('POST', `${CORE}/serviceaccounts/bot/token`, { body: { spec: {} } })).value
+  const { token } = (await api.request('POST', `${CORE}/serviceaccounts/bot/token`, { body: { spec: {} } })).value
     .status;
   const whoami = (headers = {}) =>
-    api.ask('POST', WHOAMI, {
+    api.request('POST', WHOAMI, {
       as: null,
       body: {},
       headers: { Authorization: `Bearer ${token}`, ...headers },
@@ -239,7 +239,7 @@ test('a ServiceAccount token authenticates, is reviewed, and impersonates only w
     );
 
   const review = async (spec: object) =>
-    (await api.ask('POST', '/apis/authentication.k8s.io/v1/tokenreviews', { body: { spec } })).value.status;
+    (await api.request('POST', '/apis/authentication.k8s.io/v1/tokenreviews', { body: { spec } })).value.status;
   expect(await review({ token })).toMatchObject({ authenticated: true, user: { username } });
   expect((await review({ token, audiences: ['other'] })).error).toContain('audiences');
   expect(await review({ token: 'x' })).toEqual({ user: {}, error: 'invalid bearer token' });
@@ -260,6 +260,6 @@ test('access reviews answer for other users, within the scope of the reviewer', 
   expect(await code('owner', 'POST', local, { spec: { groups: 'a' } })).toBe(422);
   expect(await code('owner', 'POST', `${base}/subjectaccessreviews`, body('other'))).toBe(403);
   expect(
-    (await api.ask('POST', `${base}/subjectaccessreviews`, { body: body('other') })).value.status,
+    (await api.request('POST', `${base}/subjectaccessreviews`, { body: body('other') })).value.status,
   ).toEqual({ allowed: false });
 });

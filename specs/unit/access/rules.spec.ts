@@ -1,7 +1,7 @@
 // Rule matching and covering, and the attributes of requests on both APIs.
 import { permissionsFor } from '../../../actors/access/nats-verbs.ts';
-import { allows, permissionCount, permissionsIn, uncovered } from '../../../actors/access/rules.ts';
-import { attributesOf } from '../../../gateway/attributes.ts';
+import { ruleAllows, permissionCount, permissionsIn, uncoveredPermissions } from '../../../actors/access/rules.ts';
+import { requestAttributes } from '../../../gateway/attributes.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/seeded-random.ts';
 import type { Attributes } from '../../../schemas/access/attributes.ts';
@@ -30,10 +30,10 @@ test("a set of rules covers a rule exactly when it allows every request that the
     ...permissionsIn({ ...all, resourceNames: ['a', '*', ''], nonResourceURLs: ['/a', '/ax', '/a/x', '/x'] }),
   ];
   for (let round = 0; round < 1_000; round += 1) {
-    const [wanted, held] = [draw(), [draw(), draw(), draw()]];
-    const gains = requests.some((one) => allows(wanted, one) && !held.some((own) => allows(own, one)));
-    expect([round, uncovered(held, [wanted]).length > 0]).toEqual([round, gains]);
-    expect([...permissionsIn(wanted)].length).toBe(permissionCount(wanted));
+    const [requested, held] = [draw(), [draw(), draw(), draw()]];
+    const gains = requests.some((one) => ruleAllows(requested, one) && !held.some((own) => ruleAllows(own, one)));
+    expect([round, uncoveredPermissions(held, [requested]).length > 0]).toEqual([round, gains]);
+    expect([...permissionsIn(requested)].length).toBe(permissionCount(requested));
   }
 });
 
@@ -50,7 +50,7 @@ test.each([
   ['GET /api/v1/namespaces/a/pods/x/proxy/b%2Fc//d', 'get |pods|proxy|a|x'],
 ])('%s needs %s', (line, expected) => {
   const [method, path, query] = line.split(/[ ?]/);
-  expect(textOf(attributesOf(method!, path!, new URLSearchParams(query)))).toBe(expected);
+  expect(textOf(requestAttributes(method!, path!, new URLSearchParams(query)))).toBe(expected);
 });
 
 test.each([
@@ -63,7 +63,7 @@ test.each([
   '/api/v1/%zz',
   '/api/v1/%2573ecrets',
 ])('%s is refused', (path) => {
-  expect(() => attributesOf('GET', path, new URLSearchParams())).toThrow(/invalid (path|URL escape)/);
+  expect(() => requestAttributes('GET', path, new URLSearchParams())).toThrow(/invalid (path|URL escape)/);
 });
 
 test('NATS verbs need the permissions of their Kubernetes counterparts', () => {

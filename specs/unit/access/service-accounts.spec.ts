@@ -2,7 +2,7 @@
 import { decodeJwt, generateKeyPair, SignJWT, UnsecuredJWT } from 'jose';
 import { TOKEN_PATH } from '../../../actors/access/service-account/automount.ts';
 import { ISSUER, verifyServiceAccountToken } from '../../../actors/access/service-account/tokens.ts';
-import { changeKept } from '../../../actors/kernel/store/kept.ts';
+import { updatePlainRecord } from '../../../actors/kernel/store/kept.ts';
 import { type Agent, type AgentOptions, startAgent } from '../../../actors/node/agent/agent.ts';
 import { Wire } from '../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
@@ -128,7 +128,7 @@ describe('admission', () => {
     const { serviceAccountName, serviceAccount, automountServiceAccountToken, ...spec } = record.object.spec!;
     const metadata = { ...record.object.metadata, name: 'stored', uid: kernel().world.random.uuid() };
     const id = { plural: 'pods', namespace: 'default', name: 'stored' };
-    await changeKept(kernel().bucket, id, () => ({
+    await updatePlainRecord(kernel().bucket, id, () => ({
       ...record,
       object: { ...record.object, metadata, spec },
     }));
@@ -198,14 +198,14 @@ describe('TokenRequest', () => {
     const ref = ({ metadata: { name, uid } }: Pod) => ({ boundObjectRef: { kind: 'Pod', name, uid } });
     const mine = ref(await start('mine'));
     const unmounted = ref(await start('unmounted', { automountServiceAccountToken: false }));
-    const ask = (node: string, name: string, spec: object) =>
+    const requestToken = (node: string, name: string, spec: object) =>
       new Wire({ ...options, node, limits: AGENT_LIMITS }).requestToken(account(name), spec);
-    expect((await ask('real', 'default', mine)).spec.audiences).toEqual([ISSUER]);
-    await expect(ask('n1', 'default', mine)).rejects.toThrow('no relationship found');
-    await expect(ask('real', 'powerful', mine)).rejects.toThrow('no relationship found');
-    await expect(ask('real', 'default', {})).rejects.toThrow('bound to a pod');
-    await expect(ask('real', 'default', unmounted)).rejects.toThrow('does not mount a token');
-    await expect(ask('real', 'default', { ...mine, audiences: ['vault'] })).rejects.toThrow(
+    expect((await requestToken('real', 'default', mine)).spec.audiences).toEqual([ISSUER]);
+    await expect(requestToken('n1', 'default', mine)).rejects.toThrow('no relationship found');
+    await expect(requestToken('real', 'powerful', mine)).rejects.toThrow('no relationship found');
+    await expect(requestToken('real', 'default', {})).rejects.toThrow('bound to a pod');
+    await expect(requestToken('real', 'default', unmounted)).rejects.toThrow('does not mount a token');
+    await expect(requestToken('real', 'default', { ...mine, audiences: ['vault'] })).rejects.toThrow(
       'does not mount a token',
     );
   });

@@ -36,7 +36,7 @@ async function install(policy: object, binding: object = {}): Promise<void> {
 }
 
 const create = (metadata: object = {}, spec: object = {}) =>
-  api.ask('POST', LEASES, { body: { metadata: { generateName: 'l-', ...metadata }, spec } });
+  api.request('POST', LEASES, { body: { metadata: { generateName: 'l-', ...metadata }, spec } });
 /** The status code, and the policy's part of the message. */
 async function outcome(metadata?: object, spec?: object): Promise<string> {
   const { status, value } = await create(metadata, spec);
@@ -144,7 +144,7 @@ test('a user cannot choose parameters that they may not read', async () => {
   ]);
   const put = async (plural: string, body: any) => {
     const path = `/apis/${apiVersion}/${plural}/${body.metadata.name}`;
-    return (await api.ask('PUT', path, { body, headers: { 'Impersonate-User': 'ann' } })).status;
+    return (await api.request('PUT', path, { body, headers: { 'Impersonate-User': 'ann' } })).status;
   };
   const paramKind = { apiVersion: 'v1', kind: 'Secret' };
   await install({ paramKind });

@@ -25,7 +25,7 @@ afterEach(async () => {
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/default/leases';
 const MERGE = 'application/merge-patch+json';
 const create = (metadata: object = {}, path = LEASES) =>
-  api.ask('POST', path, { body: { metadata: { generateName: 'l-', ...metadata }, spec: {} } });
+  api.request('POST', path, { body: { metadata: { generateName: 'l-', ...metadata }, spec: {} } });
 const denying = () => server.review(() => ({ allowed: false, status: { code: 403, message: 'no' } }));
 
 async function install(type: 'Mutating' | 'Validating', ...hooks: object[]): Promise<void> {
@@ -42,7 +42,7 @@ test('a webhook sees the operation, the objects, the user and dry run, and its w
   expect((await create({ name: 'a' }, `${LEASES}?dryRun=All`)).headers.warning).toBe('299 - "careful"');
   const { uid, resourceVersion } = (await create({ name: 'a' })).value.metadata;
   const headers = { 'Impersonate-User': 'ann', 'Impersonate-Group': 'system:masters' };
-  await api.ask('PATCH', `${LEASES}/a`, { type: MERGE, headers, body: { spec: { holderIdentity: 'x' } } });
+  await api.request('PATCH', `${LEASES}/a`, { type: MERGE, headers, body: { spec: { holderIdentity: 'x' } } });
   await api.cluster.delete('leases', 'default/a');
   expect(seen).toMatchObject([
     { operation: 'CREATE', dryRun: true, oldObject: null, name: 'a', namespace: 'default' },
@@ -136,7 +136,7 @@ test('a silent webhook times out, and the retries of the client do not call it a
   const silent = jest.fn(() => new Promise(() => {}));
   await install('Validating', { clientConfig: server.serve(silent), timeoutSeconds: 2 });
   expect((await create({ name: 'slow' })).value.message).toMatch(/no response from .* within 2s/);
-  expect((await api.ask('DELETE', `${LEASES}/slow`)).status).toBe(404);
+  expect((await api.request('DELETE', `${LEASES}/slow`)).status).toBe(404);
   expect(silent).toHaveBeenCalledTimes(1);
 });
 
@@ -177,12 +177,12 @@ test('pods of a controller get sidecars with defaults, and exec, eviction and sc
   await install('Validating', { clientConfig, rules: rulesFor('pods/exec', 'pods/eviction', '*/scale') });
   await expect(cluster.exec(`default/${metadata.name}`, ['ls'])).rejects.toThrow('CONNECT PodExecOptions ls');
   const base = '/api/v1/namespaces/default';
-  expect((await api.ask('POST', `${base}/pods/${metadata.name}/eviction`, { body: {} })).text).toContain(
+  expect((await api.request('POST', `${base}/pods/${metadata.name}/eviction`, { body: {} })).text).toContain(
     'CREATE Eviction',
   );
   expect(
     (
-      await api.ask('PATCH', `${base}/replicationcontrollers/web/scale`, {
+      await api.request('PATCH', `${base}/replicationcontrollers/web/scale`, {
         type: MERGE,
         body: { spec: { replicas: 2 } },
       })
@@ -245,26 +245,26 @@ test('a conversion webhook converts writes, reads, watches and admission request
   const [v1, v2] = ['/apis/example.dev/v1/rods', '/apis/example.dev/v2/rods'];
   const watch = api.cluster.watch('rods.v2.example.dev')[Symbol.asyncIterator]();
   await watch.next();
-  expect((await api.ask('POST', v2, { body: { metadata: { name: 'r' }, cm: 2 } })).value).toMatchObject({
+  expect((await api.request('POST', v2, { body: { metadata: { name: 'r' }, cm: 2 } })).value).toMatchObject({
     cm: 2,
   });
-  expect((await api.ask('GET', `${v1}/r`)).value).toMatchObject({ apiVersion: 'example.dev/v1', mm: 20 });
+  expect((await api.request('GET', `${v1}/r`)).value).toMatchObject({ apiVersion: 'example.dev/v1', mm: 20 });
   await install('Mutating', {
     rules: [{ ...rulesFor('rods')[0], apiVersions: ['v1'] }],
     clientConfig: server.review(({ object }) => adding('/mm', object.mm + 10)),
   });
-  expect((await api.ask('PATCH', `${v2}/r`, { type: MERGE, body: { cm: 3 } })).value).toMatchObject({
+  expect((await api.request('PATCH', `${v2}/r`, { type: MERGE, body: { cm: 3 } })).value).toMatchObject({
     cm: 4,
   });
-  expect((await api.ask('GET', v2)).value.items).toMatchObject([{ apiVersion: 'example.dev/v2', cm: 4 }]);
+  expect((await api.request('GET', v2)).value.items).toMatchObject([{ apiVersion: 'example.dev/v2', cm: 4 }]);
   expect([(await watch.next()).value, (await watch.next()).value]).toMatchObject([
     { type: 'ADDED', object: { cm: 2 } },
     { type: 'MODIFIED', object: { cm: 4 } },
   ]);
   await watch.return?.();
   status = 'Failure';
-  expect((await api.ask('GET', `${v2}/r`)).value.message).toBe(
+  expect((await api.request('GET', `${v2}/r`)).value.message).toBe(
     'conversion webhook for example.dev/v1, Kind=Rod failed: broken',
   );
-  expect((await api.ask('GET', `${v1}/r`)).value.mm).toBe(40);
+  expect((await api.request('GET', `${v1}/r`)).value.mm).toBe(40);
 });

@@ -7,7 +7,7 @@ import {
   loadContext,
   removeContext,
   saveContext,
-  stateDirectory,
+  defaultStateDirectory,
 } from '../../../daemon/context.ts';
 
 let root: string;
@@ -80,12 +80,12 @@ describe("choosing the cluster for a command", () => {
     expect(await chooseContext({}, env({ TROUPE_CLUSTER: 'lab' }))).toEqual({ ...dev, cluster: 'lab' });
   });
   test("works without a context file when a server is given", async () => {
-    const there = { cluster: 'dev', server: 'nats://far:4222' };
-    expect(await chooseContext({ server: there.server }, env())).toEqual(there);
+    const remote = { cluster: 'dev', server: 'nats://far:4222' };
+    expect(await chooseContext({ server: remote.server }, env())).toEqual(remote);
     expect(
-      await chooseContext({ user: 'a' }, env({ TROUPE_SERVER: there.server, TROUPE_PASSWORD: 'p' })),
+      await chooseContext({ user: 'a' }, env({ TROUPE_SERVER: remote.server, TROUPE_PASSWORD: 'p' })),
     ).toEqual({
-      ...there,
+      ...remote,
       user: 'a',
       pass: 'p',
     });
@@ -110,6 +110,6 @@ describe("choosing the cluster for a command", () => {
 });
 
 test('without root the state directory is in the home directory', () => {
-  expect(stateDirectory('a', { HOME: '/home/a' }, 1234)).toBe('/home/a/.local/state/troupe/a');
-  expect(stateDirectory('a', { HOME: '/root' }, 0)).toBe('/var/lib/troupe/a');
+  expect(defaultStateDirectory('a', { HOME: '/home/a' }, 1234)).toBe('/home/a/.local/state/troupe/a');
+  expect(defaultStateDirectory('a', { HOME: '/root' }, 0)).toBe('/var/lib/troupe/a');
 });

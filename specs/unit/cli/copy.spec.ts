@@ -16,22 +16,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Headers as _Headers, pack as newPack } from 'tar-stream';
 import { packTree } from '../../../cli/copy/pack.ts';
-import { placeOf } from '../../../cli/copy/places.ts';
+import { parseFileSpec } from '../../../cli/copy/places.ts';
 import { unpackTree } from '../../../cli/copy/unpack.ts';
 
-let place: string;
+let tempDirectory: string;
 let skipped: string[];
 
 beforeEach(() => {
-  place = mkdtempSync(join(tmpdir(), 'troupe-copy-'));
+  tempDirectory = mkdtempSync(join(tmpdir(), 'troupe-copy-'));
   skipped = [];
 });
-afterEach(() => rmSync(place, { recursive: true, force: true }));
+afterEach(() => rmSync(tempDirectory, { recursive: true, force: true }));
 
 const onSkipped = (name: string) => void skipped.push(name);
 const onBytes = () => {};
 
-const unpack = (archive: AsyncIterable<Uint8Array>, to = join(place, 'out')) =>
+const unpack = (archive: AsyncIterable<Uint8Array>, to = join(tempDirectory, 'out')) =>
   unpackTree(archive, { from: 'top', to, onBytes, onSkipped });
 
 interface Entry {
@@ -57,16 +57,16 @@ test.each([
   ['shop/web:x', { isRemote: true, namespace: 'shop', pod: 'web', path: 'x' }],
   ['web:a:b', { isRemote: true, namespace: undefined, pod: 'web', path: 'a:b' }],
 ])("parses %s as a file location", (text, expected) => {
-  expect(placeOf(text)).toEqual(expected);
+  expect(parseFileSpec(text)).toEqual(expected);
 });
 
 test.each([':/x', 'a/b/c:/x', '/web:', 'shop/:x', 'web:', ''])("does not parse %j as a location in a pod", (text) => {
-  if (text === '/web:') expect(placeOf(text)).toEqual({ isRemote: false, path: '/web:' });
-  else expect(() => placeOf(text)).toThrow(/filespec must match|filepath can not be empty/);
+  if (text === '/web:') expect(parseFileSpec(text)).toEqual({ isRemote: false, path: '/web:' });
+  else expect(() => parseFileSpec(text)).toThrow(/filespec must match|filepath can not be empty/);
 });
 
 test("a round trip preserves files, modes, empty files, directories and symlinks", async () => {
-  const source = join(place, 'source');
+  const source = join(tempDirectory, 'source');
   mkdirSync(join(source, 'deep/er'), { recursive: true });
   writeFileSync(join(source, 'large'), Buffer.alloc(300_000, 'abc'));
   writeFileSync(join(source, 'empty'), '');
@@ -74,7 +74,7 @@ test("a round trip preserves files, modes, empty files, directories and symlinks
   chmodSync(join(source, 'deep/er/run.sh'), 0o750);
   symlinkSync('../large', join(source, 'deep/link'));
   await unpack(packTree(source, { name: 'top', onBytes, onSkipped }));
-  const out = join(place, 'out');
+  const out = join(tempDirectory, 'out');
   expect(readdirSync(out).sort()).toEqual(['deep', 'empty', 'large']);
   expect(readFileSync(join(out, 'large')).equals(Buffer.alloc(300_000, 'abc'))).toBe(true);
   expect(readFileSync(join(out, 'empty'), 'utf8')).toBe('');
@@ -84,10 +84,10 @@ test("a round trip preserves files, modes, empty files, directories and symlinks
 });
 
 test("a file is written under the requested name and replaces an existing file", async () => {
-  writeFileSync(join(place, 'out'), 'old and longer');
+  writeFileSync(join(tempDirectory, 'out'), 'old and longer');
   await unpack(archiveOf([{ name: './top', body: 'new', mode: 0o4755 }]));
-  expect(readFileSync(join(place, 'out'), 'utf8')).toBe('new');
-  expect(lstatSync(join(place, 'out')).mode & 0o7777).toBe(0o755);
+  expect(readFileSync(join(tempDirectory, 'out'), 'utf8')).toBe('new');
+  expect(lstatSync(join(tempDirectory, 'out')).mode & 0o7777).toBe(0o755);
 });
 
 test.each([
@@ -103,32 +103,32 @@ test.each([
   ],
 ])("rejects an entry that escapes the destination: %j", async (entries) => {
   await expect(unpack(archiveOf(entries))).rejects.toThrow(/rejected the archive from the container/);
-  expect(existsSync(join(place, 'evil'))).toBe(false);
+  expect(existsSync(join(tempDirectory, 'evil'))).toBe(false);
 });
 
 test("does not write through a symlink from earlier in the archive", async () => {
-  mkdirSync(join(place, 'outside'));
+  mkdirSync(join(tempDirectory, 'outside'));
   const entries = [
     { name: 'top/', type: 'directory' as const },
     { name: 'top/door', type: 'symlink' as const, linkname: '../outside' },
     { name: 'top/door/evil', body: 'x' },
   ];
   await unpack(archiveOf(entries));
-  expect(readdirSync(join(place, 'outside'))).toEqual([]);
+  expect(readdirSync(join(tempDirectory, 'outside'))).toEqual([]);
   expect(skipped).toEqual(['top/door']);
 });
 
 test("does not write through an existing symlink", async () => {
-  mkdirSync(join(place, 'outside'));
-  mkdirSync(join(place, 'out'));
-  symlinkSync(join(place, 'outside'), join(place, 'out/door'));
+  mkdirSync(join(tempDirectory, 'outside'));
+  mkdirSync(join(tempDirectory, 'out'));
+  symlinkSync(join(tempDirectory, 'outside'), join(tempDirectory, 'out/door'));
   await expect(unpack(archiveOf([{ name: 'top/door/evil', body: 'x' }]))).rejects.toThrow(/is a symlink/);
-  expect(readdirSync(join(place, 'outside'))).toEqual([]);
-  writeFileSync(join(place, 'outside/file'), 'theirs');
-  symlinkSync(join(place, 'outside/file'), join(place, 'out/file'));
+  expect(readdirSync(join(tempDirectory, 'outside'))).toEqual([]);
+  writeFileSync(join(tempDirectory, 'outside/file'), 'theirs');
+  symlinkSync(join(tempDirectory, 'outside/file'), join(tempDirectory, 'out/file'));
   await unpack(archiveOf([{ name: 'top/file', body: 'ours' }]));
-  expect(readFileSync(join(place, 'outside/file'), 'utf8')).toBe('theirs');
-  expect(readFileSync(join(place, 'out/file'), 'utf8')).toBe('ours');
+  expect(readFileSync(join(tempDirectory, 'outside/file'), 'utf8')).toBe('theirs');
+  expect(readFileSync(join(tempDirectory, 'out/file'), 'utf8')).toBe('ours');
 });
 
 test.each(['/etc/passwd', '../..', 'a/../../..'])("skips a symlink to %s", async (linkname) => {
@@ -138,7 +138,7 @@ test.each(['/etc/passwd', '../..', 'a/../../..'])("skips a symlink to %s", async
       { name: 'top/link', type: 'symlink', linkname },
     ]),
   );
-  expect([readdirSync(join(place, 'out')), skipped]).toEqual([[], ['top/link']]);
+  expect([readdirSync(join(tempDirectory, 'out')), skipped]).toEqual([[], ['top/link']]);
 });
 
 test("unpacks a hard link as a file, and rejects a hard link to a path outside the archive", async () => {
@@ -148,7 +148,7 @@ test("unpacks a hard link as a file, and rejects a hard link to a path outside t
       { name: 'top/two', type: 'link', linkname: 'top/one' },
     ]),
   );
-  expect(readFileSync(join(place, 'out/two'), 'utf8')).toBe('x');
+  expect(readFileSync(join(tempDirectory, 'out/two'), 'utf8')).toBe('x');
   const outside = archiveOf([{ name: 'top/three', type: 'link', linkname: '../../etc/passwd' }]);
   await expect(unpack(outside)).rejects.toThrow(/rejected/);
 });
@@ -164,10 +164,10 @@ test("skips device files", async () => {
 });
 
 test("a truncated archive is an error", async () => {
-  const whole: Uint8Array[] = [];
-  for await (const piece of archiveOf([{ name: 'top', body: 'x'.repeat(5_000) }])) whole.push(piece);
+  const chunks: Uint8Array[] = [];
+  for await (const piece of archiveOf([{ name: 'top', body: 'x'.repeat(5_000) }])) chunks.push(piece);
   const half = (async function* () {
-    yield Buffer.concat(whole).subarray(0, 2_000);
+    yield Buffer.concat(chunks).subarray(0, 2_000);
   })();
   await expect(unpack(half)).rejects.toThrow();
 });

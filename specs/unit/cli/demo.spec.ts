@@ -1,8 +1,8 @@
 // The pure parts of the demo: the comparison of the machine before and after, and the formatting of messages.
-import { factWords } from '../../../cli/demo/act.ts';
-import { conversationLines, lineOf } from '../../../cli/demo/conversation.ts';
-import { differences, rulesOf } from '../../../cli/demo/machine-state.ts';
-import { titleOf } from '../../../cli/demo/page.ts';
+import { formatDemoFact } from '../../../cli/demo/act.ts';
+import { formatMessageLog, summarizeMessage } from '../../../cli/demo/conversation.ts';
+import { diffMachineState, parseRuleset } from '../../../cli/demo/machine-state.ts';
+import { pageTitle } from '../../../cli/demo/page.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 
@@ -45,9 +45,9 @@ test.each<[Message, string]>([
     'node n1 → pod web: it is Pending, 10.0.0.2, ErrImagePull',
   ],
   [message('troupe.t.fact.pods.default.web.ready', {}), 'pod web → everybody: fact: ready'],
-])("formats a message about the pod: %#", (given, told) => {
-  const line = lineOf(given, pod)!;
-  expect(`${line.from} → ${line.to}: ${line.words}`).toBe(told);
+])("formats a message about the pod: %#", (given, expected) => {
+  const line = summarizeMessage(given, pod)!;
+  expect(`${line.from} → ${line.to}: ${line.words}`).toBe(expected);
 });
 
 test.each([
@@ -56,12 +56,12 @@ test.each([
   message('troupe.t.node.n1.run', { pod: { metadata: { name: 'other' } } }),
   message('troupe.t.mail.3.pods.default.other', { type: 'node.reported' }),
 ])("ignores a message that is not about the pod: %#", (given) => {
-  expect(lineOf(given, pod)).toBeUndefined();
+  expect(summarizeMessage(given, pod)).toBeUndefined();
 });
 
 test("aligns lines, shows times relative to the first, and counts repeats", () => {
   const line = (atMs: number, words: string) => ({ atMs, from: 'you', to: 'the API', words });
-  expect(conversationLines([line(500, 'a'), line(510, 'a'), line(520, 'a'), line(1_512, 'b')])).toEqual([
+  expect(formatMessageLog([line(500, 'a'), line(510, 'a'), line(520, 'a'), line(1_512, 'b')])).toEqual([
     '    0.000 s  you → the API  a (3 times)',
     '    1.012 s  you → the API  b',
   ]);
@@ -77,21 +77,21 @@ test("lists nftables rules by table and chain, without counters and empty chains
 \t}
 }
 `;
-  expect(rulesOf(ruleset)).toEqual(['table ip nat chain POSTROUTING: ip saddr 10.0.0.0/24 masquerade']);
+  expect(parseRuleset(ruleset)).toEqual(['table ip nat chain POSTROUTING: ip saddr 10.0.0.0/24 masquerade']);
 });
 
 test("reports resources that were added or removed", () => {
   const before = { link: ['lo', 'eth0'], mount: ['/'] };
-  expect(differences(before, { link: ['lo', 'cni0'], mount: ['/'] })).toEqual([
+  expect(diffMachineState(before, { link: ['lo', 'cni0'], mount: ['/'] })).toEqual([
     { what: 'link', name: 'cni0', change: 'left' },
     { what: 'link', name: 'eth0', change: 'gone' },
   ]);
-  expect(differences(before, before)).toEqual([]);
+  expect(diffMachineState(before, before)).toEqual([]);
 });
 
 test("formats a fact, and extracts a page's title", () => {
   const data = { uid: 'u', revision: 4, state: 'bound', node: 'n1' };
   const fact = { type: 'dev.troupe.pod.scheduled', subject: 'pods.default.web', data };
-  expect(factWords(fact as never)).toBe('pod default/web scheduled (node=n1)');
-  expect(titleOf({ status: 200, server: '', body: '<title>\n Welcome  you</title>' })).toBe('Welcome you');
+  expect(formatDemoFact(fact as never)).toBe('pod default/web scheduled (node=n1)');
+  expect(pageTitle({ status: 200, server: '', body: '<title>\n Welcome  you</title>' })).toBe('Welcome you');
 });

@@ -1,7 +1,7 @@
 import { describeObject } from '../../../cli/describe/generic.ts';
 import { describeNamespace } from '../../../cli/describe/namespace.ts';
 import { describeNode } from '../../../cli/describe/node.ts';
-import { Page } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/page.ts';
 import { describePod } from '../../../cli/describe/pod.ts';
 import { NOW_MS, podEvents, richNode, richPod } from './objects.ts';
 
@@ -182,23 +182,23 @@ const NODE = [
   'Events:              <none>',
 ].join('\n');
 
-const page = () => new Page({ nowMs: NOW_MS, zoneMinutes: () => 0 });
-const lines = (given: Page) => given.toString().trimEnd().split('\n');
+const page = () => new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+const lines = (output: DescribeWriter) => output.toString().trimEnd().split('\n');
 
 test("describes a pod like kubectl", () => {
-  const given = page();
-  describePod(given, richPod, podEvents);
-  expect(lines(given)).toEqual(POD.split('\n'));
+  const output = page();
+  describePod(output, richPod, podEvents);
+  expect(lines(output)).toEqual(POD.split('\n'));
 });
 
 test("describes a node like kubectl", () => {
-  const given = page();
-  describeNode(given, richNode, [richPod], []);
-  expect(lines(given)).toEqual(NODE.split('\n'));
+  const output = page();
+  describeNode(output, richNode, [richPod], []);
+  expect(lines(output)).toEqual(NODE.split('\n'));
 });
 
 test("describes a terminating pod", () => {
-  const given = page();
+  const output = page();
   const metadata = {
     name: 'web',
     namespace: 'default',
@@ -206,11 +206,11 @@ test("describes a terminating pod", () => {
     deletionGracePeriodSeconds: 30,
   };
   describePod(
-    given,
+    output,
     { ...richPod, metadata, status: { phase: 'Running', reason: 'R', message: 'M' } },
     undefined,
   );
-  const text = lines(given);
+  const text = lines(output);
   expect(text.slice(5, 12)).toEqual([
     'Labels:                    <none>',
     'Annotations:               <none>',
@@ -224,7 +224,7 @@ test("describes a terminating pod", () => {
 });
 
 test("describes a kind without its own describer generically", () => {
-  const given = page();
+  const output = page();
   const object = {
     apiVersion: 'troupe.dev/v1',
     kind: 'Widget',
@@ -235,8 +235,8 @@ test("describes a kind without its own describer generically", () => {
     },
     spec: { podCIDR: '10.0.0.0/8', parts: [{ size: 1 }, 'two'], empty: null },
   };
-  describeObject(given, object, []);
-  expect(lines(given)).toEqual([
+  describeObject(output, object, []);
+  expect(lines(output)).toEqual([
     'Name:         w',
     'Namespace:    ',
     'Labels:       <none>',
@@ -255,9 +255,9 @@ test("describes a kind without its own describer generically", () => {
 });
 
 test("describes a namespace", () => {
-  const given = page();
+  const output = page();
   describeNamespace(
-    given,
+    output,
     {
       apiVersion: 'v1',
       kind: 'Namespace',
@@ -266,17 +266,17 @@ test("describes a namespace", () => {
     [],
     [],
   );
-  expect(given.toString()).toBe(
+  expect(output.toString()).toBe(
     'Name:         lab\nLabels:       a=b\nAnnotations:  <none>\nStatus:       Active\n\n' +
       'No resource quota.\n\nNo LimitRange resource.\n',
   );
 });
 
 test("describes a namespace with a ResourceQuota and a LimitRange", () => {
-  const given = page();
+  const output = page();
   const object = (kind: string) => ({ apiVersion: 'v1', kind, metadata: { name: 'lab' } });
   const quota = { ...object('ResourceQuota'), status: { hard: { pods: '5' }, used: { pods: '2' } } };
   const range = { ...object('LimitRange'), spec: { limits: [{ type: 'Pod', max: { cpu: '1' } }] } };
-  describeNamespace(given, object('Namespace'), [quota], [range]);
-  expect(given.toString()).toMatch(/Resource Quotas.*pods +2 +5.*Resource Limits.*Pod +cpu +- +1 +-/s);
+  describeNamespace(output, object('Namespace'), [quota], [range]);
+  expect(output.toString()).toMatch(/Resource Quotas.*pods +2 +5.*Resource Limits.*Pod +cpu +- +1 +-/s);
 });

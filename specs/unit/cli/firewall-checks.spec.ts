@@ -1,27 +1,27 @@
 // The firewall checks of `troupe doctor`, on output from nft 1.0.6 and iptables 1.8.9.
-import type { Probe } from '../../../daemon/checks/check.ts';
+import type { MachineProbe } from '../../../daemon/checks/check.ts';
 import { firewallChecks } from '../../../daemon/checks/firewall-checks.ts';
 
 const PODS = '10.244.0.0/16';
-const FINE = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops pod traffic' }];
+const OK_CHECKS = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops pod traffic' }];
 
 /** A fake machine with the output of each command line. Any other command is not installed. */
-function machine(said: Readonly<Record<string, string>>, legacyTables?: string): Probe {
+function machine(outputs: Readonly<Record<string, string>>, legacyTables?: string): MachineProbe {
   return {
     read: async (path: string) => (path === '/proc/net/ip_tables_names' ? legacyTables : undefined),
     run: async (program: string, args: readonly string[]) => {
-      const stdout = said[[program, ...args].join(' ')];
+      const stdout = outputs[[program, ...args].join(' ')];
       return { exitCode: stdout === undefined ? 127 : 0, stdout: stdout ?? '', stderr: '' };
     },
-  } as unknown as Probe;
+  } as unknown as MachineProbe;
 }
 
 const META =
   '{"metainfo": {"version": "1.0.6", "release_name": "Lester Gooch #5", "json_schema_version": 1}}';
 const json = (...objects: string[]) => `{"nftables": [${[META, ...objects].join(', ')}]}\n`;
 
-function base(place: string, name: string, hook: string, policy: string): string {
-  const [family, table] = place.split(' ');
+function baseChain(familyAndTable: string, name: string, hook: string, policy: string): string {
+  const [family, table] = familyAndTable.split(' ');
   const named = `"family": "${family}", "table": "${table}", "name": "${name}", "handle": 1`;
   return `{"chain": {${named}, "type": "filter", "hook": "${hook}", "prio": 0, "policy": "${policy}"}}`;
 }
@@ -35,14 +35,14 @@ function rule(chain: string, verdict: string, ...matches: string[]): string {
 const ACCEPT = '{"accept": null}';
 const CONNTRACK = '{"xt": {"type": "match", "name": "conntrack"}}';
 const jump = (target: string) => `{"jump": {"target": "${target}"}}`;
-const at = (field: string, addr = '10.244.0.0', len = 16) =>
+const matchPrefix = (field: string, addr = '10.244.0.0', len = 16) =>
   `{"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "${field}"}}, "right": {"prefix": {"addr": "${addr}", "len": ${len}}}}}`;
 
 /** A machine whose table `ip filter` has these rules and a drop policy on FORWARD. */
-function dropping(...rules: string[]): Probe {
+function machineWithDropPolicy(...rules: string[]): MachineProbe {
   const chains = [
-    base('ip filter', 'FORWARD', 'forward', 'drop'),
-    base('ip filter', 'INPUT', 'input', 'accept'),
+    baseChain('ip filter', 'FORWARD', 'forward', 'drop'),
+    baseChain('ip filter', 'INPUT', 'input', 'accept'),
   ];
   return machine({
     'nft -j list chains': json(...chains),
@@ -60,7 +60,7 @@ test("warns about Docker's FORWARD drop policy, and passes once the suggested ru
       CONNTRACK,
     ),
   ];
-  expect(await firewallChecks(dropping(...docker))).toEqual([
+  expect(await firewallChecks(machineWithDropPolicy(...docker))).toEqual([
     {
       name: 'firewall',
       verdict: 'warning',
@@ -69,29 +69,29 @@ test("warns about Docker's FORWARD drop policy, and passes once the suggested ru
     },
   ]);
   const [from, to] = [
-    rule('FORWARD', ACCEPT, at('saddr')),
-    rule('DOCKER-USER', ACCEPT, at('daddr', '10.0.0.0', 8)),
+    rule('FORWARD', ACCEPT, matchPrefix('saddr')),
+    rule('DOCKER-USER', ACCEPT, matchPrefix('daddr', '10.0.0.0', 8)),
   ];
-  expect(await firewallChecks(dropping(from, to, ...docker))).toEqual(FINE);
-  expect((await firewallChecks(dropping(from, ...docker)))[0]!.cure).toBe(
+  expect(await firewallChecks(machineWithDropPolicy(from, to, ...docker))).toEqual(OK_CHECKS);
+  expect((await firewallChecks(machineWithDropPolicy(from, ...docker)))[0]!.cure).toBe(
     `nft insert rule ip filter FORWARD ip daddr ${PODS} accept`,
   );
 });
 
 test.each([
-  ['for a part of the pods', [rule('FORWARD', ACCEPT, at('saddr', '10.244.1.0', 24))]],
-  ['on one condition more', [rule('FORWARD', ACCEPT, at('saddr'), CONNTRACK)]],
-  ['where packets do not come by', [rule('INPUT', ACCEPT, at('saddr'))]],
-  ['nothing', [rule('FORWARD', '{"drop": null}', at('saddr'))]],
-])("still warns when the only source rule accepts: %s", async (_what, rules) => {
-  const [check] = await firewallChecks(dropping(...rules, rule('FORWARD', ACCEPT, at('daddr'))));
+  ['for a part of the pods', [rule('FORWARD', ACCEPT, matchPrefix('saddr', '10.244.1.0', 24))]],
+  ['on one condition more', [rule('FORWARD', ACCEPT, matchPrefix('saddr'), CONNTRACK)]],
+  ['where packets do not come by', [rule('INPUT', ACCEPT, matchPrefix('saddr'))]],
+  ['nothing', [rule('FORWARD', '{"drop": null}', matchPrefix('saddr'))]],
+])("still warns when the only source rule accepts: %s", async (_title, rules) => {
+  const [check] = await firewallChecks(machineWithDropPolicy(...rules, rule('FORWARD', ACCEPT, matchPrefix('daddr'))));
   expect(check!.cure).toBe(`nft insert rule ip filter FORWARD ip saddr ${PODS} accept`);
 });
 
 test("suggests ufw commands for ufw's INPUT and FORWARD drop policies", async () => {
   const chains = [
-    base('ip filter', 'INPUT', 'input', 'drop'),
-    base('ip filter', 'FORWARD', 'forward', 'drop'),
+    baseChain('ip filter', 'INPUT', 'input', 'drop'),
+    baseChain('ip filter', 'FORWARD', 'forward', 'drop'),
   ];
   const jumps = [
     rule('ufw-before-forward', ACCEPT, CONNTRACK),
@@ -111,20 +111,20 @@ test("suggests ufw commands for ufw's INPUT and FORWARD drop policies", async ()
     `ufw route allow from ${PODS} && ufw route allow to ${PODS}`,
   ]);
   const allowed = [
-    rule('ufw-user-input', ACCEPT, at('saddr')),
-    rule('ufw-user-forward', ACCEPT, at('saddr')),
-    rule('ufw-user-forward', ACCEPT, at('daddr')),
+    rule('ufw-user-input', ACCEPT, matchPrefix('saddr')),
+    rule('ufw-user-forward', ACCEPT, matchPrefix('saddr')),
+    rule('ufw-user-forward', ACCEPT, matchPrefix('daddr')),
   ];
-  expect(await ufw(...allowed)).toEqual(FINE);
+  expect(await ufw(...allowed)).toEqual(OK_CHECKS);
 });
 
 test("checks a user's own inet table, and ignores IPv6 tables", async () => {
   const chains = [
-    base('inet mine', 'forwarding', 'forward', 'drop'),
-    base('ip6 filter', 'FORWARD', 'forward', 'drop'),
+    baseChain('inet mine', 'forwarding', 'forward', 'drop'),
+    baseChain('ip6 filter', 'FORWARD', 'forward', 'drop'),
   ];
-  const said = { 'nft -j list chains': json(...chains), 'nft -j list table inet mine': json(chains[0]!) };
-  expect((await firewallChecks(machine(said))).map(({ cure }) => cure)).toEqual([
+  const outputs = { 'nft -j list chains': json(...chains), 'nft -j list table inet mine': json(chains[0]!) };
+  expect((await firewallChecks(machine(outputs))).map(({ cure }) => cure)).toEqual([
     `nft insert rule inet mine forwarding ip saddr ${PODS} accept && nft insert rule inet mine forwarding ip daddr ${PODS} accept`,
   ]);
 });
@@ -133,16 +133,16 @@ test("checks iptables-legacy, which nft does not show, only if its filter table 
   const policies = '-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n-N DOCKER-USER\n';
   const rules =
     '-A FORWARD -j DOCKER-USER\n-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n';
-  const said = { 'nft -j list chains': json(), 'iptables-legacy -S': `${policies}${rules}` };
-  expect(await firewallChecks(machine(said, 'nat\n'))).toEqual(FINE);
-  const [check] = await firewallChecks(machine(said, 'nat\nfilter\n'));
+  const outputs = { 'nft -j list chains': json(), 'iptables-legacy -S': `${policies}${rules}` };
+  expect(await firewallChecks(machine(outputs, 'nat\n'))).toEqual(OK_CHECKS);
+  const [check] = await firewallChecks(machine(outputs, 'nat\nfilter\n'));
   expect(check).toMatchObject({
     verdict: 'warning',
     found: expect.stringMatching(/^iptables-legacy FORWARD has a drop policy, /),
     cure: `iptables-legacy -I FORWARD -s ${PODS} -j ACCEPT && iptables-legacy -I FORWARD -d ${PODS} -j ACCEPT`,
   });
-  const cured = `${policies}-A FORWARD -d ${PODS} -j ACCEPT\n-A FORWARD -s ${PODS} -j ACCEPT\n${rules}`;
-  expect(await firewallChecks(machine({ ...said, 'iptables-legacy -S': cured }, 'filter\n'))).toEqual(FINE);
+  const fixed = `${policies}-A FORWARD -d ${PODS} -j ACCEPT\n-A FORWARD -s ${PODS} -j ACCEPT\n${rules}`;
+  expect(await firewallChecks(machine({ ...outputs, 'iptables-legacy -S': fixed }, 'filter\n'))).toEqual(OK_CHECKS);
 });
 
 test("reports nothing without nft, iptables or permissions", async () => {

@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import { forwardConnection } from '../../../cli/forward/connection.ts';
 import { listenAt } from '../../../cli/forward/listen.ts';
-import { addressesOf, portPairs } from '../../../cli/forward/ports.ts';
+import { parseListenAddresses, parsePortPairs } from '../../../cli/forward/ports.ts';
 import { RemoteConnection } from '../../../messaging/client/remote.ts';
 import { memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { acceptStream, openStream } from '../../../messaging/stream/index.ts';
@@ -23,7 +23,7 @@ test.each([
   ['1:http', { local: 1, remote: 8080 }],
   ['http', { local: 8080, remote: 8080 }],
 ])("parses the port specification %s", (spec, pair) => {
-  expect(portPairs([spec], POD)).toEqual([pair]);
+  expect(parsePortPairs([spec], POD)).toEqual([pair]);
 });
 
 test.each([
@@ -34,23 +34,23 @@ test.each([
   ['70000', /remote port '70000'/],
   ['80:grpc', "Pod 'web' does not have a named port 'grpc'"],
 ])("rejects the port specification %s", (spec, message) => {
-  expect(() => portPairs([spec], POD)).toThrow(message);
+  expect(() => parsePortPairs([spec], POD)).toThrow(message);
 });
 
 test("expands localhost and removes duplicate addresses", () => {
-  expect(addressesOf(['localhost,10.0.0.1', '127.0.0.1'])).toEqual(['127.0.0.1', '::1', '10.0.0.1']);
+  expect(parseListenAddresses(['localhost,10.0.0.1', '127.0.0.1'])).toEqual(['127.0.0.1', '::1', '10.0.0.1']);
 });
 
 /** A listener that forwards connections to a stream, which echoes in upper case or fails with the given error. */
-async function forwarded(refusal?: TroupeError) {
+async function startForwarder(failure?: TroupeError) {
   const clock = systemClock({ background: true });
   const network = memoryNetwork({ clock, random: seededRandom(1), deliveriesPerTurn: 100 });
-  const [near, far] = [network.bus('near'), network.bus('far')];
-  far.subscribe('open', (message) => {
+  const [clientBus, nodeBus] = [network.bus('near'), network.bus('far')];
+  nodeBus.subscribe('open', (message) => {
     const channels = { incoming: ['data'], outgoing: ['data'], peer: 'the client' };
-    const stream = acceptStream(message, { bus: far, clock, ...channels })!;
+    const stream = acceptStream(message, { bus: nodeBus, clock, ...channels })!;
     stream.accept();
-    if (refusal) return stream.fail(refusal);
+    if (failure) return stream.fail(failure);
     void (async () => {
       for await (const piece of stream.read('data')) {
         await stream.write('data', Buffer.from(Buffer.from(piece).toString().toUpperCase()));
@@ -60,44 +60,44 @@ async function forwarded(refusal?: TroupeError) {
     })();
   });
   const errors: string[] = [];
-  const over = new AbortController();
+  const stop = new AbortController();
   const channels = { incoming: ['data'], outgoing: ['data'], peer: 'the node' };
   const open = async () =>
     new RemoteConnection(
-      await openStream({ bus: near, clock, subject: 'open', data: new Uint8Array(), ...channels }),
+      await openStream({ bus: clientBus, clock, subject: 'open', data: new Uint8Array(), ...channels }),
     );
   const listener = await listenAt('127.0.0.1', 0, (socket) => {
-    forwardConnection(socket, open, over.signal).catch((error: Error) => errors.push(error.message));
+    forwardConnection(socket, open, stop.signal).catch((error: Error) => errors.push(error.message));
   });
-  return { listener, errors, over };
+  return { listener, errors, over: stop };
 }
 
-function talk(port: number, text: string): Promise<string> {
+function roundTrip(port: number, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    let heard = '';
+    let received = '';
     const socket: Socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true }, () => socket.end(text));
     socket.on('data', (piece) => {
-      heard += piece;
+      received += piece;
     });
     socket.on('error', reject);
-    socket.on('close', () => resolve(heard));
+    socket.on('close', () => resolve(received));
   });
 }
 
 test("forwards concurrent connections that half-close before the reply", async () => {
-  const { listener, errors } = await forwarded();
+  const { listener, errors } = await startForwarder();
   const large = 'abc'.repeat(700_000);
   const all = await Promise.all([
-    talk(listener.port, large),
-    ...['one', 'two'].map((text) => talk(listener.port, text)),
+    roundTrip(listener.port, large),
+    ...['one', 'two'].map((text) => roundTrip(listener.port, text)),
   ]);
   expect([all[0] === large.toUpperCase(), all[1], all[2], errors]).toEqual([true, 'ONE', 'TWO', []]);
   await listener.close();
 });
 
 test("a remote error closes the connection and is reported", async () => {
-  const { listener, errors } = await forwarded(new TroupeError('RUNTIME', 'connection refused'));
-  expect([await talk(listener.port, 'x'), errors]).toEqual(['', ['connection refused']]);
+  const { listener, errors } = await startForwarder(new TroupeError('RUNTIME', 'connection refused'));
+  expect([await roundTrip(listener.port, 'x'), errors]).toEqual(['', ['connection refused']]);
   await listener.close();
 });
 

@@ -2,7 +2,7 @@
 
 import { parse } from 'yaml';
 import { describeCronJob, describeJob } from '../../../cli/describe/job.ts';
-import { Page } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/page.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import { cronJob, job } from '../../support/workloads.ts';
@@ -43,10 +43,10 @@ test("create job generates the same Job as kubectl", async () => {
 });
 
 test("create cronjob generates a CronJob, and create job --from runs it manually", async () => {
-  const made = parse(
+  const generated = parse(
     await out('create cronjob tick --image=busybox --schedule=@daily --dry-run=client -o yaml'),
   );
-  expect(made.spec).toEqual({
+  expect(generated.spec).toEqual({
     schedule: '@daily',
     jobTemplate: {
       metadata: { name: 'tick' },
@@ -96,10 +96,10 @@ test.each<[string, object, object, string]>([
     },
     '',
   ],
-])("get jobs shows the status and completions %s", (words, spec, status, duration) => {
+])("get jobs shows the status and completions %s", (expectedCells, spec, status, duration) => {
   const object = { ...job(spec), status };
   const cells = columnsOf(findKind('jobs')!, false).map(({ cell }) => cell(object, NOW_MS));
-  expect([`${cells[1]} ${cells[2]}`, cells[3]]).toEqual([words, duration]);
+  expect([`${cells[1]} ${cells[2]}`, cells[3]]).toEqual([expectedCells, duration]);
 });
 
 test("describe job prints the same text as kubectl", () => {
@@ -115,7 +115,7 @@ test("describe job prints the same text as kubectl", () => {
   object.metadata = { ...object.metadata, annotations: { note: 'x' }, ownerReferences: [owner] };
   object.spec.selector = { matchLabels: { a: 'b' } };
   object.status = { ...times, active: 1, ready: 1, succeeded: 3, failed: 2, completedIndexes: '0-2' };
-  const page = new Page({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
   describeJob(page, object, []);
   expect(page.toString()).toBe(`Name:                        sum
 Namespace:                   default
@@ -165,7 +165,7 @@ test("describe cronjob prints the same text as kubectl", () => {
     lastScheduleTime: '2026-01-01T00:01:01Z',
     active: [{ name: 'tick-1' }, { name: 'tick-2' }],
   };
-  const page = new Page({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
   describeCronJob(page, object, []);
   expect(page.toString()).toBe(`Name:                          tick
 Namespace:                     default

@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'yaml';
-import { apiListenOf } from '../../../cli/gateway/flag.ts';
-import { certificatesFor, secretOf } from '../../../daemon/gateway/certificates.ts';
-import { type Address, announce, endpointsOf, placesIn } from '../../../daemon/gateway/endpoints.ts';
+import { parseApiListen } from '../../../cli/gateway/flag.ts';
+import { issueApiCertificates, apiAuthoritySecret } from '../../../daemon/gateway/certificates.ts';
+import { type Address, publishGatewayEndpoint, gatewayEndpoints, gatewayAddressesIn } from '../../../daemon/gateway/endpoints.ts';
 import { kubeconfigText } from '../../../daemon/gateway/kubeconfig.ts';
-import { type Plan, placeOf } from '../../../daemon/place.ts';
+import { type ClusterPlan, statePaths } from '../../../daemon/place.ts';
 import { startCluster } from '../../../library/cluster.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';
@@ -23,8 +23,8 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 test("the kubeconfig names the cluster and embeds certificates that its CA verifies", async () => {
-  const made = await certificatesFor('secret', 'dev', ['10.0.0.1'], NOW);
-  const config = parse(kubeconfigText('dev', 'https://10.0.0.1:6443', made));
+  const certificates = await issueApiCertificates('secret', 'dev', ['10.0.0.1'], NOW);
+  const config = parse(kubeconfigText('dev', 'https://10.0.0.1:6443', certificates));
   expect([config['current-context'], config.contexts[0].context]).toEqual([
     'troupe-dev',
     { cluster: 'troupe-dev', user: 'troupe-dev-admin' },
@@ -32,7 +32,7 @@ test("the kubeconfig names the cluster and embeds certificates that its CA verif
   const read = (text: string) => new X509Certificate(Buffer.from(text, 'base64'));
   const authority = read(config.clusters[0].cluster['certificate-authority-data']);
   const user = read(config.users[0].user['client-certificate-data']);
-  const server = new X509Certificate(made.server.certificate);
+  const server = new X509Certificate(certificates.server.certificate);
   expect([user.subject, user.verify(authority.publicKey)]).toEqual(['O=system:masters\nCN=admin', true]);
   expect(server.verify(authority.publicKey)).toBe(true);
   expect(['10.0.0.1', '127.0.0.1'].map((ip) => server.checkIP(ip))).toEqual(['10.0.0.1', '127.0.0.1']);
@@ -42,16 +42,16 @@ test("the kubeconfig names the cluster and embeds certificates that its CA verif
 });
 
 test("the CA is derived from the cluster keys, or else from a private secret on the first machine", () => {
-  const place = placeOf(directory);
-  const plan = { cluster: 'dev' } as Plan;
-  const joined = { ...plan, joined: { role: 'host', name: 'h' } } as Plan;
-  expect([secretOf(place, undefined), secretOf(place, joined)]).toEqual([undefined, undefined]);
-  const own = secretOf(place, plan);
-  expect([own!.length, secretOf(place, plan), statSync(place.apiKey).mode & 0o777]).toEqual([32, own, 0o600]);
+  const place = statePaths(directory);
+  const plan = { cluster: 'dev' } as ClusterPlan;
+  const joined = { ...plan, joined: { role: 'host', name: 'h' } } as ClusterPlan;
+  expect([apiAuthoritySecret(place, undefined), apiAuthoritySecret(place, joined)]).toEqual([undefined, undefined]);
+  const own = apiAuthoritySecret(place, plan);
+  expect([own!.length, apiAuthoritySecret(place, plan), statSync(place.apiKey).mode & 0o777]).toEqual([32, own, 0o600]);
   mkdirSync(place.nats);
   const seeds = { operator: 'SO', system: 'S', account: 'A', signer: 'K' };
   writeFileSync(join(place.nats, 'trust.json'), JSON.stringify(seeds));
-  expect([secretOf(place, plan), secretOf(place, joined)]).toEqual(['SO', 'SO']);
+  expect([apiAuthoritySecret(place, plan), apiAuthoritySecret(place, joined)]).toEqual(['SO', 'SO']);
 });
 
 test("troupe kubeconfig prints the file or its path, and explains a missing file", async () => {
@@ -61,7 +61,7 @@ test("troupe kubeconfig prints the file or its path, and explains a missing file
     1,
     expect.stringContaining('hosts that have the cluster keys'),
   ]);
-  writeFileSync(placeOf(directory).kubeconfig, 'kind: Config\n');
+  writeFileSync(statePaths(directory).kubeconfig, 'kind: Config\n');
   expect((await rig.run(`kubeconfig --directory ${directory}`)).out).toBe('kind: Config\n');
   const { out } = await rig.run(`kubeconfig --path --context-file ${directory}/context.json`);
   expect(readFileSync(out.trim(), 'utf8')).toBe('kind: Config\n');
@@ -69,28 +69,28 @@ test("troupe kubeconfig prints the file or its path, and explains a missing file
 });
 
 test("Endpoints group gateways by port, and the gateway addresses can be read back", () => {
-  const places = [
+  const gateways = [
     { ip: '10.0.0.1', port: 6443 },
     { ip: '10.0.0.2', port: 6444 },
     { ip: '10.0.0.3', port: 6443 },
   ];
-  const { subsets } = endpointsOf(places) as { subsets?: any[] };
+  const { subsets } = gatewayEndpoints(gateways) as { subsets?: any[] };
   expect(subsets!.map(({ addresses, ports }) => [addresses.length, ports[0].port])).toEqual([
     [2, 6443],
     [1, 6444],
   ]);
-  expect(placesIn({ subsets })).toEqual([places[0], places[2], places[1]]);
-  expect([placesIn(undefined), placesIn({})]).toEqual([[], []]);
+  expect(gatewayAddressesIn({ subsets })).toEqual([gateways[0], gateways[2], gateways[1]]);
+  expect([gatewayAddressesIn(undefined), gatewayAddressesIn({})]).toEqual([[], []]);
 });
 
 test("a gateway adds itself to the Endpoints, removes unreachable gateways, and removes itself on shutdown", async () => {
   await using cluster = await startCluster({ nodes: 0 });
   const [dead, other, own] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((ip) => ({ ip, port: 6443 }));
   // The entries of a killed host and of a live one.
-  await cluster.create(endpointsOf([dead!, other!]));
+  await cluster.create(gatewayEndpoints([dead!, other!]));
   const { clock } = cluster;
   const isThere = async ({ ip }: Address) => ip === other!.ip;
-  const given = {
+  const options = {
     client: cluster,
     clock,
     trace: silentTrace,
@@ -99,16 +99,16 @@ test("a gateway adds itself to the Endpoints, removes unreachable gateways, and 
     lookMs: 5,
     isThere,
   };
-  const withdraw = announce(given);
+  const withdraw = publishGatewayEndpoint(options);
   for await (const { object } of cluster.watch('endpoints')) {
-    if (isDeepStrictEqual(placesIn(object as Endpoints), [other, own])) break;
+    if (isDeepStrictEqual(gatewayAddressesIn(object as Endpoints), [other, own])) break;
   }
   await withdraw();
-  expect(placesIn((await cluster.get('endpoints', 'default/kubernetes')) as Endpoints)).toEqual([other]);
+  expect(gatewayAddressesIn((await cluster.get('endpoints', 'default/kubernetes')) as Endpoints)).toEqual([other]);
 });
 
 test("--api-listen requires an address that other machines can reach", () => {
-  expect(apiListenOf({ apiListen: '10.0.0.1:7443' }, 'up')).toEqual({ address: '10.0.0.1', port: 7443 });
-  expect(apiListenOf({}, 'up')).toBeUndefined();
-  expect(() => apiListenOf({ apiListen: '0.0.0.0' }, 'host')).toThrow('invalid --api-listen "0.0.0.0"');
+  expect(parseApiListen({ apiListen: '10.0.0.1:7443' }, 'up')).toEqual({ address: '10.0.0.1', port: 7443 });
+  expect(parseApiListen({}, 'up')).toBeUndefined();
+  expect(() => parseApiListen({ apiListen: '0.0.0.0' }, 'host')).toThrow('invalid --api-listen "0.0.0.0"');
 });

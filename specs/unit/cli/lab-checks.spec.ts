@@ -1,13 +1,13 @@
 import { labChecks } from '../../../cli/doctor/lab-checks.ts';
-import type { Probe } from '../../../daemon/checks/check.ts';
+import type { MachineProbe } from '../../../daemon/checks/check.ts';
 
 /** A fake machine with the output of each `ip` command line. */
-function machine(answers: Readonly<Record<string, string>>): Probe {
+function machine(outputs: Readonly<Record<string, string>>): MachineProbe {
   const run = async (program: string, args: readonly string[]) => {
-    const stdout = answers[[program, ...args].join(' ')];
+    const stdout = outputs[[program, ...args].join(' ')];
     return { exitCode: stdout === undefined ? 1 : 0, stdout: stdout ?? '', stderr: '' };
   };
-  return { run } as Probe;
+  return { run } as MachineProbe;
 }
 
 test("a lab is running if its switch has processes, and is a leftover otherwise", async () => {

@@ -1,15 +1,15 @@
 // Parsing of the flags for node liveness and eviction.
-import { thresholdsOf } from '../../../actors/node/agent/eviction/thresholds.ts';
-import { livenessOf } from '../../../cli/up/liveness-flags.ts';
-import { evictionHardOf, nodeLimitsOf } from '../../../cli/up/node-flags.ts';
+import { parseEvictionThresholds } from '../../../actors/node/agent/eviction/thresholds.ts';
+import { parseLivenessFlags } from '../../../cli/up/liveness-flags.ts';
+import { parseEvictionHard, parseNodeLimits } from '../../../cli/up/node-flags.ts';
 
 test("keeps the Kubernetes defaults when no flags are given", () => {
-  expect(livenessOf({}, 'up')).toBeUndefined();
-  expect(evictionHardOf({}, 'up')).toBeUndefined();
+  expect(parseLivenessFlags({}, 'up')).toBeUndefined();
+  expect(parseEvictionHard({}, 'up')).toBeUndefined();
 });
 
 test("converts the grace period and the eviction rate to milliseconds", () => {
-  expect(livenessOf({ nodeMonitorGracePeriod: '5s', nodeEvictionRate: '2' }, 'up')).toEqual({
+  expect(parseLivenessFlags({ nodeMonitorGracePeriod: '5s', nodeEvictionRate: '2' }, 'up')).toEqual({
     silentMs: 5_000,
     evictEveryMs: 500,
   });
@@ -19,18 +19,18 @@ test.each([
   [{ nodeMonitorGracePeriod: '1s' }, /"1s" for "--node-monitor-grace-period" flag: must be at least 2s/],
   [{ nodeMonitorGracePeriod: 'soon' }, /"soon" for "--node-monitor-grace-period" flag/],
   [{ nodeEvictionRate: '0' }, /"0" for "--node-eviction-rate" flag: must be a number above 0/],
-])("rejects the flags %j", (flags, words) => {
-  expect(() => livenessOf(flags, 'up')).toThrow(words);
+])("rejects the flags %j", (flags, message) => {
+  expect(() => parseLivenessFlags(flags, 'up')).toThrow(message);
 });
 
 test("parses eviction thresholds and the pressure transition period", () => {
   const text = 'memory.available<1Gi';
-  expect(evictionHardOf({ evictionHard: text }, 'up')).toEqual(thresholdsOf(text));
-  expect(() => evictionHardOf({ evictionHard: 'memory<1' }, 'up')).toThrow(
+  expect(parseEvictionHard({ evictionHard: text }, 'up')).toEqual(parseEvictionThresholds(text));
+  expect(() => parseEvictionHard({ evictionHard: 'memory<1' }, 'up')).toThrow(
     /"memory<1" for "--eviction-hard" flag: "memory<1" is not a threshold/,
   );
-  expect(nodeLimitsOf({ evictionPressureTransitionPeriod: '30s' }, 'up')).toEqual({
+  expect(parseNodeLimits({ evictionPressureTransitionPeriod: '30s' }, 'up')).toEqual({
     pressureTransitionMs: 30_000,
   });
-  expect(() => nodeLimitsOf({ evictionPressureTransitionPeriod: 'x' }, 'up')).toThrow(/must be a duration/);
+  expect(() => parseNodeLimits({ evictionPressureTransitionPeriod: 'x' }, 'up')).toThrow(/must be a duration/);
 });

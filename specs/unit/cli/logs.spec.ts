@@ -1,5 +1,5 @@
 // `troupe logs` for several containers and pods, and its errors, which match kubectl's.
-import { nodeLimitsOf } from '../../../cli/up/node-flags.ts';
+import { parseNodeLimits } from '../../../cli/up/node-flags.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { Rig } from './rig.ts';
 
@@ -87,8 +87,8 @@ test.each([
 test("a container without a log stops the command, unless --ignore-errors is given", async () => {
   const { logs } = rig;
   rig.logs = ({ container, name, previous }) => {
-    const why = `previous terminated container "${container}" in pod "${name}" not found`;
-    throw previous ? new TroupeError('BAD_REQUEST', why) : new Error('it is the former run that is wanted');
+    const reason = `previous terminated container "${container}" in pod "${name}" not found`;
+    throw previous ? new TroupeError('BAD_REQUEST', reason) : new Error('it is the former run that is wanted');
   };
   const { code, out, err } = await rig.run('logs -l app=web -p -c a');
   const problem = 'previous terminated container "a" in pod "one" not found';
@@ -103,13 +103,13 @@ test("a container without a log stops the command, unless --ignore-errors is giv
 
 test("parses the node's log and PID limits under the kubelet's flag names", () => {
   expect(
-    nodeLimitsOf({ containerLogMaxSize: '1Mi', containerLogMaxFiles: '3', podMaxPids: '64' }, 'up'),
+    parseNodeLimits({ containerLogMaxSize: '1Mi', containerLogMaxFiles: '3', podMaxPids: '64' }, 'up'),
   ).toEqual({
     logFileBytes: 2 ** 20,
     logFiles: 3,
     podProcesses: 64,
   });
-  expect(nodeLimitsOf({ podMaxPids: '-1' }, 'up')).toEqual({});
+  expect(parseNodeLimits({ podMaxPids: '-1' }, 'up')).toEqual({});
   const wrong: [object, string][] = [
     [
       { containerLogMaxSize: '1MB' },
@@ -119,5 +119,5 @@ test("parses the node's log and PID limits under the kubelet's flag names", () =
     [{ containerLogMaxFiles: '1' }, 'must be greater than 1'],
     [{ podMaxPids: '0' }, 'must be -1 or greater than 0'],
   ];
-  for (const [flags, problem] of wrong) expect(() => nodeLimitsOf(flags, 'up')).toThrow(problem);
+  for (const [flags, problem] of wrong) expect(() => parseNodeLimits(flags, 'up')).toThrow(problem);
 });

@@ -4,14 +4,14 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { askSigner } from '../../../daemon/join/signer.ts';
-import { keysIn, labelKeys, takeKeys } from '../../../daemon/keys.ts';
+import { requestSigner } from '../../../daemon/join/signer.ts';
+import { readKeyDirectory, saveKeyContext, importClusterKeys } from '../../../daemon/keys.ts';
 import { hostPort } from '../../../daemon/nats-server/configuration.ts';
-import { placeOf } from '../../../daemon/place.ts';
-import { planOf } from '../../../daemon/start.ts';
+import { statePaths } from '../../../daemon/place.ts';
+import { buildClusterPlan } from '../../../daemon/start.ts';
 import { Rig } from './rig.ts';
 
-const THREE = '10.0.0.1 fd00::2 10.0.0.3';
+const ADDRESSES = '10.0.0.1 fd00::2 10.0.0.3';
 
 let rig: Rig;
 let root: string;
@@ -25,63 +25,63 @@ afterAll(async () => {
 });
 
 /** Writes placeholder keys that cannot sign, and returns the file's path. */
-function seedsIn(directory: string, operator: string): string {
+function writeSeeds(directory: string, operator: string): string {
   mkdirSync(directory, { recursive: true });
   const file = join(directory, 'trust.json');
   writeFileSync(file, JSON.stringify({ operator, system: 's', account: 'a', signer: 'n' }));
   return file;
 }
 
-const create = (words: string, directory = join(root, 'none')) =>
-  rig.run(`nats create ${words} --directory ${directory}`);
+const create = (args: string, directory = join(root, 'none')) =>
+  rig.run(`nats create ${args} --directory ${directory}`);
 
 test.each([
   ['', 'the addresses of three machines are needed, not 0'],
   ['10.0.0.1 10.0.0.2', 'the addresses of three machines are needed, not 2'],
-  [`${THREE} 10.0.0.4`, 'the addresses of three machines are needed, not 4'],
+  [`${ADDRESSES} 10.0.0.4`, 'the addresses of three machines are needed, not 4'],
   ['10.0.0.1 10.0.0.2 10.0.0.1', '10.0.0.1 is given twice: each server needs a machine of its own'],
   [
     '10.0.0.1 127.0.0.2 10.0.0.3',
     'invalid address "127.0.0.2": use one at which other machines reach the server',
   ],
   ['a b c', 'invalid address "a": use one at which other machines reach the server'],
-  [`${THREE} --port 0`, 'invalid --port "0": use a number between 1 and 65535'],
-  [`${THREE} --port 6222`, '--port and --route-port must differ'],
+  [`${ADDRESSES} --port 0`, 'invalid --port "0": use a number between 1 and 65535'],
+  [`${ADDRESSES} --port 6222`, '--port and --route-port must differ'],
   [
-    `${THREE} --install-directory here`,
+    `${ADDRESSES} --install-directory here`,
     'invalid --install-directory "here": use an absolute path without spaces',
   ],
-])("rejects nats create %s", async (words, why) => {
-  const { code, out, err } = await create(words);
-  expect([code, out, err]).toEqual([1, '', `error: ${why}\nSee 'troupe nats --help' for usage.\n`]);
+])("rejects nats create %s", async (args, message) => {
+  const { code, out, err } = await create(args);
+  expect([code, out, err]).toEqual([1, '', `error: ${message}\nSee 'troupe nats --help' for usage.\n`]);
   expect(readdirSync(root)).toEqual([]);
 });
 
 test("never overwrites existing keys", async () => {
-  const made = join(root, 'made');
-  const kept = seedsIn(join(made, 'keys'), 'a');
-  const why = 'choose another --directory, or remove this one if no server uses the keys';
-  expect(await create(THREE, made)).toEqual({
+  const existing = join(root, 'made');
+  const kept = writeSeeds(join(existing, 'keys'), 'a');
+  const message = 'choose another --directory, or remove this one if no server uses the keys';
+  expect(await create(ADDRESSES, existing)).toEqual({
     code: 1,
     out: '',
-    err: `error: ${made}/keys already contains cluster keys: ${why}\n`,
+    err: `error: ${existing}/keys already contains cluster keys: ${message}\n`,
   });
-  expect(readdirSync(made)).toEqual(['keys']);
+  expect(readdirSync(existing)).toEqual(['keys']);
   expect(readFileSync(kept, 'utf8')).toContain('"operator":"a"');
 });
 
 describe('renew', () => {
   const directory = () => join(root, 'renewed');
-  const renew = (words = '') => rig.run(`nats renew ${words} --directory ${directory()}`);
+  const renew = (args = '') => rig.run(`nats renew ${args} --directory ${directory()}`);
   const read = (path: string) => readFileSync(join(directory(), path), 'utf8');
   const certificateOf = (host: string) => new X509Certificate(read(`${host}/server.crt`));
 
   beforeAll(async () => {
-    expect((await create(THREE, directory())).code).toBe(0);
+    expect((await create(ADDRESSES, directory())).code).toBe(0);
   });
 
   test("issues new certificates for the same addresses with the existing keys, and changes nothing else", async () => {
-    const hosts = THREE.split(' ');
+    const hosts = ADDRESSES.split(' ');
     const kept = ['keys/trust.json', 'keys/ca.key', ...hosts.map((host) => `${host}/nats-server.conf`)];
     const before = [kept.map(read), hosts.map((host) => certificateOf(host).fingerprint256)] as const;
     const { code, out, err } = await renew();
@@ -119,10 +119,10 @@ describe('renew', () => {
     expect(configuration).toContain('server_name: "fd00::2"\nlisten: "[fd00::9]:4222"');
     expect(configuration).toContain('listen: "[fd00::9]:6222"');
     for (const host of ['10.0.0.1', 'fd00::9', '10.0.0.3']) {
-      const places = [...read(`${host}/nats-server.conf`).matchAll(/@(\S+)"/g)].map(([, place]) => place);
-      expect(places).toEqual(['10.0.0.1:6222', '[fd00::9]:6222', '10.0.0.3:6222']);
+      const routes = [...read(`${host}/nats-server.conf`).matchAll(/@(\S+)"/g)].map(([, place]) => place);
+      expect(routes).toEqual(['10.0.0.1:6222', '[fd00::9]:6222', '10.0.0.3:6222']);
     }
-    const { servers } = await keysIn(join(directory(), 'keys'));
+    const { servers } = await readKeyDirectory(join(directory(), 'keys'));
     expect(servers.url).toBe('tls://10.0.0.1:4222,tls://[fd00::9]:4222,tls://10.0.0.3:4222');
     expect((await renew()).code).toBe(0);
   });
@@ -137,30 +137,30 @@ describe('renew', () => {
 
 test("a token request fails with an explanation when the servers support only passwords", async () => {
   const context = { cluster: 'dev', server: 'nats://a', user: 'u', pass: 'p' };
-  const asked = askSigner({ bus: rig.network.bus('c'), clock: rig.clock, context }, 'token', {});
-  await expect(asked).rejects.toThrow(
+  const request = requestSigner({ bus: rig.network.bus('c'), clock: rig.clock, context }, 'token', {});
+  await expect(request).rejects.toThrow(
     'support only passwords: use troupe nats create to set up servers with signed cred',
   );
 });
 
 test("up starts with the given keys, remembers them, and does not overwrite another cluster's keys", async () => {
   const directory = join(root, 'given');
-  await expect(keysIn(directory)).rejects.toThrow('does not contain keys generated by troupe nats create');
-  seedsIn(directory, 'a');
+  await expect(readKeyDirectory(directory)).rejects.toThrow('does not contain keys generated by troupe nats create');
+  writeSeeds(directory, 'a');
   const servers = {
     url: `tls://${hostPort('fd00::2', 4222)},tls://${hostPort('10.0.0.1', 4222)}`,
     ca: 'PEM',
   };
   expect(servers.url).toBe('tls://[fd00::2]:4222,tls://10.0.0.1:4222');
-  await labelKeys({ directory, cluster: 'own', servers });
-  const keys = await keysIn(directory);
+  await saveKeyContext({ directory, cluster: 'own', servers });
+  const keys = await readKeyDirectory(directory);
   expect(keys).toEqual({ directory, cluster: 'own', servers });
   const options = { directory: join(root, 'up'), cluster: 'own' };
-  const plan = planOf({ ...options, keys }, undefined);
+  const plan = buildClusterPlan({ ...options, keys }, undefined);
   expect([plan.privateServer, plan.servers]).toEqual([false, servers]);
-  expect(planOf(options, plan)).toEqual(plan);
-  expect(planOf(options, undefined).privateServer).toBe(true);
-  const place = placeOf(options.directory);
-  seedsIn(place.nats, 'b');
-  await expect(takeKeys(keys, place)).rejects.toThrow(`${place.directory} has the keys of another cluster`);
+  expect(buildClusterPlan(options, plan)).toEqual(plan);
+  expect(buildClusterPlan(options, undefined).privateServer).toBe(true);
+  const place = statePaths(options.directory);
+  writeSeeds(place.nats, 'b');
+  await expect(importClusterKeys(keys, place)).rejects.toThrow(`${place.directory} has the keys of another cluster`);
 });

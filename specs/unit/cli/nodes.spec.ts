@@ -1,6 +1,6 @@
 // cordon, uncordon, drain, taint, label and annotate, with kubectl's output and errors.
-import { changed, taintsOf, wordOf } from '../../../cli/change/taints.ts';
-import { sortPods } from '../../../cli/drain/filters.ts';
+import { applyTaintChange, parseTaintChange, taintResultText } from '../../../cli/change/taints.ts';
+import { selectPodsToDrain } from '../../../cli/drain/filters.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { Rig } from './rig.ts';
 
@@ -12,7 +12,7 @@ afterEach(() => rig.stop());
 
 const spec = async () => (await rig.client.get('nodes', 'n1')).spec as any;
 
-async function runs(name: string, more: object = {}, labels = {}): Promise<void> {
+async function startPod(name: string, more: object = {}, labels = {}): Promise<void> {
   const containers = [{ name: 'main', image: 'nginx' }];
   await rig.client.create({
     apiVersion: 'v1',
@@ -54,7 +54,7 @@ describe('cordon and uncordon', () => {
 
 describe('drain', () => {
   test("stops at pods without a controller, and leaves the node cordoned", async () => {
-    await runs('web');
+    await startPod('web');
     const error = 'cannot delete Pods that declare no controller (use --force to override): default/web';
     expect(await rig.run('drain n1')).toEqual({
       code: 1,
@@ -67,8 +67,8 @@ describe('drain', () => {
   });
 
   test("with --force, evicts pods without a controller and waits until they are deleted", async () => {
-    await runs('web', {}, { app: 'web' });
-    await runs('other');
+    await startPod('web', {}, { app: 'web' });
+    await startPod('other');
     expect(await rig.run('drain n1 --force --pod-selector app=web --grace-period=1')).toEqual({
       code: 0,
       out: 'node/n1 cordoned\nevicting pod default/web\npod/web evicted\nnode/n1 drained\n',
@@ -82,18 +82,18 @@ describe('drain', () => {
   });
 
   test("retries while a PodDisruptionBudget blocks the eviction, and fails after the timeout", async () => {
-    await runs('web', {}, { app: 'web' });
+    await startPod('web', {}, { app: 'web' });
     await rig.client.create({
       apiVersion: 'policy/v1',
       kind: 'PodDisruptionBudget',
       metadata: { name: 'web', namespace: 'default' },
       spec: { minAvailable: 1, selector: { matchLabels: { app: 'web' } } },
     });
-    const running = rig.begin('drain n1 --force --timeout=1s');
+    const running = rig.spawn('drain n1 --force --timeout=1s');
     const { code, err } = await running.outcome;
-    const refusal = "Cannot evict pod as it would violate the pod's disruption budget.";
+    const budgetMessage = "Cannot evict pod as it would violate the pod's disruption budget.";
     expect(code).toBe(1);
-    expect(err).toContain(`error when evicting pods/"web" -n "default" (will retry after 5s): ${refusal}\n`);
+    expect(err).toContain(`error when evicting pods/"web" -n "default" (will retry after 5s): ${budgetMessage}\n`);
     expect(err).toContain('drain did not complete within 1s');
     expect((await rig.client.get('pods', 'web')).metadata.deletionTimestamp).toBeUndefined();
     expect((await rig.run('get pdb')).out).toMatch(
@@ -105,7 +105,7 @@ describe('drain', () => {
   });
 
   test('a dry run changes nothing', async () => {
-    await runs('web');
+    await startPod('web');
     const { out } = await rig.run('drain n1 --force --dry-run=server');
     expect(out).toBe(
       'node/n1 cordoned (server dry run)\nevicting pod default/web (server dry run)\nnode/n1 drained (server dry run)\n',
@@ -139,14 +139,14 @@ describe('drain', () => {
       pod('static', { mirror: true }),
     ];
     const none = { ignoreDaemonsets: false, deleteEmptydirData: false, force: false };
-    expect(sortPods(pods, none).errors).toEqual([
+    expect(selectPodsToDrain(pods, none).errors).toEqual([
       'cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore): a/daemon',
       'cannot delete Pods with local storage (use --delete-emptydir-data to override): a/store',
       'cannot delete Pods that declare no controller (use --force to override): a/bare',
     ]);
-    const all = sortPods(pods, { ignoreDaemonsets: true, deleteEmptydirData: true, force: true });
+    const all = selectPodsToDrain(pods, { ignoreDaemonsets: true, deleteEmptydirData: true, force: true });
     expect(all.errors).toEqual([]);
-    expect(all.leaving.map(({ metadata }) => metadata.name)).toEqual(['set', 'store', 'bare', 'over']);
+    expect(all.evictable.map(({ metadata }) => metadata.name)).toEqual(['set', 'store', 'bare', 'over']);
     expect(all.warnings).toBe(
       'ignoring DaemonSet-managed Pods: a/daemon; deleting Pods that declare no controller: a/bare',
     );
@@ -185,17 +185,17 @@ describe('taint', () => {
   });
 
   test('the same taint cannot be set twice, or set and removed', () => {
-    expect(() => taintsOf(['a:NoSchedule', 'a=b:NoSchedule'])).toThrow(
+    expect(() => parseTaintChange(['a:NoSchedule', 'a=b:NoSchedule'])).toThrow(
       'duplicated taints with the same key and effect',
     );
-    expect(() => taintsOf(['a:NoSchedule', 'a-'])).toThrow('can not both modify and remove');
-    expect(wordOf(taintsOf(['a:NoSchedule', 'b-']))).toBe('modified');
+    expect(() => parseTaintChange(['a:NoSchedule', 'a-'])).toThrow('can not both modify and remove');
+    expect(taintResultText(parseTaintChange(['a:NoSchedule', 'b-']))).toBe('modified');
     const both = [
       { key: 'a', effect: 'NoSchedule' },
       { key: 'a', effect: 'NoExecute' },
     ] as const;
-    expect(changed('n1', both, taintsOf(['a:NoExecute-']), false)).toEqual([both[0]]);
-    expect(changed('n1', both, taintsOf(['a-']), false)).toEqual([]);
+    expect(applyTaintChange('n1', both, parseTaintChange(['a:NoExecute-']), false)).toEqual([both[0]]);
+    expect(applyTaintChange('n1', both, parseTaintChange(['a-']), false)).toEqual([]);
   });
 });
 

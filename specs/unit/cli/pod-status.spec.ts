@@ -1,4 +1,4 @@
-import { summarise } from '../../../schemas/columns/pod-status.ts';
+import { summarisePod } from '../../../schemas/columns/pod-status.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { NOW_MS } from './objects.ts';
 
@@ -191,7 +191,7 @@ describe("the READY, STATUS and RESTARTS columns of a pod", () => {
       pod({ phase: 'Succeeded' }, { metadata: { deletionTimestamp: 'x' } }),
       ['0/1', 'Succeeded', '0'],
     ],
-  ])("match kubectl for the case: %s", (_name, given, [ready, word, restarts]) => {
-    expect(summarise(given, NOW_MS)).toEqual({ ready, status: word, restarts });
+  ])("match kubectl for the case: %s", (_name, given, [ready, statusText, restarts]) => {
+    expect(summarisePod(given, NOW_MS)).toEqual({ ready, status: statusText, restarts });
   });
 });

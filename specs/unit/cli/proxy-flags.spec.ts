@@ -1,7 +1,7 @@
 // The Service proxy flags of `up`, `node` and `node join`.
 
-import { proxyOf } from '../../../cli/up/proxy-flags.ts';
-import { settingsOf } from '../../../cli/up/settings.ts';
+import { parseProxyFlags } from '../../../cli/up/proxy-flags.ts';
+import { parseSettings } from '../../../cli/up/settings.ts';
 
 test.each([
   [{}, undefined],
@@ -12,7 +12,7 @@ test.each([
   ],
   [{ ipvsScheduler: 'sh' }, { scheduler: 'sh' }],
 ])("parses the flags %j as %j", (flags, choice) => {
-  expect(proxyOf(flags, 'up')).toEqual(choice);
+  expect(parseProxyFlags(flags, 'up')).toEqual(choice);
 });
 
 test.each([
@@ -29,12 +29,12 @@ test.each([
     '--ipvs-scheduler applies only to ip_vs: omit --proxy-mode nftables',
   ],
 ])("rejects the flags %j", (flags, message) => {
-  expect(() => proxyOf(flags, 'up')).toThrow(message);
+  expect(() => parseProxyFlags(flags, 'up')).toThrow(message);
 });
 
 test("a joining machine saves all node flags in its settings", () => {
   const flags = { systemReserved: 'cpu=200m', evictionHard: 'memory.available<1Gi', ipvsScheduler: 'lc' };
-  expect(settingsOf(flags, 'node', 'containerd')).toMatchObject({
+  expect(parseSettings(flags, 'node', 'containerd')).toMatchObject({
     reserved: { cpuMillis: 200 },
     evictionHard: expect.arrayContaining([{ signal: 'memory.available', amount: 1024 ** 3 }]),
     proxy: { scheduler: 'lc' },

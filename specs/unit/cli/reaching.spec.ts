@@ -2,13 +2,13 @@
 import { TroupeError } from '../../../schemas/errors.ts';
 import { Rig } from './rig.ts';
 
-const named = (name: string) =>
+const podManifest = (name: string) =>
   `{apiVersion: v1, kind: Pod, metadata: {name: ${name}}, spec: {containers: [{name: a, image: b}, {name: c, image: d}]}}\n`;
 
 let rig: Rig;
 beforeEach(async () => {
   rig = await Rig.start();
-  await rig.run('apply -f pod.yaml', { files: { 'pod.yaml': named('web') } });
+  await rig.run('apply -f pod.yaml', { files: { 'pod.yaml': podManifest('web') } });
   await rig.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
 });
 afterEach(() => rig.stop());
@@ -16,9 +16,9 @@ afterEach(() => rig.stop());
 describe('exec', () => {
   test("passes on the arguments after --, and returns the output and exit code", async () => {
     let command: string[] = [];
-    rig.streams = async (_verb, asked, stream) => {
-      command = asked.command;
-      await stream.write('stdout', Buffer.from(`in ${asked.container}\n`));
+    rig.streams = async (_verb, request, stream) => {
+      command = request.command;
+      await stream.write('stdout', Buffer.from(`in ${request.container}\n`));
       await stream.write('stderr', Buffer.from('oh\n'));
       return { exitCode: 7 };
     };
@@ -36,10 +36,10 @@ describe('exec', () => {
   });
 
   test("forwards stdin, and requests a TTY only if the client has one", async () => {
-    rig.streams = async (_verb, asked, stream) => {
+    rig.streams = async (_verb, request, stream) => {
       let input = '';
       for await (const piece of stream.read('stdin')) input += Buffer.from(piece).toString();
-      await stream.write('stdout', Buffer.from(`${input} ${asked.tty}`));
+      await stream.write('stdout', Buffer.from(`${input} ${request.tty}`));
       return { exitCode: 0 };
     };
     expect(await rig.run('exec -i -t web -c a -- cat', { stdin: 'abc' })).toEqual({
@@ -103,15 +103,15 @@ test.each([
 });
 
 test("attach prints the container's output", async () => {
-  rig.streams = async (verb, asked, stream) => {
-    await stream.write('stdout', Buffer.from(`${verb} ${asked.container}\n`));
+  rig.streams = async (verb, request, stream) => {
+    await stream.write('stdout', Buffer.from(`${verb} ${request.container}\n`));
     return { exitCode: 0 };
   };
   expect(await rig.run('attach web -c c')).toEqual({ code: 0, out: 'attach c\n', err: '' });
 });
 
 test("port-forward prints its local address, and exits when the pod is deleted", async () => {
-  const running = rig.begin('port-forward web :80');
+  const running = rig.spawn('port-forward web :80');
   expect(await running.printed(/Forwarding from 127\.0\.0\.1:\d+ -> 80\n/)).toMatch(/^Forwarding/);
   await rig.client.delete('pods', 'web', { gracePeriodSeconds: 0 });
   expect(await running.outcome).toMatchObject({
@@ -122,7 +122,7 @@ test("port-forward prints its local address, and exits when the pod is deleted",
 
 test("exec and attach reject a completed pod with kubectl's messages", async () => {
   await rig.agent.report(await rig.client.get('pods', 'web'), { phase: 'Succeeded' });
-  const why = 'a container in a completed pod; current phase is Succeeded';
-  expect((await rig.run('exec web -- ls')).err).toContain(`cannot exec into ${why}`);
-  expect((await rig.run('attach web')).err).toContain(`cannot attach ${why}`);
+  const reason = 'a container in a completed pod; current phase is Succeeded';
+  expect((await rig.run('exec web -- ls')).err).toContain(`cannot exec into ${reason}`);
+  expect((await rig.run('attach web')).err).toContain(`cannot attach ${reason}`);
 });

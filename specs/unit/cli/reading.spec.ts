@@ -13,7 +13,7 @@ spec:
     ports:
     - containerPort: 80
 `;
-const named = (name: string, labels = '{}') =>
+const podManifest = (name: string, labels = '{}') =>
   `{apiVersion: v1, kind: Pod, metadata: {name: ${name}, labels: ${labels}}, spec: {containers: ` +
   `[{name: a, image: b}]}}\n`;
 
@@ -29,7 +29,7 @@ const running = (name: string) =>
 
 describe('get', () => {
   beforeEach(async () => {
-    const all = { 'all.yaml': `${named('web', '{app: web}')}---\n${named('db')}` };
+    const all = { 'all.yaml': `${podManifest('web', '{app: web}')}---\n${podManifest('db')}` };
     await rig.run('apply -f all.yaml', { files: all });
     await Promise.all([running('web'), running('db')]);
   });
@@ -86,7 +86,7 @@ describe('get', () => {
   });
 
   test("-w prints a row for each change", async () => {
-    const watch = rig.begin('get pods -w -o name');
+    const watch = rig.spawn('get pods -w -o name');
     await watch.printed(/pod\/db\npod\/web\n/);
     await rig.client.patch('pods', 'web', { metadata: { labels: { app: 'new' } } });
     expect(await watch.printed(/(pod\/web\n(.*\n)*){2}/)).toBe('pod/db\npod/web\npod/web\n');
@@ -95,7 +95,7 @@ describe('get', () => {
   });
 
   test("-w shows a claim changing from Pending to Bound", async () => {
-    const watch = rig.begin('get pvc -w');
+    const watch = rig.spawn('get pvc -w');
     await rig.client.create(claim('data', '1Gi'));
     await watch.printed(/data +Pending/);
     await rig.client.create(volume('disk', '2Gi'));
@@ -122,8 +122,8 @@ describe('get', () => {
   });
 
   test("events filters by --for and --types, and rejects invalid values", async () => {
-    const rows = async (words: string) =>
-      (await rig.run(`events --no-headers ${words}`)).out.split('\n').filter(Boolean);
+    const rows = async (flags: string) =>
+      (await rig.run(`events --no-headers ${flags}`)).out.split('\n').filter(Boolean);
     const all = await rows('--for pod/web');
     expect(all.length).toBeGreaterThan(0);
     expect(all.every((row) => row.includes('Pod/web'))).toBe(true);
@@ -156,9 +156,9 @@ test("describe matches a name prefix and prints Events last", async () => {
 
 describe('logs', () => {
   test("reads the default container or a named one", async () => {
-    rig.logs = (asked) => [`${asked.container} ${asked.tailLines ?? 'all'} `, 'done\n'];
+    rig.logs = (request) => [`${request.container} ${request.tailLines ?? 'all'} `, 'done\n'];
     const two = {
-      'two.yaml': named('two').replace('[{name: a, image: b}]', '[{name: a, image: b}, {name: c, image: d}]'),
+      'two.yaml': podManifest('two').replace('[{name: a, image: b}]', '[{name: a, image: b}, {name: c, image: d}]'),
     };
     await rig.run('apply -f two.yaml', { files: two });
     await running('two');
@@ -182,7 +182,7 @@ describe('logs', () => {
 
 describe('facts', () => {
   test("prints one readable line per fact", async () => {
-    const facts = rig.begin('facts pods --count 2');
+    const facts = rig.spawn('facts pods --count 2');
     await rig.run('apply -f pod.yaml', { files });
     const { code, out } = await facts.outcome;
     expect(code).toBe(0);
@@ -192,8 +192,8 @@ describe('facts', () => {
     ]);
   });
   test("prints CloudEvents with -o json", async () => {
-    const facts = rig.begin('facts pod/two -o json --count 1');
-    await rig.run('apply -f all.yaml', { files: { 'all.yaml': `${named('one')}---\n${named('two')}` } });
+    const facts = rig.spawn('facts pod/two -o json --count 1');
+    await rig.run('apply -f all.yaml', { files: { 'all.yaml': `${podManifest('one')}---\n${podManifest('two')}` } });
     const fact = JSON.parse((await facts.outcome).out);
     expect(fact).toMatchObject({
       specversion: '1.0',
@@ -202,7 +202,7 @@ describe('facts', () => {
     });
   });
   test("runs until it is interrupted", async () => {
-    const facts = rig.begin('facts');
+    const facts = rig.spawn('facts');
     await rig.run('apply -f pod.yaml', { files });
     await facts.printed(/created/);
     facts.stop();

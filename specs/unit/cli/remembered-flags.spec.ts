@@ -4,8 +4,8 @@ import { command as host } from '../../../cli/commands/host.ts';
 import { command as node } from '../../../cli/commands/node.ts';
 import { command as up } from '../../../cli/commands/up.ts';
 import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
-import { type SettingFlags, settingsOf } from '../../../cli/up/settings.ts';
-import type { Plan } from '../../../daemon/place.ts';
+import { type SettingFlags, parseSettings } from '../../../cli/up/settings.ts';
+import type { ClusterPlan } from '../../../daemon/place.ts';
 
 function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): SettingFlags {
   const command = new Command('up').exitOverride();
@@ -14,7 +14,7 @@ function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): Sett
 }
 
 const savedAfter = (...lines: string[]) =>
-  lines.reduce((flags, line) => mergeFlags(parse(line), { flags } as Plan).saved, {});
+  lines.reduce((flags, line) => mergeFlags(parse(line), { flags } as ClusterPlan).saved, {});
 
 test('flags are inherited, overridden, turned off and forgotten one by one', () => {
   const first = '--sync-always --node a --max-replicas 5';
@@ -35,19 +35,19 @@ test('a plan without flags yields the same settings again', () => {
     --system-reserved memory=1Gi --proxy-mode ipvs --ipvs-scheduler rr --node-monitor-grace-period 5s
     --node-eviction-rate 3 --service-cluster-ip-range 10.97.0.0/16 --service-node-port-range 31000-31999
     --load-balancer-pool 192.0.2.0/28`);
-  const settings = settingsOf(flags, 'up', 'simulated');
-  const recovered = mergeFlags({}, { ...settings, node: 'a', syncAlways: true } as Plan).flags;
-  expect(settingsOf(recovered, 'up', 'simulated')).toEqual(settings);
+  const settings = parseSettings(flags, 'up', 'simulated');
+  const recovered = mergeFlags({}, { ...settings, node: 'a', syncAlways: true } as ClusterPlan).flags;
+  expect(parseSettings(recovered, 'up', 'simulated')).toEqual(settings);
   expect(recovered).toMatchObject({ node: 'a', syncAlways: true, runtime: 'simulated' });
 });
 
 test.each(['0', '1.5', 'many'])("rejects --max-cluster-pods %s", (maxClusterPods) => {
-  expect(() => settingsOf({ maxClusterPods }, 'up', 'simulated')).toThrow('must be a positive integer');
+  expect(() => parseSettings({ maxClusterPods }, 'up', 'simulated')).toThrow('must be a positive integer');
 });
 
 test('--terminated-pod-gc-threshold takes a count, or 0', () => {
   const limitsOf = (text: string) =>
-    settingsOf(parse(`--terminated-pod-gc-threshold=${text}`), 'up', 'simulated').clusterLimits;
+    parseSettings(parse(`--terminated-pod-gc-threshold=${text}`), 'up', 'simulated').clusterLimits;
   expect(['0', '5'].map(limitsOf)).toEqual([{ terminatedPodThreshold: 0 }, { terminatedPodThreshold: 5 }]);
   for (const text of ['-1', '1.5', ''])
     expect(() => limitsOf(text)).toThrow('must be a non-negative integer');

@@ -21,15 +21,15 @@ import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
 import type { LogsRequest } from '../../../schemas/protocols/node.ts';
 import { FakeAgent } from '../../support/fake-agent.ts';
 
-export interface Outcome {
+export interface CommandOutcome {
   readonly code: number;
   readonly out: string;
   readonly err: string;
 }
 
 /** A command that is still running. */
-export interface Running {
-  readonly outcome: Promise<Outcome>;
+export interface RunningCommand {
+  readonly outcome: Promise<CommandOutcome>;
   /** Resolves to the output so far, once it matches the pattern. */
   readonly printed: (pattern: RegExp) => Promise<string>;
   readonly stop: () => void;
@@ -45,7 +45,7 @@ export interface RigOptions {
 }
 
 /** Timeout for each wait for output. A passing spec never reaches it. */
-const PATIENCE_MS = 10_000;
+const OUTPUT_TIMEOUT_MS = 10_000;
 
 export class Rig {
   readonly clock: Clock = systemClock({ background: true });
@@ -55,9 +55,9 @@ export class Rig {
   readonly client: Client;
   readonly contexts: Context[] = [];
   /** Produces the node's reply to a logs request. */
-  logs: (asked: LogsRequest) => string[] = () => [];
+  logs: (request: LogsRequest) => string[] = () => [];
   /** Handles the node's other streams, and resolves to the stream's result. */
-  streams: (verb: string, asked: any, stream: ByteStream) => Promise<unknown> = async () => undefined;
+  streams: (verb: string, request: any, stream: ByteStream) => Promise<unknown> = async () => undefined;
   readonly #random = seededRandom('rig');
   #silent = false;
 
@@ -85,13 +85,13 @@ export class Rig {
   }
 
   /** Makes the node ignore all further messages. */
-  silence(): void {
+  silenceNode(): void {
     this.#silent = true;
   }
 
-  private async serve(verb: string, asked: any, stream: ByteStream): Promise<unknown> {
-    if (verb !== 'logs') return this.streams(verb, asked, stream);
-    for (const part of this.logs(asked)) await stream.write('log', Buffer.from(part));
+  private async serve(verb: string, request: any, stream: ByteStream): Promise<unknown> {
+    if (verb !== 'logs') return this.streams(verb, request, stream);
+    for (const part of this.logs(request)) await stream.write('log', Buffer.from(part));
     return undefined;
   }
 
@@ -131,18 +131,18 @@ export class Rig {
   }
 
   /** Runs a command line until it exits. */
-  async run(line: string, options: RigOptions = {}): Promise<Outcome> {
-    return this.begin(line, options).outcome;
+  async run(line: string, options: RigOptions = {}): Promise<CommandOutcome> {
+    return this.spawn(line, options).outcome;
   }
 
-  begin(line: string, options: RigOptions = {}): Running {
+  spawn(line: string, options: RigOptions = {}): RunningCommand {
     const stopping = new AbortController();
     const text = { out: '', err: '' };
     const watchers = new Set<() => void>();
     const output = (name: 'out' | 'err') => ({
       isTty: options.tty === true,
-      write(given: string | Uint8Array) {
-        text[name] += typeof given === 'string' ? given : Buffer.from(given).toString('utf8');
+      write(chunk: string | Uint8Array) {
+        text[name] += typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString('utf8');
         for (const watcher of watchers) watcher();
       },
       drained: async () => {},
@@ -157,21 +157,21 @@ export class Rig {
       files: async (path) => filesOf(path, options.files ?? {}),
       zoneMinutes: () => 0,
     };
-    const outcome = run(words(line), this.#world(io, options.clock)).then((code) => ({ code, ...text }));
+    const outcome = run(splitCommandLine(line), this.#world(io, options.clock)).then((code) => ({ code, ...text }));
     const printed = (pattern: RegExp) =>
       new Promise<string>((resolve, reject) => {
-        const said = () => `${text.out}${text.err}`;
-        const timer = this.clock.after(PATIENCE_MS, () =>
-          reject(new Error(`"${line}" did not print ${pattern} within ${PATIENCE_MS} ms, but: ${said()}`)),
+        const printedSoFar = () => `${text.out}${text.err}`;
+        const timer = this.clock.after(OUTPUT_TIMEOUT_MS, () =>
+          reject(new Error(`"${line}" did not print ${pattern} within ${OUTPUT_TIMEOUT_MS} ms, but: ${printedSoFar()}`)),
         );
-        const look = () => {
-          if (!pattern.test(said())) return;
-          watchers.delete(look);
+        const check = () => {
+          if (!pattern.test(printedSoFar())) return;
+          watchers.delete(check);
           timer.cancel();
-          resolve(said());
+          resolve(printedSoFar());
         };
-        watchers.add(look);
-        look();
+        watchers.add(check);
+        check();
       });
     return { outcome, printed, stop: () => stopping.abort() };
   }
@@ -230,6 +230,6 @@ function filesOf(path: string, files: Record<string, string>): { name: string; b
 }
 
 /** Splits a command line at spaces, except inside single quotes. */
-export function words(line: string): string[] {
+export function splitCommandLine(line: string): string[] {
   return [...line.matchAll(/'([^']*)'|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain!);
 }

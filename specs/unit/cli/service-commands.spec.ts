@@ -28,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => rig.stop());
 
 /** The main fields of the Service that the command would create. */
-async function made(line: string): Promise<any> {
+async function generatedService(line: string): Promise<any> {
   const { out, err } = await rig.run(`${line} --dry-run=client -o yaml`);
   if (err !== '') throw new Error(err);
   const { metadata, spec } = parse(out);
@@ -98,7 +98,7 @@ test.each<[string, object]>([
     { type: 'ExternalName', externalName: 'a.example', ports: [] },
   ],
 ])("troupe %s generates the same Service as kubectl", async (line, expected) => {
-  expect(await made(line)).toMatchObject(expected);
+  expect(await generatedService(line)).toMatchObject(expected);
 });
 
 test.each([
@@ -189,8 +189,8 @@ describe("svc/NAME resolves to one of the Service's pods", () => {
   test.each([
     ['svc/front :80', /^Forwarding from 127.0.0.1:\d+ -> 8080$/m],
     ['service/front :web', /^Forwarding from 127.0.0.1:\d+ -> 8080$/m],
-  ])("port-forward %s forwards to the target port", async (words, expected) => {
-    const forward = rig.begin(`port-forward --address=127.0.0.1 ${words}`);
+  ])("port-forward %s forwards to the target port", async (args, expected) => {
+    const forward = rig.spawn(`port-forward --address=127.0.0.1 ${args}`);
     expect(await forward.printed(/-> /)).toMatch(expected);
     forward.stop();
     expect((await forward.outcome).code).toBe(130);
@@ -202,8 +202,8 @@ describe("svc/NAME resolves to one of the Service's pods", () => {
     ['svc/front 9:53', 'UDP protocol is not supported for 53'],
     ['svc/front 9:lost', "Pod 'front' does not have a named port 'nope'"],
     ['svc/front 1:2:3', "invalid port format '1:2:3'"],
-  ])("rejects port-forward %s", async (words, expected) => {
-    expect(await rig.run(`port-forward ${words}`)).toEqual({ code: 1, out: '', err: `error: ${expected}\n` });
+  ])("rejects port-forward %s", async (args, expected) => {
+    expect(await rig.run(`port-forward ${args}`)).toEqual({ code: 1, out: '', err: `error: ${expected}\n` });
   });
 
   test("logs and exec use a pod of the Service", async () => {
@@ -212,8 +212,8 @@ describe("svc/NAME resolves to one of the Service's pods", () => {
     expect(await rig.run('logs svc/stored')).toMatchObject({
       err: expect.stringMatching(/^Found \d pods, using pod\//),
     });
-    rig.streams = async (_verb, asked, stream) => {
-      await stream.write('stdout', Buffer.from(`in ${asked.container}`));
+    rig.streams = async (_verb, request, stream) => {
+      await stream.write('stdout', Buffer.from(`in ${request.container}`));
       return { exitCode: 0 };
     };
     expect(await rig.run('exec svc/front -- ls')).toMatchObject({ code: 0, out: 'in main' });

@@ -1,6 +1,6 @@
 // `get` and `describe` for Services and their endpoints. The expected output is kubectl's for the same objects.
 
-import { Page } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/page.ts';
 import { describeEndpoints, describeService, describeSlice } from '../../../cli/describe/service.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
@@ -90,8 +90,8 @@ test("get prints Endpoints and EndpointSlices, and a Service's selector with -o 
   expect(row('services', service({ selector: { b: '2', a: '1' } }), true).at(-1)).toBe('a=1,b=2');
 });
 
-function described(write: (page: Page) => void): string[] {
-  const page = new Page({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+function described(write: (page: DescribeWriter) => void): string[] {
+  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
   write(page);
   return page.toString().trimEnd().split('\n');
 }

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { containerProblem, simulatedDemo } from '../../../cli/demo/simulated.ts';
 import { Progress } from '../../../cli/up/progress.ts';
-import type { Probe } from '../../../daemon/checks/check.ts';
+import type { MachineProbe } from '../../../daemon/checks/check.ts';
 import { realProbe } from '../../../daemon/checks/probe.ts';
-import { ownFile, systemClock } from '../../../messaging/system/index.ts';
+import { packageFile, systemClock } from '../../../messaging/system/index.ts';
 
-function machine(capabilities: string, absent?: string): Probe {
+function machine(capabilities: string, absent?: string): MachineProbe {
   const files: Record<string, string> = {
     '/proc/self/status': `CapEff:\t${capabilities}\n`,
     '/proc/self/mounts': 'cgroup2 /sys/fs/cgroup cgroup2 rw 0 0\n',
@@ -33,7 +33,7 @@ test('the simulated demo prints facts, status and messages, and fetches no page'
   const lines: string[] = [];
   const clock = systemClock();
   await simulatedDemo({
-    manifest: readFileSync(ownFile('examples/nginx-pod.yaml'), 'utf8'),
+    manifest: readFileSync(packageFile('examples/nginx-pod.yaml'), 'utf8'),
     clock,
     progress: new Progress({ write: () => true, drained: async () => {}, isTty: false }, clock),
     print: (line) => lines.push(line),

@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
-import { makePlace } from '../../../daemon/place.ts';
+import { createStateDirectory } from '../../../daemon/place.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 let directory: string;
@@ -13,7 +13,7 @@ beforeEach(() => {
 afterEach(() => fs.rmSync(directory, { recursive: true, force: true }));
 
 const VOLUME = 'node/persistent/local-path/pvc-1/file';
-const OWN = [
+const TROUPE_FILES = [
   'host.log',
   'up.log.1',
   'nats/nats-server.log.2026.01.02.03.04.05.6',
@@ -57,7 +57,7 @@ async function troupe(line: string, typed?: string): Promise<string> {
 
 test("down removes the whole directory of a cluster without persistent volumes", async () => {
   writePlan();
-  write(...OWN);
+  write(...TROUPE_FILES);
   expect(await troupe('down')).toBe(
     `erased from ${directory}: the store with all objects, credentials, settings, logs\ncluster "dev" is down\nexit 0`,
   );
@@ -67,7 +67,7 @@ test("down removes the whole directory of a cluster without persistent volumes",
 
 test("down keeps persistent volumes unless --volumes is given", async () => {
   writePlan();
-  write(...OWN, VOLUME);
+  write(...TROUPE_FILES, VOLUME);
   expect(await troupe('down')).toContain('kept 1 persistent volume in');
   expect(await troupe('down')).toContain('is not up');
   expect(files()).toEqual([VOLUME]);
@@ -76,7 +76,7 @@ test("down keeps persistent volumes unless --volumes is given", async () => {
 });
 
 test("down keeps the user's files, even inside Troupe's directories", async () => {
-  const mine = [
+  const userFiles = [
     '.git/HEAD',
     'app.log',
     'nats/my.creds',
@@ -85,11 +85,11 @@ test("down keeps the user's files, even inside Troupe's directories", async () =
     'node/index.js',
   ];
   writePlan();
-  write(...OWN, ...mine, VOLUME);
+  write(...TROUPE_FILES, ...userFiles, VOLUME);
   expect(await troupe('down')).toContain('kept files that Troupe did not create: .git, app.log');
   write('up.log');
   await troupe('down --volumes');
-  expect(files()).toEqual([...mine, 'up.log']);
+  expect(files()).toEqual([...userFiles, 'up.log']);
 });
 
 test("down keeps a kubeconfig that was copied to a joined node", async () => {
@@ -109,9 +109,9 @@ test.each([
   ['stop', '', true, 0],
 ])('on a terminal, %s with the answer %j keeps the data: %s', async (line, typed, isKept, code) => {
   writePlan();
-  write(...OWN);
+  write(...TROUPE_FILES);
   expect(await troupe(line, typed)).toContain(`exit ${code}`);
-  expect(OWN.filter((name) => fs.existsSync(join(directory, name)))).toEqual(isKept ? OWN : []);
+  expect(TROUPE_FILES.filter((name) => fs.existsSync(join(directory, name)))).toEqual(isKept ? TROUPE_FILES : []);
 });
 
 test.each([
@@ -130,8 +130,8 @@ test.each([
 test("a directory with other files keeps its mode, and is rejected if it is world-writable", () => {
   write('index.html');
   fs.chmodSync(directory, 0o755);
-  makePlace(directory);
+  createStateDirectory(directory);
   expect(fs.statSync(directory).mode & 0o777).toBe(0o755);
   fs.chmodSync(directory, 0o777);
-  expect(() => makePlace(directory)).toThrow('every user can write to it');
+  expect(() => createStateDirectory(directory)).toThrow('every user can write to it');
 });

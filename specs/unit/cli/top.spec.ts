@@ -22,7 +22,7 @@ beforeEach(async () => {
 afterEach(() => rig.stop());
 
 /** Creates two pods and sets their usage. Each container uses more CPU and less memory than the previous one. */
-async function used(): Promise<void> {
+async function createPodsWithUsage(): Promise<void> {
   await rig.client.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'other' } } as any);
   await rig.client.apply([pod('web', 'default', { app: 'web' }), pod('db', 'other', { app: 'db' })] as any);
   const pods: object[] = [];
@@ -45,7 +45,7 @@ async function used(): Promise<void> {
 }
 
 test("top pods supports --containers, --sort-by, -A, a selector and a name", async () => {
-  await used();
+  await createPodsWithUsage();
   const top = async (line: string) => (await rig.run(`top ${line}`)).out;
   expect(await top('pods')).toBe('NAME   CPU(cores)   MEMORY(bytes)\nweb    5m           17Mi\n');
   expect(await top('pods -A --sort-by cpu')).toBe(
@@ -63,7 +63,7 @@ test("top pods supports --containers, --sort-by, -A, a selector and a name", asy
 });
 
 test("top nodes shows percentages, and -o json prints metrics.k8s.io lists", async () => {
-  await used();
+  await createPodsWithUsage();
   expect((await rig.run('top nodes')).out).toBe(
     'NAME   CPU(cores)   CPU%   MEMORY(bytes)   MEMORY%\nn1     1000m        25%    2048Mi          25%\n',
   );
@@ -97,7 +97,7 @@ test("top nodes shows percentages, and -o json prints metrics.k8s.io lists", asy
 });
 
 test("a node with an invalid usage response is reported and omitted", async () => {
-  await used();
+  await createPodsWithUsage();
   rig.agent.usage = { at: 'yesterday' };
   expect(await rig.run('top nodes')).toEqual({
     code: 1,

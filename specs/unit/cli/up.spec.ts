@@ -1,11 +1,11 @@
 // The pure parts of up, down and doctor: process command lines, registry mirrors, and checks on a fake machine.
 
-import { directoryOf, leftoverChecks } from '../../../cli/doctor/leftovers.ts';
+import { stateDirectoryInCommand, leftoverChecks } from '../../../cli/doctor/leftovers.ts';
 import { machineChecks, nodeCheck } from '../../../cli/doctor/machine-checks.ts';
-import { mirrorsOf } from '../../../cli/up/mirrors.ts';
+import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
 import { commandName } from '../../../cli/up/say.ts';
-import type { Probe } from '../../../daemon/checks/check.ts';
-import { roleOf } from '../../../daemon/roles.ts';
+import type { MachineProbe } from '../../../daemon/checks/check.ts';
+import { roleOfCommandLine } from '../../../daemon/roles.ts';
 
 const MAIN = '/opt/troupe/dist/cli/main.js';
 
@@ -19,8 +19,8 @@ test.each([
   [['vim', MAIN, 'host', '--directory', '/a'], undefined],
   [['node', '/x/other.js', 'host', '--directory', '/a'], undefined],
   [[], undefined],
-])("finds the role of the command line %j", (words, role) => {
-  expect(roleOf(words, '/a')).toBe(role);
+])("finds the role of the command line %j", (argv, role) => {
+  expect(roleOfCommandLine(argv, '/a')).toBe(role);
 });
 
 test.each([
@@ -30,8 +30,8 @@ test.each([
   [['/usr/bin/containerd', '-c', '/a/node/containerd/config.toml'], '/a'],
   [['/usr/bin/containerd-shim-runc-v2', '-address', '/a/node/containerd/containerd.sock'], '/a'],
   [['/usr/bin/containerd', '-c', '/etc/containerd/config.toml'], undefined],
-])("finds the state directory of the command line %j", (words, directory) => {
-  expect(directoryOf(words)).toBe(directory);
+])("finds the state directory of the command line %j", (argv, directory) => {
+  expect(stateDirectoryInCommand(argv)).toBe(directory);
 });
 
 test("reports all nftables tables of a node whose directory was deleted, and no other tables", async () => {
@@ -44,19 +44,19 @@ test("reports all nftables tables of a node whose directory was deleted, and no 
       stdout: program === 'nft' ? tables.map((name) => `table ip ${name}\n`).join('') : '',
       stderr: '',
     }),
-  } as unknown as Probe;
+  } as unknown as MachineProbe;
   expect((await leftoverChecks(probe, [])).map(({ cure }) => cure)).toEqual(
     tables.slice(0, 3).map((name) => `nft delete table ip ${name}`),
   );
 });
 
 test("parses per-registry mirrors and a default mirror", () => {
-  expect(mirrorsOf(['docker.io=http://127.0.0.1:5000', 'https://mirror.example/a=b'])).toEqual({
+  expect(parseRegistryMirrors(['docker.io=http://127.0.0.1:5000', 'https://mirror.example/a=b'])).toEqual({
     'docker.io': 'http://127.0.0.1:5000',
     _default: 'https://mirror.example/a=b',
   });
-  expect(() => mirrorsOf(['docker.io'])).toThrow('invalid --registry-mirror "docker.io": use NAME=URL');
-  expect(() => mirrorsOf(['../x=http://a'])).toThrow('invalid --registry-mirror');
+  expect(() => parseRegistryMirrors(['docker.io'])).toThrow('invalid --registry-mirror "docker.io": use NAME=URL');
+  expect(() => parseRegistryMirrors(['../x=http://a'])).toThrow('invalid --registry-mirror');
 });
 
 test("names the program the way the user invoked it", () => {
@@ -76,7 +76,7 @@ test("requires Node.js 20.11 or newer", () => {
 });
 
 /** A fake machine that has only these files. */
-function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number): Probe {
+function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number): MachineProbe {
   return {
     read: async (path) => files[path],
     list: async () => [],

@@ -38,11 +38,11 @@ test("reports a cluster with no context file and no --server", async () => {
 
 test("Ctrl-C cancels a request in flight", async () => {
   await rig.host.stop();
-  const waiting = rig.begin('get pods --request-timeout 60s', { tty: true });
-  const told = 'Waiting for the cluster "dev" to respond; press Ctrl-C to cancel\n';
-  expect(await waiting.printed(/Waiting/)).toBe(told);
+  const waiting = rig.spawn('get pods --request-timeout 60s', { tty: true });
+  const notice = 'Waiting for the cluster "dev" to respond; press Ctrl-C to cancel\n';
+  expect(await waiting.printed(/Waiting/)).toBe(notice);
   waiting.stop();
-  expect(await waiting.outcome).toEqual({ code: 130, out: '', err: told });
+  expect(await waiting.outcome).toEqual({ code: 130, out: '', err: notice });
 });
 
 describe("invalid command lines", () => {
@@ -141,7 +141,7 @@ describe('help', () => {
     expect(out).not.toContain('--nodes');
     expect((await rig.run('lab --nodes 0 up')).err).toContain('invalid argument "0" for "--nodes"');
   });
-  const OWN = [
+  const CLIENT_COMMANDS = [
     'get',
     'describe',
     'apply',
@@ -153,7 +153,7 @@ describe('help', () => {
     'api-resources',
     'version',
   ];
-  test.each(OWN)("%s --help has usage, examples and the global options", async (name) => {
+  test.each(CLIENT_COMMANDS)("%s --help has usage, examples and the global options", async (name) => {
     const { code, out, err } = await rig.run(`${name} --help`);
     expect({ code, err }).toEqual({ code: 0, err: '' });
     expect(out).toContain(`Usage: troupe ${name} `);

@@ -1,6 +1,6 @@
 // `get` and `describe` for volumes, claims and classes. The expected output is kubectl's for the same objects.
 
-import { Page } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/page.ts';
 import { describeClaim, describeClass, describePersistentVolume } from '../../../cli/describe/storage.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
@@ -35,9 +35,9 @@ const pv: any = {
   status: { phase: 'Bound' },
 };
 const dataSource = { apiGroup: 'snapshot.storage.k8s.io', kind: 'VolumeSnapshot', name: 'before' };
-const ofPv = { volumeName: 'pv', storageClassName: 'fast', volumeMode: 'Filesystem' };
+const boundSpec = { volumeName: 'pv', storageClassName: 'fast', volumeMode: 'Filesystem' };
 const pvc: any = {
-  ...claim('web', '5Gi', { ...ofPv, dataSource }),
+  ...claim('web', '5Gi', { ...boundSpec, dataSource }),
   status: { phase: 'Bound', capacity: { storage: '8Gi' }, accessModes: ['ReadWriteOnce'] },
 };
 for (const object of [pv, pvc])
@@ -74,8 +74,8 @@ test("get prints the columns of volumes, claims and StorageClasses", () => {
     AGE: expect.any(String),
     VOLUMEMODE: 'Filesystem',
   });
-  const ending = { ...pvc, metadata: { ...pvc.metadata, deletionTimestamp: creationTimestamp } };
-  expect(rowOf('persistentvolumeclaims', ending).STATUS).toBe('Terminating');
+  const terminating = { ...pvc, metadata: { ...pvc.metadata, deletionTimestamp: creationTimestamp } };
+  expect(rowOf('persistentvolumeclaims', terminating).STATUS).toBe('Terminating');
   expect(rowOf('storageclasses', storageClass('usual', {}, true))).toEqual({
     NAME: 'usual (default)',
     PROVISIONER: 'troupe.dev/local-path',
@@ -125,8 +125,8 @@ test("get prints the columns of snapshots, snapshot contents and snapshot classe
   });
 });
 
-function textOf(describe: (page: Page) => void): string {
-  const page = new Page({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+function textOf(describe: (page: DescribeWriter) => void): string {
+  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
   describe(page);
   return page.toString();
 }

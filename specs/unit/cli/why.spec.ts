@@ -1,5 +1,5 @@
 // The output of `troupe why`: text for a pending and a running pod, JSON and YAML, and errors.
-import { textOf } from '../../../cli/commands/why.ts';
+import { formatPlacementReport } from '../../../cli/commands/why.ts';
 import type { PlacementReport } from '../../../schemas/placement-report.ts';
 import { Rig } from './rig.ts';
 
@@ -24,7 +24,7 @@ const pending: PlacementReport = {
 };
 
 test("prints the result for each node for a pending pod", () => {
-  expect(textOf(pending)).toBe(
+  expect(formatPlacementReport(pending)).toBe(
     [
       'Pod default/web is Pending.',
       'Placement: 0/3 nodes are available: 1 node(s) did not answer, 2 Insufficient cpu.',
@@ -45,7 +45,7 @@ test("prints the scheduling decision for a scheduled pod", () => {
     scores: { n1: 188, n2: 90 },
     refused: '1 Too many pods',
   };
-  const text = textOf({
+  const text = formatPlacementReport({
     ...pending,
     phase: 'Running',
     nodeName: 'n1',
@@ -88,9 +88,9 @@ describe('the command', () => {
     ['why node/n1', 'exactly one pod is required'],
     ['why pod/a pod/b', 'exactly one pod is required'],
     ['why pod/none', 'pods "none" not found'],
-  ])("troupe %s fails with: %s", async (line, complaint) => {
+  ])("troupe %s fails with: %s", async (line, message) => {
     const { code, err } = await rig.run(line);
     expect(code).toBe(1);
-    expect(err).toContain(complaint);
+    expect(err).toContain(message);
   });
 });

@@ -2,10 +2,10 @@
 // for the same commands.
 
 import { parse, parseAllDocuments } from 'yaml';
-import { Page } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/page.ts';
 import { describeDeployment, describeReplicaSet } from '../../../cli/describe/workload.ts';
 import { Client } from '../../../messaging/client/client.ts';
-import { progressOf } from '../../../messaging/client/rollout/progress.ts';
+import { rolloutProgress } from '../../../messaging/client/rollout/progress.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import { REVISION } from '../../../schemas/workload/notes.ts';
@@ -43,11 +43,11 @@ test("a Deployment is created, scaled, restarted, rolled back and deleted", asyn
   );
   await out('rollout status deploy/web');
   expect(await out('rollout restart deploy/web')).toBe('deployment.apps/web restarted\n');
-  const told = await out('rollout status deploy/web');
-  expect(told).toMatch(
+  const progress = await out('rollout status deploy/web');
+  expect(progress).toMatch(
     /^Waiting for deployment "web" rollout to finish: \d out of 3 new replicas have been updated\.\.\.$/m,
   );
-  expect(told.trimEnd().split('\n').at(-1)).toBe('deployment "web" successfully rolled out');
+  expect(progress.trimEnd().split('\n').at(-1)).toBe('deployment "web" successfully rolled out');
   expect(await revisions()).toEqual(['deployment.apps/web', 'REVISION', '1', '2', '', '']);
   expect(await out('rollout history deploy/web --revision=1')).toMatch(
     /^deployment\.apps\/web with revision #1\nPod Template:\n {2}Labels: +app=web\n/,
@@ -82,10 +82,10 @@ test("drain moves a Deployment's pods to another node", async () => {
   const drained = await out('drain n1');
   expect(drained).toMatch(/^node\/n1 cordoned\n(evicting pod default\/moving-\S+\n)+/);
   expect(drained.trimEnd().split('\n').at(-1)).toBe('node/n1 drained');
-  const there = new Set<string>();
+  const movedPods = new Set<string>();
   for await (const { object } of rig.client.watch('pods')) {
-    if ((object as any).spec?.nodeName === 'n2') there.add(object.metadata.name);
-    if (there.size === 3) break;
+    if ((object as any).spec?.nodeName === 'n2') movedPods.add(object.metadata.name);
+    if (movedPods.size === 3) break;
   }
   await out('uncordon n1');
   await out('delete deploy/moving');
@@ -98,8 +98,8 @@ test("a DaemonSet is listed, rolled out, and skipped by drain --ignore-daemonset
     /^NAME +DESIRED +CURRENT +READY +UP-TO-DATE +AVAILABLE +NODE SELECTOR +AGE\nweb +2 +2 +2 +2 +2 +<none> +\d+s\n$/,
   );
   expect(await out('rollout restart ds/web')).toBe('daemonset.apps/web restarted\n');
-  const told = await out('rollout status ds/web');
-  expect(told).toMatch(
+  const progress = await out('rollout status ds/web');
+  expect(progress).toMatch(
     /^Waiting for daemon set "web" rollout to finish: \d out of 2 new pods have been updated\.\.\.$/m,
   );
   expect(await out('describe ds web')).toMatch(
@@ -122,9 +122,9 @@ test("a StatefulSet is listed, scaled and rolled out", async () => {
     /^NAME +READY +AGE +CONTAINERS +IMAGES\nweb +2\/2 +\d+s +main +nginx\n$/,
   );
   expect(await out('rollout restart sts/web')).toBe('statefulset.apps/web restarted\n');
-  const told = await out('rollout status sts/web');
-  expect(told).toMatch(/^Waiting for 1 pods to be ready\.\.\.$/m);
-  expect(told).toMatch(rolled);
+  const progress = await out('rollout status sts/web');
+  expect(progress).toMatch(/^Waiting for 1 pods to be ready\.\.\.$/m);
+  expect(progress).toMatch(rolled);
   expect(await out('describe sts web')).toMatch(
     /\nReplicas: +2 desired \| 2 total\nUpdate Strategy: +RollingUpdate\n {2}Partition: +0\nPods Status: +2 Running/,
   );
@@ -165,7 +165,7 @@ test("scale retries after a concurrent update, unless --resource-version is give
   const before = await rig.client.get('deploy', 'busy');
   const { scale } = Client.prototype;
   let changes = 0;
-  const meddling = jest.spyOn(Client.prototype, 'scale').mockImplementation(async function (
+  const spy = jest.spyOn(Client.prototype, 'scale').mockImplementation(async function (
     this: Client,
     ...args
   ) {
@@ -180,7 +180,7 @@ test("scale retries after a concurrent update, unless --resource-version is give
   expect(await out('scale deploy/busy --current-replicas=2 --replicas=0')).toBe(
     'deployment.apps/busy scaled\n',
   );
-  meddling.mockRestore();
+  spy.mockRestore();
   const { resourceVersion } = before.metadata;
   expect(await out(`scale deploy/busy --replicas=1 --resource-version=${resourceVersion}`)).toMatch(
     /Conflict/,
@@ -232,10 +232,10 @@ test("scale, rollout and delete accept several objects by name, selector or --al
 });
 
 test("create deployment generates the same Deployment as kubectl", async () => {
-  const made = await out(
+  const generated = await out(
     'create deployment web --image=registry.example/busy_box:1 --port=80 -r 2 --dry-run=client -o yaml -- sleep 9',
   );
-  expect(parse(made)).toEqual({
+  expect(parse(generated)).toEqual({
     apiVersion: 'apps/v1',
     kind: 'Deployment',
     metadata: { name: 'web', labels: { app: 'web' } },
@@ -271,16 +271,16 @@ test.each([
   [{ updatedReplicas: 3, replicas: 4 }, '1 old replicas are pending termination...'],
   [{ updatedReplicas: 3, replicas: 3, availableReplicas: 2 }, '2 of 3 updated replicas are available...'],
   [{ updatedReplicas: 3, replicas: 3, availableReplicas: 3 }, 'successfully rolled out'],
-])("rollout status reports %j as: %s", (status, words) => {
-  const { text } = progressOf({ ...web, status: { observedGeneration: 2, ...status } }, 0);
-  expect(text.endsWith(words)).toBe(true);
+])("rollout status reports %j as: %s", (status, suffix) => {
+  const { text } = rolloutProgress({ ...web, status: { observedGeneration: 2, ...status } }, 0);
+  expect(text.endsWith(suffix)).toBe(true);
 });
 
 test("rollout status reports an exceeded deadline and a revision mismatch", () => {
   const conditions = [{ type: 'Progressing', status: 'False', reason: 'ProgressDeadlineExceeded' }];
   const failed = { ...web, status: { observedGeneration: 2, conditions } };
-  expect(() => progressOf(failed, 0)).toThrow('deployment "web" exceeded its progress deadline');
-  expect(() => progressOf(web, 7)).toThrow('desired revision (7) is different from the running revision (0)');
+  expect(() => rolloutProgress(failed, 0)).toThrow('deployment "web" exceeded its progress deadline');
+  expect(() => rolloutProgress(web, 7)).toThrow('desired revision (7) is different from the running revision (0)');
 });
 
 test("get -o wide adds containers, images and selector", () => {
@@ -290,8 +290,8 @@ test("get -o wide adds containers, images and selector", () => {
   }
 });
 
-function described(write: (page: Page) => void): string {
-  const page = new Page({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+function described(write: (page: DescribeWriter) => void): string {
+  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
   write(page);
   return page.toString();
 }

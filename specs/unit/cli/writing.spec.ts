@@ -50,14 +50,14 @@ describe('apply', () => {
   });
 
   test("applies valid objects, and reports the file, line and field path of invalid ones", async () => {
-    const mixed = [
+    const manifests = [
       NGINX,
       NGINX.replace('image: nginx', 'imagee: nginx').replace('nginx-pod', 'typo'),
       'apiVersion: v1\nkind: Pod\nmetadata:\n  name: empty\nspec:\n  containers:\n  - name: a\n',
       'apiVersion: v1\nkind: Foo\nmetadata:\n  name: foo\n',
       named('last'),
     ].join('---\n');
-    const { code, out, err } = await rig.run('apply -f all.yaml', { files: { 'all.yaml': mixed } });
+    const { code, out, err } = await rig.run('apply -f all.yaml', { files: { 'all.yaml': manifests } });
     expect(code).toBe(1);
     expect(out).toBe('pod/nginx-pod created\npod/last created\n');
     expect(err.trimEnd().split('\n')).toEqual([
@@ -170,9 +170,9 @@ describe('delete', () => {
     await rig.run('apply -f pod.yaml', { files });
     await running('nginx-pod');
     // With an unresponsive agent, the pod is never removed.
-    rig.silence();
+    rig.silenceNode();
     const clock = new ManualClock();
-    const waiting = rig.begin('delete pod nginx-pod --timeout=3s', { tty: true, clock });
+    const waiting = rig.spawn('delete pod nginx-pod --timeout=3s', { tty: true, clock });
     await waiting.printed(/deleted/);
     await clock.advance(2_500);
     await clock.advance(500);
@@ -237,8 +237,8 @@ describe('patch', () => {
     ['patch pod a -p {} --type xml', 'error: --type must be one of [json merge strategic], not "xml"'],
     ['patch pod a -p {} --subresource x', 'error: invalid subresource value: "x". Must be one of [status]'],
     ['patch pod a -p {}', 'Error from server (NotFound): pods "a" not found'],
-  ])("rejects troupe %s", async (line, complaint) => {
+  ])("rejects troupe %s", async (line, message) => {
     const { code, err } = await rig.run(line);
-    expect([code, err.split('\n')[0]]).toEqual([1, complaint]);
+    expect([code, err.split('\n')[0]]).toEqual([1, message]);
   });
 });

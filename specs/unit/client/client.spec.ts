@@ -1,14 +1,14 @@
 import type { Client } from '../../../messaging/client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type Asked, podOf, ScriptedDoor } from './scripted-door.ts';
+import { type ScriptedRequest, podOf, ScriptedApi } from './scripted-door.ts';
 
 const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers: [] } };
 const notFound = () => new TroupeError('NOT_FOUND', 'pods "web" not found');
 
 describe('verbs', () => {
   test("map to subjects, bodies and options", async () => {
-    const rig = new ScriptedDoor();
-    rig.script = ({ answer, verb }) => answer(verb === 'list' ? { items: [] } : podOf('web', 1));
+    const rig = new ScriptedApi();
+    rig.script = ({ respond, verb }) => respond(verb === 'list' ? { items: [] } : podOf('web', 1));
     const all = async () => {
       await rig.client.create(pod, { namespace: 'lab', fieldValidation: 'Strict', dryRun: true });
       await rig.client.replace({ ...pod, metadata: { name: 'web', resourceVersion: '3' } });
@@ -26,7 +26,7 @@ describe('verbs', () => {
     };
     await rig.clock.until(all());
     expect(
-      rig.asked.map(({ subject, body, options }) => [subject.slice('troupe.dev.api.'.length), body, options]),
+      rig.requests.map(({ subject, body, options }) => [subject.slice('troupe.dev.api.'.length), body, options]),
     ).toEqual([
       [
         'create.pods.lab.web',
@@ -49,14 +49,14 @@ describe('verbs', () => {
       ['list.pods._._', undefined, {}],
       ['list.nodes._._', undefined, {}],
     ]);
-    expect(new Set(rig.asked.map(({ id }) => id)).size).toBe(rig.asked.length);
+    expect(new Set(rig.requests.map(({ id }) => id)).size).toBe(rig.requests.length);
   });
 
   test("apply accepts text, an object or a list of objects, and returns a result for each", async () => {
-    const rig = new ScriptedDoor();
+    const rig = new ScriptedApi();
     const results = ['created', 'configured', 'unchanged', 'created', 'created'];
-    rig.script = ({ body, answer }) =>
-      answer(body, { 'Troupe-Result': results.shift()!, 'Troupe-Warning': '["unknown field \\"a\\""]' });
+    rig.script = ({ body, respond }) =>
+      respond(body, { 'Troupe-Result': results.shift()!, 'Troupe-Warning': '["unknown field \\"a\\""]' });
     const text =
       'apiVersion: v1\nkind: Pod\nmetadata: {name: a}\n---\napiVersion: v1\nkind: Node\nmetadata: ' +
       '{name: b}\n';
@@ -81,17 +81,17 @@ describe('verbs', () => {
     ['a null name', { ...pod, metadata: { name: null } }, 'INVALID', /^metadata.name: Required value/],
     ['an object without a name', { ...pod, metadata: {} }, 'INVALID', /^metadata.name: Required value/],
   ])("apply rejects %s without sending a request", async (_name, given, code, message) => {
-    const rig = new ScriptedDoor();
+    const rig = new ScriptedApi();
     await expect(rig.client.apply(given as any)).rejects.toMatchObject({
       code,
       message: expect.stringMatching(message),
     });
-    expect(rig.asked).toEqual([]);
+    expect(rig.requests).toEqual([]);
   });
 
   test("a kind that discovery does not list is rejected", async () => {
-    const rig = new ScriptedDoor();
-    rig.script = ({ answer }) => answer({ items: [] });
+    const rig = new ScriptedApi();
+    rig.script = ({ respond }) => respond({ items: [] });
     await expect(rig.clock.until(rig.client.get('foo', 'x'))).rejects.toMatchObject({
       code: 'UNSUPPORTED',
       message: 'the server doesn\'t have a resource type "foo"',
@@ -100,20 +100,20 @@ describe('verbs', () => {
       code: 'UNSUPPORTED',
       message: 'no matches for kind "Foo" in version "v1"',
     });
-    expect(rig.asked.map(({ subject }) => subject)).toEqual(Array(2).fill('troupe.dev.api.get.kinds._._'));
+    expect(rig.requests.map(({ subject }) => subject)).toEqual(Array(2).fill('troupe.dev.api.get.kinds._._'));
   });
 });
 
 describe("an unanswered request", () => {
   test("is retried with the same request ID and exponential backoff", async () => {
-    const rig = new ScriptedDoor();
-    rig.script = ({ answer }) => {
-      if (rig.asked.length === 10) answer(podOf('web', 1));
+    const rig = new ScriptedApi();
+    rig.script = ({ respond }) => {
+      if (rig.requests.length === 10) respond(podOf('web', 1));
     };
     await rig.clock.until(rig.client.create(pod));
-    expect(new Set(rig.asked.map(({ id }) => id)).size).toBe(1);
+    expect(new Set(rig.requests.map(({ id }) => id)).size).toBe(1);
     // Each 5 s attempt sends three copies.
-    const attempts = rig.asked.filter((_, index) => index % 3 === 0);
+    const attempts = rig.requests.filter((_, index) => index % 3 === 0);
     const pauses = attempts.slice(1).map(({ atMs }, index) => atMs - attempts[index]!.atMs - 5_000);
     expect(pauses).toHaveLength(3);
     for (const [index, pause] of pauses.entries()) {
@@ -123,57 +123,57 @@ describe("an unanswered request", () => {
   });
 
   test("fails with TIMEOUT after the request timeout", async () => {
-    const rig = new ScriptedDoor({ requestTimeoutMs: 12_000 });
+    const rig = new ScriptedApi({ requestTimeoutMs: 12_000 });
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({ code: 'TIMEOUT' });
     // Five copies in each of two 5 s attempts, and three in the remaining time.
-    expect(rig.asked.length).toBe(13);
+    expect(rig.requests.length).toBe(13);
     expect(rig.clock.monotonic()).toBeLessThanOrEqual(12_000);
   });
 
   test.each([
     ['a read', (client: Client) => client.get('pods', 'web'), 500],
     ['a write', (client: Client) => client.create(pod), 1_500],
-  ] as const)("%s is resent while the first copy is still pending", async (_what, ask, againMs) => {
-    const rig = new ScriptedDoor();
-    let first: Asked | undefined;
-    rig.script = (asked) => {
-      if (rig.asked.length === 1) first = asked;
+  ] as const)("%s is resent while the first copy is still pending", async (_what, send, againMs) => {
+    const rig = new ScriptedApi();
+    let first: ScriptedRequest | undefined;
+    rig.script = (request) => {
+      if (rig.requests.length === 1) first = request;
       // The host that received the first copy was only slow.
-      if (rig.asked.length === 3) first!.answer(podOf('web', 1), { 'Troupe-Result': 'created' });
+      if (rig.requests.length === 3) first!.respond(podOf('web', 1), { 'Troupe-Result': 'created' });
     };
-    expect(await rig.clock.until(ask(rig.client))).toMatchObject({ metadata: { name: 'web' } });
-    expect(rig.asked.map(({ atMs }) => atMs)).toEqual([0, againMs, 2.5 * againMs]);
+    expect(await rig.clock.until(send(rig.client))).toMatchObject({ metadata: { name: 'web' } });
+    expect(rig.requests.map(({ atMs }) => atMs)).toEqual([0, againMs, 2.5 * againMs]);
     expect(rig.clock.monotonic()).toBe(2.5 * againMs);
     await rig.clock.advance(20_000);
-    expect(rig.asked).toHaveLength(3);
+    expect(rig.requests).toHaveLength(3);
   });
 
   test("reaches a host that starts in the meantime", async () => {
-    const rig = new ScriptedDoor({ absent: true });
-    rig.script = ({ answer }) => answer(podOf('web', 1));
+    const rig = new ScriptedApi({ absent: true });
+    rig.script = ({ respond }) => respond(podOf('web', 1));
     rig.clock.after(3_000, () => rig.open());
     expect(await rig.clock.until(rig.client.get('pods', 'web'))).toMatchObject({ metadata: { name: 'web' } });
     expect(rig.clock.monotonic()).toBeLessThan(6_000);
   });
 
   test("fails with UNAVAILABLE if there are never any responders", async () => {
-    const rig = new ScriptedDoor({ absent: true, requestTimeoutMs: 1_000 });
+    const rig = new ScriptedApi({ absent: true, requestTimeoutMs: 1_000 });
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({
       code: 'UNAVAILABLE',
     });
   });
 
   test("a rejected request is not retried", async () => {
-    const rig = new ScriptedDoor();
+    const rig = new ScriptedApi();
     rig.script = ({ fail }) => fail(notFound());
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    expect(rig.asked).toHaveLength(1);
+    expect(rig.requests).toHaveLength(1);
   });
 
   test("a non-final rejection is reported as TIMEOUT while another copy is unanswered", async () => {
-    const rig = new ScriptedDoor();
+    const rig = new ScriptedApi();
     rig.script = ({ fail }) => {
-      if (rig.asked.length > 1) fail(notFound());
+      if (rig.requests.length > 1) fail(notFound());
     };
     await expect(rig.clock.until(rig.client.delete('pods', 'web'))).rejects.toMatchObject({
       code: 'TIMEOUT',
@@ -187,12 +187,12 @@ describe("an unanswered request", () => {
 
 describe('logs', () => {
   test("stream the bytes of the default container", async () => {
-    const rig = new ScriptedDoor();
+    const rig = new ScriptedApi();
     const annotations = { 'kubectl.kubernetes.io/default-container': 'b' };
     const two = podOf('web', 1, { spec: { containers: [{ name: 'a' }, { name: 'b' }] } });
-    rig.script = (asked) => {
-      if (asked.verb === 'get') return asked.answer({ ...two, metadata: { ...two.metadata, annotations } });
-      const stream = asked.stream('logs');
+    rig.script = (request) => {
+      if (request.verb === 'get') return request.respond({ ...two, metadata: { ...two.metadata, annotations } });
+      const stream = request.stream('logs');
       void stream.write('log', Buffer.from('{"line":1}'));
       void stream.end();
     };
@@ -202,7 +202,7 @@ describe('logs', () => {
       return text;
     };
     expect(await rig.clock.until(read())).toBe('{"line":1}');
-    expect(rig.asked.at(-1)).toMatchObject({ verb: 'logs', body: { container: 'b', tailLines: 3 } });
+    expect(rig.requests.at(-1)).toMatchObject({ verb: 'logs', body: { container: 'b', tailLines: 3 } });
   });
 });
 
@@ -213,7 +213,7 @@ describe('facts', () => {
     );
 
   test("are delivered from the time of the call, filtered by key, without invalid messages", async () => {
-    const rig = new ScriptedDoor();
+    const rig = new ScriptedApi();
     const bus = rig.network.bus('host');
     const facts = rig.client.facts('pods.default.*');
     bus.publish('troupe.dev.fact.pods.default.a.created', fact('a'));
@@ -227,7 +227,7 @@ describe('facts', () => {
   });
 
   test("a slow reader gets TOO_MANY_REQUESTS", async () => {
-    const rig = new ScriptedDoor();
+    const rig = new ScriptedApi();
     const bus = rig.network.bus('host');
     const facts = rig.client.facts();
     const one = fact('a');
@@ -244,7 +244,7 @@ describe('facts', () => {
 });
 
 test("closing the client ends its open watches and fact streams", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   const facts = rig.client.facts();
   const watch = rig.client.watch('pods')[Symbol.asyncIterator]();
   const waiting = Promise.all([facts.next(), watch.next()]);
@@ -255,7 +255,7 @@ test("closing the client ends its open watches and fact streams", async () => {
     { done: true, value: undefined },
   ]);
   await rig.clock.advance(1);
-  expect(rig.asked[0]!.cancelled()).toBe(true);
+  expect(rig.requests[0]!.cancelled()).toBe(true);
   await expect(rig.client.get('pods', 'web')).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   expect(rig.clock.armed).toBe(0);
 });

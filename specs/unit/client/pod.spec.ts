@@ -1,24 +1,24 @@
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import { bookmark, podOf, ScriptedDoor } from './scripted-door.ts';
+import { bookmark, podOf, ScriptedApi } from './scripted-door.ts';
 
 const isRunning = (pod: Pod) => pod.status?.phase === 'Running';
 const phase = (phase: string, more: object = {}) => ({ status: { phase, ...more } });
 
 test("until resolves immediately with the pod if the condition already holds", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   rig.script = ({ event }) => event('ADDED', podOf('web', 3, phase('Running')));
   const pod = await rig.clock.until(rig.client.pod('web').until(isRunning));
   expect(pod.metadata.resourceVersion).toBe('3');
-  expect(rig.asked[0]!.options).toEqual({ fieldSelector: 'metadata.name=web' });
+  expect(rig.requests[0]!.options).toEqual({ fieldSelector: 'metadata.name=web' });
   await rig.clock.advance(1);
-  expect(rig.asked[0]!.cancelled()).toBe(true);
+  expect(rig.requests[0]!.cancelled()).toBe(true);
   expect(rig.clock.armed).toBe(0);
 });
 
 test("until waits for a pod that does not exist yet, across a broken watch, without polling", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   rig.script = ({ event, end }) => {
-    if (rig.asked.length === 1) {
+    if (rig.requests.length === 1) {
       event('BOOKMARK', bookmark(2));
       rig.clock.after(10_000, end);
     } else {
@@ -29,11 +29,11 @@ test("until waits for a pod that does not exist yet, across a broken watch, with
   };
   const pod = await rig.clock.until(rig.client.pod('default/web').until(isRunning, { withinMs: 30_000 }));
   expect(pod.metadata).toMatchObject({ name: 'web', resourceVersion: '5' });
-  expect(rig.asked.map(({ verb }) => verb)).toEqual(['watch', 'watch']);
+  expect(rig.requests.map(({ verb }) => verb)).toEqual(['watch', 'watch']);
 });
 
 test("a timeout reports the pod, its phase, the expected condition and the observed state", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   const waiting = { reason: 'ImagePullBackOff', message: 'Back-off pulling image "nginy"' };
   rig.script = ({ event }) => {
     event(
@@ -73,7 +73,7 @@ test("a timeout reports the pod, its phase, the expected condition and the obser
 });
 
 test("a timeout for a missing pod uses the caller's description of the condition", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   rig.script = ({ event }) => event('BOOKMARK', bookmark(3));
   await expect(
     rig.clock.until(rig.client.pod('web').until(isRunning, { withinMs: 1_000, expected: 'Running' })),
@@ -83,7 +83,7 @@ test("a timeout for a missing pod uses the caller's description of the condition
 });
 
 test("untilGone resolves when the pod is deleted, never existed, or has another UID", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   rig.script = ({ event }) => event('BOOKMARK', bookmark(3));
   await rig.clock.until(rig.client.pod('web').untilGone());
   rig.script = ({ event }) => {
@@ -98,7 +98,7 @@ test("untilGone resolves when the pod is deleted, never existed, or has another 
 });
 
 test("until rejects with the error that the predicate throws", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   rig.script = ({ event }) => event('ADDED', podOf('web', 3));
   const broken = rig.client.pod('web').until(() => {
     throw new RangeError('mine');

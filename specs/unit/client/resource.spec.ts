@@ -20,7 +20,7 @@ import type * as storage from 'kubernetes-types/storage/v1.js';
 import { type Cluster, type Kinds, type Manifest, startCluster } from 'troupe';
 import { Order } from '../../../examples/kinds/order.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
-import { bookmark, podOf, ScriptedDoor } from './scripted-door.ts';
+import { bookmark, podOf, ScriptedApi } from './scripted-door.ts';
 
 let cluster: Cluster;
 beforeEach(async () => {
@@ -266,9 +266,9 @@ test('an aborted wait has the reason as its cause', async () => {
 });
 
 test('a wait ends on time when discovery or Events get no response', async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   rig.script = ({ event }) => {
-    if (rig.asked.length > 1) return;
+    if (rig.requests.length > 1) return;
     event('ADDED', podOf('web', 3));
     event('BOOKMARK', bookmark(3));
   };

@@ -14,7 +14,7 @@ import { parseApi } from '../../../messaging/subjects.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
-export interface Asked {
+export interface ScriptedRequest {
   readonly verb: string;
   readonly subject: string;
   readonly id: string | undefined;
@@ -22,7 +22,7 @@ export interface Asked {
   readonly options: any;
   readonly atMs: number;
   /** Replies with a value. */
-  readonly answer: (value: unknown, headers?: Record<string, string>) => void;
+  readonly respond: (value: unknown, headers?: Record<string, string>) => void;
   /** Replies with an error, or ends the stream with it. */
   readonly fail: (error: TroupeError) => void;
   /** Sends a watch event. `number` is its sequence number, and `id` identifies the responder. */
@@ -33,14 +33,14 @@ export interface Asked {
   stream(verb: StreamVerb): ByteStream;
 }
 
-export class ScriptedDoor {
+export class ScriptedApi {
   readonly clock = new ManualClock();
   readonly network = memoryNetwork({ clock: this.clock, random: seededRandom('door') });
   readonly warnings: string[] = [];
   readonly client: Client;
-  readonly asked: Asked[] = [];
+  readonly requests: ScriptedRequest[] = [];
   /** Called for each request. The request gets no reply unless the script sends one. */
-  script: (asked: Asked) => void = () => {};
+  script: (request: ScriptedRequest) => void = () => {};
   readonly #bus = this.network.bus('door');
 
   constructor(options: Partial<ClientOptions> & { readonly absent?: boolean } = {}) {
@@ -64,14 +64,14 @@ export class ScriptedDoor {
     });
     const { verb } = parseApi(subject);
     const streamed = verb === 'watch' || verb in STREAM_CHANNELS;
-    const asked: Asked = {
+    const request: ScriptedRequest = {
       verb,
       subject,
       id: headers[HEADER.id],
       body: decode(message.data),
       options: JSON.parse(headers[HEADER.options] ?? '{}'),
       atMs: this.clock.monotonic(),
-      answer: (value, more) => message.respond(encode(value), more),
+      respond: (value, more) => message.respond(encode(value), more),
       event: (type, object, number, id = 'one') => {
         const numbered = number && { [HEADER.id]: id, [HEADER.sequence]: String(number) };
         message.respond(encode({ type, object }), numbered || {});
@@ -96,8 +96,8 @@ export class ScriptedDoor {
         return end;
       },
     };
-    this.asked.push(asked);
-    this.script(asked);
+    this.requests.push(request);
+    this.script(request);
   }
 }
 

@@ -1,20 +1,20 @@
 // The client's exec, attach and port-forward streams, against a scripted NATS API.
 import { TroupeError } from '../../../schemas/errors.ts';
-import { podOf, ScriptedDoor } from './scripted-door.ts';
+import { podOf, ScriptedApi } from './scripted-door.ts';
 
 const POD = podOf('web', 1, { spec: { containers: [{ name: 'a' }, { name: 'b' }] } });
 
 async function text(source: AsyncIterable<Uint8Array>): Promise<string> {
   let whole = '';
-  for await (const piece of source) whole += Buffer.from(piece).toString();
+  for await (const chunk of source) whole += Buffer.from(chunk).toString();
   return whole;
 }
 
 test("exec sends the command, forwards stdin, and returns stdout, stderr and the exit code", async () => {
-  const rig = new ScriptedDoor();
-  rig.script = (asked) => {
-    if (asked.verb === 'get') return asked.answer(POD);
-    const stream = asked.stream('exec');
+  const rig = new ScriptedApi();
+  rig.script = (request) => {
+    if (request.verb === 'get') return request.respond(POD);
+    const stream = request.stream('exec');
     void (async () => {
       const input = await text(stream.read('stdin'));
       await stream.write('stdout', Buffer.from(input.toUpperCase()));
@@ -25,9 +25,9 @@ test("exec sends the command, forwards stdin, and returns stdout, stderr and the
   const remote = await rig.clock.until(rig.client.exec('web', ['cat', '-'], { stdin: true }));
   await remote.stdin.write('hello');
   await remote.stdin.end();
-  const said = Promise.all([text(remote.stdout), text(remote.stderr), remote.exit]);
-  expect(await rig.clock.until(said)).toEqual(['HELLO', 'done', 3]);
-  expect(rig.asked.at(-1)).toMatchObject({
+  const outputs = Promise.all([text(remote.stdout), text(remote.stderr), remote.exit]);
+  expect(await rig.clock.until(outputs)).toEqual(['HELLO', 'done', 3]);
+  expect(rig.requests.at(-1)).toMatchObject({
     verb: 'exec',
     subject: 'troupe.dev.api.exec.pods.default.web',
     body: { command: ['cat', '-'], stdin: true, container: 'a' },
@@ -35,12 +35,12 @@ test("exec sends the command, forwards stdin, and returns stdout, stderr and the
 });
 
 test("attach sends terminal sizes as JSON on the resize channel, and rejects input without `stdin`", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   let size = '';
-  rig.script = (asked) => {
-    const stream = asked.stream('attach');
+  rig.script = (request) => {
+    const stream = request.stream('attach');
     void (async () => {
-      for await (const piece of stream.read('resize')) size += Buffer.from(piece).toString();
+      for await (const chunk of stream.read('resize')) size += Buffer.from(chunk).toString();
     })();
   };
   const remote = await rig.clock.until(rig.client.attach('web', { container: 'b', tty: true }));
@@ -53,13 +53,13 @@ test("attach sends terminal sizes as JSON on the resize channel, and rejects inp
 });
 
 test("portForward carries data in both directions, and reports a refused connection", async () => {
-  const rig = new ScriptedDoor();
-  rig.script = (asked) => {
-    const stream = asked.stream('portforward');
-    const { port } = asked.body as { port: number };
+  const rig = new ScriptedApi();
+  rig.script = (request) => {
+    const stream = request.stream('portforward');
+    const { port } = request.body as { port: number };
     if (port === 81) return stream.fail(new TroupeError('RUNTIME', 'connection refused'));
     void (async () => {
-      for await (const piece of stream.read('data')) await stream.write('data', piece);
+      for await (const chunk of stream.read('data')) await stream.write('data', chunk);
       await stream.end();
     })();
   };
@@ -72,20 +72,20 @@ test("portForward carries data in both directions, and reports a refused connect
 });
 
 test("opening a stream is retried if there were no responders, but not if the request was delivered", async () => {
-  const rig = new ScriptedDoor({ absent: true });
+  const rig = new ScriptedApi({ absent: true });
   const opening = rig.client.portForward('web', 80);
   await rig.clock.advance(500);
-  rig.script = (asked) => void asked.stream('portforward');
+  rig.script = (request) => void request.stream('portforward');
   rig.open();
   (await rig.clock.until(opening)).close();
-  const heard = rig.asked.length;
+  const requestCount = rig.requests.length;
   rig.script = () => {};
   await expect(rig.clock.until(rig.client.portForward('web', 80))).rejects.toMatchObject({ code: 'TIMEOUT' });
-  expect(rig.asked.length).toBe(heard + 1);
+  expect(rig.requests.length).toBe(requestCount + 1);
 });
 
 test("exec fails immediately when the API rejects the request", async () => {
-  const rig = new ScriptedDoor();
+  const rig = new ScriptedApi();
   rig.script = ({ fail }) => fail(new TroupeError('BAD_REQUEST', 'pod web does not have a host assigned'));
   await expect(rig.clock.until(rig.client.exec('web', ['x'], { container: 'a' }))).rejects.toMatchObject({
     code: 'BAD_REQUEST',
@@ -94,17 +94,17 @@ test("exec fails immediately when the API rejects the request", async () => {
 });
 
 test("closing the client ends its streams", async () => {
-  const rig = new ScriptedDoor();
-  let isOver = false;
-  rig.script = (asked) => {
-    asked.stream('exec').signal.addEventListener('abort', () => {
-      isOver = true;
+  const rig = new ScriptedApi();
+  let isEnded = false;
+  rig.script = (request) => {
+    request.stream('exec').signal.addEventListener('abort', () => {
+      isEnded = true;
     });
   };
   const remote = await rig.clock.until(rig.client.exec('web', ['x'], { container: 'a' }));
   await rig.client.close();
   await rig.clock.advance(1);
-  expect(isOver).toBe(true);
+  expect(isEnded).toBe(true);
   await expect(remote.exit).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
   expect(rig.clock.armed).toBe(0);
 });

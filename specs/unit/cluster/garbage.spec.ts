@@ -3,38 +3,38 @@ import type { WatchFate } from '../../../messaging/memory/faults.ts';
 import type { OwnerReference } from '../../../schemas/object.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
-async function scene() {
+async function setup() {
   const world = new KernelWorld();
   await world.host('h1');
   const api = world.client();
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   /** Creates a ConfigMap and resolves to an owner reference to it. */
-  const make = async (name: string, metadata: object = {}): Promise<OwnerReference> => {
-    const made = await until(
+  const createOwner = async (name: string, metadata: object = {}): Promise<OwnerReference> => {
+    const created = await until(
       api.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, ...metadata } }),
     );
-    return { apiVersion: 'v1', kind: 'ConfigMap', name, uid: made.metadata.uid!, blockOwnerDeletion: true };
+    return { apiVersion: 'v1', kind: 'ConfigMap', name, uid: created.metadata.uid!, blockOwnerDeletion: true };
   };
   const names = async () => {
     const { items } = await until(api.list('configmaps', { namespace: 'default' }));
     return items.map(({ metadata }) => metadata.name).sort();
   };
   /** Sets the watch faults for the host's next entries, and the fault for all later ones. */
-  const show = (fates: WatchFate[], rest: WatchFate = 'ok') => {
+  const setWatchFaults = (fates: WatchFate[], rest: WatchFate = 'ok') => {
     world.network.faults = {
       onWatch: (_client, bucket) => (bucket === 'troupe_spec' ? (fates.shift() ?? rest) : 'ok'),
     };
   };
-  return { world, api, until, make, names, show };
+  return { world, api, until, createOwner, names, setWatchFaults };
 }
 
 test("keeps dependents whose frequently updated owner reaches the view after them", async () => {
-  const { world, api, until, make, names, show } = await scene();
+  const { world, api, until, createOwner, names, setWatchFaults } = await setup();
   // The watch stalls, and resumes after the owner's first revisions have been compacted.
-  show([{ delayMs: 1_000 }, 'break'], { delayMs: 10 });
-  await make('first');
-  const owner = await make('owner');
-  await make('owned', { ownerReferences: [owner] });
+  setWatchFaults([{ delayMs: 1_000 }, 'break'], { delayMs: 10 });
+  await createOwner('first');
+  const owner = await createOwner('owner');
+  await createOwner('owned', { ownerReferences: [owner] });
   for (let change = 0; change < 70; change += 1) {
     await until(api.patch('configmaps', 'owner', { data: { change: String(change) } }));
   }
@@ -46,10 +46,10 @@ test("keeps dependents whose frequently updated owner reaches the view after the
 });
 
 test("foreground deletion keeps a dependent that has another owner", async () => {
-  const { world, api, until, make, names } = await scene();
-  const [a, b] = [await make('a'), await make('b')];
-  await make('shared', { ownerReferences: [a, b] });
-  await make('own', { ownerReferences: [a] });
+  const { world, api, until, createOwner, names } = await setup();
+  const [a, b] = [await createOwner('a'), await createOwner('b')];
+  await createOwner('shared', { ownerReferences: [a, b] });
+  await createOwner('own', { ownerReferences: [a] });
   await until(api.delete('configmaps', 'a', { propagationPolicy: 'Foreground' }));
   await world.clock.advance(5_000);
   expect(await names()).toEqual(['b', 'shared']);
@@ -57,10 +57,10 @@ test("foreground deletion keeps a dependent that has another owner", async () =>
 });
 
 test("foreground deletion does not restore a finalizer that was removed concurrently", async () => {
-  const { world, api, until, make, names, show } = await scene();
-  await make('held', { finalizers: ['a.io/b'] });
+  const { world, api, until, createOwner, names, setWatchFaults } = await setup();
+  await createOwner('held', { finalizers: ['a.io/b'] });
   await world.clock.advance(100);
-  show([], { delayMs: 100 });
+  setWatchFaults([], { delayMs: 100 });
   const held = await until(api.delete('configmaps', 'held', { propagationPolicy: 'Foreground' }));
   expect(held.metadata.finalizers).toEqual(['a.io/b', 'foregroundDeletion']);
   await until(api.patch('configmaps', 'held', { metadata: { finalizers: ['foregroundDeletion'] } }));
@@ -74,8 +74,8 @@ test("foreground deletion does not restore a finalizer that was removed concurre
 });
 
 test("keeps a cluster-scoped object that references a namespaced owner", async () => {
-  const { world, api, until, make } = await scene();
-  const owner = await make('owner');
+  const { world, api, until, createOwner } = await setup();
+  const owner = await createOwner('owner');
   const metadata = { name: 'fast', ownerReferences: [owner] };
   await until(
     api.create({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata, provisioner: 'x' }),
@@ -85,9 +85,9 @@ test("keeps a cluster-scoped object that references a namespaced owner", async (
 });
 
 test("foreground deletion does not deadlock on an ownership cycle", async () => {
-  const { world, api, until, make, names } = await scene();
-  const a = await make('a');
-  const b = await make('b', { ownerReferences: [a] });
+  const { world, api, until, createOwner, names } = await setup();
+  const a = await createOwner('a');
+  const b = await createOwner('b', { ownerReferences: [a] });
   await until(api.patch('configmaps', 'a', { metadata: { ownerReferences: [b] } }));
   await until(api.delete('configmaps', 'a', { propagationPolicy: 'Foreground' }));
   await world.clock.advance(5_000);

@@ -5,7 +5,7 @@ import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'team' } };
 
-async function scene(hosts = 1) {
+async function setup(hosts = 1) {
   const world = new KernelWorld();
   for (let index = 1; index <= hosts; index += 1) await world.host(`h${index}`);
   const agent = await world.agent('n1');
@@ -26,7 +26,7 @@ async function scene(hosts = 1) {
 }
 
 test("a namespace always has the metadata.name label, even if it was stored without it", async () => {
-  const { world, api } = await scene();
+  const { world, api } = await setup();
   const label = 'kubernetes.io/metadata.name';
   const selected = async () =>
     (await world.clock.until(api.list('namespaces', { labelSelector: `${label}=team` }))).items.length;
@@ -43,15 +43,15 @@ test("a namespace always has the metadata.name label, even if it was stored with
 });
 
 test.each([1, 3])("deletes a namespace's contents, then the namespace (%i hosts)", async (hosts) => {
-  const { world, api, inTeam, outcome } = await scene(hosts);
+  const { world, api, inTeam, outcome } = await setup(hosts);
   for (let index = 0; index < 5; index += 1) await world.clock.until(api.create(inTeam(`web-${index}`)));
   const settings = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c', namespace: 'team' } };
   await world.clock.until(api.create(settings));
   await world.clock.until(api.create(podNamed('elsewhere')));
   await world.clock.advance(2_000);
   const facts = world.facts();
-  const answer = await world.clock.until(api.delete('namespaces', 'team'));
-  expect((answer.status as { phase: string }).phase).toBe('Terminating');
+  const deleted = await world.clock.until(api.delete('namespaces', 'team'));
+  expect((deleted.status as { phase: string }).phase).toBe('Terminating');
   await world.clock.advance(20_000);
   expect(hasCode(await outcome(api.get('namespaces', 'team')), 'NOT_FOUND')).toBe(true);
   const { items } = await world.clock.until(api.list('pods'));
@@ -61,7 +61,7 @@ test.each([1, 3])("deletes a namespace's contents, then the namespace (%i hosts)
 });
 
 test("a Terminating namespace waits for its pods, refuses new objects and allows updates", async () => {
-  const { world, api, agent, inTeam, outcome } = await scene();
+  const { world, api, agent, inTeam, outcome } = await setup();
   await world.clock.until(api.create(inTeam('slow')));
   await world.clock.advance(2_000);
   world.network.faults = { connected: (client) => client !== 'n1' };
@@ -83,7 +83,7 @@ test("a Terminating namespace waits for its pods, refuses new objects and allows
 });
 
 test.each(['default', 'kube-system', 'kube-public'])('%s may not be deleted', async (name) => {
-  const { api, outcome } = await scene();
+  const { api, outcome } = await setup();
   const refused = await outcome(api.delete('namespaces', name));
   expect(hasCode(refused, 'FORBIDDEN')).toBe(true);
   expect((refused as unknown as Error).message).toBe(

@@ -6,7 +6,7 @@ import { statechartOf } from '../../../actors/kernel/inspect/statechart.ts';
 import { layoutOf } from '../../../dashboard/app/chart-layout.ts';
 import { isRoutine, linesOf, partiesOf, sinceLastRequest } from '../../../dashboard/model/conversation.ts';
 import { barsOf, stateAt } from '../../../dashboard/model/lanes.ts';
-import { familyOf, mapOf } from '../../../dashboard/model/map.ts';
+import { familyOf, buildClusterMap } from '../../../dashboard/model/map.ts';
 import { partyOf } from '../../../dashboard/model/names.ts';
 import type { Item } from '../../../dashboard/model/protocol.ts';
 import { formatRoute, parseRoute, VIEWS } from '../../../dashboard/model/route.ts';
@@ -89,7 +89,7 @@ describe('the map', () => {
   const keys = (all: readonly Item[]) => all.map(({ key }) => key);
 
   test('relates objects, and puts problems first', () => {
-    const { rows, problems } = mapOf(items);
+    const { rows, problems } = buildClusterMap(items);
     const [broken, lonely, web] = rows;
     expect(rows.map(({ health }) => health)).toEqual(['bad', 'warn', 'good']);
     expect(keys(problems)).toEqual(keys(broken!.tree.leaves));
@@ -102,7 +102,7 @@ describe('the map', () => {
   test.each([{ selector: orThrow(parseSelector('app in (web)')) }, { search: 'ONE n1' }])(
     'a filter keeps the owners and the node of a match: %j',
     (filter) => {
-      const { rows, nodes, problems } = mapOf(items, filter);
+      const { rows, nodes, problems } = buildClusterMap(items, filter);
       expect([rows.map(({ id }) => id), nodes.map((node) => node.item.name), problems]).toEqual([
         ['deployments.a.web'],
         ['n1'],
@@ -115,7 +115,7 @@ describe('the map', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(14), { maxLength: 14 }), (owners) => {
         const all = owners.map((owner, index) => item(`pods.a.p${index}`, { owner: `pods.a.p${owner}` }));
-        expect(keys(mapOf(all, { search: 'p' }).items).sort()).toEqual(keys(all).sort());
+        expect(keys(buildClusterMap(all, { search: 'p' }).items).sort()).toEqual(keys(all).sort());
         expect(familyOf('pods.a.p0', all)[0]).toBe('pods.a.p0');
       }),
       SEEDED,

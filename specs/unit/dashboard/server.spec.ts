@@ -99,13 +99,13 @@ test("streams changes, serves past snapshots, and does not advance virtual time"
   });
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let text = '';
-  const until = async (isWanted: (update: Update) => boolean) => {
+  const until = async (matches: (update: Update) => boolean) => {
     const updates = () =>
       text
         .split('\n')
         .slice(0, -1)
         .map((line) => JSON.parse(line));
-    while (!updates().some(isWanted)) text += (await reader.read()).value;
+    while (!updates().some(matches)) text += (await reader.read()).value;
   };
   const startMs = cluster.clock.now();
   await until(({ isLoaded }) => isLoaded);

@@ -14,24 +14,24 @@ class FakeSocket extends EventEmitter {
   }
 }
 
-function kept(answer: (socket: FakeSocket) => void) {
+function startKeepAlive(onPing: (socket: FakeSocket) => void) {
   const clock = new ManualClock();
   const socket = new FakeSocket();
   let pings = 0;
   keepAlive(clock, socket as never, () => {
     pings += 1;
-    answer(socket);
+    onPing(socket);
   });
   return { clock, socket, pings: () => pings };
 }
 
 test("keeps a responsive client, and disconnects an unresponsive one after 30 s", async () => {
-  const lively = kept((socket) => {
+  const responsive = startKeepAlive((socket) => {
     socket.bytesRead += 2;
   });
-  await lively.clock.advance(120_000);
-  expect([lively.socket.destroyed, lively.pings()]).toEqual([false, 24]);
-  const silent = kept(() => {});
+  await responsive.clock.advance(120_000);
+  expect([responsive.socket.destroyed, responsive.pings()]).toEqual([false, 24]);
+  const silent = startKeepAlive(() => {});
   await silent.clock.advance(29_999);
   expect(silent.socket.destroyed).toBe(false);
   await silent.clock.advance(1);
@@ -39,7 +39,7 @@ test("keeps a responsive client, and disconnects an unresponsive one after 30 s"
 });
 
 test("pings a paused socket without timing it out, and stops pinging after it closes", async () => {
-  const { clock, socket, pings } = kept(() => {});
+  const { clock, socket, pings } = startKeepAlive(() => {});
   socket.isListening = false;
   await clock.advance(60_000);
   socket.isListening = true;

@@ -11,17 +11,17 @@ test("without a host, reads and writes return 503 and watches end with a 503 err
   const gateway = await gatewayOf(client);
   try {
     const maps = '/api/v1/namespaces/default/configmaps';
-    const read = await gateway.ask('GET', maps);
+    const read = await gateway.request('GET', maps);
     expect([read.status, read.value.reason, read.headers['retry-after']]).toEqual([
       503,
       'ServiceUnavailable',
       undefined,
     ]);
     const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' } };
-    expect((await gateway.ask('POST', maps, { body })).status).toBe(503);
-    const { text } = await gateway.ask('GET', `${maps}?watch=true&resourceVersion=7`);
+    expect((await gateway.request('POST', maps, { body })).status).toBe(503);
+    const { text } = await gateway.request('GET', `${maps}?watch=true&resourceVersion=7`);
     expect(JSON.parse(text)).toMatchObject({ type: 'ERROR', object: { code: 503 } });
-    expect((await gateway.ask('GET', '/version')).status).toBe(200);
+    expect((await gateway.request('GET', '/version')).status).toBe(200);
   } finally {
     await gateway.stop();
     await bus.close();

@@ -84,7 +84,7 @@ test("lists with several pages, one page or no items are the same with and witho
     ['set%3Dnone', 0],
   ] as const) {
     const [batched, plain] = await Promise.all(
-      [rig.gateway, rig.older].map((one) => one.ask('GET', `${MAPS}?labelSelector=${query}`)),
+      [rig.gateway, rig.older].map((one) => one.request('GET', `${MAPS}?labelSelector=${query}`)),
     );
     expect(batched!.value.items).toHaveLength(count);
     expect(batched!.text).toBe(plain!.text);
@@ -100,7 +100,7 @@ test('an object whose implied managers exceed a NATS message is still watched an
   const objects = (await eventsOf(response, 3)).map(({ object }) => object);
   const versions = objects.map(({ metadata }) => Number(metadata.resourceVersion));
   expect(versions).toEqual(versions.toSorted((left, right) => left - right));
-  const { items } = (await rig.gateway.ask('GET', `${MAPS}?labelSelector=set%3Dc`)).value;
+  const { items } = (await rig.gateway.request('GET', `${MAPS}?labelSelector=set%3Dc`)).value;
   expect(items).toEqual(
     objects.toSorted((left, right) => left.metadata.name.localeCompare(right.metadata.name)),
   );

@@ -9,11 +9,11 @@ afterAll(() => api.close());
 
 const CORE = '/api/v1/namespaces/default';
 const of = (group: string, plural: string) => `/apis/${group}.k8s.io/v1/namespaces/default/${plural}`;
-const get = async (path: string) => (await api.ask('GET', path)).value;
+const get = async (path: string) => (await api.request('GET', path)).value;
 const post = async (path: string, name: string, fields: object) =>
-  (await api.ask('POST', path, { body: { metadata: { name }, ...fields } })).value;
+  (await api.request('POST', path, { body: { metadata: { name }, ...fields } })).value;
 const patch = async (path: string, body: object) =>
-  (await api.ask('PATCH', path, { body, type: 'application/strategic-merge-patch+json' })).value;
+  (await api.request('PATCH', path, { body, type: 'application/strategic-merge-patch+json' })).value;
 const template = {
   metadata: { labels: { app: 'web' } },
   spec: { containers: [{ name: 'web', image: 'web' }] },
@@ -26,7 +26,7 @@ test('of several candidates for a Lease, one wins', async () => {
   expect(lease.spec.renewTime).toBe(MICRO_TIME);
   const replies = await Promise.all(
     ['a', 'b', 'c'].map((holderIdentity) =>
-      api.ask('PUT', `${path}/lock`, { body: { ...lease, spec: { holderIdentity } } }),
+      api.request('PUT', `${path}/lock`, { body: { ...lease, spec: { holderIdentity } } }),
     ),
   );
   expect(replies.map(({ status }) => status).sort()).toEqual([200, 409, 409]);
@@ -34,7 +34,7 @@ test('of several candidates for a Lease, one wins', async () => {
 
 test('a PUT creates a missing Lease or Event, but no ConfigMap and nothing that names a UID', async () => {
   const put = async (path: string, metadata: object, fields = {}) =>
-    (await api.ask('PUT', `${path}/put`, { body: { metadata: { name: 'put', ...metadata }, ...fields } }))
+    (await api.request('PUT', `${path}/put`, { body: { metadata: { name: 'put', ...metadata }, ...fields } }))
       .status;
   const leases = of('coordination', 'leases');
   expect(await put(leases, { uid: 'deleted' })).toBe(404);
@@ -84,8 +84,8 @@ test('an Event is written and read in either group', async () => {
   expect((await get(`${grouped}?fieldSelector=regarding.name=w`)).items).toMatchObject([
     { deprecatedCount: 3 },
   ]);
-  expect((await api.ask('PUT', `${grouped}/w.1`, { body: created })).status).toBe(409);
-  expect((await api.ask('DELETE', `${core}/w.1`)).status).toBe(200);
+  expect((await api.request('PUT', `${grouped}/w.1`, { body: created })).status).toBe(409);
+  expect((await api.request('DELETE', `${core}/w.1`)).status).toBe(200);
   expect((await get(`${grouped}/w.1`)).code).toBe(404);
 
   expect((await post(grouped, 'w.2', { regarding })).message).toContain('eventTime: Required value');
@@ -106,7 +106,7 @@ test("a pod's Events are listed in order, and clients can delete them", async ()
     'Created',
     'Started',
   ]);
-  await api.ask('DELETE', path);
+  await api.request('DELETE', path);
   expect((await get(path)).items).toEqual([]);
 });
 
@@ -121,7 +121,7 @@ test('an Ingress gets the default class, and a controller writes its status', as
   const ingress = await post(path, 'web', { spec: { defaultBackend: backend } });
   expect(ingress).toMatchObject({ spec: { ingressClassName: 'edge' }, status: { loadBalancer: {} } });
   const status = { loadBalancer: { ingress: [{ ip: '192.0.2.1' }] } };
-  await api.ask('PUT', `${path}/web/status`, { body: { ...ingress, status } });
+  await api.request('PUT', `${path}/web/status`, { body: { ...ingress, status } });
   expect((await patch(`${path}/web`, { spec: { tls: [{ hosts: ['*.example.dev'] }] } })).status).toEqual(
     status,
   );

@@ -1,6 +1,6 @@
 // API discovery in the aggregated and legacy formats.
 
-import { groupDocument, groupsAnswer, resourcesDocument } from '../../../gateway/discovery/documents.ts';
+import { groupDocument, groupsResponse, resourcesDocument } from '../../../gateway/discovery/documents.ts';
 import { resourcesFor } from '../../../gateway/discovery/resources.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 
@@ -10,7 +10,7 @@ const AGGREGATED = (version: string) =>
 
 test("serves the newest aggregated discovery version that the client accepts, with its content type", () => {
   const accept = `${AGGREGATED('v2')},${AGGREGATED('v2beta1')},application/json`;
-  const { type, value } = groupsAnswer(RESOURCES, false, accept) as { type: string; value: any };
+  const { type, value } = groupsResponse(RESOURCES, false, accept) as { type: string; value: any };
   expect([type, value.apiVersion]).toEqual([AGGREGATED('v2'), 'apidiscovery.k8s.io/v2']);
   const apps = value.items.find((item: any) => item.metadata.name === 'apps');
   const deployments = apps.versions[0].resources.find(({ resource }: any) => resource === 'deployments');
@@ -25,17 +25,17 @@ test("serves the newest aggregated discovery version that the client accepts, wi
     responseKind: { group: 'autoscaling', version: 'v1', kind: 'Scale' },
     verbs: ['get', 'patch', 'update'],
   });
-  expect((groupsAnswer(RESOURCES, true, `${AGGREGATED('v2beta1')},application/json`) as any).type).toBe(
+  expect((groupsResponse(RESOURCES, true, `${AGGREGATED('v2beta1')},application/json`) as any).type).toBe(
     AGGREGATED('v2beta1'),
   );
 });
 
 test("serves legacy discovery to older clients, including pods/eviction for drain", () => {
-  expect((groupsAnswer(RESOURCES, true, 'application/json') as any).value).toMatchObject({
+  expect((groupsResponse(RESOURCES, true, 'application/json') as any).value).toMatchObject({
     kind: 'APIVersions',
     versions: ['v1'],
   });
-  const { groups } = (groupsAnswer(RESOURCES, false, undefined) as any).value;
+  const { groups } = (groupsResponse(RESOURCES, false, undefined) as any).value;
   expect(groups.map(({ name }: any) => name)).toContain('metrics.k8s.io');
   const { resources } = resourcesDocument(RESOURCES, 'v1') as any;
   expect(resources).toContainEqual(

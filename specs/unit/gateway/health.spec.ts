@@ -1,6 +1,6 @@
 // `/readyz`, `/livez` and HTTPS reads while a gateway's host loses the store.
 import { startHost } from '../../../actors/host.ts';
-import { healthAnswer, readinessProbe } from '../../../gateway/health.ts';
+import { healthResponse, readinessProbe } from '../../../gateway/health.ts';
 import { clientOf } from '../../../messaging/client/index.ts';
 import { memoryNetwork, type NetworkFaults } from '../../../messaging/memory/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
@@ -34,7 +34,7 @@ test.each<[string, NetworkFaults, string[]]>([
 
 test('the verbose format is that of kube-apiserver, and a plain failure never says ok', () => {
   const answer = (query: string, only?: string) =>
-    healthAnswer('readyz', { ping: true, quorum: false }, new URLSearchParams(query), only);
+    healthResponse('readyz', { ping: true, quorum: false }, new URLSearchParams(query), only);
   const text = '[+]ping ok\n[-]quorum failed: reason withheld\nreadyz check failed\n';
   expect(answer('verbose')).toEqual({ status: 500, text });
   expect(answer('')).toEqual({ status: 500, text: text.replace('[+]ping ok\n', '') });
@@ -58,9 +58,9 @@ test('over HTTPS, a deposed leader fails reads and /readyz, but not /livez', asy
     requestTimeoutMs: 200,
   });
   const gateway = await gatewayOf(client);
-  const statusOf = async (path: string, as?: null) => (await gateway.ask('GET', path, { as })).status;
+  const statusOf = async (path: string, as?: null) => (await gateway.request('GET', path, { as })).status;
   try {
-    expect((await gateway.ask('GET', '/readyz?verbose', { as: null })).text).toBe(
+    expect((await gateway.request('GET', '/readyz?verbose', { as: null })).text).toBe(
       '[+]ping ok\n[+]nats ok\n[+]host ok\n[+]quorum ok\n[+]view ok\nreadyz check passed\n',
     );
     network.faults = { onRead: () => 'before' };

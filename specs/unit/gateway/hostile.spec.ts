@@ -20,58 +20,58 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   // The gateway must still serve after all of the above.
-  expect((await gateway.ask('GET', PODS)).status).toBe(200);
+  expect((await gateway.request('GET', PODS)).status).toBe(200);
   await gateway.close();
 });
 
-const ask: ClusterGateway['ask'] = (...asked) => gateway.ask(...asked);
+const send: ClusterGateway['request'] = (...params) => gateway.request(...params);
 
 test('a user without roles can only review itself, and health checks are public', async () => {
   const { authority } = gateway;
-  const nobody = await ask('GET', PODS, { as: null });
-  expect([nobody.status, nobody.value.reason]).toEqual([401, 'Unauthorized']);
-  expect((await ask('GET', '/livez', { as: null })).text).toBe('ok');
+  const anonymous = await send('GET', PODS, { as: null });
+  expect([anonymous.status, anonymous.value.reason]).toEqual([401, 'Unauthorized']);
+  expect((await send('GET', '/livez', { as: null })).text).toBe('ok');
   const stranger = await newClientCertificate(
     await newAuthority('spec', now, HOUR_MS),
     { name: 'admin', groups: ['system:masters'] },
     now,
     HOUR_MS,
   );
-  expect((await ask('GET', PODS, { as: stranger })).status).toBe(401);
-  const late = await newClientCertificate(
+  expect((await send('GET', PODS, { as: stranger })).status).toBe(401);
+  const expired = await newClientCertificate(
     authority,
     { name: 'a', groups: ['system:masters'] },
     now - 2 * HOUR_MS,
     HOUR_MS,
   );
-  expect((await ask('GET', PODS, { as: late })).status).toBe(401);
+  expect((await send('GET', PODS, { as: expired })).status).toBe(401);
   const user = await newClientCertificate(authority, { name: 'ann', groups: ['dev'] }, now, HOUR_MS);
-  const refused = await ask('GET', PODS, { as: user });
+  const refused = await send('GET', PODS, { as: user });
   expect([refused.status, refused.value.reason]).toEqual([403, 'Forbidden']);
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
-  const who = await ask('POST', path, { as: user, body: { kind: 'SelfSubjectReview' } });
-  expect(who.value.status.userInfo).toEqual({ username: 'ann', groups: ['dev', 'system:authenticated'] });
+  const review = await send('POST', path, { as: user, body: { kind: 'SelfSubjectReview' } });
+  expect(review.value.status.userInfo).toEqual({ username: 'ann', groups: ['dev', 'system:authenticated'] });
   const body = { spec: { resourceAttributes: { verb: 'list', resource: 'pods' } } };
   const access = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
-  expect((await ask('POST', access, { as: user, body })).value.status.allowed).toBe(false);
+  expect((await send('POST', access, { as: user, body })).value.status.allowed).toBe(false);
 });
 
 test("impersonation uses the impersonated user's permissions, and requires permission to impersonate", async () => {
-  const as = (headers: Record<string, string>, more = {}) => ask('GET', PODS, { headers, ...more });
+  const as = (headers: Record<string, string>, more = {}) => send('GET', PODS, { headers, ...more });
   expect((await as({ 'Impersonate-User': 'ann' })).status).toBe(403);
   expect((await as({ 'Impersonate-User': 'ann', 'Impersonate-Group': 'system:masters' })).status).toBe(200);
   expect((await as({ 'Impersonate-Group': 'dev' })).status).toBe(400);
   const stream = { Connection: 'Upgrade', Upgrade: 'SPDY/3.1', 'Impersonate-User': 'ann' };
-  expect((await ask('POST', `${PODS}/web/exec?command=a`, { headers: stream })).status).toBe(403);
+  expect((await send('POST', `${PODS}/web/exec?command=a`, { headers: stream })).status).toBe(403);
   const user = await newClientCertificate(gateway.authority, { name: 'ann', groups: ['dev'] }, now, HOUR_MS);
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
   const other = { as: user, body: {}, headers: { 'Impersonate-User': 'admin' } };
-  expect((await ask('POST', path, other)).value.message).toContain('User "ann" cannot impersonate');
+  expect((await send('POST', path, other)).value.message).toContain('User "ann" cannot impersonate');
 });
 
 test("a server certificate grants no admin rights, whatever its name", async () => {
   const server = await newServerCertificate(gateway.authority, ['system:masters'], now, HOUR_MS);
-  expect((await ask('GET', PODS, { as: server })).status).toBe(403);
+  expect((await send('GET', PODS, { as: server })).status).toBe(403);
 });
 
 test.each([
@@ -89,17 +89,17 @@ test.each([
   ['GET', `${PODS}?watch=true&resourceVersion=x`, 400],
   ['DELETE', `${PODS}/web?dryRun=Some`, 422],
 ] as const)("%s %s returns %i", async (method, path, status) => {
-  const answer = await ask(method, path);
-  expect([answer.status, answer.value.kind]).toEqual([status, status === 200 ? 'PodList' : 'Status']);
+  const reply = await send(method, path);
+  expect([reply.status, reply.value.kind]).toEqual([status, status === 200 ? 'PodList' : 'Status']);
 });
 
 test("an overlong name returns 404, and an overlong URL returns 431", async () => {
-  expect((await ask('GET', `${PODS}/${'a'.repeat(5_000)}`)).status).toBe(404);
-  expect((await ask('GET', `${PODS}/${'a'.repeat(100_000)}`)).status).toBe(431);
+  expect((await send('GET', `${PODS}/${'a'.repeat(5_000)}`)).status).toBe(404);
+  expect((await send('GET', `${PODS}/${'a'.repeat(100_000)}`)).status).toBe(431);
 });
 
 test("rejects malformed, unsupported and oversized bodies", async () => {
-  const refused = async (body: unknown, type?: string) => (await ask('POST', PODS, { body, type })).status;
+  const refused = async (body: unknown, type?: string) => (await send('POST', PODS, { body, type })).status;
   expect(await refused('{"kind":')).toBe(400);
   expect(await refused('[]')).toBe(400);
   expect(await refused('null')).toBe(400);
@@ -118,8 +118,8 @@ test("closes connections that send an incomplete request or none", async () => {
     const { authority, admin } = strict;
     const port = Number(new URL(strict.url).port);
     const plain = connectPlain(port, '127.0.0.1').on('error', () => {});
-    const asked = { host: '127.0.0.1', port, ca: authority.certificate };
-    const half = connect({ ...asked, cert: admin.certificate, key: admin.key }).on('error', () => {});
+    const params = { host: '127.0.0.1', port, ca: authority.certificate };
+    const half = connect({ ...params, cert: admin.certificate, key: admin.key }).on('error', () => {});
     await once(half, 'secureConnect');
     half.write(
       `POST ${PODS} HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n{`,
@@ -133,11 +133,11 @@ test("closes connections that send an incomplete request or none", async () => {
 }, 40_000);
 
 test("keeps serving after clients disconnect in the middle of a response", async () => {
-  const left = Array.from({ length: 20 }, async () => {
+  const disconnects = Array.from({ length: 20 }, async () => {
     const response = await gateway.open('GET', `${PODS}?watch=true`);
     response.on('error', () => {});
     response.destroy();
   });
-  await Promise.all(left);
-  expect((await ask('GET', '/version')).status).toBe(200);
+  await Promise.all(disconnects);
+  expect((await send('GET', '/version')).status).toBe(200);
 });

@@ -9,7 +9,7 @@ beforeAll(async () => {
 });
 afterAll(() => gateway.close());
 
-const ask: ClusterGateway['ask'] = (...asked) => gateway.ask(...asked);
+const send: ClusterGateway['request'] = (...params) => gateway.request(...params);
 const map = (name: string, more: object = {}) => ({
   apiVersion: 'v1',
   kind: 'ConfigMap',
@@ -18,45 +18,45 @@ const map = (name: string, more: object = {}) => ({
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
 test("200 concurrent patches of all types succeed, each with its own result", async () => {
-  await ask('POST', MAPS, { body: { ...map('busy'), data: { by: '' } } });
+  await send('POST', MAPS, { body: { ...map('busy'), data: { by: '' } } });
   const types = ['json-patch', 'strategic-merge-patch', 'merge-patch'];
   const patch = (by: string, n: number) =>
-    ask('PATCH', `${MAPS}/busy`, {
+    send('PATCH', `${MAPS}/busy`, {
       headers: { 'content-type': `application/${types[n % 3]}+json` },
       body: n % 3 === 0 ? [{ op: 'replace', path: '/data/by', value: by }] : { data: { by } },
     });
   const callers = Array.from({ length: 200 }, (_, n) => `caller-${n}`);
   expect((await Promise.all(callers.map(patch))).map(({ value }) => value.data?.by)).toEqual(callers);
-  await ask('DELETE', `${MAPS}/busy`);
+  await send('DELETE', `${MAPS}/busy`);
 });
 
 test("creates, reads, replaces and deletes an object", async () => {
-  const created = await ask('POST', MAPS, { body: { ...map('a'), data: { x: '1' } } });
+  const created = await send('POST', MAPS, { body: { ...map('a'), data: { x: '1' } } });
   expect([created.status, created.value.data, created.value.metadata.namespace]).toEqual([
     201,
     { x: '1' },
     'default',
   ]);
-  const again = await ask('POST', MAPS, { body: map('a') });
+  const again = await send('POST', MAPS, { body: map('a') });
   expect([again.status, again.value.reason, again.value.details.name]).toEqual([409, 'AlreadyExists', 'a']);
   const { resourceVersion } = created.value.metadata;
-  const changed = await ask('PUT', `${MAPS}/a`, {
+  const changed = await send('PUT', `${MAPS}/a`, {
     body: { ...map('a', { resourceVersion }), data: { x: '2' } },
   });
   expect([changed.status, changed.value.data]).toEqual([200, { x: '2' }]);
-  const late = await ask('PUT', `${MAPS}/a`, {
+  const late = await send('PUT', `${MAPS}/a`, {
     body: { ...map('a', { resourceVersion }), data: { x: '3' } },
   });
   expect([late.status, late.value.reason]).toEqual([409, 'Conflict']);
-  expect((await ask('GET', `${MAPS}/a`)).value.data).toEqual({ x: '2' });
-  const deleted = await ask('DELETE', `${MAPS}/a`, { body: { kind: 'DeleteOptions', apiVersion: 'v1' } });
+  expect((await send('GET', `${MAPS}/a`)).value.data).toEqual({ x: '2' });
+  const deleted = await send('DELETE', `${MAPS}/a`, { body: { kind: 'DeleteOptions', apiVersion: 'v1' } });
   expect(deleted.value).toMatchObject({
     kind: 'Status',
     status: 'Success',
     details: { name: 'a', kind: 'configmaps' },
   });
   expect(deleted.value.details.uid).toBe(created.value.metadata.uid);
-  const gone = await ask('GET', `${MAPS}/a`);
+  const gone = await send('GET', `${MAPS}/a`);
   expect([gone.status, gone.value.reason, gone.value.message]).toEqual([
     404,
     'NotFound',
@@ -67,66 +67,66 @@ test("creates, reads, replaces and deletes an object", async () => {
 test("paginates a list at one revision, and applies selectors to every page", async () => {
   const labels = { page: 'yes' };
   for (const name of ['p1', 'p2', 'p3', 'p4']) {
-    await ask('POST', MAPS, { body: map(name, { labels: name === 'p2' ? {} : labels }) });
+    await send('POST', MAPS, { body: map(name, { labels: name === 'p2' ? {} : labels }) });
   }
   const query = 'labelSelector=page%3Dyes&limit=2';
-  const first = (await ask('GET', `${MAPS}?${query}`)).value;
-  await ask('POST', MAPS, { body: map('p0', { labels }) });
-  const second = (await ask('GET', `${MAPS}?${query}&continue=${first.metadata.continue}`)).value;
+  const first = (await send('GET', `${MAPS}?${query}`)).value;
+  await send('POST', MAPS, { body: map('p0', { labels }) });
+  const second = (await send('GET', `${MAPS}?${query}&continue=${first.metadata.continue}`)).value;
   const names = ({ items }: any) => items.map(({ metadata }: any) => metadata.name);
   expect([names(first), names(second)]).toEqual([['p1', 'p3'], ['p4']]);
   expect(first.metadata.remainingItemCount).toBe(1);
   expect(second.metadata).toEqual({ resourceVersion: first.metadata.resourceVersion });
   const exact = `resourceVersionMatch=Exact&resourceVersion=${first.metadata.resourceVersion}`;
-  expect(names((await ask('GET', `${MAPS}?${exact}`)).value)).toEqual(['p1', 'p2', 'p3', 'p4']);
-  const deleted = await ask('DELETE', `${MAPS}?labelSelector=page%3Dyes`);
+  expect(names((await send('GET', `${MAPS}?${exact}`)).value)).toEqual(['p1', 'p2', 'p3', 'p4']);
+  const deleted = await send('DELETE', `${MAPS}?labelSelector=page%3Dyes`);
   expect(names(deleted.value)).toEqual(['p0', 'p1', 'p3', 'p4']);
-  expect(names((await ask('GET', MAPS)).value)).toEqual(['p2']);
+  expect(names((await send('GET', MAPS)).value)).toEqual(['p2']);
 });
 
 test("a dry run stores nothing, and generateName generates a name", async () => {
-  const trial = await ask('POST', `${MAPS}?dryRun=All`, { body: map('trial') });
-  expect([trial.status, (await ask('GET', `${MAPS}/trial`)).status]).toEqual([201, 404]);
+  const dryRun = await send('POST', `${MAPS}?dryRun=All`, { body: map('trial') });
+  expect([dryRun.status, (await send('GET', `${MAPS}/trial`)).status]).toEqual([201, 404]);
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { generateName: 'made-' } };
-  const made = (await ask('POST', MAPS, { body })).value.metadata.name;
-  expect(made).toMatch(/^made-[a-z0-9]{5}$/);
-  await ask('DELETE', `${MAPS}/${made}?dryRun=All`);
-  expect((await ask('GET', `${MAPS}/${made}`)).status).toBe(200);
+  const generated = (await send('POST', MAPS, { body })).value.metadata.name;
+  expect(generated).toMatch(/^made-[a-z0-9]{5}$/);
+  await send('DELETE', `${MAPS}/${generated}?dryRun=All`);
+  expect((await send('GET', `${MAPS}/${generated}`)).status).toBe(200);
 });
 
 test("rejects, warns about or ignores unknown fields according to fieldValidation", async () => {
   const body = { ...map('odd'), dat: {} };
-  const strict = await ask('POST', `${MAPS}?fieldValidation=Strict`, { body });
+  const strict = await send('POST', `${MAPS}?fieldValidation=Strict`, { body });
   expect([strict.status, strict.value.message]).toEqual([
     400,
     expect.stringContaining('unknown field "dat"'),
   ]);
-  const warned = await ask('POST', `${MAPS}?fieldValidation=Warn&dryRun=All`, { body });
+  const warned = await send('POST', `${MAPS}?fieldValidation=Warn&dryRun=All`, { body });
   expect([warned.status, warned.headers.warning]).toEqual([201, '299 - "unknown field \\"dat\\""']);
   expect(
-    (await ask('POST', `${MAPS}?fieldValidation=Ignore&dryRun=All`, { body })).headers.warning,
+    (await send('POST', `${MAPS}?fieldValidation=Ignore&dryRun=All`, { body })).headers.warning,
   ).toBeUndefined();
 });
 
 test("applies every patch type, and concurrent patches do not overwrite each other", async () => {
-  await ask('POST', MAPS, { body: { ...map('patched'), data: { n: '0', gone: 'x' } } });
+  await send('POST', MAPS, { body: { ...map('patched'), data: { n: '0', gone: 'x' } } });
   const patch = (type: string, body: unknown) => {
-    return ask('PATCH', `${MAPS}/patched`, { body, type: `application/${type}-patch+json` });
+    return send('PATCH', `${MAPS}/patched`, { body, type: `application/${type}-patch+json` });
   };
   await patch('merge', { data: { gone: null } });
   await patch('json', [{ op: 'add', path: '/data/json', value: '1' }]);
   // Each patch would undo the others if it were applied to a stale version.
   const all = ['a', 'b', 'c', 'd'].map((key) => patch('strategic-merge', { data: { [key]: '1' } }));
   expect((await Promise.all(all)).map(({ status }) => status)).toEqual([200, 200, 200, 200]);
-  const { data, metadata } = (await ask('GET', `${MAPS}/patched`)).value;
+  const { data, metadata } = (await send('GET', `${MAPS}/patched`)).value;
   expect(data).toEqual({ n: '0', json: '1', a: '1', b: '1', c: '1', d: '1' });
-  const former = { metadata: { resourceVersion: '1' }, data: { n: '9' } };
-  for (const type of ['merge', 'strategic-merge']) expect((await patch(type, former)).status).toBe(409);
+  const stale = { metadata: { resourceVersion: '1' }, data: { n: '9' } };
+  for (const type of ['merge', 'strategic-merge']) expect((await patch(type, stale)).status).toBe(409);
   const type = 'application/apply-patch+yaml';
   const applied = { ...map('patched'), data: { n: '5' } };
-  const answer = await ask('PATCH', `${MAPS}/patched?fieldManager=me&force=true`, { body: applied, type });
-  expect([answer.value.data.n, answer.value.metadata.uid]).toEqual(['5', metadata.uid]);
-  const fresh = await ask('PATCH', `${MAPS}/applied?fieldManager=me`, { body: map('applied'), type });
+  const reply = await send('PATCH', `${MAPS}/patched?fieldManager=me&force=true`, { body: applied, type });
+  expect([reply.value.data.n, reply.value.metadata.uid]).toEqual(['5', metadata.uid]);
+  const fresh = await send('PATCH', `${MAPS}/applied?fieldManager=me`, { body: map('applied'), type });
   expect(fresh.status).toBe(201);
 });
 
@@ -136,22 +136,22 @@ test("reads, patches and replaces the scale subresource", async () => {
   const spec = { replicas: 1, selector: { matchLabels: { app: 'a' } }, template };
   const body = { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'a' }, spec };
   const deployments = '/apis/apps/v1/namespaces/default/deployments';
-  expect((await ask('POST', deployments, { body })).status).toBe(201);
+  expect((await send('POST', deployments, { body })).status).toBe(201);
   const scale = `${deployments}/a/scale`;
   const type = 'application/merge-patch+json';
-  const scaled = await ask('PATCH', scale, { type, body: { spec: { replicas: 3 } } });
+  const scaled = await send('PATCH', scale, { type, body: { spec: { replicas: 3 } } });
   expect(scaled.value).toMatchObject({ kind: 'Scale', apiVersion: 'autoscaling/v1', spec: { replicas: 3 } });
-  const read = (await ask('GET', scale)).value;
-  expect((await ask('PUT', scale, { body: { ...read, spec: { replicas: 0 } } })).value.spec.replicas).toBe(0);
-  expect((await ask('PUT', scale, { body: { ...read, spec: { replicas: 2 } } })).status).toBe(409);
-  expect((await ask('GET', `${deployments}/a`)).value.spec.replicas).toBe(0);
+  const read = (await send('GET', scale)).value;
+  expect((await send('PUT', scale, { body: { ...read, spec: { replicas: 0 } } })).value.spec.replicas).toBe(0);
+  expect((await send('PUT', scale, { body: { ...read, spec: { replicas: 2 } } })).status).toBe(409);
+  expect((await send('GET', `${deployments}/a`)).value.spec.replicas).toBe(0);
 });
 
 test("returns PartialObjectMetadataList on request", async () => {
   const headers = {
     accept: 'application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json',
   };
-  const { kind, items } = (await ask('GET', `${MAPS}?limit=1`, { headers })).value;
+  const { kind, items } = (await send('GET', `${MAPS}?limit=1`, { headers })).value;
   expect([kind, Object.keys(items[0])]).toEqual([
     'PartialObjectMetadataList',
     ['apiVersion', 'kind', 'metadata'],
@@ -160,7 +160,7 @@ test("returns PartialObjectMetadataList on request", async () => {
 
 test("compresses a large response for a client that accepts gzip", async () => {
   const data = { text: 'x'.repeat(200_000) };
-  await ask('POST', MAPS, { body: { ...map('long'), data } });
+  await send('POST', MAPS, { body: { ...map('long'), data } });
   const response = await gateway.open('GET', `${MAPS}/long`, { headers: { 'accept-encoding': 'gzip' } });
   const chunks: Buffer[] = [];
   for await (const chunk of response) chunks.push(chunk);
@@ -169,13 +169,13 @@ test("compresses a large response for a client that accepts gzip", async () => {
 });
 
 test('a path without a name or namespace changes nothing', async () => {
-  await ask('POST', '/api/v1/namespaces', { body: { metadata: { name: 'kept' } } });
-  await ask('POST', '/api/v1/namespaces/kept/secrets', { body: { metadata: { name: 's' } } });
+  await send('POST', '/api/v1/namespaces', { body: { metadata: { name: 'kept' } } });
+  await send('POST', '/api/v1/namespaces/kept/secrets', { body: { metadata: { name: 's' } } });
   const schema = { openAPIV3Schema: { type: 'object' } };
   const versions = [{ name: 'v1', served: true, storage: true, schema }];
   const spec = { group: 'a.dev', scope: 'Namespaced', names: { plural: 'lamps', kind: 'Lamp' }, versions };
   const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
-  await ask('POST', definitions, { body: { metadata: { name: 'lamps.a.dev' }, spec } });
+  await send('POST', definitions, { body: { metadata: { name: 'lamps.a.dev' }, spec } });
   const expected = {
     'DELETE /api/v1/namespaces': 405,
     'DELETE /api/v1/namespaces/': 405,
@@ -202,11 +202,11 @@ test('a path without a name or namespace changes nothing', async () => {
   const actual: Record<string, number> = {};
   for (const request of Object.keys(expected)) {
     const [method, path] = request.split(' ');
-    actual[request] = (await ask(method!, path!)).status;
+    actual[request] = (await send(method!, path!)).status;
   }
   expect(actual).toEqual(expected);
-  expect((await ask('GET', '/api/v1/namespaces/kept')).value.status.phase).toBe('Active');
-  const { resources } = (await ask('GET', '/api/v1')).value;
+  expect((await send('GET', '/api/v1/namespaces/kept')).value.status.phase).toBe('Active');
+  const { resources } = (await send('GET', '/api/v1')).value;
   const verbsOf = (plural: string) => resources.find(({ name }: { name: string }) => name === plural).verbs;
   expect(verbsOf('namespaces')).not.toContain('deletecollection');
   expect(verbsOf('secrets')).toContain('deletecollection');

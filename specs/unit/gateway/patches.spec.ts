@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { patched } from '../../../schemas/patch/patched.ts';
+import { applyPatch } from '../../../schemas/patch/patched.ts';
 
 const MERGE = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';
@@ -15,14 +15,14 @@ const pod = {
 } as unknown as KubeObject;
 
 function outcome(patch: unknown, type: string, current = pod): any {
-  const copies = structuredClone([current, patch]);
+  const originals = structuredClone([current, patch]);
   try {
-    return patched(current, patch, type);
+    return applyPatch(current, patch, type);
   } catch (error) {
     if (error instanceof TroupeError) return `${error.code} ${error.message}`;
     throw error;
   } finally {
-    expect([current, patch]).toEqual(copies);
+    expect([current, patch]).toEqual(originals);
   }
 }
 
@@ -35,8 +35,8 @@ test("a merge patch replaces whole lists, and null removes a field", () => {
 
 test.each([
   ['of no known type', {}, 'text/plain', /^UNSUPPORTED_MEDIA .*application\/merge-patch\+json/],
-  ['that is no object', [], MERGE, /^BAD_REQUEST/],
-  ['that takes the metadata away', { metadata: null }, MERGE, /^INVALID/],
+  ['that is not an object', [], MERGE, /^BAD_REQUEST/],
+  ['that removes the metadata', { metadata: null }, MERGE, /^INVALID/],
 ])("rejects a patch %s", (_about, patch, type, expected) => {
   expect(outcome(patch, type)).toMatch(expected);
 });
@@ -77,16 +77,16 @@ describe('strategic merge patch', () => {
   test("orders the listed items as the patch specifies, and keeps the other items between them", () => {
     const names = fc.uniqueArray(fc.constantFrom(...'abcdefgh'), { maxLength: 8 });
     fc.assert(
-      fc.property(names, names, (old, wanted) => {
+      fc.property(names, names, (old, ordered) => {
         const containers = old.map((name) => ({ name }));
         const current = { ...pod, spec: { containers } } as KubeObject;
-        const order = { '$setElementOrder/containers': wanted.map((name) => ({ name })) };
+        const order = { '$setElementOrder/containers': ordered.map((name) => ({ name })) };
         const after = outcome({ spec: order }, STRATEGIC, current).spec.containers.map(
           ({ name }: any) => name,
         );
         expect(after.toSorted()).toEqual(old.toSorted());
-        const isNamed = (name: string) => wanted.includes(name);
-        expect(after.filter(isNamed)).toEqual(wanted.filter((name) => old.includes(name)));
+        const isNamed = (name: string) => ordered.includes(name);
+        expect(after.filter(isNamed)).toEqual(ordered.filter((name) => old.includes(name)));
         expect(after.filter((name: string) => !isNamed(name))).toEqual(old.filter((name) => !isNamed(name)));
       }),
     );

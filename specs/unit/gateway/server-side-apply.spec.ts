@@ -25,7 +25,7 @@ const whole = (name: string, containers: object[], more: object = {}) =>
     ...more,
   });
 const apply = (as: string, body: ReturnType<typeof document>, query = '') =>
-  gateway.ask('PATCH', `${PATH}${body.metadata.name}?fieldManager=${as}${query}`, { type: TYPE, body });
+  gateway.request('PATCH', `${PATH}${body.metadata.name}?fieldManager=${as}${query}`, { type: TYPE, body });
 const containersOf = ({ value }: { value: any }) =>
   value.spec.template.spec.containers.map(({ name, image }: any) => `${name}=${image}`);
 const ownersOf = ({ metadata }: KubeObject) =>
@@ -83,15 +83,15 @@ test("each manager owns the fields that it applies, and omitted fields are remov
 
 test("reports conflicts with other managers, and force takes ownership", async () => {
   await apply('one', whole('shop', [{ name: 'a', image: 'a:1' }], { replicas: 2 }));
-  await gateway.ask('PATCH', `${PATH}shop?fieldManager=hand`, {
+  await gateway.request('PATCH', `${PATH}shop?fieldManager=hand`, {
     type: 'application/merge-patch+json',
     body: { spec: { replicas: 5 } },
   });
-  const wish = document('shop', {
+  const desired = document('shop', {
     replicas: 3,
     template: { spec: { containers: [{ name: 'a', image: 'a:2' }] } },
   });
-  const refused = await apply('two', wish);
+  const refused = await apply('two', desired);
   expect(refused.value).toMatchObject({
     code: 409,
     reason: 'Conflict',
@@ -112,17 +112,17 @@ test("reports conflicts with other managers, and force takes ownership", async (
       ],
     },
   });
-  const forced = await apply('two', wish, '&force=true');
+  const forced = await apply('two', desired, '&force=true');
   expect([forced.value.spec.replicas, containersOf(forced)]).toEqual([3, ['a=a:2']]);
   expect(Object.keys(ownersOf(forced.value))).toEqual(['one Apply', 'two Apply']);
 });
 
 test("a create owns its fields and their defaults, with a manager name from the User-Agent", async () => {
-  const made = await gateway.ask('POST', PATH.slice(0, -1), {
+  const created = await gateway.request('POST', PATH.slice(0, -1), {
     headers: { 'User-Agent': 'shop/1.2 (linux)' },
     body: whole('old', [{ name: 'a', image: 'a:1' }]),
   });
-  expect(Object.keys(ownersOf(made.value))).toEqual(['shop Update']);
+  expect(Object.keys(ownersOf(created.value))).toEqual(['shop Update']);
   const refused = await apply('two', document('old', { replicas: 4 }));
   expect(refused.value.message).toBe(
     'Apply failed with 1 conflict: conflict with "shop" using apps/v1: .spec.replicas',

@@ -32,14 +32,14 @@ const EXIT_7 = {
 };
 
 test("returns a whole log, and applies tailLines, limitBytes and timestamps", async () => {
-  const whole = await gateway.ask('GET', `${POD}/log`);
+  const whole = await gateway.request('GET', `${POD}/log`);
   expect([whole.status, whole.headers['content-type'], whole.text]).toEqual([
     200,
     'text/plain',
     'one\ntwo\nthree\n',
   ]);
-  expect((await gateway.ask('GET', `${POD}/log?container=main&tailLines=1&limitBytes=3`)).text).toBe('thr');
-  expect((await gateway.ask('GET', `${POD}/log?tailLines=1&timestamps=true`)).text).toMatch(
+  expect((await gateway.request('GET', `${POD}/log?container=main&tailLines=1&limitBytes=3`)).text).toBe('thr');
+  expect((await gateway.request('GET', `${POD}/log?tailLines=1&timestamps=true`)).text).toMatch(
     /^\d{4}-\S+Z three\n$/,
   );
 });
@@ -57,7 +57,7 @@ test.each([
   ['log?previous=true', 400, 'previous terminated container "main" in pod "web" not found'],
   ['exec?command=ls', 400, 'Upgrade request required'],
 ])("rejects %s", async (path, status, message) => {
-  expect((await gateway.ask('GET', `${POD}/${path}`)).value).toMatchObject({
+  expect((await gateway.request('GET', `${POD}/${path}`)).value).toMatchObject({
     kind: 'Status',
     code: status,
     message,
@@ -100,11 +100,11 @@ test("exec over SPDY transfers a large input and output", async () => {
   const [error, stdin, stdout] = ['error', 'stdin', 'stdout', 'stderr'].map((streamtype) =>
     connection.open({ streamtype }),
   );
-  const much = Buffer.alloc(3_000_000, 'some text ');
-  const input = stdin!.write(much).then(() => stdin!.end());
+  const largeInput = Buffer.alloc(3_000_000, 'some text ');
+  const input = stdin!.write(largeInput).then(() => stdin!.end());
   const back = createHash('sha1').update(await textOf(stdout!));
   await input;
-  expect(back.digest('hex')).toBe(createHash('sha1').update(much).digest('hex'));
+  expect(back.digest('hex')).toBe(createHash('sha1').update(largeInput).digest('hex'));
   expect(JSON.parse(await textOf(error!))).toMatchObject({ status: 'Success' });
   connection.close();
 });
@@ -129,11 +129,11 @@ test("a client that does not read blocks the command, with bounded buffering", a
   await new Promise((resolve) => command.socket.once('message', resolve));
   command.socket.pause();
   let before = -1;
-  let stillFor = 0;
+  let unchangedPolls = 0;
   await until('it waits', () => {
-    stillFor = before === gateway.saidBytes() ? stillFor + 1 : 0;
-    before = gateway.saidBytes();
-    return stillFor === 5 || undefined;
+    unchangedPolls = before === gateway.writtenBytes() ? unchangedPolls + 1 : 0;
+    before = gateway.writtenBytes();
+    return unchangedPolls === 5 || undefined;
   });
   // One flow control window plus the kernel's socket buffers.
   expect(before).toBeLessThan(16 * 1024 * 1024);
@@ -149,7 +149,7 @@ const V5 = { ...WEB_SOCKET, 'Sec-WebSocket-Protocol': 'v5.channel.k8s.io' };
 
 test.each([
   ['no such container', `${SEVEN}&container=no`, V5, 400, 'container no is not valid for pod web'],
-  ['nothing to hear', 'exec?command=ls', V5, 400, 'you must specify at least 1 of stdin, stdout, stderr'],
+  ['no streams requested', 'exec?command=ls', V5, 400, 'you must specify at least 1 of stdin, stdout, stderr'],
   [
     'another protocol',
     SEVEN,
@@ -172,7 +172,7 @@ test.each([
     400,
     'Missing or invalid Sec-WebSocket-Key header',
   ],
-  ['what has no streams', 'status', V5, 404, 'the server could not find the requested resource'],
+  ['a subresource without streams', 'status', V5, 404, 'the server could not find the requested resource'],
 ])("rejects an upgrade with %s as an HTTP error", async (_, path, headers, status, message) => {
   const { answer, text } = await upgrade(gateway, path, headers);
   expect([answer.statusCode, JSON.parse(text).message]).toEqual([status, message]);
@@ -184,21 +184,21 @@ const pairOf = (port: string, requestid: string) =>
 test("forwards many concurrent connections, and a refused one gets an error without affecting the others", async () => {
   const connection = await spdy(gateway, 'portforward', 'portforward.k8s.io');
   const open = (port: string, id: string) => pairOf(port, id).map((headers) => connection.open(headers));
-  const [, lasting] = open('80', 'lasting');
-  const answers = Array.from({ length: 20 }, async (_, at) => {
+  const [, longLived] = open('80', 'lasting');
+  const results = Array.from({ length: 20 }, async (_, at) => {
     const [error, data] = open('80', String(at));
     await data!.write(Buffer.from(`hello ${at}`));
     await data!.end();
     return [await textOf(data!), await textOf(error!)];
   });
-  expect(await Promise.all(answers)).toEqual(answers.map((_, at) => [`hello ${at}`, '']));
+  expect(await Promise.all(results)).toEqual(results.map((_, at) => [`hello ${at}`, '']));
   const [error, data] = open('81', 'refused');
   expect([await textOf(data!), await textOf(error!)]).toEqual(['', expect.stringContaining('refused')]);
   const [wrong] = open('99999', 'wrong');
-  expect([await textOf(wrong!), wrong!.cut.aborted]).toEqual(['', true]);
-  await lasting!.write(Buffer.from('still there'));
-  await lasting!.end();
-  expect(await textOf(lasting!)).toBe('still there');
+  expect([await textOf(wrong!), wrong!.signal.aborted]).toEqual(['', true]);
+  await longLived!.write(Buffer.from('still there'));
+  await longLived!.end();
+  expect(await textOf(longLived!)).toBe('still there');
   connection.close();
 });
 
@@ -223,7 +223,7 @@ test("tunnels SPDY through a WebSocket with arbitrary message boundaries", async
 });
 
 test("invalid frames close only their own connection", async () => {
-  const rubbish = Buffer.alloc(5_000, 0xff);
+  const garbage = Buffer.alloc(5_000, 0xff);
   const upgrades = [
     ['portforward', { Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': 'portforward.k8s.io' }],
     [SEVEN, { Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': 'v4.channel.k8s.io' }],
@@ -234,11 +234,11 @@ test("invalid frames close only their own connection", async () => {
     const { socket } = await upgrade(gateway, path, headers);
     socket!.on('error', () => {});
     socket!.resume();
-    socket!.write(rubbish);
+    socket!.write(garbage);
     await new Promise((resolve) => socket!.once('close', resolve));
   }
   await until('its command has ended', () => !gateway.living.has('sleep rubbish') || undefined);
-  expect((await gateway.ask('GET', `${POD}/log`)).status).toBe(200);
+  expect((await gateway.request('GET', `${POD}/log`)).status).toBe(200);
 });
 
 test("a gateway shutdown ends running commands with ServiceUnavailable", async () => {

@@ -40,7 +40,7 @@ const take = async (events: AsyncGenerator<any>, count: number) => {
 
 test("a watch from a list's resourceVersion gets only later changes", async () => {
   await gateway.cluster.create(map('old') as never);
-  const { value } = await gateway.ask('GET', MAPS);
+  const { value } = await gateway.request('GET', MAPS);
   const { resourceVersion } = value.metadata;
   const response = await gateway.open('GET', `${MAPS}?watch=true&resourceVersion=${resourceVersion}`);
   expect(response.headers['content-type']).toBe('application/json;stream=watch');
@@ -73,12 +73,12 @@ test("sendInitialEvents sends existing objects, then a bookmark, then changes", 
   } as never);
   expect(await take(events, 1)).toEqual([['ADDED', 'labelled']]);
   response.destroy();
-  const without = await gateway.ask('GET', `${MAPS}?watch=1&sendInitialEvents=true`);
+  const without = await gateway.request('GET', `${MAPS}?watch=1&sendInitialEvents=true`);
   expect([without.status, without.value.reason]).toEqual([422, 'Invalid']);
 });
 
 test("a watch without a resourceVersion starts with existing objects, and ends at timeoutSeconds", async () => {
-  const { text, status } = await gateway.ask(
+  const { text, status } = await gateway.request(
     'GET',
     `${MAPS}?watch=true&timeoutSeconds=1&fieldSelector=metadata.name=old`,
   );
@@ -100,12 +100,12 @@ test("a compacted resourceVersion gets an Expired error, so that clients relist"
   const { clock } = gateway.cluster;
   const world = { client: { door } as never, clock, random: systemRandom(), limits: GATEWAY_LIMITS };
   const { signal } = new AbortController();
-  const asked = { query: new URLSearchParams('resourceVersion=1'), headers: {}, signal } as never;
+  const request = { query: new URLSearchParams('resourceVersion=1'), headers: {}, signal } as never;
   const target = { kind: configMapKind, id: { plural: 'configmaps', namespace: '', name: '' }, part: '' };
-  const said: any[] = [];
-  const push = (line: string | Uint8Array) => void said.push(JSON.parse(String(line)));
-  await (await watchObjects(world, asked, target)).live({ push, send: async (line) => push(line) });
-  expect(said).toMatchObject([{ type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } }]);
+  const sent: any[] = [];
+  const push = (line: string | Uint8Array) => void sent.push(JSON.parse(String(line)));
+  await (await watchObjects(world, request, target)).live({ push, send: async (line) => push(line) });
+  expect(sent).toMatchObject([{ type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } }]);
 });
 
 test("disconnects a watcher that does not read once its buffer limit is reached", async () => {

@@ -17,7 +17,7 @@ const object = (kind: string, name: string, rest: object): any => ({
 });
 const containers = [{ name: 'main', image: 'nginx' }];
 const send = async (method: string, path: string, body?: object, type?: string) =>
-  (await gateway.ask(method, path, { body, type })).value;
+  (await gateway.request(method, path, { body, type })).value;
 const patch = (path: string, body: object) =>
   send('PATCH', path, body, 'application/strategic-merge-patch+json');
 const apply = (path: string, body: object) => send('PATCH', path, body, 'application/apply-patch+yaml');
@@ -139,7 +139,7 @@ test('warnings reach the library and HTTPS clients', async () => {
     'manifest:1: duplicate key "name"; the last value is used',
     'unknown field "dta"',
   ]);
-  const { headers } = await gateway.ask('POST', `${CORE}/configmaps`, {
+  const { headers } = await gateway.request('POST', `${CORE}/configmaps`, {
     body: object('ConfigMap', 'c', { dta: 1 }),
   });
   expect(headers.warning).toBe('299 - "unknown field \\"dta\\""');
@@ -149,7 +149,7 @@ test('discovery has storage version hashes, and OpenAPI v2 has every definition 
   expect((await send('GET', '/api/v1')).resources).toContainEqual(
     expect.objectContaining({ name: 'pods', storageVersionHash: 'xPOwRZ+Yhw8=' }),
   );
-  const { text, value } = await gateway.ask('GET', '/openapi/v2');
+  const { text, value } = await gateway.request('GET', '/openapi/v2');
   const names = [...text.matchAll(/"\$ref":"#\/definitions\/([^"]+)"/g)].map(([, name]) => name!);
   expect(names).toContain('io.k8s.api.core.v1.PodSpec');
   expect(names.filter((name) => !value.definitions[name])).toEqual([]);

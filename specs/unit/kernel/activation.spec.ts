@@ -48,17 +48,17 @@ test("repeats a stale read from a former leader when the view has a newer revisi
   await world.host('h2', { definitions });
   const bucket = await world.network.store('reader').bucket('troupe_spec');
   const { revision } = (await world.clock.until(bucket.get(keyOf(id))))!;
-  let isOld = true;
+  let isStale = true;
   const onRead = (_client: string, _bucket: string, key: string) => {
-    const fate = key === keyOf(id) && isOld ? 'before' : 'ok';
-    if (fate === 'before') isOld = false;
+    const fate = key === keyOf(id) && isStale ? 'before' : 'ok';
+    if (fate === 'before') isStale = false;
     return fate;
   };
   world.network.faults = { onRead };
   const metadata = { ...counter.metadata, resourceVersion: String(revision), labels: { a: 'b' } };
   const replace = () => send('object.replace', {}, { ...counter, metadata });
   expect(await replace()).toMatchObject({ metadata: { labels: { a: 'b' } } });
-  expect(isOld).toBe(false);
+  expect(isStale).toBe(false);
 });
 
 test("acknowledges a delete whose reply was lost even if the object has been removed since", async () => {
@@ -201,9 +201,9 @@ test("runs an effect after its commit, with that revision as its fence", async (
   await world.host('h1', { definitions: [definition] });
   const bus = world.network.bus('client');
   const subject = subjects.mail(shardOf(id, 64), id);
-  const say = (event: object) => world.clock.until(bus.request(subject, encode(event), { timeoutMs: 5_000 }));
-  await say({ type: 'object.create', body: counter });
-  await say({ type: 'work' });
+  const sendEvent = (event: object) => world.clock.until(bus.request(subject, encode(event), { timeoutMs: 5_000 }));
+  await sendEvent({ type: 'object.create', body: counter });
+  await sendEvent({ type: 'work' });
   await world.clock.advance(10);
   expect(seen).toHaveLength(1);
   expect(seen[0]!.fence).toBe(seen[0]!.stored);
@@ -253,8 +253,8 @@ test("retries and then quarantines a throwing actor, keeps its state and leaves 
   expect(await send('add')).toMatchObject({ details: { troupeCode: 'QUARANTINED' } });
   const other = { ...id, name: 'd' };
   const create = encode({ type: 'object.create', body: { ...counter, metadata: { name: 'd' } } });
-  const made = bus.request(subjects.mail(shardOf(other, 64), other), create, { timeoutMs: 5_000 });
-  expect(decode((await world.clock.until(made)).data)).toMatchObject({ metadata: { name: 'd' } });
+  const created = bus.request(subjects.mail(shardOf(other, 64), other), create, { timeoutMs: 5_000 });
+  expect(decode((await world.clock.until(created)).data)).toMatchObject({ metadata: { name: 'd' } });
 });
 
 test("releases a quarantined actor when its object changes, and allows deleting it", async () => {
@@ -299,29 +299,29 @@ test("loads the record for the next message after a rejected create presumed it 
   world.network.faults = { onWatch: (client) => (client === 'h1' ? { delayMs: 60_000 } : 'ok') };
   const record = { object: { ...object, metadata: { ...object.metadata, name: 'd' } }, actor };
   await world.clock.until(bucket.update(keyOf(other), encode(record), 0));
-  const say = async (event: object) => {
+  const sendEvent = async (event: object) => {
     const request = bus.request(subjects.mail(shardOf(other, 64), other), encode(event), {
       timeoutMs: 5_000,
     });
     return decode((await world.clock.until(request)).data) as any;
   };
   const invalid = { ...counter, metadata: { name: 'd', labels: { 'a b': '' } } };
-  expect(await say({ type: 'object.create', body: invalid })).toMatchObject({ reason: 'Invalid' });
-  expect(await say({ type: 'add' })).toEqual({ accepted: true });
+  expect(await sendEvent({ type: 'object.create', body: invalid })).toMatchObject({ reason: 'Invalid' });
+  expect(await sendEvent({ type: 'add' })).toEqual({ accepted: true });
 });
 
 test("ignores the effect result of a deleted object with the same name", async () => {
-  const ends: (() => void)[] = [];
-  const { world, send, stored } = await started(() => new Promise((resolve) => ends.push(resolve)));
+  const finishers: (() => void)[] = [];
+  const { world, send, stored } = await started(() => new Promise((resolve) => finishers.push(resolve)));
   await send('work');
   await send('object.delete');
   await send('object.create', {}, counter);
   await send('work');
-  expect(ends).toHaveLength(2);
-  ends[0]!();
+  expect(finishers).toHaveLength(2);
+  finishers[0]!();
   await world.clock.advance(100);
   expect((await stored()).object.status.state).toBe('working');
-  ends[1]!();
+  finishers[1]!();
   await world.clock.advance(100);
   expect((await stored()).object.status.state).toBe('resting');
 });

@@ -43,7 +43,7 @@ const Reader = defineKind({
   status: ({ context }) => ({ read: context.read }),
 });
 
-async function scene(names = ['a', 'b']) {
+async function startScenario(names = ['a', 'b']) {
   const world = new KernelWorld();
   const hosts = [
     await world.host('h1', { definitions: [Reader] }),
@@ -76,7 +76,7 @@ test.each([
 ])(
   "reconciles only the actor that %s an object, and only for relevant changes",
   async (_how, metadataFor) => {
-    const { api, settle, messages, reader, put } = await scene();
+    const { api, settle, messages, reader, put } = await startScenario();
     const metadata = metadataFor(await reader('a'));
     await settle(put(metadata, '1'));
     expect((await reader('a')).status.read).toEqual([`${metadata.name}=1`]);
@@ -91,14 +91,14 @@ test.each([
 );
 
 test("reconciles both actors when an object moves between their selectors", async () => {
-  const { settle, reader, put } = await scene();
+  const { settle, reader, put } = await startScenario();
   await settle(put({ name: 'x', labels: { reader: 'a' } }, '1'));
   await settle(put({ name: 'x', labels: { reader: 'b' } }, '1'));
   expect([(await reader('a')).status.read, (await reader('b')).status.read]).toEqual([[], ['x=1']]);
 });
 
 test('a burst of changes is coalesced', async () => {
-  const { settle, messages, reader, put } = await scene();
+  const { settle, messages, reader, put } = await startScenario();
   await settle(
     Promise.all(Array.from({ length: 200 }, (_, n) => put({ name: `x${n}`, labels: { reader: 'a' } }, '1'))),
   );
@@ -108,14 +108,14 @@ test('a burst of changes is coalesced', async () => {
 
 test('changes made while the owning host is down reach the actors after the takeover', async () => {
   const names = [...'abcdefghijkl'];
-  const { hosts, settle, reader, put } = await scene(names);
+  const { hosts, settle, reader, put } = await startScenario(names);
   hosts[0]!.crash();
   await settle(Promise.all(names.map((name) => put({ name: `for-${name}` }, '1'))));
   for (const name of names) expect((await reader(name)).status.read).toEqual([`for-${name}=1`]);
 });
 
 test("quarantines only the actor whose observe throws, and stops reconciling it", async () => {
-  const { world, settle, messages, reader, put } = await scene();
+  const { world, settle, messages, reader, put } = await startScenario();
   await settle(Promise.all([put({ name: 'for-a' }, 'poison'), put({ name: 'for-b' }, '1')]));
   expect((await reader('a')).status.conditions).toMatchObject([
     { type: 'Quarantined', message: 'actor.reconcile: planted' },

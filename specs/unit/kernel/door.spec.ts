@@ -85,9 +85,9 @@ test("truncates the warnings to fit in a reply", async () => {
   const { send } = await started();
   const spec = { ...podNamed('web').spec } as Record<string, unknown>;
   for (let field = 0; field < 2_000; field += 1) spec[`unknown${'x'.repeat(300)}${field}`] = 1;
-  const made = await send('create', web, { ...podNamed('web'), spec });
-  expect(made.value.metadata.name).toBe('web');
-  const warnings = JSON.parse(made.headers[HEADER.warning]!) as string[];
+  const created = await send('create', web, { ...podNamed('web'), spec });
+  expect(created.value.metadata.name).toBe('web');
+  const warnings = JSON.parse(created.headers[HEADER.warning]!) as string[];
   expect(JSON.stringify(warnings).length).toBeLessThan(5_000);
   expect(warnings.at(-1)).toMatch(/^and \d+ more$/);
 });
@@ -103,14 +103,14 @@ test("pages a list with limit and continue", async () => {
   const { send } = await started();
   for (const name of ['c', 'a', 'e', 'b', 'd']) await send('create', { ...web, name }, podNamed(name));
   const pages: string[][] = [];
-  let mark: string | undefined;
+  let continueToken: string | undefined;
   do {
-    const headers = { [HEADER.options]: JSON.stringify({ limit: 2, continue: mark }) };
+    const headers = { [HEADER.options]: JSON.stringify({ limit: 2, continue: continueToken }) };
     const { value } = await send('list', { ...web, name: '' }, {}, headers);
     pages.push(value.items.map(({ metadata }: KubeObject) => metadata.name));
-    mark = value.metadata.continue;
-    expect(value.metadata.remainingItemCount).toBe(mark === undefined ? undefined : 5 - pages.flat().length);
-  } while (mark !== undefined && pages.length < 5);
+    continueToken = value.metadata.continue;
+    expect(value.metadata.remainingItemCount).toBe(continueToken === undefined ? undefined : 5 - pages.flat().length);
+  } while (continueToken !== undefined && pages.length < 5);
   expect(pages).toEqual([['a', 'b'], ['c', 'd'], ['e']]);
 });
 

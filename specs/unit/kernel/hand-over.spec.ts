@@ -11,7 +11,7 @@ import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 const subjects = subjectsOf('spec');
 const idOf = (name: string) => ({ plural: 'counters', namespace: 'default', name });
 
-function asker(world: KernelWorld, shards = 64) {
+function mailboxSender(world: KernelWorld, shards = 64) {
   const bus = world.network.bus('asker');
   return (name: string, type: string, id: string, body?: unknown) =>
     bus.request(subjects.mail(shardOf(idOf(name), shards), idOf(name)), encode({ type, body }), {
@@ -24,25 +24,25 @@ const counter = (name: string) => ({ apiVersion: 'spec/v1', kind: 'Counter', met
 
 /** An effect that blocks until the spec calls `end`, and then runs `last`. */
 function slowWork(last: (scope: EffectScope) => Promise<void> = async () => {}) {
-  const begun: string[] = [];
+  const startedNames: string[] = [];
   let end = () => {};
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
   const kind = () =>
     counterKind(async (scope) => {
-      begun.push(scope.self.name);
+      startedNames.push(scope.self.name);
       await ended;
       await last(scope);
     });
-  return { begun, end, kind };
+  return { begun: startedNames, end, kind };
 }
 
 test("finishes in-flight effects during a graceful stop, and the next owner does not repeat them", async () => {
   const world = new KernelWorld();
   const work = slowWork();
   const first = await world.host('h1', { definitions: [work.kind()] });
-  const ask = asker(world);
+  const ask = mailboxSender(world);
   await world.clock.until(ask('a', 'object.create', 'm0', counter('a')));
   await world.clock.until(ask('a', 'work', 'm1'));
   const second = await world.host('h2', { definitions: [work.kind()] });
@@ -72,7 +72,7 @@ test.each([
   });
   const options = { definitions: [work.kind()], limits: { shards } };
   const first = await world.host('h1', options);
-  const ask = asker(world, shards);
+  const ask = mailboxSender(world, shards);
   for (const name of ['a', 'b']) {
     await world.clock.until(ask(name, 'object.create', `made-${name}`, counter(name)));
     await world.clock.until(ask(name, 'work', `work-${name}`));
@@ -97,7 +97,7 @@ test("the next owner resumes an effect that does not finish before the handover 
   const world = new KernelWorld();
   const work = slowWork();
   const first = await world.host('h1', { definitions: [work.kind()] });
-  const ask = asker(world);
+  const ask = mailboxSender(world);
   await world.clock.until(ask('a', 'object.create', 'm0', counter('a')));
   await world.clock.until(ask('a', 'work', 'm1'));
   const second = await world.host('h2', { definitions: [work.kind()] });
@@ -114,20 +114,20 @@ test.each(['object.create', 'object.apply'])(
   "a retried %s gets its first reply and does not recreate the deleted object, on any host",
   async (verb) => {
     const world = new KernelWorld();
-    const ask = asker(world);
-    const say = async (type: string, id: string) =>
+    const ask = mailboxSender(world);
+    const sendEvent = async (type: string, id: string) =>
       decode((await world.clock.until(ask('a', type, id, counter('a')))).data);
     const first = await world.host('h1', { definitions: [counterKind()] });
-    const made = await say(verb, 'm1');
-    await say('object.delete', 'm2');
-    const second = await say('object.create', 'm3');
-    await say('object.delete', 'm4');
+    const created = await sendEvent(verb, 'm1');
+    await sendEvent('object.delete', 'm2');
+    const second = await sendEvent('object.create', 'm3');
+    await sendEvent('object.delete', 'm4');
     await world.clock.until(first.stop());
     await world.host('h2', { definitions: [counterKind()] });
-    expect(await say(verb, 'm1')).toEqual(made);
-    expect(await say(verb, 'm3')).toEqual(second);
-    expect(await say('object.create', 'm5')).toMatchObject({ kind: 'Counter' });
-    expect(made).toMatchObject({ kind: 'Counter' });
+    expect(await sendEvent(verb, 'm1')).toEqual(created);
+    expect(await sendEvent(verb, 'm3')).toEqual(second);
+    expect(await sendEvent('object.create', 'm5')).toMatchObject({ kind: 'Counter' });
+    expect(created).toMatchObject({ kind: 'Counter' });
   },
 );
 
@@ -136,7 +136,7 @@ test("processes and answers queued messages during a graceful stop", async () =>
   const first = await world.host('h1', { definitions: [counterKind()] });
   await world.host('h2', { definitions: [counterKind()] });
   await world.clock.advance(3_000);
-  const ask = asker(world);
+  const ask = mailboxSender(world);
   const names = Array.from({ length: 20 }, (_, index) => `c${index}`);
   await world.clock.until(
     Promise.all(names.map((name) => ask(name, 'object.create', `n-${name}`, counter(name)))),
@@ -148,9 +148,9 @@ test("processes and answers queued messages during a graceful stop", async () =>
   const answers = names.flatMap((name) => [1, 2, 3].map((index) => ask(name, 'add', `${name}-${index}`)));
   await world.clock.advance(50);
   const stopped = first.stop();
-  const said = await world.clock.until(Promise.all(answers));
+  const replies = await world.clock.until(Promise.all(answers));
   await world.clock.until(stopped);
-  expect(said.map((message) => decode(message.data))).toEqual(answers.map(() => ({ accepted: true })));
+  expect(replies.map((message) => decode(message.data))).toEqual(answers.map(() => ({ accepted: true })));
   world.network.faults = {};
   await world.clock.advance(3_000);
   const bucket = await world.network.store('reader').bucket('troupe_spec');
@@ -165,16 +165,16 @@ test("offers and runs each pod once during a rolling restart of hosts", async ()
   let host = await world.host('h0');
   const agent = await world.agent('n1');
   const client = world.client();
-  const made: Promise<unknown>[] = [];
+  const created: Promise<unknown>[] = [];
   for (let round = 1; round <= 4; round += 1) {
     const next = await world.host(`h${round}`);
-    for (let index = 0; index < 25; index += 1) made.push(client.create(podNamed(`p${round}-${index}`)));
+    for (let index = 0; index < 25; index += 1) created.push(client.create(podNamed(`p${round}-${index}`)));
     const stopped = host.stop();
     await world.clock.advance(1_500);
     await world.clock.until(stopped);
     host = next;
   }
-  await world.clock.until(Promise.all(made));
+  await world.clock.until(Promise.all(created));
   await world.clock.advance(3_000);
   const { items } = await world.clock.until(client.list('pods'));
   expect(items.length).toBe(100);
@@ -182,7 +182,7 @@ test("offers and runs each pod once during a rolling restart of hosts", async ()
     new Set(['Running']),
   );
   const runs = new Map<string, number>();
-  for (const { verb, body } of agent.orders) {
+  for (const { verb, body } of agent.requests) {
     if (verb !== 'run') continue;
     const { uid } = (body as any).pod.metadata;
     runs.set(uid, (runs.get(uid) ?? 0) + 1);
@@ -193,30 +193,30 @@ test("offers and runs each pod once during a rolling restart of hosts", async ()
 test("a host that was paused past its lease does not commit when it resumes", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1', { definitions: [counterKind()] });
-  const ask = asker(world);
+  const ask = mailboxSender(world);
   await world.clock.until(ask('a', 'object.create', 'm0', counter('a')));
   // Simulates a paused process: it receives and sends nothing, and its read returns when it resumes.
-  let goOn = () => {};
-  const going = new Promise<void>((resolve) => {
-    goOn = resolve;
+  let resume = () => {};
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve;
   });
   const { bucket } = first.kernel;
   const get = bucket.get.bind(bucket);
   jest.spyOn(bucket, 'get').mockImplementation(async (key) => {
     const entry = await get(key);
-    await going;
+    await resumed;
     return entry;
   });
   const writes = jest.spyOn(bucket, 'update');
-  (first.kernel as any).catalog.find('counters.default.a').held.forget();
-  const asked = ask('a', 'add', 'm1').catch((error: Error) => error);
+  (first.kernel as any).catalog.find('counters.default.a').cache.invalidate();
+  const pendingRequest = ask('a', 'add', 'm1').catch((error: Error) => error);
   await world.clock.advance(10);
   world.network.faults = { connected: (client) => client !== 'h1' };
   world.network.refresh();
   await world.clock.advance(6_000);
-  goOn();
+  resume();
   await world.clock.advance(100);
   expect(writes).not.toHaveBeenCalled();
   await world.clock.advance(30_000);
-  await asked;
+  await pendingRequest;
 });

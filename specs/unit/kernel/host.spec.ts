@@ -7,9 +7,9 @@ test("creates, schedules, runs and deletes a pod, and publishes a fact for each 
   const agent = await world.agent('n1');
   const client = world.client();
   const facts = world.facts();
-  const made = await world.clock.until(client.create(podNamed('web')));
-  expect(made.metadata).toMatchObject({ name: 'web', namespace: 'default', generation: 1 });
-  expect(made.status).toEqual({ phase: 'Pending', qosClass: 'BestEffort' });
+  const created = await world.clock.until(client.create(podNamed('web')));
+  expect(created.metadata).toMatchObject({ name: 'web', namespace: 'default', generation: 1 });
+  expect(created.status).toEqual({ phase: 'Pending', qosClass: 'BestEffort' });
   await world.clock.advance(100);
   const running = await world.clock.until(client.get('pods', 'default/web'));
   expect(running.spec).toMatchObject({ nodeName: 'n1' });
@@ -21,7 +21,7 @@ test("creates, schedules, runs and deletes a pod, and publishes a fact for each 
     code: 'NOT_FOUND',
     message: 'pods "web" not found',
   });
-  expect(agent.orders.map(({ verb }) => verb)).toEqual(['offer', 'run', 'stop']);
+  expect(agent.requests.map(({ verb }) => verb)).toEqual(['offer', 'run', 'stop']);
   expect(facts).toEqual(
     ['created', 'scheduled', 'ready', 'deleting', 'deleted'].map((fact) => `pods.default.web.${fact}`),
   );
@@ -32,12 +32,12 @@ test("requests to a node carry the revision of their commit as an increasing fen
   await world.host('h1');
   const agent = await world.agent('n1');
   const client = world.client();
-  const made = await world.clock.until(client.create(podNamed('web')));
+  const created = await world.clock.until(client.create(podNamed('web')));
   await world.clock.advance(100);
   await world.clock.until(client.delete('pods', 'default/web'));
   await world.clock.advance(100);
-  const fences = agent.orders.map(({ body }) => body.fence as number);
-  expect(fences[0]).toBe(Number(made.metadata.resourceVersion));
+  const fences = agent.requests.map(({ body }) => body.fence as number);
+  expect(fences[0]).toBe(Number(created.metadata.resourceVersion));
   expect(fences).toEqual([...fences].sort((left, right) => left - right));
   expect(new Set(fences).size).toBe(3);
 });
@@ -87,13 +87,13 @@ test("sends the run request again after the host restarts during a pod start", a
   const client = world.client();
   await world.clock.until(client.create(podNamed('web')));
   await world.clock.advance(50);
-  expect(agent.orders.map(({ verb }) => verb)).toEqual(['offer', 'run']);
+  expect(agent.requests.map(({ verb }) => verb)).toEqual(['offer', 'run']);
   first.crash();
   world.network.crash('h1');
-  agent.orders.length = 0;
+  agent.requests.length = 0;
   await world.host('h1');
   await world.clock.advance(50);
-  expect(agent.orders.map(({ verb }) => verb)).toContain('run');
+  expect(agent.requests.map(({ verb }) => verb)).toContain('run');
 });
 
 test('a host that starts while the store has no leader waits for one', async () => {
@@ -159,8 +159,8 @@ test("rejects a create in a namespace that does not exist", async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();
-  const made = client.create({ ...podNamed('web'), metadata: { name: 'web', namespace: 'nowhere' } });
-  await expect(world.clock.until(made)).rejects.toMatchObject({
+  const created = client.create({ ...podNamed('web'), metadata: { name: 'web', namespace: 'nowhere' } });
+  await expect(world.clock.until(created)).rejects.toMatchObject({
     code: 'NOT_FOUND',
     message: 'namespaces "nowhere" not found',
   });

@@ -6,12 +6,12 @@ const SHARDS = 64;
 const TAKEN = { code: 'SETUP', message: 'host "h1" is already running: choose another --name' };
 
 /** Starts another host process named h1. */
-function namesake(world: KernelWorld, process: string) {
+function startDuplicate(world: KernelWorld, process: string) {
   return world.host('h1', { world: world.of(process) });
 }
 
 /** Counts the lease writes during an idle period. */
-async function claimsIn(world: KernelWorld, ms: number): Promise<number> {
+async function countLeaseWrites(world: KernelWorld, ms: number): Promise<number> {
   const leases = await world.clock.until(world.of('spec').store.bucket(bucketsOf(world.cluster).leases));
   const before = await world.clock.until(leases.lastRevision());
   await world.clock.advance(ms);
@@ -21,8 +21,8 @@ async function claimsIn(world: KernelWorld, ms: number): Promise<number> {
 test("a second host with the same name fails to start, and the first keeps its shards", async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
-  await expect(namesake(world, 'other')).rejects.toMatchObject(TAKEN);
-  expect(await claimsIn(world, 10_000)).toBe(0);
+  await expect(startDuplicate(world, 'other')).rejects.toMatchObject(TAKEN);
+  expect(await countLeaseWrites(world, 10_000)).toBe(0);
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
@@ -32,9 +32,9 @@ test("a host name is free at once after a crash, and after the handover during a
   world.network.crash('h1');
   first.crash();
   const killedAt = world.clock.monotonic();
-  const second = await namesake(world, 'second');
+  const second = await startDuplicate(world, 'second');
   expect(world.clock.monotonic() - killedAt).toBeLessThan(100);
-  const third = namesake(world, 'third');
+  const third = startDuplicate(world, 'third');
   await world.clock.until(second.stop());
   expect((await third).kernel.shardCount).toBe(SHARDS);
 });
@@ -44,21 +44,21 @@ test("a paused host whose name was taken by a new process stops when it resumes"
   const first = await world.host('h1');
   world.network.faults = { onMessage: (from, to) => ([from, to].includes('h1') ? 'drop' : 'deliver') };
   await world.clock.advance(5_000);
-  const second = await namesake(world, 'second');
+  const second = await startDuplicate(world, 'second');
   expect(second.kernel.shardCount).toBe(SHARDS);
   world.network.faults = {};
   await world.clock.advance(3_000);
   expect(first.kernel.replaced.reason).toMatchObject(TAKEN);
-  expect(await claimsIn(world, 10_000)).toBe(0);
+  expect(await countLeaseWrites(world, 10_000)).toBe(0);
   expect([first.kernel.shardCount, second.kernel.shardCount]).toEqual([0, SHARDS]);
 });
 
 test("only one of two hosts that start simultaneously with the same name keeps running", async () => {
   const world = new KernelWorld();
-  const both = await Promise.allSettled([namesake(world, 'one'), namesake(world, 'two')]);
+  const both = await Promise.allSettled([startDuplicate(world, 'one'), startDuplicate(world, 'two')]);
   await world.clock.advance(3_000);
   const started = both.flatMap((one) => (one.status === 'fulfilled' ? [one.value.kernel] : []));
-  const living = started.filter(({ replaced }) => !replaced.aborted);
-  expect(living.map(({ shardCount }) => shardCount)).toEqual([SHARDS]);
-  expect(await claimsIn(world, 10_000)).toBe(0);
+  const running = started.filter(({ replaced }) => !replaced.aborted);
+  expect(running.map(({ shardCount }) => shardCount)).toEqual([SHARDS]);
+  expect(await countLeaseWrites(world, 10_000)).toBe(0);
 });

@@ -8,10 +8,10 @@ test("creates an Event once when a node sends it to two hosts, and both report s
   const metadata = { name: 'web.1', namespace: 'default' };
   const create = (count: number) => {
     const body = { kind: 'Event', metadata, count, source: { host: 'n1' } };
-    const asked = { plural: 'events', ...metadata, verb: 'create', options: {}, body };
-    return clock.until(writeNodeEvent(bucket, 'n1', asked));
+    const request = { plural: 'events', ...metadata, verb: 'create', options: {}, body };
+    return clock.until(writeNodeEvent(bucket, 'n1', request));
   };
-  const made = await create(1);
-  expect(await create(1)).toEqual(made);
+  const created = await create(1);
+  expect(await create(1)).toEqual(created);
   await expect(create(2)).rejects.toMatchObject({ code: 'ALREADY_EXISTS' });
 });

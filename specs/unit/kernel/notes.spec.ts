@@ -1,4 +1,4 @@
-import { Notes } from '../../../actors/kernel/events/notes.ts';
+import { EventRecorder } from '../../../actors/kernel/events/notes.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
@@ -7,13 +7,13 @@ import type { Event } from '../../../schemas/event.ts';
 const pod = { kind: 'Pod', apiVersion: 'v1', namespace: 'default', name: 'web', uid: 'u1' };
 const failed = { type: 'Warning', reason: 'Failed' } as const;
 
-async function scene() {
+async function fixture() {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom('notes') });
   const bucket = await clock.until(network.store('n1').bucket('events', { history: 1, storage: 'memory' }));
   /** Each recorder starts empty, as after a process restart. */
-  const newNotes = (instance = 'n1', inFlight = 100) =>
-    new Notes({ bucket, clock, trace: silentTrace, component: 'kubelet', instance, inFlight });
+  const newRecorder = (instance = 'n1', inFlight = 100) =>
+    new EventRecorder({ bucket, clock, trace: silentTrace, component: 'kubelet', instance, inFlight });
   const stored = async () => {
     const events: Event[] = [];
     const ending = new AbortController();
@@ -27,15 +27,15 @@ async function scene() {
     ending.abort();
     return events;
   };
-  return { clock, newNotes, stored };
+  return { clock, newNotes: newRecorder, stored };
 }
 
 test("counts a repeated Event, with its first and last timestamps and its source", async () => {
-  const { clock, newNotes, stored } = await scene();
-  const notes = newNotes();
+  const { clock, newNotes: newRecorder, stored } = await fixture();
+  const recorder = newRecorder();
   const fieldPath = 'spec.containers{main}';
   for (let time = 0; time < 4; time += 1) {
-    notes.note({ ...pod, fieldPath }, { ...failed, message: 'Error: ErrImagePull' });
+    recorder.note({ ...pod, fieldPath }, { ...failed, message: 'Error: ErrImagePull' });
     await clock.advance(40_000);
   }
   expect(await stored()).toEqual([
@@ -62,10 +62,10 @@ test("counts a repeated Event, with its first and last timestamps and its source
 });
 
 test("Event names sort in the order of recording, within a millisecond and across processes", async () => {
-  const { clock, newNotes, stored } = await scene();
+  const { clock, newNotes: newRecorder, stored } = await fixture();
   const reasons = ['Pulling', 'Pulled', 'Created', 'Started'];
-  for (const notes of [newNotes(), newNotes('n2'), newNotes()]) {
-    for (const reason of reasons) notes.note(pod, { ...failed, reason, message: reason });
+  for (const recorder of [newRecorder(), newRecorder('n2'), newRecorder()]) {
+    for (const reason of reasons) recorder.note(pod, { ...failed, reason, message: reason });
     await clock.advance(10);
   }
   const sorted = (await stored()).sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
@@ -73,33 +73,33 @@ test("Event names sort in the order of recording, within a millisecond and acros
 });
 
 test("combines Events that differ only in their message from the tenth on, and resets after ten idle minutes", async () => {
-  const { clock, newNotes, stored } = await scene();
-  const notes = newNotes();
-  const tell = async (text: string) => {
-    notes.note(pod, { ...failed, message: `no route to 10.0.0.${text}` });
+  const { clock, newNotes: newRecorder, stored } = await fixture();
+  const recorder = newRecorder();
+  const record = async (text: string) => {
+    recorder.note(pod, { ...failed, message: `no route to 10.0.0.${text}` });
     await clock.advance(1_000);
   };
-  for (let at = 1; at <= 12; at += 1) await tell(`${at}`);
+  for (let at = 1; at <= 12; at += 1) await record(`${at}`);
   const combined = async () => (await stored()).filter(({ message }) => message?.startsWith('(combined'));
   expect(await stored()).toHaveLength(10);
   expect(await combined()).toMatchObject([
     { message: '(combined from similar events): no route to 10.0.0.12', count: 3 },
   ]);
   await clock.advance(601_000);
-  await tell('99');
+  await record('99');
   expect(await stored()).toHaveLength(11);
   expect((await combined())[0]!.count).toBe(3);
 });
 
 test("limits each object to 25 Event writes and then one per five minutes, and keeps the true count", async () => {
-  const { clock, newNotes, stored } = await scene();
-  const notes = newNotes();
-  const tell = (name = 'web') => notes.note({ ...pod, name }, { ...failed, message: 'again' });
+  const { clock, newNotes: newRecorder, stored } = await fixture();
+  const recorder = newRecorder();
+  const record = (name = 'web') => recorder.note({ ...pod, name }, { ...failed, message: 'again' });
   for (let time = 0; time < 100; time += 1) {
-    tell();
+    record();
     await clock.advance(10);
   }
-  tell('other');
+  record('other');
   await clock.advance(100);
   const counts = async () =>
     (await stored()).map(({ involvedObject, count }) => [involvedObject.name, count]);
@@ -107,9 +107,9 @@ test("limits each object to 25 Event writes and then one per five minutes, and k
     ['other', 1],
     ['web', 25],
   ]);
-  expect(notes.dropped).toBe(75);
+  expect(recorder.dropped).toBe(75);
   await clock.advance(300_000);
-  tell();
+  record();
   await clock.advance(100);
   expect((await counts()).sort()).toEqual([
     ['other', 1],
@@ -118,10 +118,10 @@ test("limits each object to 25 Event writes and then one per five minutes, and k
 });
 
 test("drops Events instead of queueing them when too many writes are in flight", async () => {
-  const { clock, newNotes, stored } = await scene();
-  const notes = newNotes('n1', 2);
-  for (const name of ['a', 'b', 'c']) notes.note({ ...pod, name }, { ...failed, message: 'x' });
+  const { clock, newNotes: newRecorder, stored } = await fixture();
+  const recorder = newRecorder('n1', 2);
+  for (const name of ['a', 'b', 'c']) recorder.note({ ...pod, name }, { ...failed, message: 'x' });
   await clock.advance(100);
   expect((await stored()).map(({ involvedObject }) => involvedObject.name).sort()).toEqual(['a', 'b']);
-  expect(notes.dropped).toBe(1);
+  expect(recorder.dropped).toBe(1);
 });

@@ -1,5 +1,5 @@
 // Server-side apply. The expected results are those of kube-apiserver 1.34 for the same input.
-import { applyAsOwner } from '../../../actors/kernel/api/ownership/apply.ts';
+import { serverSideApply } from '../../../actors/kernel/api/ownership/apply.ts';
 import { withManagedFields } from '../../../actors/kernel/api/ownership/managed-fields.ts';
 import { managedAfterUpdate } from '../../../actors/kernel/api/ownership/update.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -9,7 +9,7 @@ const now = '2026-01-01T00:00:00Z';
 const pod = (spec: object, metadata: object = {}) =>
   ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web', ...metadata }, spec }) as unknown as KubeObject;
 const apply = (current: KubeObject | undefined, document: KubeObject, manager: string, force = false) =>
-  applyAsOwner(current, document, { kind: podKind, manager, force, now });
+  serverSideApply(current, document, { kind: podKind, manager, force, now });
 const update = (before: KubeObject, after: KubeObject) =>
   withManagedFields(after, managedAfterUpdate(before, after, { kind: podKind, manager: 'hand', now }));
 const ownersOf = ({ metadata }: KubeObject) =>
@@ -23,18 +23,18 @@ test.each([
   ['ab', 'xa', 'xab'],
   ['abcd', 'xdya', 'bcxdya'],
   ['abcde', 'ebz', 'acdebz'],
-])("merges live containers %s with containers %s of another manager in the order %s", (live, applied, together) => {
+])("merges live containers %s with containers %s of another manager in the order %s", (live, applied, expectedOrder) => {
   const named = (names: string) => pod({ containers: [...names].map((name) => ({ name })) });
   const { spec } = apply(apply(undefined, named(live), 'one'), named(applied), 'two');
-  expect((spec!.containers as { name: string }[]).map(({ name }) => name).join('')).toBe(together);
+  expect((spec!.containers as { name: string }[]).map(({ name }) => name).join('')).toBe(expectedOrder);
 });
 
 test("keeps a field that two managers own until both stop applying it", () => {
-  const wish = (spec: object) => pod({ priority: 1, ...spec });
-  const first = apply(undefined, wish({ hostname: 'a', subdomain: 'b' }), 'one');
-  const still = apply(apply(first, wish({ hostname: 'a' }), 'two'), wish({}), 'one');
+  const manifest = (spec: object) => pod({ priority: 1, ...spec });
+  const first = apply(undefined, manifest({ hostname: 'a', subdomain: 'b' }), 'one');
+  const still = apply(apply(first, manifest({ hostname: 'a' }), 'two'), manifest({}), 'one');
   expect(still.spec).toEqual({ priority: 1, hostname: 'a' });
-  const none = apply(still, wish({}), 'two');
+  const none = apply(still, manifest({}), 'two');
   expect(none.spec).toEqual({ priority: 1 });
   expect(ownersOf(none)).toEqual(['one {"f:spec":{"f:priority":{}}}', 'two {"f:spec":{"f:priority":{}}}']);
 });
@@ -64,8 +64,8 @@ test("clears managedFields with [{}], and ignores malformed entries", () => {
   const withFields = (managedFields: object[]) =>
     ({ ...applied, metadata: { ...applied.metadata, managedFields } }) as KubeObject;
   expect(update(applied, withFields([{}])).metadata.managedFields).toBeUndefined();
-  const rubbish = withFields([
+  const malformed = withFields([
     { manager: 'x', fieldsV1: { 'k:{': {}, __proto__: {}, 'f:spec': { 'f:hostname': 7 } } },
   ]);
-  expect(apply(rubbish, pod({ hostname: 'b' }), 'two').spec).toEqual({ hostname: 'b' });
+  expect(apply(malformed, pod({ hostname: 'b' }), 'two').spec).toEqual({ hostname: 'b' });
 });

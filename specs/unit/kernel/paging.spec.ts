@@ -57,12 +57,12 @@ test('a list waits for a future revision, then answers 504; a watch answers 410'
   await world.clock.advance(1_000);
   await until(client.create(configMap('a')));
   expect(names(await until(waiting))).toEqual(['a']);
-  const heard = await watch('configmaps', { resourceVersion: String(2 ** 51) });
+  const received = await watch('configmaps', { resourceVersion: String(2 ** 51) });
   await expect(ask('list', 'configmaps', { resourceVersion: String(2 ** 51) })).rejects.toMatchObject({
     code: 'TIMEOUT',
     details: { causes: [{ reason: 'ResourceVersionTooLarge' }] },
   });
-  expect(heard).toEqual(['GONE']);
+  expect(received).toEqual(['GONE']);
 });
 
 test('a watch honours sendInitialEvents and timeoutSeconds', async () => {

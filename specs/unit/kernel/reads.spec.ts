@@ -4,7 +4,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { apiWorld, configMap } from '../../support/api-world.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
-const AGED = /^the store is not responding: serving cached data at resource version \d+$/;
+const STALE_WARNING = /^the store is not responding: serving cached data at resource version \d+$/;
 
 /** A host with one pod, and a store that no longer answers reads. */
 async function leaderless() {
@@ -12,10 +12,10 @@ async function leaderless() {
   await world.host('h1');
   const warnings: string[] = [];
   const client = world.client('client', (warning) => warnings.push(warning));
-  const made = await world.clock.until(client.create(podNamed('web')));
+  const created = await world.clock.until(client.create(podNamed('web')));
   await world.clock.advance(100);
   world.network.faults = { onRead: () => 'lose' };
-  return { world, client, warnings, made };
+  return { world, client, warnings, made: created };
 }
 
 const codeOf = (promise: Promise<unknown>) =>
@@ -65,7 +65,7 @@ describe.each(['lose', 'before'] as const)("when store reads have the fault %s",
     const id = { plural: 'configmaps', namespace: 'default', name: 'a' };
     expect(await until(client.door.ask('get', id, { options }))).toMatchObject({
       value: { metadata: { name: 'a' } },
-      warnings: [expect.stringMatching(AGED)],
+      warnings: [expect.stringMatching(STALE_WARNING)],
     });
     expect((await ask('list', 'configmaps/a', options)).items).toHaveLength(1);
     await world.clock.advance(RECENT_MS + 1);
@@ -100,16 +100,16 @@ test("serves reads without warnings once the store is available again", async ()
 });
 
 test("repeats a read that a former leader answered with a stale value", async () => {
-  const { world, client, warnings, made } = await leaderless();
-  let asked = 0;
+  const { world, client, warnings, made: created } = await leaderless();
+  let observed = 0;
   world.network.faults = {
     onRead: () => {
-      asked += 1;
-      return asked <= 3 ? 'before' : 'ok';
+      observed += 1;
+      return observed <= 3 ? 'before' : 'ok';
     },
   };
   const found = await world.clock.until(client.get('pods', 'default/web'));
-  expect([asked, found.metadata.uid]).toEqual([4, made.metadata.uid]);
+  expect([observed, found.metadata.uid]).toEqual([4, created.metadata.uid]);
   expect(warnings).toEqual([]);
 });
 
@@ -140,10 +140,10 @@ test("a self-fenced host does not forward writes to mailboxes", async () => {
   world.network.faults = {};
   await world.host('h2');
   await world.clock.advance(10_000);
-  const asked: string[] = [];
+  const observed: string[] = [];
   world.network.faults = {
     onMessage: (from, to, subject) => {
-      if (from === 'h1' && subject.includes('.mail.')) asked.push(subject);
+      if (from === 'h1' && subject.includes('.mail.')) observed.push(subject);
       return from === 'h1' && to === 'h1' && subject.includes('.host.') ? 'drop' : 'deliver';
     },
   };
@@ -151,5 +151,5 @@ test("a self-fenced host does not forward writes to mailboxes", async () => {
   for (let number = 0; number < 20; number += 1) {
     await world.clock.until(client.create(podNamed(`late-${number}`)));
   }
-  expect(asked).toEqual([]);
+  expect(observed).toEqual([]);
 });

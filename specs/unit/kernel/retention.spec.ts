@@ -2,10 +2,10 @@
 import type { StartHostOptions } from '../../../actors/host.ts';
 import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
 import { advanceMark, readMark } from '../../../actors/kernel/store/compaction-mark.ts';
-import { keptRecord, writeKept } from '../../../actors/kernel/store/kept.ts';
+import { plainRecord, writePlainRecord } from '../../../actors/kernel/store/kept.ts';
 import { clusterId } from '../../../actors/kernel/store/retention.ts';
 import { retentionChecks } from '../../../cli/doctor/retention-checks.ts';
-import { retentionOf } from '../../../cli/up/retention-flags.ts';
+import { parseHistoryRetention } from '../../../cli/up/retention-flags.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { configMapOf, secretOf } from '../../support/retention.ts';
 
@@ -15,13 +15,13 @@ async function start(options: Partial<StartHostOptions> = {}, world = new Kernel
   const host = await world.host('h1', options);
   const client = world.client();
   const { bucket } = host.kernel;
-  const kept = async (key: string) => (await bucket.history(key)).map(({ operation }) => operation);
-  return { world, clock: world.clock, host, client, bucket, kept };
+  const retained = async (key: string) => (await bucket.history(key)).map(({ operation }) => operation);
+  return { world, clock: world.clock, host, client, bucket, kept: retained };
 }
 
 test("removes old values after an hour and tombstones later, and never removes current objects", async () => {
-  const { clock, client, bucket, kept } = await start();
-  const both = async () => [await kept('configmaps.default.a'), await kept('configmaps.default.b')];
+  const { clock, client, bucket, kept: retained } = await start();
+  const both = async () => [await retained('configmaps.default.a'), await retained('configmaps.default.b')];
   for (const name of ['a', 'b']) await clock.until(client.create(configMapOf(name, '1')));
   await clock.advance(10 * MINUTE);
   const current = await clock.until(client.replace(configMapOf('a', '2')));
@@ -55,11 +55,11 @@ test('the byte limit removes the oldest history first', async () => {
 
 test('a name can be used again at once after its tombstone is removed', async () => {
   const limits = { tombstoneGraceMs: 1_000 };
-  const { clock, client, kept } = await start({ historyRetention: { maxAgeMs: 30_000 }, limits });
+  const { clock, client, kept: retained } = await start({ historyRetention: { maxAgeMs: 30_000 }, limits });
   await clock.until(client.create(configMapOf('a', '1')));
   await clock.until(client.delete('configmaps', 'a'));
   await clock.advance(40_000);
-  expect(await kept('configmaps.default.a')).toEqual([]);
+  expect(await retained('configmaps.default.a')).toEqual([]);
   const before = clock.now();
   await clock.until(client.create(configMapOf('a', '2')));
   expect(clock.now() - before).toBeLessThan(25);
@@ -73,23 +73,23 @@ test("a store without a retention policy removes only old Secret values, and a p
     metadata: { name: 'spec' },
     spec: { shards: 64 },
   };
-  await writeKept(await world.of('old').store.bucket('troupe_spec'), clusterId('spec'), keptRecord(old), 0);
-  const { clock, client, bucket, kept, host } = await start({}, world);
+  await writePlainRecord(await world.of('old').store.bucket('troupe_spec'), clusterId('spec'), plainRecord(old), 0);
+  const { clock, client, bucket, kept: retained, host } = await start({}, world);
   for (const objectOf of [configMapOf, secretOf]) {
     await clock.until(client.create(objectOf('a', '1')));
     await clock.until(client.replace(objectOf('a', '2')));
   }
   await clock.advance(4_000);
-  expect(await kept('secrets.default.a')).toEqual(['put']);
+  expect(await retained('secrets.default.a')).toEqual(['put']);
   await clock.advance(65 * MINUTE);
-  expect(await kept('configmaps.default.a')).toEqual(['put', 'put']);
+  expect(await retained('configmaps.default.a')).toEqual(['put', 'put']);
   expect(JSON.stringify(await retentionChecks(bucket, 'spec'))).toContain('--history-retention 1h');
   const second = await world.host('h2', { historyRetention: { maxAgeMs: MINUTE } });
   await clock.until(second.stop());
   await clock.until(host.stop());
   await world.host('h3');
   await clock.advance(5_000);
-  expect(await kept('configmaps.default.a')).toEqual(['put']);
+  expect(await retained('configmaps.default.a')).toEqual(['put']);
   expect(JSON.stringify(await retentionChecks(bucket, 'spec'))).toMatch(/kept for 1m.*up to revision \d+/);
 });
 
@@ -111,12 +111,12 @@ test.each([
 });
 
 test("validates the retention flags and options", async () => {
-  expect(retentionOf({}, 'up')).toBeUndefined();
-  expect(retentionOf({ historyRetention: '2h' }, 'up')).toStrictEqual({ maxAgeMs: 120 * MINUTE });
-  expect(retentionOf({ historyMaxBytes: '1Gi' }, 'up')).toStrictEqual({ maxBytes: 2 ** 30 });
+  expect(parseHistoryRetention({}, 'up')).toBeUndefined();
+  expect(parseHistoryRetention({ historyRetention: '2h' }, 'up')).toStrictEqual({ maxAgeMs: 120 * MINUTE });
+  expect(parseHistoryRetention({ historyMaxBytes: '1Gi' }, 'up')).toStrictEqual({ maxBytes: 2 ** 30 });
   for (const text of ['', '0', '-1', 'soon']) {
-    expect(() => retentionOf({ historyRetention: text }, 'up')).toThrow('at least 30s');
-    expect(() => retentionOf({ historyMaxBytes: text }, 'up')).toThrow('at least 1Mi');
+    expect(() => parseHistoryRetention({ historyRetention: text }, 'up')).toThrow('at least 30s');
+    expect(() => parseHistoryRetention({ historyMaxBytes: text }, 'up')).toThrow('at least 1Mi');
   }
   for (const bad of [{ maxAgeMs: 1 }, { maxBytes: Number.NaN }, { age: 1 }, '1h', 5])
     await expect(start({ historyRetention: bad as never })).rejects.toThrow('historyRetention');

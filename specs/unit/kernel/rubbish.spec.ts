@@ -11,13 +11,13 @@ const subjects = subjectsOf('spec');
 const web: ActorId = { plural: 'pods', namespace: 'default', name: 'web' };
 const n1: ActorId = { plural: 'nodes', namespace: '', name: 'n1' };
 
-const mailOf = (id: ActorId) => subjects.mail(shardOf(id, 64), id);
+const mailboxSubject = (id: ActorId) => subjects.mail(shardOf(id, 64), id);
 
 /** A document nested so deeply that recursion over it fails. */
 const deep = (levels: number) =>
   new TextEncoder().encode(`${'{"spec":'.repeat(levels)}1${'}'.repeat(levels)}`);
 
-async function busy() {
+async function startFixture() {
   const world = new KernelWorld();
   await world.host('h1');
   await world.agent('n1');
@@ -32,14 +32,14 @@ async function busy() {
   return { world, client, bus, send };
 }
 
-type Busy = Awaited<ReturnType<typeof busy>>;
+type Fixture = Awaited<ReturnType<typeof startFixture>>;
 
 /** Checks that the host still reads, writes and schedules pods. */
-async function expectWell({ world, client }: Busy, name: string): Promise<void> {
+async function expectHealthy({ world, client }: Fixture, name: string): Promise<void> {
   const pod = await world.clock.until(client.get('pods', 'default/web'));
   expect(pod.status).toMatchObject({ phase: 'Running' });
-  const held = (pod.status as { conditions?: { type: string }[] }).conditions ?? [];
-  expect(held.map(({ type }) => type)).not.toContain('Quarantined');
+  const conditions = (pod.status as { conditions?: { type: string }[] }).conditions ?? [];
+  expect(conditions.map(({ type }) => type)).not.toContain('Quarantined');
   await world.clock.until(client.create(podNamed(name)));
   await world.clock.advance(2_000);
   const other = await world.clock.until(client.get('pods', `default/${name}`));
@@ -51,15 +51,15 @@ async function expectWell({ world, client }: Busy, name: string): Promise<void> 
 const codeOf = ({ value }: { value: any }) => value?.details?.troupeCode ?? 'answered';
 
 test("rejects oversized invalid input with an error reply and keeps serving", async () => {
-  const stage = await busy();
+  const fixture = await startFixture();
   const name = 'X'.repeat(700_000);
   const body = encode({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: {} });
-  const refused = await stage.send(subjects.api('create', { ...web, name: '' }), body);
+  const refused = await fixture.send(subjects.api('create', { ...web, name: '' }), body);
   expect(codeOf(refused)).toBe('INVALID');
   const event = encode({ type: 'add', text: '"'.repeat(400_000) });
-  const unknown = await stage.send(mailOf({ plural: 'namespaces', namespace: '', name: 'default' }), event);
+  const unknown = await fixture.send(mailboxSubject({ plural: 'namespaces', namespace: '', name: 'default' }), event);
   expect(codeOf(unknown)).toBe('BAD_REQUEST');
-  await expectWell(stage, 'after');
+  await expectHealthy(fixture, 'after');
 });
 
 test.each([
@@ -72,9 +72,9 @@ test.each([
   ['a hundred thousand levels', deep(100_000)],
   ['a key named __proto__', new TextEncoder().encode('{"metadata":{"__proto__":{"a":1}}}')],
 ])("rejects a patch of %s without quarantining the pod", async (_what, body) => {
-  const stage = await busy();
-  expect(['BAD_REQUEST', 'INVALID']).toContain(codeOf(await stage.send(subjects.api('patch', web), body)));
-  await expectWell(stage, 'after');
+  const fixture = await startFixture();
+  expect(['BAD_REQUEST', 'INVALID']).toContain(codeOf(await fixture.send(subjects.api('patch', web), body)));
+  await expectHealthy(fixture, 'after');
 });
 
 test.each([
@@ -82,53 +82,53 @@ test.each([
   ['apply', web],
   ['replace', web],
 ] as const)("rejects %s of a document that is nested 100,000 levels deep", async (verb, id) => {
-  const stage = await busy();
-  expect(codeOf(await stage.send(subjects.api(verb, id), deep(100_000)))).toBe('BAD_REQUEST');
-  await expectWell(stage, 'after');
+  const fixture = await startFixture();
+  expect(codeOf(await fixture.send(subjects.api(verb, id), deep(100_000)))).toBe('BAD_REQUEST');
+  await expectHealthy(fixture, 'after');
 });
 
 test("rejects an invalid or out-of-range grace period", async () => {
-  const stage = await busy();
+  const fixture = await startFixture();
   for (const gracePeriodSeconds of [1e15, -1, 1.5, '5', {}]) {
-    const refused = await stage.send(subjects.api('delete', web), encode({ gracePeriodSeconds }));
+    const refused = await fixture.send(subjects.api('delete', web), encode({ gracePeriodSeconds }));
     expect(codeOf(refused)).toBe('INVALID');
   }
-  await expectWell(stage, 'after');
+  await expectHealthy(fixture, 'after');
 });
 
 test.each(['not json', 'null', '5', '[]', '"text"'])("rejects an options header of %s", async (options) => {
-  const stage = await busy();
+  const fixture = await startFixture();
   const headers = { [HEADER.options]: options };
   for (const verb of ['get', 'list', 'create', 'patch', 'delete']) {
-    const refused = await stage.send(subjects.api(verb, web), encode({}), headers);
+    const refused = await fixture.send(subjects.api(verb, web), encode({}), headers);
     expect(codeOf(refused)).toBe('BAD_REQUEST');
   }
-  expect(codeOf(await stage.send(mailOf(web), encode({ type: 'pod.gone' }), headers))).toBe('BAD_REQUEST');
-  await expectWell(stage, 'after');
+  expect(codeOf(await fixture.send(mailboxSubject(web), encode({ type: 'pod.gone' }), headers))).toBe('BAD_REQUEST');
+  await expectHealthy(fixture, 'after');
 });
 
 test("rejects a name that is not a string", async () => {
-  const stage = await busy();
+  const fixture = await startFixture();
   for (const name of [5, {}, [], true]) {
     const body = encode({ ...podNamed('x'), metadata: { name } });
     expect(['BAD_REQUEST', 'INVALID']).toContain(
-      codeOf(await stage.send(subjects.api('create', { ...web, name: '' }), body)),
+      codeOf(await fixture.send(subjects.api('create', { ...web, name: '' }), body)),
     );
   }
-  await expectWell(stage, 'after');
+  await expectHealthy(fixture, 'after');
 });
 
 test("rejects creating a pod without a namespace", async () => {
-  const stage = await busy();
+  const fixture = await startFixture();
   const nowhere = { ...web, namespace: '' };
-  const answer = await stage.send(mailOf(nowhere), encode({ type: 'object.create', body: podNamed('web') }));
+  const answer = await fixture.send(mailboxSubject(nowhere), encode({ type: 'object.create', body: podNamed('web') }));
   expect(codeOf(answer)).toBe('BAD_REQUEST');
 });
 
 test("rejects a deadline event from the bus, whatever its name", async () => {
-  const stage = await busy();
+  const fixture = await startFixture();
   for (const deadline of ['toString', '__proto__', 'constructor', 5, null]) {
-    const answer = await stage.send(mailOf(web), encode({ type: 'kernel.deadline', deadline }));
+    const answer = await fixture.send(mailboxSubject(web), encode({ type: 'kernel.deadline', deadline }));
     expect(codeOf(answer)).toBe('BAD_REQUEST');
   }
 });
@@ -141,12 +141,12 @@ test.each([
   { containerStatuses: [null] },
   { phase: { a: 1 } },
 ])("rejects a node's report with the status %j without quarantining the pod", async (status) => {
-  const stage = await busy();
-  const pod = await stage.world.clock.until(stage.client.get('pods', 'default/web'));
+  const fixture = await startFixture();
+  const pod = await fixture.world.clock.until(fixture.client.get('pods', 'default/web'));
   const report = { type: 'node.reported', node: 'n1', uid: pod.metadata.uid, counter: 99, gone: false };
-  const answer = await stage.send(mailOf(web), encode({ ...report, status }));
+  const answer = await fixture.send(mailboxSubject(web), encode({ ...report, status }));
   expect(codeOf(answer)).toBe('BAD_REQUEST');
-  await expectWell(stage, 'after');
+  await expectHealthy(fixture, 'after');
 });
 
 test.each([
@@ -155,26 +155,26 @@ test.each([
   { allocatable: { cpu: 'rubbish', memory: {} } },
   { allocatable: 'x' },
 ])("keeps scheduling pods after a node reports the status %j", async (status) => {
-  const stage = await busy();
+  const fixture = await startFixture();
   const n2 = { ...n1, name: 'n2' };
   const body = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n2' } };
-  await stage.send(subjects.api('apply', n2), encode(body));
-  await stage.send(mailOf(n2), encode({ type: 'node.described', status }));
-  await expectWell(stage, 'after');
+  await fixture.send(subjects.api('apply', n2), encode(body));
+  await fixture.send(mailboxSubject(n2), encode({ type: 'node.described', status }));
+  await expectHealthy(fixture, 'after');
 });
 
 test("ignores malformed heartbeats", async () => {
-  const stage = await busy();
+  const fixture = await startFixture();
   for (const text of ['', 'x', 'null', '5', '{"node":5}', '{"node":{}}']) {
-    stage.bus.publish(subjects.beat('n1'), new TextEncoder().encode(text));
+    fixture.bus.publish(subjects.beat('n1'), new TextEncoder().encode(text));
   }
-  await stage.world.clock.advance(1_000);
-  await expectWell(stage, 'after');
+  await fixture.world.clock.advance(1_000);
+  await expectHealthy(fixture, 'after');
 });
 
 test("ignores invalid entries in the objects bucket, also when a host starts", async () => {
-  const stage = await busy();
-  const { world, client } = stage;
+  const fixture = await startFixture();
+  const { world, client } = fixture;
   const bucket = await world.network.store('stranger').bucket('troupe_spec');
   const put = (key: string, value: unknown) =>
     world.clock.until(bucket.put(key, typeof value === 'string' ? Buffer.from(value) : encode(value)));
@@ -186,17 +186,17 @@ test("ignores invalid entries in the objects bucket, also when a host starts", a
   await put('a.b.c.d', {});
   await put('pods.=FF.=FF', {});
   await world.clock.advance(3_000);
-  await expectWell(stage, 'after');
+  await expectHealthy(fixture, 'after');
   await world.host('h2');
   await world.clock.advance(3_000);
-  await expectWell(stage, 'again');
+  await expectHealthy(fixture, 'again');
   const { items } = await world.clock.until(client.list('pods'));
   expect(items.map(({ metadata }) => metadata.name)).toEqual(['web']);
 });
 
 test("a host acquires its shards despite invalid entries in the leases bucket", async () => {
-  const stage = await busy();
-  const { world } = stage;
+  const fixture = await startFixture();
+  const { world } = fixture;
   const bucket = await world.network.store('stranger').bucket('troupe_spec_leases');
   for (const [key, value] of [
     ['note', 'a text'],
@@ -208,7 +208,7 @@ test("a host acquires its shards despite invalid entries in the leases bucket", 
   }
   await world.host('h2');
   await world.clock.advance(10_000);
-  await expectWell(stage, 'after');
+  await expectHealthy(fixture, 'after');
 });
 
 const json = fc.jsonValue({ maxDepth: 4 });
@@ -292,9 +292,9 @@ const subject = fc.oneof(
     .chain((verb) =>
       fc.oneof(fc.constant('pods.default.web'), rest).map((path) => `${subjects.root}.api.${verb}.${path}`),
     ),
-  fc.constantFrom(mailOf(web), mailOf(n1)),
+  fc.constantFrom(mailboxSubject(web), mailboxSubject(n1)),
   fc.tuple(fc.nat(70), rest).map(([shard, path]) => `${subjects.root}.mail.${shard}.${path}`),
-  token.map((who) => `${subjects.root}.beat.${who}`),
+  token.map((nodeName) => `${subjects.root}.beat.${nodeName}`),
 );
 
 async function fuzz(bus: Bus, world: KernelWorld, to: string, data: Uint8Array, given: Headers) {
@@ -306,15 +306,15 @@ async function fuzz(bus: Bus, world: KernelWorld, to: string, data: Uint8Array, 
 }
 
 test("survives random messages with random headers on all subjects", async () => {
-  const stage = await busy();
-  const { world, bus } = stage;
-  const uid = (await world.clock.until(stage.client.get('pods', 'default/web'))).metadata.uid;
+  const fixture = await startFixture();
+  const { world, bus } = fixture;
+  const uid = (await world.clock.until(fixture.client.get('pods', 'default/web'))).metadata.uid;
   await fc.assert(
     fc.asyncProperty(subject, bytes, headers, (to, data, given) => fuzz(bus, world, to, data, given)),
     { numRuns: 400, seed: 7 },
   );
   expect(world.lines.filter(({ message }) => message === 'step failed')).toEqual([]);
-  const pod = await world.clock.until(stage.client.get('pods', 'default/web'));
+  const pod = await world.clock.until(fixture.client.get('pods', 'default/web'));
   expect(pod.metadata.uid).toBe(uid);
-  await world.clock.until(stage.client.get('nodes', 'n1'));
+  await world.clock.until(fixture.client.get('nodes', 'n1'));
 });

@@ -1,17 +1,17 @@
 // Shard ownership with several hosts: when a host joins, leaves, crashes or is partitioned.
-import { preferred } from '../../../actors/kernel/sharding/shards.ts';
+import { preferredHost } from '../../../actors/kernel/sharding/shards.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 const SHARDS = 64;
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
 test("rendezvous hashing spreads the shards, and moves only those of a removed host", () => {
-  const three = Array.from({ length: SHARDS }, (_, shard) => preferred(shard, ['h1', 'h2', 'h3']));
+  const three = Array.from({ length: SHARDS }, (_, shard) => preferredHost(shard, ['h1', 'h2', 'h3']));
   for (const host of ['h1', 'h2', 'h3']) {
     const share = three.filter((holder) => holder === host).length;
     expect(share).toBeGreaterThan(8);
   }
-  const two = Array.from({ length: SHARDS }, (_, shard) => preferred(shard, ['h1', 'h3']));
+  const two = Array.from({ length: SHARDS }, (_, shard) => preferredHost(shard, ['h1', 'h3']));
   const moved = two.filter((holder, shard) => three[shard] !== 'h2' && three[shard] !== holder);
   expect(moved).toEqual([]);
 });
@@ -158,9 +158,9 @@ test("takes over a shard whose lease names a host that never saw that lease", as
 test("a host that stops while acquiring shards releases them with their finished flag unchanged", async () => {
   const world = new KernelWorld();
   await world.host('h1');
-  const claims = new Map<string, string[]>();
+  const leaseHistory = new Map<string, string[]>();
   world.network.buckets.get('troupe_spec_leases')!.observe('>', {
-    onEntry: ({ key, value }) => void claims.set(key, [...(claims.get(key) ?? []), text(value)]),
+    onEntry: ({ key, value }) => void leaseHistory.set(key, [...(leaseHistory.get(key) ?? []), text(value)]),
     onGone: () => {},
   });
   world.network.faults = {
@@ -172,12 +172,12 @@ test("a host that stops while acquiring shards releases them with their finished
   expect(second.kernel.shardCount).toBe(0);
   await world.clock.until(second.stop());
   await world.clock.advance(1_000);
-  const after = [...claims.values()].flatMap((all) => {
-    const claimed = all.findIndex((claim) => claim.includes('"host":"h2"'));
-    return claimed < 0 ? [] : [JSON.parse(all[claimed + 1] ?? '{}')];
+  const after = [...leaseHistory.values()].flatMap((all) => {
+    const acquiredAt = all.findIndex((lease) => lease.includes('"host":"h2"'));
+    return acquiredAt < 0 ? [] : [JSON.parse(all[acquiredAt + 1] ?? '{}')];
   });
   expect(after.length).toBeGreaterThan(8);
-  for (const claim of after) expect(claim).toMatchObject({ host: '', finished: true });
+  for (const lease of after) expect(lease).toMatchObject({ host: '', finished: true });
 });
 
 test("reacquires leases after the store reverts to older ones", async () => {
@@ -212,8 +212,8 @@ test("two partitioned hosts take shards from each other at most once per heartbe
   await world.host('h2');
   await world.clock.advance(6_000);
   const hosts = new Set(['h1', 'h2']);
-  const isDeaf = (from: string, to: string) => from !== to && hosts.has(from) && hosts.has(to);
-  world.network.faults = { onMessage: (from, to) => (isDeaf(from, to) ? 'drop' : 'deliver') };
+  const isPartitioned = (from: string, to: string) => from !== to && hosts.has(from) && hosts.has(to);
+  world.network.faults = { onMessage: (from, to) => (isPartitioned(from, to) ? 'drop' : 'deliver') };
   await world.clock.advance(10_000);
   const leases = await world.clock.until(world.of('spec').store.bucket('troupe_spec_leases'));
   const before = await world.clock.until(leases.lastRevision());

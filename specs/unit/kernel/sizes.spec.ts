@@ -40,8 +40,8 @@ test('with a small max_payload the error names the setting, and the largest acce
   const { world, client, until } = await apiWorld({}, limit);
   const errors: string[] = [];
   for (let size = limit; size > 0; size -= 100) {
-    const made = client.create(configMap('a', { value: 'x'.repeat(size) }));
-    if (await until(made).catch((error) => void errors.push(error.message))) break;
+    const creating = client.create(configMap('a', { value: 'x'.repeat(size) }));
+    if (await until(creating).catch((error) => void errors.push(error.message))) break;
   }
   expect(errors.length).toBeGreaterThan(1);
   for (const message of errors) expect(message).toContain('set "max_payload: 8MB"');

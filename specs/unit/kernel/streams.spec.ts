@@ -1,5 +1,5 @@
 // How the NATS API resolves and validates a stream request before it forwards it to a node.
-import { streamOrder } from '../../../actors/kernel/api/streams.ts';
+import { resolveStreamTarget } from '../../../actors/kernel/api/streams.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
 function pod(
@@ -24,13 +24,13 @@ test.each([
   [pod(['a', 'b'], {}, marked), {}, { ...target, container: 'b' }],
   [pod(['a'], { initContainers: [{ name: 'i' }] }), { container: 'i' }, { ...target, container: 'i' }],
   [pod(['a']), { container: '', uid: 'another', namespace: 'x', name: 'y' }, { ...target, container: 'a' }],
-])("routes to the pod's node and selects the container: %#", (object, asked, body) => {
-  expect(streamOrder('exec', object, asked)).toEqual({ node: 'n1', body });
+])("routes to the pod's node and selects the container: %#", (object, request, body) => {
+  expect(resolveStreamTarget('exec', object, request)).toEqual({ node: 'n1', body });
 });
 
 test("port-forward targets the pod without selecting a container", () => {
-  const order = streamOrder('portforward', pod(['a', 'b']), { port: 80 });
-  expect(order).toEqual({ node: 'n1', body: { ...target, port: 80 } });
+  const resolved = resolveStreamTarget('portforward', pod(['a', 'b']), { port: 80 });
+  expect(resolved).toEqual({ node: 'n1', body: { ...target, port: 80 } });
 });
 
 test.each([
@@ -39,6 +39,6 @@ test.each([
   [pod(['a', 'b']), {}, 'a container name must be specified for pod web, choose one of: [a b]'],
   [pod(['a']), 'text', 'the body of the request must be an object'],
   [pod(['a']), [], 'the body of the request must be an object'],
-])("rejects an invalid stream request: %#", (object, asked, message) => {
-  expect(() => streamOrder('exec', object, asked)).toThrow(message);
+])("rejects an invalid stream request: %#", (object, request, message) => {
+  expect(() => resolveStreamTarget('exec', object, request)).toThrow(message);
 });

@@ -51,7 +51,7 @@ test("queries only the nodes of the requested pods, and returns only measured po
   expect(web.status?.phase).toBe('Running');
   const containers = [{ name: 'main', cpuNanoCores: 1_000_000, memoryBytes: 1_024, storageBytes: 0 }];
   agents[0]!.usage = use([{ uid: web.metadata.uid, containers }]);
-  const asked = (at: number) => agents[at]!.orders.filter(({ verb }) => verb === 'usage').length;
+  const usageRequests = (at: number) => agents[at]!.requests.filter(({ verb }) => verb === 'usage').length;
   const list = await world.clock.until(client.usage('pods', { name: 'default/web' }));
   expect(list.items).toMatchObject([
     {
@@ -60,10 +60,10 @@ test("queries only the nodes of the requested pods, and returns only measured po
       containers: [{ name: 'main', usage: { cpu: '1000000n', memory: '1Ki', 'ephemeral-storage': '0Ki' } }],
     },
   ]);
-  expect([asked(0), asked(1)]).toEqual([1, 0]);
+  expect([usageRequests(0), usageRequests(1)]).toEqual([1, 0]);
   const all = await world.clock.until(client.usage('pods'));
   expect(all.items).toHaveLength(1);
-  expect([asked(0), asked(1)]).toEqual([2, 1]);
+  expect([usageRequests(0), usageRequests(1)]).toEqual([2, 1]);
   await expect(world.clock.until(client.usage('pods', { name: 'default/nope' }))).rejects.toMatchObject({
     code: 'NOT_FOUND',
   });

@@ -2,7 +2,7 @@
 // hosts can read the new one. The older host never touches a record of the new version.
 import { assign, setup } from 'xstate';
 import type { ActorDefinition } from '../../../actors/kernel/registry/definition.ts';
-import { downgraded, upgraded, versionOf } from '../../../actors/kernel/registry/versions.ts';
+import { downgradeRecord, upgradeRecord, versionOf } from '../../../actors/kernel/registry/versions.ts';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
@@ -171,9 +171,9 @@ test("a record survives an upgrade and a downgrade unchanged", () => {
     object: counter,
     actor: { ...actor, createdBy: '', applied: 'm' },
   } as unknown as ActorRecord;
-  const up = upgraded(record, newer, 'k');
+  const up = upgradeRecord(record, newer, 'k');
   expect(up.actor).toMatchObject({ value: 'idle', context: { total: 3, fired: 0 } });
-  expect(downgraded(up, newer, 1)).toEqual(record);
-  expect(downgraded(up, newer, 2).actor).toMatchObject({ version: 2, context: { total: 3 } });
-  expect(upgraded(downgraded(up, newer, 2), newer, 'k').actor.context).toEqual(up.actor.context);
+  expect(downgradeRecord(up, newer, 1)).toEqual(record);
+  expect(downgradeRecord(up, newer, 2).actor).toMatchObject({ version: 2, context: { total: 3 } });
+  expect(upgradeRecord(downgradeRecord(up, newer, 2), newer, 'k').actor.context).toEqual(up.actor.context);
 });

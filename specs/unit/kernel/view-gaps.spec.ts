@@ -1,7 +1,7 @@
 // A host whose view lags while the store removes entries: its watches end with 410, and its lists stay consistent.
 
 import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
-import { keptRecord } from '../../../actors/kernel/store/kept.ts';
+import { plainRecord } from '../../../actors/kernel/store/kept.ts';
 import { encodeRecord } from '../../../actors/kernel/store/record.ts';
 import { View } from '../../../actors/kernel/store/view.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
@@ -33,11 +33,11 @@ test.each([
   async (count, seen, isGone) => {
     const { world, client, until, watch } = await apiWorld();
     await until(client.create(configMap('hot')));
-    const heard = await watch('configmaps', { sendInitialEvents: false });
+    const received = await watch('configmaps', { sendInitialEvents: false });
     await whileLagging(world, async () => {
       for (let n = 1; n <= count; n += 1) await until(client.patch('cm', 'hot', { data: { n: String(n) } }));
     });
-    expect(heard).toEqual([...Array(seen).fill('MODIFIED hot'), ...(isGone ? ['GONE'] : [])]);
+    expect(received).toEqual([...Array(seen).fill('MODIFIED hot'), ...(isGone ? ['GONE'] : [])]);
     const { items } = await until(client.list('configmaps', { fieldSelector: 'metadata.name=hot' }));
     expect(items).toMatchObject([{ data: { n: String(count) } }]);
   },
@@ -46,14 +46,14 @@ test.each([
 test('a watch cannot resume from before a purged Secret value', async () => {
   const { world, host, client, until, watch } = await apiWorld();
   const { resourceVersion } = (await until(client.create(secret('key', Buffer.from('0'))))).metadata;
-  const heard = await watch('secrets', { resourceVersion });
+  const received = await watch('secrets', { resourceVersion });
   await whileLagging(world, async () => {
     for (const value of ['MQ==', 'Mg==', 'Mw=='])
       await until(client.patch('secrets', 'key', { data: { value } }));
     const { bucket } = host.kernel;
     await bucket.trim('secrets.default.key', (await bucket.get('secrets.default.key'))!.revision - 1);
   });
-  expect(heard).toEqual(['MODIFIED key', 'GONE']);
+  expect(received).toEqual(['MODIFIED key', 'GONE']);
   expect(await watch('secrets', { resourceVersion })).toEqual(['GONE']);
 });
 
@@ -61,11 +61,11 @@ test('a watch of Events ends with 410 when one was replaced before the host read
   const { world, client, until, watch } = await apiWorld();
   const involvedObject = { kind: 'Pod', namespace: 'default', name: 'web' };
   await until(client.create({ apiVersion: 'v1', kind: 'Event', metadata: { name: 'e' }, involvedObject }));
-  const heard = await watch('events', { sendInitialEvents: false });
+  const received = await watch('events', { sendInitialEvents: false });
   await whileLagging(world, async () => {
     for (const count of [2, 3, 4]) await until(client.patch('events', 'e', { count }));
   });
-  expect(heard).toEqual(['MODIFIED e', 'GONE']);
+  expect(received).toEqual(['MODIFIED e', 'GONE']);
   expect((await until(client.list('events'))).items).toMatchObject([{ count: 4 }]);
 });
 
@@ -87,7 +87,7 @@ test.each([1, 2, 3, 4, 5])(
       if (stored.has(key) && key !== 'things._.first' && random.below(4) === 0) {
         await bucket.delete(key, stored.get(key)!);
         stored.delete(key);
-      } else stored.set(key, await bucket.put(key, encodeRecord(keptRecord(configMap('thing')))));
+      } else stored.set(key, await bucket.put(key, encodeRecord(plainRecord(configMap('thing')))));
       states.push(stateOf(stored));
     };
     await write('things._.first');

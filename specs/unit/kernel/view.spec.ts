@@ -34,14 +34,14 @@ test("start times out when the watch delivers nothing", async () => {
 test("a throwing listener does not affect other listeners or the view", async () => {
   const { clock, bucket, view } = await fixture([]);
   await clock.until(view.start());
-  const heard: string[] = [];
+  const received: string[] = [];
   view.onChange(() => {
     throw new Error('planted');
   });
-  view.onChange(({ key }) => heard.push(key));
+  view.onChange(({ key }) => received.push(key));
   const revision = await bucket.put('pods.default.a', record('a'));
   await clock.until(view.reach(revision));
-  expect(heard).toEqual(['pods.default.a']);
+  expect(received).toEqual(['pods.default.a']);
   expect(view.get('pods.default.a')?.record.object.metadata.name).toBe('a');
 });
 
@@ -57,8 +57,8 @@ test("removes a key that is overwritten by an invalid value, and restores it wit
 test("reports that it is not synced until a restarted watch has delivered all entries", async () => {
   const { clock, network, bucket, view } = await fixture(['a'], 1);
   await clock.until(view.start());
-  const heard: string[] = [];
-  view.onChange(({ key }) => heard.push(`${key} ${view.isWhole}`));
+  const received: string[] = [];
+  view.onChange(({ key }) => received.push(`${key} ${view.isWhole}`));
   network.faults = { connected: (client) => client !== 'reader', onWatch: () => ({ delayMs: 100 }) };
   network.refresh();
   for (const name of ['b', 'a', 'c']) await bucket.put(`pods.default.${name}`, record(name));
@@ -67,7 +67,7 @@ test("reports that it is not synced until a restarted watch has delivered all en
   network.faults = { onWatch: () => ({ delayMs: 100 }) };
   network.refresh();
   await clock.until(view.reach(3));
-  expect(heard).toEqual(['pods.default.a false', 'pods.default.c false', 'pods.default.b false']);
+  expect(received).toEqual(['pods.default.a false', 'pods.default.c false', 'pods.default.b false']);
   expect([view.isWhole, view.revision]).toEqual([true, revision]);
 });
 

@@ -10,13 +10,13 @@ async function watched(options: object = {}) {
   const world = new KernelWorld();
   const host = await world.host('h1');
   const bus = world.network.bus('watcher');
-  const heard: string[] = [];
+  const received: string[] = [];
   const headers = { [HEADER.options]: JSON.stringify(options) };
   const ended = (async () => {
     const stream = bus.stream(subjects.api('watch', all), encode({}), { idleMs: 0, headers });
     for await (const { data } of stream) {
       const { type, object } = decode(data) as any;
-      heard.push(`${type} ${object.metadata.name ?? ''}`);
+      received.push(`${type} ${object.metadata.name ?? ''}`);
     }
   })();
   const outcome = ended.then(
@@ -24,11 +24,11 @@ async function watched(options: object = {}) {
     (error) => error.code as string,
   );
   await world.clock.advance(100);
-  return { world, host, heard, outcome };
+  return { world, host, heard: received, outcome };
 }
 
 test("fails a watch with UNAVAILABLE when a disconnected host could not send an event", async () => {
-  const { world, heard, outcome } = await watched();
+  const { world, heard: received, outcome } = await watched();
   const client = world.client();
   world.network.faults = { onWatch: (name) => (name === 'h1' ? { delayMs: 1_000 } : 'ok') };
   await world.clock.until(client.create(podNamed('web')));
@@ -38,7 +38,7 @@ test("fails a watch with UNAVAILABLE when a disconnected host could not send an 
   world.network.faults = {};
   world.network.refresh();
   await world.clock.advance(2_000);
-  expect(heard).toEqual(['BOOKMARK ']);
+  expect(received).toEqual(['BOOKMARK ']);
   expect(await world.clock.until(outcome)).toBe('UNAVAILABLE');
 });
 
@@ -54,6 +54,6 @@ test.each(['x', -1, 1.5, {}])("rejects a watch from the resourceVersion %j", asy
 });
 
 test("a watch from resourceVersion \"0\" starts with the current state", async () => {
-  const { heard } = await watched({ resourceVersion: '0' });
-  expect(heard).toEqual(['BOOKMARK ']);
+  const { heard: received } = await watched({ resourceVersion: '0' });
+  expect(received).toEqual(['BOOKMARK ']);
 });

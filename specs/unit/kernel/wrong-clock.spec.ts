@@ -4,11 +4,11 @@ import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { counterKind } from '../../support/counter.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
-import { SetClock } from '../../support/set-clock.ts';
+import { SkewedClock } from '../../support/set-clock.ts';
 
 const TEN_MINUTES_MS = 600_000;
 /** The deadline is 10 s. A clock that was set back is detected only when the alarm fires, so it can take twice that. */
-const TWICE_MS = 20_000 + 1_000;
+const MAX_FIRE_DELAY_MS = 20_000 + 1_000;
 
 const id: ActorId = { plural: 'counters', namespace: 'default', name: 'c' };
 const counter = { apiVersion: 'spec/v1', kind: 'Counter', metadata: { name: 'c' } };
@@ -16,7 +16,7 @@ const counter = { apiVersion: 'spec/v1', kind: 'Counter', metadata: { name: 'c' 
 async function started() {
   const world = new KernelWorld();
   const definitions = [counterKind()];
-  const clock = new SetClock(world.clock);
+  const clock = new SkewedClock(world.clock);
   const host = await world.host('h1', { world: { ...world.of('h1'), clock }, definitions });
   const bus = world.network.bus('client');
   const send = async (type: string, body?: unknown) => {
@@ -39,7 +39,7 @@ test("a deadline set while the clock was ahead fires on time after the clock is 
   await world.clock.advance(5_000);
   clock.offsetMs = 0;
   expect(await fired()).toBe(0);
-  await world.clock.advance(TWICE_MS);
+  await world.clock.advance(MAX_FIRE_DELAY_MS);
   expect(await fired()).toBe(1);
   await world.clock.advance(2 * TEN_MINUTES_MS);
   expect(await fired()).toBe(1);
@@ -51,7 +51,7 @@ test("a deadline set before the clock was set back fires on time", async () => {
   clock.offsetMs = -TEN_MINUTES_MS;
   await world.clock.advance(5_000);
   expect(await fired()).toBe(0);
-  await world.clock.advance(TWICE_MS);
+  await world.clock.advance(MAX_FIRE_DELAY_MS);
   expect(await fired()).toBe(1);
 });
 
@@ -65,7 +65,7 @@ test("a deadline fires on time after a takeover from a host whose clock was ahea
   await world.clock.advance(1_000);
   expect(await fired()).toBe(0);
   // The crashed host's leases must expire first.
-  await world.clock.advance(10_000 + TWICE_MS);
+  await world.clock.advance(10_000 + MAX_FIRE_DELAY_MS);
   expect(await fired()).toBe(1);
   await world.clock.advance(2 * TEN_MINUTES_MS);
   expect(await fired()).toBe(1);
@@ -78,6 +78,6 @@ test("a commit by the new owner converts a deadline from a clock that was ahead"
   await world.clock.until(host.stop());
   await world.host('h2', { definitions });
   await send('add');
-  await world.clock.advance(TWICE_MS);
+  await world.clock.advance(MAX_FIRE_DELAY_MS);
   expect(await fired()).toBe(1);
 });

@@ -45,7 +45,7 @@ function pathOf(described: Description, steps: readonly Step[]): string {
 }
 
 /** A copy of the pod with `value` at the path. Missing parents are created. */
-function withAt(pod: KubeObject, steps: readonly Step[], value: unknown): KubeObject {
+function withValueAt(pod: KubeObject, steps: readonly Step[], value: unknown): KubeObject {
   const copy = structuredClone(pod) as Record<string, any>;
   let at: any = copy;
   for (const [index, step] of steps.entries()) {
@@ -61,14 +61,14 @@ test("rejects a wrong type in every field of a Pod spec, and names the field's p
   const client = world.client();
   const described = describeCodec(podKind.codec);
   const spec = described.fields!.spec!;
-  const said: string[] = [];
+  const mismatches: string[] = [];
   let tried = 0;
   for (const [steps, field] of wrongFields(spec, ['spec'])) {
     const wrong = wrongFor(field);
     if (wrong === undefined) continue;
-    const [value, words] = wrong;
+    const [value, expectedText] = wrong;
     const path = pathOf(described, steps);
-    const object = withAt(podNamed('web'), steps, value);
+    const object = withValueAt(podNamed('web'), steps, value);
     tried += 1;
     const error = await world.clock.until(
       client.create(object).then(
@@ -77,11 +77,11 @@ test("rejects a wrong type in every field of a Pod spec, and names the field's p
       ),
     );
     const expected = `${path}: Invalid value: `;
-    if (error?.code === 'INVALID' && error.message.includes(expected) && error.message.includes(words))
+    if (error?.code === 'INVALID' && error.message.includes(expected) && error.message.includes(expectedText))
       continue;
-    said.push(`${path}: ${error?.message ?? 'was taken'}`);
+    mismatches.push(`${path}: ${error?.message ?? 'was taken'}`);
   }
-  expect(said).toEqual([]);
+  expect(mismatches).toEqual([]);
   expect(tried).toBeGreaterThan(500);
   expect((await world.clock.until(client.list('pods'))).items).toEqual([]);
 });

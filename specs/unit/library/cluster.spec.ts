@@ -10,11 +10,11 @@ spec: { containers: [{ name: main, image: nginx }] }
 
 test("an in-memory cluster runs and deletes a pod, and publishes its facts", async () => {
   await using cluster = await startCluster({ nodes: 2, hosts: 2 });
-  const heard: string[] = [];
+  const received: string[] = [];
   const facts = cluster.facts('pods.default.web');
   const listening = (async () => {
     for await (const fact of facts) {
-      heard.push(fact.type);
+      received.push(fact.type);
       if (fact.type === 'dev.troupe.pod.deleted') return;
     }
   })();
@@ -27,7 +27,7 @@ test("an in-memory cluster runs and deletes a pod, and publishes its facts", asy
   expect(again).toMatchObject([{ result: 'unchanged' }]);
   await web.delete({ gracePeriodSeconds: 1 });
   await listening;
-  expect(heard).toEqual(
+  expect(received).toEqual(
     ['created', 'scheduled', 'pulling', 'pulling', 'ready', 'deleting', 'deleted'].map(
       (fact) => `dev.troupe.pod.${fact}`,
     ),

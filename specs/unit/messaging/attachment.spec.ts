@@ -1,12 +1,12 @@
 // A watch is current only once it has the stream leader's newest entry, even if the consumer's server lags.
 import { headers as newHeaders } from '@nats-io/transport-node';
 import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
-import { Attachment } from '../../../messaging/nats/attachment.ts';
+import { WatchConsumer } from '../../../messaging/nats/attachment.ts';
 import type { WatchEvent } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** A consumer on a scripted server, and a stream leader whose newest entry is `newest`. */
-function scene(newest: { seq: number | undefined; fails?: number }, waiting = 0, isClustered = true) {
+function setup(newest: { seq: number | undefined; fails?: number }, waiting = 0, isClustered = true) {
   const clock = new ManualClock();
   let deliver: (error: null, message: unknown) => void = () => {};
   let asked = 0;
@@ -38,7 +38,7 @@ function scene(newest: { seq: number | undefined; fails?: number }, waiting = 0,
     },
   };
   const input = { link, api, name: 'b', stream: 'KV_b', prefix: '$KV.b.', options: {} } as never;
-  const attachment = new Attachment(input, new AbortController().signal);
+  const consumer = new WatchConsumer(input, new AbortController().signal);
   const heartbeat = () => {
     const headers = newHeaders(100, 'Idle Heartbeat');
     deliver(null, { subject: 'inbox', data: new Uint8Array(0), headers });
@@ -50,12 +50,12 @@ function scene(newest: { seq: number | undefined; fails?: number }, waiting = 0,
   };
   const heard: string[] = [];
   const read = async () => {
-    for (let event = await attachment.next(); event; event = await attachment.next())
+    for (let event = await consumer.next(); event; event = await consumer.next())
       heard.push(nameOf(event));
     heard.push('end');
   };
   const open = async (lastRevision: number) => {
-    await attachment.open(undefined, { lastRevision, isCurrent: false, withinMs: 1_000 });
+    await consumer.open(undefined, { lastRevision, isCurrent: false, withinMs: 1_000 });
     void read();
     await clock.advance(0);
   };
@@ -74,7 +74,7 @@ function nameOf(event: WatchEvent): string {
 }
 
 test("waits for a lagging server before reporting current", async () => {
-  const { open, heartbeat, send, heard, settle } = scene({ seq: 9 });
+  const { open, heartbeat, send, heard, settle } = setup({ seq: 9 });
   await open(9);
   heartbeat();
   await settle();
@@ -85,18 +85,18 @@ test("waits for a lagging server before reporting current", async () => {
 });
 
 test("does not wait for entries that were removed", async () => {
-  const { open, send, heard, settle } = scene({ seq: 7 }, 1);
+  const { open, send, heard, settle } = setup({ seq: 7 }, 1);
   await open(9);
   send(7);
   await settle();
   expect(heard).toEqual(['put@7', 'current@9']);
-  const empty = scene({ seq: undefined });
+  const empty = setup({ seq: undefined });
   await empty.open(9);
   expect(empty.heard).toEqual(['current@9']);
 });
 
 test("queries the leader again on each heartbeat while there is no leader", async () => {
-  const { open, heartbeat, heard, settle, asked } = scene({ seq: undefined, fails: 2 });
+  const { open, heartbeat, heard, settle, asked } = setup({ seq: undefined, fails: 2 });
   await open(9);
   expect([asked(), heard]).toEqual([1, []]);
   heartbeat();
@@ -108,20 +108,20 @@ test("queries the leader again on each heartbeat while there is no leader", asyn
 });
 
 test("reports an empty bucket as current immediately, without querying the leader", async () => {
-  const { open, heard, asked } = scene({ seq: undefined });
+  const { open, heard, asked } = setup({ seq: undefined });
   await open(0);
   expect([asked(), heard]).toEqual([0, ['current@0']]);
 });
 
 test("ends the consumer if its server does not catch up, both before and after the watch is current", async () => {
-  const never = scene({ seq: 9 });
+  const never = setup({ seq: 9 });
   await never.open(9);
   await never.idle(2_000);
   expect(never.heard).toEqual([]);
   await never.idle(3_000);
   expect(never.heard).toEqual(['end']);
   const newest = { seq: 9 };
-  const later = scene(newest, 1);
+  const later = setup(newest, 1);
   await later.open(9);
   later.send(9);
   await later.idle(20_000);
@@ -132,7 +132,7 @@ test("ends the consumer if its server does not catch up, both before and after t
 });
 
 test("does not query a standalone server for entries that it has already sent", async () => {
-  const { open, send, idle, asked, heard } = scene({ seq: 9 }, 1, false);
+  const { open, send, idle, asked, heard } = setup({ seq: 9 }, 1, false);
   await open(9);
   send(9);
   await idle(60_000);

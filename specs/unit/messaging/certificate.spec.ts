@@ -4,9 +4,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
-  type Certified,
+  type CertificateWithKey,
   derivedAuthority,
-  isGood,
+  isCertificateUsable,
   newAuthority,
   newClientCertificate,
   newServerCertificate,
@@ -16,8 +16,8 @@ import { issueTrust, serverPaths } from '../../../daemon/nats-server/index.ts';
 const DAY_MS = 86_400_000;
 const NOW = Date.UTC(2026, 0, 2, 3, 4, 5);
 const names = ['10.1.2.3', 'fd00::7', 'n1.example'];
-let authority: Certified;
-let server: Certified;
+let authority: CertificateWithKey;
+let server: CertificateWithKey;
 beforeAll(async () => {
   authority = await newAuthority('troupe dev', NOW, 3_650 * DAY_MS);
   server = await newServerCertificate(authority, names, NOW, 90 * DAY_MS);
@@ -32,9 +32,9 @@ test("a CA certificate is self-signed and may sign other certificates", () => {
 
 test("a server certificate lists its addresses, is signed by the CA, and is not a CA", async () => {
   const read = new X509Certificate(server.certificate);
-  const above = new X509Certificate(authority.certificate);
+  const issuer = new X509Certificate(authority.certificate);
   expect(read.subjectAltName).toBe('IP Address:10.1.2.3, IP Address:FD00:0:0:0:0:0:0:7, DNS:n1.example');
-  expect([read.ca, read.checkIssued(above), read.verify(above.publicKey)]).toEqual([false, true, true]);
+  expect([read.ca, read.checkIssued(issuer), read.verify(issuer.publicKey)]).toEqual([false, true, true]);
   expect(Date.parse(read.validFrom)).toBe(NOW - 3_600_000);
   expect(read.serialNumber).not.toBe(
     new X509Certificate((await newServerCertificate(authority, names, NOW, 1)).certificate).serialNumber,
@@ -48,7 +48,7 @@ test("dates after 2049 are encoded correctly", async () => {
 
 test("a certificate is accepted only for its names and its CA, and not when it is close to expiry", async () => {
   const good = (change: Partial<{ names: string[]; now: number; by: typeof authority }>) =>
-    isGood(server.certificate, change.by ?? authority, change.names ?? names, change.now ?? NOW, 30 * DAY_MS);
+    isCertificateUsable(server.certificate, change.by ?? authority, change.names ?? names, change.now ?? NOW, 30 * DAY_MS);
   expect(good({})).toBe(true);
   expect(good({ names: ['10.1.2.3'] })).toBe(true);
   expect(good({ names: ['10.1.2.4'] })).toBe(false);
@@ -56,7 +56,7 @@ test("a certificate is accepted only for its names and its CA, and not when it i
   expect(good({ now: NOW + 61 * DAY_MS })).toBe(false);
   expect(good({ now: NOW - 2 * DAY_MS })).toBe(false);
   expect(good({ by: await newAuthority('troupe dev', NOW, DAY_MS) })).toBe(false);
-  expect(isGood('rubbish', authority, names, NOW, 0)).toBe(false);
+  expect(isCertificateUsable('rubbish', authority, names, NOW, 0)).toBe(false);
 });
 
 test("a certificate for a remote server lasts as long as the CA, because it cannot be renewed there", async () => {

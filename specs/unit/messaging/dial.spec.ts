@@ -27,22 +27,22 @@ test("a connection attempt that times out closes its socket", async () => {
 });
 
 test("closing the client closes the socket of a reconnect attempt in progress", async () => {
-  server.once('connection', greet);
+  server.once('connection', serveHandshake);
   const nats = await connectNats({ servers, name: 'spec', ...ports });
-  const again = once(server, 'connection') as Promise<[Socket]>;
-  greeted!.destroy();
-  const [socket] = await again;
+  const reconnected = once(server, 'connection') as Promise<[Socket]>;
+  connected!.destroy();
+  const [socket] = await reconnected;
   socket.resume();
   const closed = once(socket, 'close');
   await nats.close();
   await closed;
 });
 
-let greeted: Socket | undefined;
+let connected: Socket | undefined;
 
 /** The minimal NATS server that a client needs in order to connect. */
-function greet(socket: Socket): void {
-  greeted = socket;
+function serveHandshake(socket: Socket): void {
+  connected = socket;
   socket.write(`INFO ${JSON.stringify({ server_id: 'S', version: '2.11.0', max_payload: 1_048_576 })}\r\n`);
   socket.on('data', (bytes) => {
     if (bytes.includes('PING')) socket.write('PONG\r\n');

@@ -1,29 +1,29 @@
 // The durability report built from the servers' replies. It assumes nothing that a server does not report, and lists
 // servers with different settings separately.
-import { durabilityCure } from '../../../daemon/checks/durability-cure.ts';
+import { durabilityFix } from '../../../daemon/checks/durability-cure.ts';
 import { durabilityOf } from '../../../messaging/nats/durability.ts';
 import { durabilityLine, serverLine } from '../../../messaging/nats/index.ts';
-import { factsIn, type SystemUser } from '../../../messaging/nats/servers.ts';
+import { parseServerInfo, type SystemUser } from '../../../messaging/nats/servers.ts';
 import type { StreamInfo } from '../../../messaging/nats/stream-api.ts';
-import type { ServerFacts } from '../../../messaging/ports.ts';
+import type { StoreServerInfo } from '../../../messaging/ports.ts';
 
-const answerOf = (ver: string, config?: object) => ({ server: { name: 'n1', ver }, data: { config } });
+const replyFrom = (ver: string, config?: object) => ({ server: { name: 'n1', ver }, data: { config } });
 
 test.each([
-  ['2.10 with sync_interval: always', answerOf('2.10.27', { sync_interval: 120e9, sync_always: true }), true],
-  ['2.10 as it comes', answerOf('2.10.27', { sync_interval: 120e9 }), false, 120_000],
-  ['2.10 that syncs more often', answerOf('2.10.27', { sync_interval: 5e9 }), false, 5_000],
-  ['2.10 that does not tell', answerOf('2.10.27'), undefined],
-  ['2.9, which does not know the setting', answerOf('2.9.10', { max_memory: 1, store_dir: '/x' }), false],
-])("parses the sync setting of a server: %s", (_name, answer, syncAlways, syncEveryMs = undefined) => {
-  expect(factsIn(answer)).toEqual({ name: 'n1', version: answer.server.ver, syncAlways, syncEveryMs });
+  ['2.10 with sync_interval: always', replyFrom('2.10.27', { sync_interval: 120e9, sync_always: true }), true],
+  ['2.10 as it comes', replyFrom('2.10.27', { sync_interval: 120e9 }), false, 120_000],
+  ['2.10 that syncs more often', replyFrom('2.10.27', { sync_interval: 5e9 }), false, 5_000],
+  ['2.10 that does not tell', replyFrom('2.10.27'), undefined],
+  ['2.9, which does not know the setting', replyFrom('2.9.10', { max_memory: 1, store_dir: '/x' }), false],
+])("parses the sync setting of a server: %s", (_name, reply, syncAlways, syncEveryMs = undefined) => {
+  expect(parseServerInfo(reply)).toEqual({ name: 'n1', version: reply.server.ver, syncAlways, syncEveryMs });
 });
 
-test.each([[{ error: { code: 403 } }], [undefined], [{ server: {} }]])("ignores the invalid reply %j", (answer) => {
-  expect(factsIn(answer)).toBeUndefined();
+test.each([[{ error: { code: 403 } }], [undefined], [{ server: {} }]])("ignores the invalid reply %j", (reply) => {
+  expect(parseServerInfo(reply)).toBeUndefined();
 });
 
-const server = (name: string, version: string, syncAlways?: boolean): ServerFacts => {
+const server = (name: string, version: string, syncAlways?: boolean): StoreServerInfo => {
   return { name, version, syncAlways };
 };
 
@@ -35,8 +35,8 @@ const stream = (replicas: number, storage: 'file' | 'memory', away: readonly str
   } as unknown as StreamInfo;
 };
 
-const told = (
-  servers: readonly ServerFacts[],
+const durabilityFor = (
+  servers: readonly StoreServerInfo[],
   streams: Record<string, StreamInfo>,
   syncAlways?: boolean,
   system: SystemUser = 'taken',
@@ -54,7 +54,7 @@ const LATE = 'Writes reach the disk up to 2 minutes late: a power cut loses them
 
 test("three identical servers that sync every write produce no warnings", () => {
   const servers = ['a', 'b', 'c'].map((name) => server(name, '2.12.1', true));
-  const durability = told(servers, { objects: stream(3, 'file'), leases: stream(3, 'memory') });
+  const durability = durabilityFor(servers, { objects: stream(3, 'file'), leases: stream(3, 'memory') });
   expect(durability).toMatchObject({ replicas: 3, away: [], syncAlways: true, warnings: [] });
   expect(durability.buckets).toEqual([
     { name: 'objects', replicas: 3, storage: 'file' },
@@ -68,18 +68,18 @@ test.each([
   ['away', 3, []],
 ] as const)("warns as needed when the system user is %s, with %i servers", (system, count, expected) => {
   const servers = ['a', 'b', 'c'].slice(0, count).map((name) => server(name, '2.12.1', true));
-  const { warnings } = told(servers, { objects: stream(3, 'file') }, undefined, system);
+  const { warnings } = durabilityFor(servers, { objects: stream(3, 'file') }, undefined, system);
   expect(warnings).toEqual(expected);
 });
 
 test("the warning about a missing system user has a suggested fix", () => {
-  const [warning] = told(
+  const [warning] = durabilityFor(
     [server('a', '2.12.1', true), server('b', '2.12.1', true)],
     {},
     true,
     'missing',
   ).warnings.slice(-1);
-  expect(durabilityCure(warning!)).toBe(
+  expect(durabilityFix(warning!)).toBe(
     'upgrade the signing hosts, and the other hosts get a system user within an hour; on your own NATS ' +
       'servers this delay is normal, and TROUPE_SYSTEM_USER only adds monitoring',
   );
@@ -87,7 +87,7 @@ test("the warning about a missing system user has a suggested fix", () => {
 
 test("reports each server when their settings differ, and uses the weakest guarantee", () => {
   const servers = [server('a', '2.9.10', false), server('b', '2.12.1', true), server('c', '2.12.1')];
-  const durability = told(servers, { objects: stream(3, 'file', ['c']), leases: stream(1, 'memory') });
+  const durability = durabilityFor(servers, { objects: stream(3, 'file', ['c']), leases: stream(1, 'memory') });
   expect(durability).toMatchObject({ replicas: 3, away: ['c'], syncAlways: false });
   expect(durability.warnings).toEqual([
     'NATS servers run different versions, so only the features of the oldest are used: "a" 2.9.10, "b" 2.12.1, "c" 2.12.1.',
@@ -102,12 +102,12 @@ test("reports each server when their settings differ, and uses the weakest guara
 test("uses the configured sync setting only if the server does not report its own", () => {
   const objects = { objects: stream(1, 'file') };
   const alone = 'Each write is stored on one server only: losing its disk loses the cluster.';
-  expect(told([server('a', '2.12.1')], objects).warnings).toEqual([
+  expect(durabilityFor([server('a', '2.12.1')], objects).warnings).toEqual([
     alone,
     'The server does not report whether it syncs each write: set sync_interval: always.',
   ]);
-  expect(told([server('a', '2.12.1')], objects, true)).toMatchObject({ syncAlways: true, warnings: [alone] });
-  expect(told([server('a', '2.12.1', false)], objects, true).warnings).toEqual([alone, LATE]);
+  expect(durabilityFor([server('a', '2.12.1')], objects, true)).toMatchObject({ syncAlways: true, warnings: [alone] });
+  expect(durabilityFor([server('a', '2.12.1', false)], objects, true).warnings).toEqual([alone, LATE]);
 });
 
 test("summarizes the durability and each server in one sentence", () => {
@@ -124,7 +124,7 @@ test("summarizes the durability and each server in one sentence", () => {
   );
   const often = { ...server('a', '2.10.27', false), syncEveryMs: 5_000 };
   expect(serverLine(often)).toBe('"a" runs nats-server 2.10.27, synced every 5 s');
-  expect(told([often], { objects: stream(1, 'file') }).warnings).toContain(
+  expect(durabilityFor([often], { objects: stream(1, 'file') }).warnings).toContain(
     'Writes reach the disk up to 5 s late: a power cut loses them.',
   );
 });

@@ -1,18 +1,18 @@
-import { callsWith } from '../../../messaging/nats/elections.ts';
-import { mayRequestVotes, membersIn } from '../../../messaging/nats/raft-group.ts';
+import { chargeElection } from '../../../messaging/nats/elections.ts';
+import { mayRequestVotes, parseRaftMembers } from '../../../messaging/nats/raft-group.ts';
 
 test("election requests are limited to a burst of five, and then one every 20 s", () => {
   const calls: number[] = [];
   let until: number | undefined;
   for (let now = 0; now < 200_000; now += 1_000) {
-    const next = callsWith(until, now);
+    const next = chargeElection(until, now);
     if (next === undefined) continue;
     calls.push(now / 1_000);
     until = next;
   }
   expect(calls).toEqual([0, 1, 2, 3, 4, 20, 40, 60, 80, 100, 120, 140, 160, 180]);
   expect(
-    [0, 1, 2, 3, 4].reduce((spent: number | undefined) => callsWith(spent, 600_000), until),
+    [0, 1, 2, 3, 4].reduce((spent: number | undefined) => chargeElection(spent, 600_000), until),
   ).toBeDefined();
 });
 
@@ -29,7 +29,7 @@ test.each([
     { ver, tags },
   ];
   const members = servers.flatMap((server) =>
-    membersIn({ server, data: { account: { group: { id: 'a' } } } }),
+    parseRaftMembers({ server, data: { account: { group: { id: 'a' } } } }),
   );
   expect(mayRequestVotes(members)).toBe(expected);
 });

@@ -28,16 +28,16 @@ beforeEach(() => {
 
 describe('messages', () => {
   test("are dropped, delayed or duplicated by a hook that receives the sender, receiver and subject", async () => {
-    const asked: string[] = [];
+    const calls: string[] = [];
     network.faults = {
       onMessage(from, to, subject) {
-        asked.push(`${from}>${to} ${subject}`);
-        return (['drop', { delayMs: 20 }, { copies: 3, delayMs: 5 }, 'deliver'] as const)[asked.length - 1]!;
+        calls.push(`${from}>${to} ${subject}`);
+        return (['drop', { delayMs: 20 }, { copies: 3, delayMs: 5 }, 'deliver'] as const)[calls.length - 1]!;
       },
     };
     for (const one of ['dropped', 'late', 'thrice', 'plain']) a.publish('x', text(one));
     await clock.advance(100);
-    expect(asked).toEqual(Array(4).fill('a>b x'));
+    expect(calls).toEqual(Array(4).fill('a>b x'));
     expect(got).toEqual(['thrice@0', 'plain@0', 'thrice@5', 'thrice@10', 'late@20']);
   });
 
@@ -45,11 +45,11 @@ describe('messages', () => {
     network.faults = {
       onMessage: (_from, _to, subject) => (subject.startsWith('_INBOX.') ? 'drop' : 'deliver'),
     };
-    const answer = codeOf(a.request('x', text('1'), { timeoutMs: 100 }));
+    const code = codeOf(a.request('x', text('1'), { timeoutMs: 100 }));
     await clock.advance(99);
     expect(got).toEqual(['1@0']);
     await clock.advance(1);
-    expect(await answer).toBe('TIMEOUT');
+    expect(await code).toBe('TIMEOUT');
   });
 
   test("a disconnected client receives nothing and reports its status", async () => {
@@ -77,8 +77,8 @@ describe('messages', () => {
     const run = async () => {
       const ticks = new ManualClock();
       const twin = memoryNetwork({ clock: ticks, random: seededRandom('same') });
-      const chance = seededRandom('faults');
-      twin.faults = { onMessage: () => ({ delayMs: chance.below(50) }) };
+      const random = seededRandom('faults');
+      twin.faults = { onMessage: () => ({ delayMs: random.below(50) }) };
       const log: string[] = [];
       for (const name of ['p', 'q', 'r']) {
         const bus = twin.bus(name);
@@ -236,18 +236,18 @@ test("a crashed process never runs again, and a new one with the same name start
   const bucket = await store.bucket('t');
   const settled: string[] = [];
   network.faults = { onWrite: () => ({ delayMs: 10 }), onMessage: () => ({ delayMs: 10 }) };
-  const note = (what: string) => () => settled.push(what);
-  bucket.update('k', text('1'), 0).then(note('write'), note('write'));
-  b.request('x', text('1'), { timeoutMs: 50 }).then(note('request'), note('request'));
-  bucket.get('k').then(note('read before'), note('read before'));
+  const record = (what: string) => () => settled.push(what);
+  bucket.update('k', text('1'), 0).then(record('write'), record('write'));
+  b.request('x', text('1'), { timeoutMs: 50 }).then(record('request'), record('request'));
+  bucket.get('k').then(record('read before'), record('read before'));
   const crashed = async () => {
     for await (const _ of bucket.watch()) settled.push('watch');
   };
-  crashed().then(note('watch'), note('watch'));
-  b.onStatus(note('status'));
+  crashed().then(record('watch'), record('watch'));
+  b.onStatus(record('status'));
   network.crash('b');
-  bucket.get('k').then(note('read'), note('read'));
-  b.request('x', text('1'), { timeoutMs: 50 }).then(note('request'), note('request'));
+  bucket.get('k').then(record('read'), record('read'));
+  b.request('x', text('1'), { timeoutMs: 50 }).then(record('request'), record('request'));
   await clock.advance(60_000);
   expect(settled).toEqual(['read before']);
   expect(got).toEqual([]);

@@ -65,7 +65,7 @@ afterEach(async () => {
   server.close();
 });
 
-const refusal = (code: number, err_code: number | undefined, description: string) => ({
+const apiError = (code: number, err_code: number | undefined, description: string) => ({
   error: { code, err_code, description },
 });
 const sent = (subject: string) => received.all.filter((one) => one === subject).length;
@@ -76,20 +76,20 @@ describe.each([
   ['a copy sent after "no responders"', [NO_RESPONDERS]],
 ])('the reply to %s of a write', (_name, before) => {
   test.each<[string, string, Reply]>([
-    ['a wrong revision', 'STALE_REVISION', refusal(400, 10071, 'wrong last sequence: 7')],
-    ['a size limit', 'TOO_LARGE', refusal(400, 10054, 'message size exceeds maximum allowed')],
-    ['a full bucket', 'full', refusal(503, 10077, 'maximum bytes exceeded')],
-    ['a full account', 'full', refusal(400, 10002, 'resource limits exceeded for account')],
-    ['an I/O error', 'UNSURE', refusal(503, 10077, 'write 1.blk: no space left on device')],
-    ['a full replica', 'UNSURE', refusal(503, 10023, 'insufficient resources')],
-    ['a replica out of sequence', 'UNSURE', refusal(503, 10063, 'expected stream sequence does not match')],
-    ['a lost leader', 'UNSURE', refusal(503, 10008, 'JetStream system temporarily unavailable')],
-    ['a Raft error', 'UNSURE', refusal(503, undefined, 'raft: not leader')],
+    ['a wrong revision', 'STALE_REVISION', apiError(400, 10071, 'wrong last sequence: 7')],
+    ['a size limit', 'TOO_LARGE', apiError(400, 10054, 'message size exceeds maximum allowed')],
+    ['a full bucket', 'full', apiError(503, 10077, 'maximum bytes exceeded')],
+    ['a full account', 'full', apiError(400, 10002, 'resource limits exceeded for account')],
+    ['an I/O error', 'UNSURE', apiError(503, 10077, 'write 1.blk: no space left on device')],
+    ['a full replica', 'UNSURE', apiError(503, 10023, 'insufficient resources')],
+    ['a replica out of sequence', 'UNSURE', apiError(503, 10063, 'expected stream sequence does not match')],
+    ['a lost leader', 'UNSURE', apiError(503, 10008, 'JetStream system temporarily unavailable')],
+    ['a Raft error', 'UNSURE', apiError(503, undefined, 'raft: not leader')],
     ['text', 'UNSURE', 'hello'],
   ])('with %s is %s, and the write is not sent again', async (_what, expected, reply) => {
     await open();
     const bucket = await nats.store.bucket('b');
-    script['$KV.b.k'] = [...before, reply, refusal(400, 10071, 'wrong last sequence: 2')];
+    script['$KV.b.k'] = [...before, reply, apiError(400, 10071, 'wrong last sequence: 2')];
     const error = await bucket.update('k', text('v'), 1).catch((caught) => caught);
     expect([isStoreFull(error) ? 'full' : error.code, sent('$KV.b.k')]).toEqual([
       expected,

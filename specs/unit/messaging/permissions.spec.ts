@@ -1,6 +1,6 @@
 // The permissions of each NATS user role. They are compared in full, because one broad entry would allow everything.
 import type { ReferencedPlural } from '../../../actors/node/ports/references.ts';
-import { HOST_SYSTEM_PERMISSIONS, inboxOf, permissionsOf } from '../../../messaging/permissions.ts';
+import { HOST_SYSTEM_PERMISSIONS, inboxPrefixOf, permissionsOf } from '../../../messaging/permissions.ts';
 
 test("a node may publish under its own name, and subscribe to its requests, its replies, facts and drains", () => {
   expect(permissionsOf({ role: 'node', name: 'n1.lab' }, 'dev')).toEqual({
@@ -42,7 +42,7 @@ test("a join token may only request to join and receive the reply", () => {
 
 test.each(['admin', 'host'] as const)("the role %s has full access to the account", (role) => {
   expect(permissionsOf({ role, name: 'x' }, 'dev')).toBeUndefined();
-  expect(inboxOf({ role, name: 'x' })).toBe('_INBOX');
+  expect(inboxPrefixOf({ role, name: 'x' })).toBe('_INBOX');
 });
 
 test("a host may query the servers and request votes, but not update account claims", () => {

@@ -1,6 +1,6 @@
 // The revision from which a watch resumes after it loses its consumer, and the events that it yields from the next one.
 
-import { Place } from '../../../messaging/nats/place.ts';
+import { WatchCursor } from '../../../messaging/nats/place.ts';
 import type { WatchEvent } from '../../../messaging/ports.ts';
 
 const stream = (first: number, last: number, created = 'then') =>
@@ -11,30 +11,30 @@ const entry = (revision: number) =>
     entry: { key: 'k', revision, operation: 'put', createdAt: 0, value: new Uint8Array(0) },
   }) as WatchEvent;
 const current = (revision: number): WatchEvent => ({ type: 'current', revision });
-const placeOf = (fromRevision?: number) => new Place({ name: 'b', options: { fromRevision } });
+const cursorAt = (fromRevision?: number) => new WatchCursor({ name: 'b', options: { fromRevision } });
 
 test("yields the entries that a lagging server delivers after the watch became current", () => {
-  const place = placeOf();
-  expect(place.resume(stream(1, 9))).toEqual({ fromRevision: undefined });
-  expect(place.pass(entry(5))).toBeDefined();
+  const cursor = cursorAt();
+  expect(cursor.resume(stream(1, 9))).toEqual({ fromRevision: undefined });
+  expect(cursor.accept(entry(5))).toBeDefined();
   // The leader is at revision 9. The consumer's server is at 5, and knows of no later entries.
-  expect(place.pass(current(9))).toBeDefined();
-  for (const revision of [6, 9]) expect(place.pass(entry(revision))).toBeDefined();
-  expect(place.resume(stream(1, 9))).toEqual({ fromRevision: 10 });
+  expect(cursor.accept(current(9))).toBeDefined();
+  for (const revision of [6, 9]) expect(cursor.accept(entry(revision))).toBeDefined();
+  expect(cursor.resume(stream(1, 9))).toEqual({ fromRevision: 10 });
 });
 
 test("resumes after the last yielded revision, not after the bucket's last revision", () => {
-  const place = placeOf(6);
-  expect(place.resume(stream(1, 9))).toEqual({ fromRevision: 6 });
-  expect(place.pass(current(9))).toBeDefined();
-  expect(place.resume(stream(1, 9))).toEqual({ fromRevision: 6 });
-  expect([place.pass(entry(6)), place.pass(entry(6))]).toEqual([entry(6), undefined]);
+  const cursor = cursorAt(6);
+  expect(cursor.resume(stream(1, 9))).toEqual({ fromRevision: 6 });
+  expect(cursor.accept(current(9))).toBeDefined();
+  expect(cursor.resume(stream(1, 9))).toEqual({ fromRevision: 6 });
+  expect([cursor.accept(entry(6)), cursor.accept(entry(6))]).toEqual([entry(6), undefined]);
 });
 
 test("fails to resume if the revision is no longer retained or the bucket was re-created", () => {
-  const place = placeOf(3);
-  expect(() => place.resume(stream(5, 9))).toThrow('revision 3 of bucket "b" is no longer retained');
-  const other = placeOf();
+  const cursor = cursorAt(3);
+  expect(() => cursor.resume(stream(5, 9))).toThrow('revision 3 of bucket "b" is no longer retained');
+  const other = cursorAt();
   other.resume(stream(1, 9));
   expect(() => other.resume(stream(1, 9, 'now'))).toThrow('bucket "b" was lost by the server and re-created');
 });

@@ -1,14 +1,14 @@
 import {
-  callTo,
-  isHeard,
-  isLeaderless,
-  isLed,
+  encodeVoteRequest,
+  isLeaderActive,
+  needsElection,
+  hasRaftLeader,
   isStuck,
-  type Member,
-  membersIn,
+  type RaftMember,
+  parseRaftMembers,
 } from '../../../messaging/nats/raft-group.ts';
 
-const member = (state: string, more: Partial<Member> = {}): Member => {
+const member = (state: string, more: Partial<RaftMember> = {}): RaftMember => {
   return { id: 'S1aaaaaa', state, size: 3, quorum_needed: 2, term: 7, pterm: 7, pindex: 5, ...more };
 };
 
@@ -21,30 +21,30 @@ test.each([
   ['an election that nobody has won yet', ['FOLLOWER', 'CANDIDATE'], [false, true]],
 ] as const)("detects a leader or the need for an election: %s", (_, states, expected) => {
   const members = states.map((state) => member(state));
-  expect([isLed(members), isLeaderless(members)]).toEqual(expected);
+  expect([hasRaftLeader(members), needsElection(members)]).toEqual(expected);
 });
 
 test("a group with empty logs is left to elect its first leader", () => {
   const empty = member('FOLLOWER', { pindex: 0, pterm: 0 });
-  expect(isLeaderless([empty, empty, empty])).toBe(false);
-  expect(isLeaderless([empty, member('FOLLOWER')])).toBe(true);
+  expect(needsElection([empty, empty, empty])).toBe(false);
+  expect(needsElection([empty, member('FOLLOWER')])).toBe(true);
 });
 
 test("a leader of an earlier term does not count as the leader", () => {
   const members = [member('LEADER', { term: 6 }), member('FOLLOWER')];
-  expect([isLed(members), isLeaderless(members)]).toEqual([false, true]);
+  expect([hasRaftLeader(members), needsElection(members)]).toEqual([false, true]);
 });
 
 test("an election in progress is not restarted, unless its candidate cannot win", () => {
   const waiting = member('FOLLOWER', { leader: 'S3cccccc' });
-  const asked = member('FOLLOWER');
+  const follower = member('FOLLOWER');
   expect(isStuck([waiting, waiting])).toBe(true);
-  expect(isStuck([waiting, asked])).toBe(true);
-  expect(isStuck([asked, asked])).toBe(false);
-  expect(isStuck([asked, member('CANDIDATE')])).toBe(false);
+  expect(isStuck([waiting, follower])).toBe(true);
+  expect(isStuck([follower, follower])).toBe(false);
+  expect(isStuck([follower, member('CANDIDATE')])).toBe(false);
   const behind = member('CANDIDATE', { pindex: 4 });
-  expect(isStuck([asked, behind])).toBe(true);
-  expect(isStuck([asked, behind, member('FOLLOWER', { pindex: 4 })])).toBe(false);
+  expect(isStuck([follower, behind])).toBe(true);
+  expect(isStuck([follower, behind, member('FOLLOWER', { pindex: 4 })])).toBe(false);
   expect(isStuck([waiting, member('CANDIDATE', { term: 8 })])).toBe(false);
 });
 
@@ -57,22 +57,22 @@ test.each([
   [undefined, false],
 ])("a leader whose last contact was %s ago is active: %s", (ago, expected) => {
   const peers = { S3cccccc: { last_seen: ago }, S2bbbbbb: { last_seen: '1ms' } };
-  expect(isHeard([member('FOLLOWER', { leader: 'S3cccccc', peers })])).toBe(expected);
-  expect(isHeard([member('FOLLOWER', { peers })])).toBe(false);
+  expect(isLeaderActive([member('FOLLOWER', { leader: 'S3cccccc', peers })])).toBe(expected);
+  expect(isLeaderActive([member('FOLLOWER', { peers })])).toBe(false);
 });
 
 test("parses a server's state in the queried group from its RAFTZ reply", () => {
-  const answer = { server: { name: 's1' }, data: { ACCOUNT: { 'S-R3F-x': member('FOLLOWER') } } };
-  expect(membersIn(answer)).toEqual([{ ...member('FOLLOWER'), server: answer.server }]);
-  expect(membersIn({ data: {} })).toEqual([]);
-  expect(membersIn(undefined)).toEqual([]);
+  const reply = { server: { name: 's1' }, data: { ACCOUNT: { 'S-R3F-x': member('FOLLOWER') } } };
+  expect(parseRaftMembers(reply)).toEqual([{ ...member('FOLLOWER'), server: reply.server }]);
+  expect(parseRaftMembers({ data: {} })).toEqual([]);
+  expect(parseRaftMembers(undefined)).toEqual([]);
 });
 
 test("the vote request names the most up-to-date member and the next term, and omits the last entry", () => {
   const ahead = member('FOLLOWER', { id: 'S2bbbbbb', pterm: 6, pindex: 9 });
   const newest = member('FOLLOWER', { id: 'S3cccccc', pterm: 7, pindex: 8 });
   const inTerm = member('CANDIDATE', { term: 2 ** 40, pterm: 7, pindex: 7 });
-  const bytes = Buffer.from(callTo([ahead, newest, inTerm]));
+  const bytes = Buffer.from(encodeVoteRequest([ahead, newest, inTerm]));
   expect(bytes.length).toBe(32);
   expect([0, 8, 16].map((at) => Number(bytes.readBigUInt64LE(at)))).toEqual([2 ** 40 + 1, 7, 7]);
   expect(bytes.toString('latin1', 24)).toBe('S3cccccc');

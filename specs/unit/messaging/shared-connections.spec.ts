@@ -1,21 +1,21 @@
 // A short-lived pool of shared connections. None may stay open after the pool is closed.
 import { SharedConnections } from '../../../messaging/nats/shared-connections.ts';
 
-function scene() {
+function setup() {
   const asked: { place: string; done: (isOpen: boolean) => void }[] = [];
   const closed: string[] = [];
-  const shared = new SharedConnections((place) => {
-    const name = `${place} ${asked.length + 1}`;
+  const shared = new SharedConnections((address) => {
+    const name = `${address} ${asked.length + 1}`;
     return new Promise<{ name: string; close(): Promise<unknown> }>((resolve, reject) => {
       const one = { name, close: async () => closed.push(name) };
-      asked.push({ place, done: (isOpen) => (isOpen ? resolve(one) : reject(new Error('refused'))) });
+      asked.push({ place: address, done: (isOpen) => (isOpen ? resolve(one) : reject(new Error('refused'))) });
     });
   });
   return { asked, closed, shared };
 }
 
 test("shares one connection per address, and reconnects after a failure or a close", async () => {
-  const { asked, closed, shared } = scene();
+  const { asked, closed, shared } = setup();
   const both = [shared.get('a'), shared.get('a')];
   asked[0]!.done(false);
   expect(await Promise.all(both)).toEqual([undefined, undefined]);
@@ -30,7 +30,7 @@ test("shares one connection per address, and reconnects after a failure or a clo
 });
 
 test("closes a connection that opens after the pool was closed", async () => {
-  const { asked, closed, shared } = scene();
+  const { asked, closed, shared } = setup();
   const late = shared.get('a');
   shared.close();
   asked[0]!.done(true);
@@ -39,7 +39,7 @@ test("closes a connection that opens after the pool was closed", async () => {
 });
 
 test("a connection that fails after the pool was closed does not evict its replacement", async () => {
-  const { asked, closed, shared } = scene();
+  const { asked, closed, shared } = setup();
   const late = shared.get('a');
   shared.close();
   const next = shared.get('a');

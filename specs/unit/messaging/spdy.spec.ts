@@ -29,10 +29,10 @@ function sockets() {
   return { near, up, down };
 }
 
-async function all(source: AsyncIterable<Uint8Array>): Promise<string> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of source) pieces.push(piece);
-  return Buffer.concat(pieces).toString();
+async function readAll(source: AsyncIterable<Uint8Array>): Promise<string> {
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of source) chunks.push(chunk);
+  return Buffer.concat(chunks).toString();
 }
 
 test("parses frames that are split at any byte", () => {
@@ -43,13 +43,13 @@ test("parses frames that are split at any byte", () => {
   ]);
   for (let cut = 0; cut <= bytes.length; cut += 1) {
     const reader = new FrameReader();
-    const frames = [...reader.take(bytes.subarray(0, cut)), ...reader.take(bytes.subarray(cut))];
-    const told = frames.map((frame) =>
+    const frames = [...reader.push(bytes.subarray(0, cut)), ...reader.push(bytes.subarray(cut))];
+    const described = frames.map((frame) =>
       frame.kind === 'data'
         ? `${frame.stream}:${Buffer.from(frame.bytes)}${frame.isLast ? '!' : ''}`
         : frame.type,
     );
-    expect(told.join(' ').replaceAll(' 1:', '')).toMatch(/^2( ?1:)?hello( 1:)? 3:!$/);
+    expect(described.join(' ').replaceAll(' 1:', '')).toMatch(/^2( ?1:)?hello( 1:)? 3:!$/);
   }
 });
 
@@ -62,12 +62,12 @@ test("encodes headers as a stored deflate block that any inflater can read", () 
 });
 
 test("random bytes cause no error other than SpdyError", () => {
-  const rubbish = fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 });
+  const garbage = fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 });
   fc.assert(
-    fc.property(rubbish, (pieces) => {
+    fc.property(garbage, (chunks) => {
       const reader = new FrameReader();
       try {
-        for (const piece of pieces) reader.take(Buffer.from(piece));
+        for (const chunk of chunks) reader.push(Buffer.from(chunk));
       } catch (error) {
         expect(error).toBeInstanceOf(SpdyError);
       }
@@ -81,20 +81,20 @@ test("invalid data closes the connection and its streams", async () => {
   const stream = connection.open({ streamtype: 'stdout' });
   down.write(Buffer.from('HTTP/1.1 500 no\r\n'.replace('H', '\xff'), 'latin1'));
   expect(await connection.closed).toBeInstanceOf(SpdyError);
-  expect(await all(stream)).toBe('');
+  expect(await readAll(stream)).toBe('');
   await stream.write(Buffer.from('nobody takes this'));
 });
 
 test("rejects an oversized control frame without waiting for its body", () => {
   const head = Buffer.from([0x80, 3, 0, 2, 0, 0xff, 0xff, 0xff]);
-  expect(() => new FrameReader().take(head)).toThrow(SpdyError);
+  expect(() => new FrameReader().push(head)).toThrow(SpdyError);
 });
 
 test("sends no data before the peer has accepted the stream", async () => {
   const { near, up, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const sent: Buffer[] = [];
-  up.on('data', (piece: Buffer) => sent.push(piece));
+  up.on('data', (chunk: Buffer) => sent.push(chunk));
   const stream = connection.open({ streamtype: 'stdin' });
   const writing = stream.write(Buffer.from('hello'));
   await new Promise(setImmediate);
@@ -112,10 +112,10 @@ test("sends no data before the peer has accepted the stream", async () => {
 test("echoes a ping", async () => {
   const { near, up, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
-  const answered = new Promise((resolve) => up.once('data', resolve));
+  const echoed = new Promise((resolve) => up.once('data', resolve));
   const ping = controlFrame(CONTROL.ping, Buffer.from([0, 0, 0, 2]));
   down.write(ping);
-  expect(await answered).toEqual(ping);
+  expect(await echoed).toEqual(ping);
   connection.close();
 });
 
@@ -123,11 +123,11 @@ test("pauses the socket while data is unread, and resumes it when the data is re
   const { near, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const stream = connection.open({ streamtype: 'stdout' });
-  const piece = Buffer.alloc(64 * 1024, 'x');
-  for (let round = 0; round < 64; round += 1) down.write(dataFrame(1, piece, round === 63));
+  const chunk = Buffer.alloc(64 * 1024, 'x');
+  for (let round = 0; round < 64; round += 1) down.write(dataFrame(1, chunk, round === 63));
   await new Promise(setImmediate);
   expect(near.isPaused()).toBe(true);
-  expect((await all(stream)).length).toBe(64 * piece.length);
+  expect((await readAll(stream)).length).toBe(64 * chunk.length);
   connection.close();
 });
 
@@ -137,7 +137,7 @@ class Compressor {
   private out: Buffer[] = [];
 
   constructor() {
-    this.deflate.on('data', (piece: Buffer) => this.out.push(piece));
+    this.deflate.on('data', (chunk: Buffer) => this.out.push(chunk));
   }
 
   /** Strips the zlib header, the stored block's header and the flush marker before compressing. */
@@ -172,9 +172,9 @@ test("rejects a header block that inflates beyond the size limit", async () => {
 test("random header bytes cause no error other than SpdyError", () => {
   const head = new HeaderWriter().block({}).subarray(0, 6);
   fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, isBegun) => {
+    fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, hasHeader) => {
       try {
-        new HeaderReader().read(Buffer.concat([isBegun ? head : Buffer.alloc(0), bytes]));
+        new HeaderReader().read(Buffer.concat([hasHeader ? head : Buffer.alloc(0), bytes]));
       } catch (error) {
         expect(error).toBeInstanceOf(SpdyError);
       }
@@ -201,16 +201,16 @@ test("a client and a server exchange data on several streams, which end or reset
   await Promise.all(streams.map((stream) => stream.end()));
   expect(taken.map(({ headers }) => headers.streamtype)).toEqual(['a', 'b']);
   for (const { stream } of taken) {
-    await stream.write(Buffer.from(`${await all(stream)} and back`));
+    await stream.write(Buffer.from(`${await readAll(stream)} and back`));
     await stream.end();
   }
-  expect(await Promise.all(streams.map(all))).toEqual(['to 1 and back', 'to 3 and back']);
+  expect(await Promise.all(streams.map(readAll))).toEqual(['to 1 and back', 'to 3 and back']);
   const third = client.open({ streamtype: 'c' });
   await third.write(Buffer.from('x'));
-  expect(taken[2]!.stream.cut.aborted).toBe(false);
+  expect(taken[2]!.stream.signal.aborted).toBe(false);
   third.reset();
-  expect(await all(taken[2]!.stream)).toBe('x');
-  expect(taken[2]!.stream.cut.aborted).toBe(true);
+  expect(await readAll(taken[2]!.stream)).toBe('x');
+  expect(taken[2]!.stream.signal.aborted).toBe(true);
   server.close();
   await Promise.all([client.closed, server.closed]);
 });
@@ -229,7 +229,7 @@ test("a server echoes its client's pings, but not the replies to its own", async
   const { near, up, down } = sockets();
   const server = new SpdyConnection(near, Buffer.alloc(0), () => {});
   const sent: Buffer[] = [];
-  up.on('data', (piece: Buffer) => sent.push(piece));
+  up.on('data', (chunk: Buffer) => sent.push(chunk));
   server.ping();
   down.write(Buffer.concat([pingFrame(2), pingFrame(7)]));
   await new Promise(setImmediate);

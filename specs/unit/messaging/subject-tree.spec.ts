@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { covers, SubjectTree } from '../../../messaging/memory/subject-tree.ts';
+import { subjectMatches, SubjectTree } from '../../../messaging/memory/subject-tree.ts';
 
 const token = fc.constantFrom('a', 'b', 'c');
 const subject = fc.array(token, { minLength: 1, maxLength: 5 }).map((tokens) => tokens.join('.'));
@@ -41,9 +41,9 @@ describe('subject tree', () => {
   test("matching a single pattern agrees with the reference implementation", () => {
     fc.assert(
       fc.property(pattern, subject, (wanted, given) => {
-        expect(covers(wanted, given)).toBe(matches(wanted, given));
+        expect(subjectMatches(wanted, given)).toBe(matches(wanted, given));
       }),
     );
-    expect(covers('>', 'a.b')).toBe(true);
+    expect(subjectMatches('>', 'a.b')).toBe(true);
   });
 });

@@ -1,12 +1,12 @@
 import { createUser, fromPublic } from '@nats-io/jwt';
 import { newUser } from '../../../messaging/nats/trust.ts';
-import { isPair, privateKeyOf, signedText } from '../../../messaging/nats/user-key.ts';
+import { isKeyPair, privateKeyOf, signNonce } from '../../../messaging/nats/user-key.ts';
 
 test("a signature verifies with the NKeys library, and only the matching public key pairs with the key", () => {
   const { publicKey, seed } = newUser();
   const key = privateKeyOf(seed);
-  expect([isPair(key, publicKey), isPair(key, createUser().getPublicKey())]).toEqual([true, false]);
-  const signature = Buffer.from(signedText(key, 'drawn'), 'base64');
+  expect([isKeyPair(key, publicKey), isKeyPair(key, createUser().getPublicKey())]).toEqual([true, false]);
+  const signature = Buffer.from(signNonce(key, 'drawn'), 'base64');
   expect(fromPublic(publicKey).verify(Buffer.from('drawn'), signature)).toBe(true);
   expect(fromPublic(publicKey).verify(Buffer.from('other'), signature)).toBe(false);
 });

@@ -34,27 +34,27 @@ function walk(events: object[], from: Step = stepper.start({ object } as never))
 
 const ready = () => walk([claim('1', 1_000), described, cidr]);
 const silent = () => walk([{ type: 'node.silent', at: 60_000 }], ready());
-const held = (step: Step) => step.context as NodeContext;
-const notes = (step: Step) =>
+const contextOf = (step: Step) => step.context as NodeContext;
+const eventsOf = (step: Step) =>
   step.effects.filter(({ type }) => type === 'note').map(({ params }) => params as any);
-const answer = (step: Step, event: object) => Node.answer!(event as never, {} as never, step.context);
+const replyTo = (step: Step, event: object) => Node.answer!(event as never, {} as never, step.context);
 
 test("grants the name to the first machine, without an Event", () => {
   const first = walk([claim('1', 1_000)]);
-  expect(held(first)).toMatchObject({
+  expect(contextOf(first)).toMatchObject({
     holder: { machine: '1', boot: 'b1', address: '10.0.0.1' },
     epoch: 1_000,
   });
-  expect(notes(first)).toEqual([]);
-  expect(answer(first, claim('1', 1_000))).toEqual({ granted: true, epoch: 1_000 });
+  expect(eventsOf(first)).toEqual([]);
+  expect(replyTo(first, claim('1', 1_000))).toEqual({ granted: true, epoch: 1_000 });
   expect(walk([claim('1', 9_000)], first).changed).toBe(false);
 });
 
 test("gives the first machine ten seconds to become ready before another can take the name", () => {
   const first = walk([claim('1', 1_000)]);
-  expect(answer(walk([claim('2', 11_000)], first), claim('2', 11_000))).toMatchObject({ granted: false });
+  expect(replyTo(walk([claim('2', 11_000)], first), claim('2', 11_000))).toMatchObject({ granted: false });
   const idle = walk([claim('2', 11_001)], first);
-  expect(answer(idle, claim('2', 11_001))).toEqual({ granted: true, epoch: 11_001 });
+  expect(replyTo(idle, claim('2', 11_001))).toEqual({ granted: true, epoch: 11_001 });
 });
 
 test("returns the grant in the reply to the first claim", async () => {
@@ -64,18 +64,18 @@ test("returns the grant in the reply to the first claim", async () => {
   await world.clock.until(world.client().create(node));
   const id = { plural: 'nodes', namespace: '', name: 'n1' };
   const subject = subjectsOf('spec').fromNode('n1').mail(shardOf(id, 64), id);
-  const said = encode({ type: 'node.claim', machine: 'm', boot: '' });
+  const request = encode({ type: 'node.claim', machine: 'm', boot: '' });
   const bus = world.network.bus('machine');
-  const { data } = await world.clock.until(bus.request(subject, said, { timeoutMs: 1_000 }));
+  const { data } = await world.clock.until(bus.request(subject, request, { timeoutMs: 1_000 }));
   expect(decode(data)).toEqual({ granted: true, epoch: expect.any(Number) });
 });
 
 test("refuses another machine while the holder sends heartbeats, and records one Event", () => {
-  const asked = walk([claim('2', 5_000)], ready());
-  expect(held(asked)).toMatchObject({ holder: { machine: '1' }, epoch: 1_000, contested: { machine: '2' } });
-  expect(answer(asked, claim('2', 5_000))).toEqual({ granted: false, holder: '10.0.0.1' });
-  expect(answer(asked, claim('1', 5_000))).toEqual({ granted: true, epoch: 1_000 });
-  expect(notes(asked)).toEqual([
+  const contested = walk([claim('2', 5_000)], ready());
+  expect(contextOf(contested)).toMatchObject({ holder: { machine: '1' }, epoch: 1_000, contested: { machine: '2' } });
+  expect(replyTo(contested, claim('2', 5_000))).toEqual({ granted: false, holder: '10.0.0.1' });
+  expect(replyTo(contested, claim('1', 5_000))).toEqual({ granted: true, epoch: 1_000 });
+  expect(eventsOf(contested)).toEqual([
     {
       type: 'Warning',
       reason: 'NodeNameConflict',
@@ -83,31 +83,31 @@ test("refuses another machine while the holder sends heartbeats, and records one
         'another machine at 10.0.0.2 cannot register as node n1 while the current one at 10.0.0.1 is sending heartbeats: give it another name',
     },
   ]);
-  expect(walk([claim('2', 6_000)], asked).changed).toBe(false);
-  expect(walk([claim('2', 5_000 + CONTEST_MS)], asked).changed).toBe(true);
-  expect(isContested(held(asked), 5_000 + CONTEST_MS)).toBe(true);
-  expect(isContested(held(asked), 5_001 + CONTEST_MS)).toBe(false);
+  expect(walk([claim('2', 6_000)], contested).changed).toBe(false);
+  expect(walk([claim('2', 5_000 + CONTEST_MS)], contested).changed).toBe(true);
+  expect(isContested(contextOf(contested), 5_000 + CONTEST_MS)).toBe(true);
+  expect(isContested(contextOf(contested), 5_001 + CONTEST_MS)).toBe(false);
 });
 
 test("grants the name to another machine with a higher epoch after the holder's heartbeats stop", () => {
   const taken = walk([claim('2', 70_000)], silent());
-  expect(held(taken)).toMatchObject({ holder: { machine: '2' }, epoch: 70_000 });
+  expect(contextOf(taken)).toMatchObject({ holder: { machine: '2' }, epoch: 70_000 });
   expect(taken.value).toBe('silent');
-  expect(notes(taken)[0]).toMatchObject({
+  expect(eventsOf(taken)[0]).toMatchObject({
     reason: 'NodeReplaced',
     message:
       'Node n1 was replaced by another machine at 10.0.0.2; the previous one at 10.0.0.1 stopped sending heartbeats',
   });
-  expect(answer(taken, claim('1', 70_000))).toEqual({ granted: false, holder: '10.0.0.2' });
+  expect(replyTo(taken, claim('1', 70_000))).toEqual({ granted: false, holder: '10.0.0.2' });
   // A host with a slow clock does not lower the epoch.
-  expect(held(walk([claim('3', 500)], taken)).epoch).toBe(70_001);
+  expect(contextOf(walk([claim('3', 500)], taken)).epoch).toBe(70_001);
 });
 
 test("treats a rebooted machine as a new holder, and records a Rebooted Event", () => {
-  expect(answer(ready(), claim('1', 5_000, 'b2'))).toEqual({ granted: false, holder: '10.0.0.1' });
+  expect(replyTo(ready(), claim('1', 5_000, 'b2'))).toEqual({ granted: false, holder: '10.0.0.1' });
   const booted = walk([claim('1', 70_000, 'b2')], silent());
-  expect(held(booted)).toMatchObject({ holder: { machine: '1', boot: 'b2' }, epoch: 70_000 });
-  expect(notes(booted)[0]).toEqual({
+  expect(contextOf(booted)).toMatchObject({ holder: { machine: '1', boot: 'b2' }, epoch: 70_000 });
+  expect(eventsOf(booted)[0]).toEqual({
     type: 'Warning',
     reason: 'Rebooted',
     message: 'Node n1 has been rebooted, boot id: b2',
@@ -117,5 +117,5 @@ test("treats a rebooted machine as a new holder, and records a Rebooted Event", 
 test("grants an unclaimed node to the first machine, even if the node is already ready", () => {
   const old = walk([described, cidr]);
   expect(old.value).toBe('ready');
-  expect(held(walk([claim('1', 5_000)], old))).toMatchObject({ holder: { machine: '1' }, epoch: 5_000 });
+  expect(contextOf(walk([claim('1', 5_000)], old))).toMatchObject({ holder: { machine: '1' }, epoch: 5_000 });
 });

@@ -12,7 +12,7 @@ async function started() {
   await world.agent('n1');
   const client = world.client();
   const bus = world.network.bus('n1-heart');
-  const beatFor = async (ms: number) => {
+  const sendHeartbeatsFor = async (ms: number) => {
     for (let passed = 0; passed < ms; passed += 1_000) {
       bus.publish(subjects.beat('n1'), encode({ node: 'n1' }));
       await world.clock.advance(1_000);
@@ -23,41 +23,41 @@ async function started() {
     const { conditions } = status as { conditions: { type: string; status: string }[] };
     return conditions.find(({ type }) => type === 'Ready')?.status;
   };
-  const told = async () => {
+  const nodeEvents = async () => {
     const fieldSelector = 'involvedObject.kind=Node,involvedObject.name=n1';
     const { items } = await world.clock.until(client.list('events', { fieldSelector }));
     const events = items.map(({ type, reason, message, count }) => ({ type, reason, message, count }));
     return events.sort((one, other) => (String(one.reason) < String(other.reason) ? -1 : 1));
   };
-  return { world, host, beatFor, ready, told };
+  return { world, host, sendHeartbeatsFor, ready, nodeEvents };
 }
 
 test("a node becomes Unknown after 40 s without heartbeats, and Ready with the next one", async () => {
-  const { world, beatFor, ready } = await started();
-  await beatFor(50_000);
+  const { world, sendHeartbeatsFor, ready } = await started();
+  await sendHeartbeatsFor(50_000);
   expect(await ready()).toBe('True');
   await world.clock.advance(42_000);
   expect(await ready()).toBe('Unknown');
-  await beatFor(3_000);
+  await sendHeartbeatsFor(3_000);
   expect(await ready()).toBe('True');
 });
 
 test("records NodeNotReady and NodeReady Events", async () => {
-  const { world, beatFor, told } = await started();
+  const { world, sendHeartbeatsFor, nodeEvents } = await started();
   const event = (reason: string, count: number) => ({
     type: 'Normal',
     reason,
     message: `Node n1 status is now: ${reason}`,
     count,
   });
-  await beatFor(2_000);
-  expect(await told()).toEqual([event('NodeReady', 1)]);
+  await sendHeartbeatsFor(2_000);
+  expect(await nodeEvents()).toEqual([event('NodeReady', 1)]);
   await world.clock.advance(42_000);
-  expect(await told()).toEqual([event('NodeNotReady', 1), event('NodeReady', 1)]);
-  await beatFor(3_000);
+  expect(await nodeEvents()).toEqual([event('NodeNotReady', 1), event('NodeReady', 1)]);
+  await sendHeartbeatsFor(3_000);
   await world.clock.advance(42_000);
-  await beatFor(3_000);
-  expect(await told()).toEqual([event('NodeNotReady', 2), event('NodeReady', 3)]);
+  await sendHeartbeatsFor(3_000);
+  expect(await nodeEvents()).toEqual([event('NodeNotReady', 2), event('NodeReady', 3)]);
 });
 
 test("a restarted host does not mark a node without heartbeats as Ready", async () => {
@@ -71,8 +71,8 @@ test("a restarted host does not mark a node without heartbeats as Ready", async 
 });
 
 test("a host does not count its own partition as missed heartbeats", async () => {
-  const { world, beatFor, ready } = await started();
-  await beatFor(5_000);
+  const { world, sendHeartbeatsFor, ready } = await started();
+  await sendHeartbeatsFor(5_000);
   world.network.faults = { connected: (client) => client !== 'h1' };
   world.network.refresh();
   await world.clock.advance(60_000);

@@ -23,7 +23,7 @@ const heard = { type: 'node.heard', at: 90_000 };
 const evict = { type: 'node.evict', at: 70_000 };
 const spare = { type: 'node.spare', at: 80_000 };
 
-const WAYS: Record<string, object[]> = {
+const PATHS: Record<string, object[]> = {
   undescribed: [],
   claiming: [described('True')],
   ready: [described('True'), cidr],
@@ -65,27 +65,27 @@ test("adds valid, permitted CSI topology labels without overwriting existing lab
 });
 
 test("the test paths cover every state of the machine", () => {
-  expect(Object.keys(WAYS).sort()).toEqual(Object.keys(nodeMachine.states).sort());
+  expect(Object.keys(PATHS).sort()).toEqual(Object.keys(nodeMachine.states).sort());
 });
 
-test.each(Object.entries(WAYS))(
+test.each(Object.entries(PATHS))(
   "%s is reachable and can be deleted",
   (state, events) => {
-    const there = walk(events);
-    expect(there.value).toBe(state);
-    expect(stepper.step(there, { type: 'object.deleted', at: 2 } as never).value).toBe('gone');
+    const reached = walk(events);
+    expect(reached.value).toBe(state);
+    expect(stepper.step(reached, { type: 'object.deleted', at: 2 } as never).value).toBe('gone');
   },
 );
 
 test("a new node has the not-ready taint until its agent reports Ready and it has a pod CIDR", () => {
   expect(taints(walk([{ type: 'object.created', at: 1 }]))).toEqual(['not-ready:NoSchedule']);
   expect(taints(walk([described('True')]))).toEqual(['not-ready:NoSchedule']);
-  expect(taints(walk(WAYS.ready!))).toEqual([]);
+  expect(taints(walk(PATHS.ready!))).toEqual([]);
   expect(taints(walk([described('False'), cidr]))).toEqual(['not-ready:NoSchedule']);
 });
 
 test("sets the agent's conditions to Unknown when heartbeats stop", () => {
-  const status = nodeStatus(walk(WAYS.silent!)) as { conditions: any[] };
+  const status = nodeStatus(walk(PATHS.silent!)) as { conditions: any[] };
   expect(status.conditions.map(({ type, status: value }) => `${type}:${value}`)).toEqual([
     'MemoryPressure:Unknown',
     'DiskPressure:Unknown',
@@ -96,7 +96,7 @@ test("sets the agent's conditions to Unknown when heartbeats stop", () => {
 });
 
 test("node.evict adds NoExecute, node.spare removes it, and a recovered node is not evicted", () => {
-  const lost = walk([...WAYS.silent!, evict]);
+  const lost = walk([...PATHS.silent!, evict]);
   expect(taints(lost)).toEqual(['unreachable:NoSchedule', 'unreachable:NoExecute']);
   expect((lost.context as NodeContext).evictedAt).toBe(70_000);
   expect(stepper.step(lost, evict as never).changed).toBe(false);
@@ -108,11 +108,11 @@ test("node.evict adds NoExecute, node.spare removes it, and a recovered node is 
     expect([ready.value, taints(ready)]).toEqual(['ready', []]);
     expect((ready.context as NodeContext).evictedAt).toBe(70_000);
   }
-  expect(stepper.step(walk(WAYS.ready!), evict as never).changed).toBe(false);
+  expect(stepper.step(walk(PATHS.ready!), evict as never).changed).toBe(false);
 });
 
 test("evicts a NotReady node too, and switches its taints to unreachable when heartbeats stop", () => {
-  const unready = walk([...WAYS.ready!, described('False', 5_000), evict]);
+  const unready = walk([...PATHS.ready!, described('False', 5_000), evict]);
   expect(taints(unready)).toEqual(['not-ready:NoSchedule', 'not-ready:NoExecute']);
   expect(taints(stepper.step(unready, silent as never))).toEqual([
     'unreachable:NoSchedule',
@@ -122,7 +122,7 @@ test("evicts a NotReady node too, and switches its taints to unreachable when he
 });
 
 test("restores condition taints after a user replaces the taints", () => {
-  const lost = walk(WAYS.silent!);
+  const lost = walk(PATHS.silent!);
   const mine = { key: 'mine', effect: 'NoSchedule' };
   const edited = {
     ...lost,

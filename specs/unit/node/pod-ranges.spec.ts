@@ -1,6 +1,6 @@
 // Pod CIDR allocation when Nodes are deleted. A CIDR is not reused while pods may still have addresses in it.
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
-import { MachineOf } from '../../support/machines.ts';
+import { AgentMachine } from '../../support/machines.ts';
 
 /** The CIDR that contains the pod IP that fake agents report. */
 const FIRST = '10.244.0.0/24';
@@ -43,7 +43,7 @@ test("reuses a deleted node's CIDR, if no other is free, once its pods are delet
 test("a machine whose Node was deleted registers again with the same CIDR", async () => {
   const { world, client, until, rangeOf } = await started();
   await world.agent('n0');
-  const machine = new MachineOf(world, 'a');
+  const machine = new AgentMachine(world, 'a');
   await machine.start('n1');
   await until(machine.agent!.ready);
   expect(await rangeOf('n1')).toBe('10.244.1.0/24');

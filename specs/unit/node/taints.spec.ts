@@ -14,8 +14,8 @@ const ready = (status: string) => [{ type: 'Ready', status }];
 const taintsOf = (object: KubeObject) => (object.spec as { taints?: object[] }).taints;
 
 test("leaves a healthy node unchanged", () => {
-  const well = node({ taints: [{ key: 'mine', effect: 'NoExecute' }] });
-  expect(withTaints(well, ready('True'), false, AT)).toBe(well);
+  const healthy = node({ taints: [{ key: 'mine', effect: 'NoExecute' }] });
+  expect(withTaints(healthy, ready('True'), false, AT)).toBe(healthy);
   expect(taintsOf(withTaints(node(), ready('True'), false, AT))).toBeUndefined();
 });
 
@@ -23,9 +23,9 @@ test.each([
   ['False', 'node.kubernetes.io/not-ready'],
   ['Unknown', 'node.kubernetes.io/unreachable'],
 ])("Ready=%s adds %s as NoSchedule, and as NoExecute once eviction starts", (status, key) => {
-  const held = withTaints(node(), ready(status), false, AT);
-  expect(taintsOf(held)).toEqual([{ key, effect: 'NoSchedule', timeAdded }]);
-  const later = withTaints(held, ready(status), true, AT + 60_000);
+  const tainted = withTaints(node(), ready(status), false, AT);
+  expect(taintsOf(tainted)).toEqual([{ key, effect: 'NoSchedule', timeAdded }]);
+  const later = withTaints(tainted, ready(status), true, AT + 60_000);
   expect(taintsOf(later)).toEqual([
     { key, effect: 'NoSchedule', timeAdded },
     { key, effect: 'NoExecute', timeAdded: '2026-01-01T00:01:00Z' },
@@ -46,10 +46,10 @@ test.each([
   ['NetworkUnavailable', 'network-unavailable'],
 ])("%s adds a NoSchedule taint while it is True", (type, name) => {
   const conditions = (status: string) => [...ready('True'), { type, status }];
-  const pressed = withTaints(node(), conditions('True'), false, AT);
-  expect(taintsOf(pressed)).toEqual([{ key: `node.kubernetes.io/${name}`, effect: 'NoSchedule', timeAdded }]);
+  const underPressure = withTaints(node(), conditions('True'), false, AT);
+  expect(taintsOf(underPressure)).toEqual([{ key: `node.kubernetes.io/${name}`, effect: 'NoSchedule', timeAdded }]);
   for (const status of ['False', 'Unknown']) {
-    expect(taintsOf(withTaints(pressed, conditions(status), false, AT))).toBeUndefined();
+    expect(taintsOf(withTaints(underPressure, conditions(status), false, AT))).toBeUndefined();
   }
 });
 

@@ -4,7 +4,7 @@ import { encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
-import { MachineOf } from '../../support/machines.ts';
+import { AgentMachine } from '../../support/machines.ts';
 
 const subjects = subjectsOf('spec');
 
@@ -12,17 +12,17 @@ async function started() {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();
-  const [first, second] = ['a', 'bb'].map((name) => new MachineOf(world, name)) as [MachineOf, MachineOf];
+  const [first, second] = ['a', 'bb'].map((name) => new AgentMachine(world, name)) as [AgentMachine, AgentMachine];
   await first.start('n1');
   await world.clock.until(first.agent!.ready);
   await world.clock.until(client.create(podNamed('web', { nodeName: 'n1' })));
   await world.clock.advance(3_000);
   expect(await first.running()).toEqual(['web']);
-  const away = new Set<string>();
-  world.network.faults = { connected: (name) => !away.has(name) };
+  const disconnected = new Set<string>();
+  world.network.faults = { connected: (name) => !disconnected.has(name) };
   const cut = (name: string, isCut = true) => {
-    if (isCut) away.add(name);
-    else away.delete(name);
+    if (isCut) disconnected.add(name);
+    else disconnected.delete(name);
     world.network.refresh();
   };
   const reasons = async () => {
@@ -93,8 +93,8 @@ test("a rebooted machine reclaims its name after the shorter timeout for contest
 });
 
 test.each([
-  ['says a lower epoch', { [HEADER.epoch]: '1' }],
-  ['says none', {}],
+  ['has a lower epoch', { [HEADER.epoch]: '1' }],
+  ['has no epoch', {}],
 ])("rejects a pod report from a sender that %s", async (_, headers) => {
   const { world, client } = await started();
   const { metadata } = await world.clock.until(client.get('pods', 'web'));
@@ -109,8 +109,8 @@ test.each([
   };
   const subject = subjects.fromNode('n1').mail(shardOf(id, 64), id);
   const bus = world.network.bus('stranger');
-  const answer = await world.clock.until(bus.request(subject, encode(report), { timeoutMs: 5_000, headers }));
-  expect(JSON.parse(new TextDecoder().decode(answer.data))).toMatchObject({
+  const reply = await world.clock.until(bus.request(subject, encode(report), { timeoutMs: 5_000, headers }));
+  expect(JSON.parse(new TextDecoder().decode(reply.data))).toMatchObject({
     code: 409,
     message: expect.stringMatching(
       /^node "n1" is now registered by another machine: its epoch is \d+, not [01]$/,

@@ -1,15 +1,15 @@
 // The rules of the eviction rate limiter: how much of a zone can be unhealthy before evictions slow down or stop.
 import {
-  BRAKE,
-  type Health,
-  isAllDark,
-  nextOf,
-  paceOf,
+  EVICTION_RATE_LIMITS,
+  type NodeHealth,
+  isFullDisruption,
+  nextNodeToEvict,
+  evictionIntervalMs,
   zoneOf,
-  zonesOf,
+  groupByZone,
 } from '../../../actors/node/zones.ts';
 
-function nodes(zone: string, ready: number, unready: number): Health[] {
+function nodes(zone: string, ready: number, unready: number): NodeHealth[] {
   return Array.from({ length: ready + unready }, (_, index) => ({
     key: `${zone}${String(index).padStart(3, '0')}`,
     zone,
@@ -20,32 +20,32 @@ function nodes(zone: string, ready: number, unready: number): Health[] {
 }
 
 test.each([
-  ['all are well', 10, 0, 'normal', 10_000],
-  ['some are not', 7, 3, 'normal', 10_000],
-  ['two of three, which are too few to say anything', 1, 2, 'normal', 10_000],
-  ['just under the share', 9, 10, 'normal', 10_000],
+  ['none', 10, 0, 'normal', 10_000],
+  ['a minority', 7, 3, 'normal', 10_000],
+  ['two of three, too few to count as a disruption', 1, 2, 'normal', 10_000],
+  ['just under the threshold', 9, 10, 'normal', 10_000],
   ['most of a small zone', 4, 6, 'disturbed', undefined],
   ['most of a zone of fifty', 20, 30, 'disturbed', undefined],
   ['most of a large zone', 20, 40, 'disturbed', 100_000],
   ['all of a zone', 0, 5, 'dark', 10_000],
 ] as const)("zone state and eviction rate when nodes are unready: %s", (_what, ready, unready, state, paceMs) => {
-  const zone = zonesOf(nodes('a', ready, unready), BRAKE).get('a')!;
-  expect([zone.state, paceOf(zone, BRAKE)]).toEqual([state, paceMs]);
+  const zone = groupByZone(nodes('a', ready, unready), EVICTION_RATE_LIMITS).get('a')!;
+  expect([zone.state, evictionIntervalMs(zone, EVICTION_RATE_LIMITS)]).toEqual([state, paceMs]);
 });
 
 test("detects a full disruption only when every zone is fully unhealthy", () => {
-  const one = zonesOf([...nodes('a', 0, 3), ...nodes('b', 3, 0)], BRAKE);
-  expect(isAllDark(one)).toBe(false);
-  expect(isAllDark(zonesOf([...nodes('a', 0, 3), ...nodes('b', 0, 1)], BRAKE))).toBe(true);
+  const one = groupByZone([...nodes('a', 0, 3), ...nodes('b', 3, 0)], EVICTION_RATE_LIMITS);
+  expect(isFullDisruption(one)).toBe(false);
+  expect(isFullDisruption(groupByZone([...nodes('a', 0, 3), ...nodes('b', 0, 1)], EVICTION_RATE_LIMITS))).toBe(true);
 });
 
 test("evicts the node that has been unready longest first, regardless of input order", () => {
   const [first, second, third] = nodes('a', 0, 3);
   const late = { ...first!, since: '2026-01-01T00:00:09Z' };
-  const zone = (all: Health[]) => zonesOf(all, BRAKE).get('a')!;
-  expect(nextOf(zone([late, third!, second!]))).toBe(second);
-  expect(nextOf(zone([{ ...second!, isEvicting: true }, late, third!]))).toBe(third);
-  expect(nextOf(zone(nodes('a', 3, 0)))).toBeUndefined();
+  const zone = (all: NodeHealth[]) => groupByZone(all, EVICTION_RATE_LIMITS).get('a')!;
+  expect(nextNodeToEvict(zone([late, third!, second!]))).toBe(second);
+  expect(nextNodeToEvict(zone([{ ...second!, isEvicting: true }, late, third!]))).toBe(third);
+  expect(nextNodeToEvict(zone(nodes('a', 3, 0)))).toBeUndefined();
 });
 
 test("a zone key combines the region and zone labels", () => {

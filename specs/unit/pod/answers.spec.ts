@@ -17,11 +17,11 @@ const record = {
 const report = { type: 'node.reported', node: 'n1', uid: 'u', counter: 11, status: {}, gone: false };
 
 test.each([
-  ['news', report, { accepted: true, unknown: false }],
-  ['the same again', { ...report, counter: 10 }, { accepted: true, unknown: false }],
+  ['new', report, { accepted: true, unknown: false }],
+  ['a duplicate', { ...report, counter: 10 }, { accepted: true, unknown: false }],
   ['from another node', { ...report, node: 'n2' }, { accepted: false, unknown: true }],
   ['about a former pod of this name', { ...report, uid: 'v' }, { accepted: false, unknown: true }],
   ['from a clock set back', { ...report, counter: 3 }, { accepted: false, unknown: false, counter: 10 }],
-])("replies to a report that is %s", (_what, event, answer) => {
-  expect(Pod.answer!(event, record, {})).toEqual(answer);
+])("replies to a report that is %s", (_what, event, expected) => {
+  expect(Pod.answer!(event, record, {})).toEqual(expected);
 });

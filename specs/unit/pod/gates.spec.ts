@@ -92,7 +92,7 @@ test.each([
     'status.conditions[1].type: Duplicate value: "a"',
   ],
   [
-    'a status that is none',
+    'an invalid condition status',
     { conditions: [{ type: 'a', status: 'Maybe' }] },
     /status\.conditions\[0\]\.status: /,
   ],

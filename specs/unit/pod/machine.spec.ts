@@ -14,7 +14,7 @@ const report = (phase: string, counter: number, gone = false) => ({
   at: 1,
 });
 
-const WAYS: Record<string, object[]> = {
+const PATHS: Record<string, object[]> = {
   placing: [],
   held: [{ type: 'pod.held', at: 1 }],
   unschedulable: [{ type: 'pod.unplaced', message: 'full', at: 1 }],
@@ -33,7 +33,7 @@ const WAYS: Record<string, object[]> = {
 };
 
 function walk(events: object[]): Step {
-  const spec = events === WAYS.held ? { schedulerName: 'other' } : object.spec;
+  const spec = events === PATHS.held ? { schedulerName: 'other' } : object.spec;
   let state: Step = stepper.start({ object: { ...object, spec } } as never);
   for (const event of events) state = stepper.step(state, event as never);
   return state;
@@ -41,16 +41,16 @@ function walk(events: object[]): Step {
 
 test("the test paths cover every state of the machine", () => {
   // `forced` is normally transient on the way to `gone`, and has its own test below.
-  const resting = Object.keys(podMachine.states).filter((state) => state !== 'forced');
-  expect(Object.keys(WAYS).sort()).toEqual(resting.sort());
+  const stable = Object.keys(podMachine.states).filter((state) => state !== 'forced');
+  expect(Object.keys(PATHS).sort()).toEqual(stable.sort());
 });
 
-test.each(Object.entries(WAYS))("%s is reachable", (state, events) => {
+test.each(Object.entries(PATHS))("%s is reachable", (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(WAYS))("deleting a pod in %s leads to gone", (state) => {
-  let now = stepper.step(walk(WAYS[state]!), { type: 'object.deleted', at: 2 } as never);
+test.each(Object.keys(PATHS))("deleting a pod in %s leads to gone", (state) => {
+  let now = stepper.step(walk(PATHS[state]!), { type: 'object.deleted', at: 2 } as never);
   if (!now.done) {
     expect(now.effects).toEqual([{ type: 'stop', params: { node: 'n1' } }]);
     now = stepper.step(now, { type: 'pod.gone', at: 3 } as never);
@@ -58,40 +58,40 @@ test.each(Object.keys(WAYS))("deleting a pod in %s leads to gone", (state) => {
   expect(now.value).toBe('gone');
 });
 
-test.each(Object.keys(WAYS))("%s is settled or has a pending deadline", (state) => {
-  const { settled, arm, value } = { ...stepper.resume(walk(WAYS[state]!)), value: state };
+test.each(Object.keys(PATHS))("%s is settled or has a pending deadline", (state) => {
+  const { settled, arm, value } = { ...stepper.resume(walk(PATHS[state]!)), value: state };
   expect([value, settled || arm.size > 0]).toEqual([state, true]);
 });
 
 test("ignores reports from another node, for another UID, or with an old counter", () => {
-  const running = walk(WAYS.running!);
-  for (const strange of [{ node: 'n2' }, { uid: 'v' }, { counter: 1 }]) {
-    const step = stepper.step(running, { ...report('Failed', 2), ...strange } as never);
+  const running = walk(PATHS.running!);
+  for (const mismatch of [{ node: 'n2' }, { uid: 'v' }, { counter: 1 }]) {
+    const step = stepper.step(running, { ...report('Failed', 2), ...mismatch } as never);
     expect(step.changed).toBe(false);
   }
   expect(stepper.step(running, report('Failed', 2) as never).value).toBe('ended');
 });
 
 test("resends the run request when the node reports the pod as lost", () => {
-  const step = stepper.step(walk(WAYS.running!), report('Running', 2, true) as never);
+  const step = stepper.step(walk(PATHS.running!), report('Running', 2, true) as never);
   expect(step).toMatchObject({ value: 'bound', effects: [{ type: 'run', params: { node: 'n1' } }] });
 });
 
 test("resends the stop request when a node that missed it reports the pod", () => {
   const stop = [{ type: 'stop', params: { node: 'n1' } }];
-  const stopping = walk([...WAYS.running!, { type: 'object.deleted', at: 2 }]);
-  const says = (counter: number, more: object) =>
+  const stopping = walk([...PATHS.running!, { type: 'object.deleted', at: 2 }]);
+  const reportWith = (counter: number, more: object) =>
     stepper.step(stopping, { ...report('Running', counter), ...more } as never);
   // Both a new report and a repeated one, as a node sends after it reconnects.
-  expect(says(2, { ending: false })).toMatchObject({ value: 'stopping', effects: stop });
-  expect(says(1, { ending: false })).toMatchObject({ value: 'stopping', effects: stop });
+  expect(reportWith(2, { ending: false })).toMatchObject({ value: 'stopping', effects: stop });
+  expect(reportWith(1, { ending: false })).toMatchObject({ value: 'stopping', effects: stop });
   for (const more of [{ ending: true }, { ending: false, node: 'n2' }, {}]) {
-    expect(says(2, more)).toMatchObject({ value: 'stopping', effects: [] });
+    expect(reportWith(2, more)).toMatchObject({ value: 'stopping', effects: [] });
   }
 });
 
 test("keeps the final status from a report that also marks the pod as gone", () => {
-  const stopping = walk([...WAYS.running!, { type: 'object.deleted', at: 2 }]);
+  const stopping = walk([...PATHS.running!, { type: 'object.deleted', at: 2 }]);
   const last = (change: object) =>
     stepper.step(stopping, { ...report('Failed', 2, true), ...change } as never);
   expect(last({})).toMatchObject({ value: 'gone', context: { counter: 2, reported: { phase: 'Failed' } } });
@@ -101,7 +101,7 @@ test("keeps the final status from a report that also marks the pod as gone", () 
 });
 
 test("a zero grace period removes the pod immediately and sends stop to its node", () => {
-  const running = walk(WAYS.running!);
+  const running = walk(PATHS.running!);
   const metadata = { ...object.metadata, deletionGracePeriodSeconds: 0 };
   const forced = {
     ...running,
@@ -112,7 +112,7 @@ test("a zero grace period removes the pod immediately and sends stop to its node
 });
 
 test("with a zero grace period and a finalizer, keeps taking status reports until the finalizer is removed", () => {
-  const running = walk(WAYS.running!);
+  const running = walk(PATHS.running!);
   const held = (finalizers: readonly string[]) => {
     const metadata = { ...object.metadata, deletionGracePeriodSeconds: 0, finalizers };
     return { object: { ...running.context.object, metadata } };
@@ -131,7 +131,7 @@ test("with a zero grace period and a finalizer, keeps taking status reports unti
 });
 
 test("a yielding pod is stopped on its node before it is rescheduled", () => {
-  const yielding = walk(WAYS.yielding!);
+  const yielding = walk(PATHS.yielding!);
   const effects = [
     { type: 'announce', params: { fact: 'unscheduled', node: 'n1', message: 'too near' } },
     { type: 'stop', params: { node: 'n1' } },
@@ -144,7 +144,7 @@ test("a yielding pod is stopped on its node before it is rescheduled", () => {
 });
 
 test("ignores a yield result from an earlier run request", () => {
-  const again = stepper.step(walk(WAYS.bound!), { type: 'xstate.after.reorder.pod.bound', at: 2 } as never);
+  const again = stepper.step(walk(PATHS.bound!), { type: 'xstate.after.reorder.pod.bound', at: 2 } as never);
   expect(again.value).toBe('bound');
   expect(
     stepper.step(again, { type: 'pod.gaveWay', message: '', order: '1/0', at: 3 } as never).changed,
@@ -157,14 +157,14 @@ const specOf = (step: Step) => (step.context.object as { spec: { nodeName?: stri
 test("keeps a user-specified nodeName when that node refuses the run request", () => {
   const named = { ...object, spec: { nodeName: 'n1' } };
   let state: Step = stepper.start({ object: named } as never);
-  for (const event of [...WAYS.bound!, refused]) state = stepper.step(state, event as never);
+  for (const event of [...PATHS.bound!, refused]) state = stepper.step(state, event as never);
   expect(state.value).toBe('unschedulable');
   expect(specOf(state)).toEqual({ nodeName: 'n1' });
-  expect(specOf(stepper.step(walk(WAYS.bound!), refused as never))).toEqual({});
+  expect(specOf(stepper.step(walk(PATHS.bound!), refused as never))).toEqual({});
 });
 
 test("accepts the first report from a new node after rescheduling", () => {
-  const lost = walk([...WAYS.running!, report('Running', 7, true), refused]);
+  const lost = walk([...PATHS.running!, report('Running', 7, true), refused]);
   expect((lost.context as { reported?: unknown }).reported).toBeUndefined();
   let state = stepper.step({ ...lost, value: 'placing' }, {
     type: 'pod.granted',
@@ -176,7 +176,7 @@ test("accepts the first report from a new node after rescheduling", () => {
 });
 
 test("ignores a node's old reports when the pod is bound to it again", () => {
-  const lost = walk([...WAYS.running!, report('Running', 7, true), refused]);
+  const lost = walk([...PATHS.running!, report('Running', 7, true), refused]);
   let state = stepper.step({ ...lost, value: 'placing' }, {
     type: 'pod.granted',
     node: 'n1',
@@ -187,7 +187,7 @@ test("ignores a node's old reports when the pod is bound to it again", () => {
 });
 
 test("a finished pod keeps its final status despite later reports", () => {
-  const ended = walk(WAYS.ended!);
+  const ended = walk(PATHS.ended!);
   for (const late of [report('Running', 2), { ...report('Succeeded', 2, true), status: {} }]) {
     const step = stepper.step(ended, late as never);
     expect(step.value).toBe('ended');

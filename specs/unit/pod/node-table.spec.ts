@@ -1,86 +1,86 @@
 // A host's record of node usage as pods are assumed, bound and deleted, including during scheduling.
-import { wantedOf } from '../../../actors/pod/scheduling/wanted.ts';
-import { nodeObject, podObject, SpecScene } from '../../support/scene.ts';
+import { podInfoOf } from '../../../actors/pod/scheduling/wanted.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../support/scene.ts';
 
 const web = podObject('web', { requests: { cpu: '500m' } });
 const id = { namespace: 'default', name: 'web' };
 
-function used(scene: SpecScene): number[][] {
-  return [...scene.table.nodes].map((node) => [node.used.cpuMillis, node.used.pods]);
+function used(fixture: SchedulingFixture): number[][] {
+  return [...fixture.table.nodes].map((node) => [node.used.cpuMillis, node.used.pods]);
 }
 
 test("an assumed pod counts until the view shows its binding, and is not counted twice", () => {
-  const scene = new SpecScene(nodeObject('n1'), web);
-  scene.table.expect(id, wantedOf(web), 'n1', scene.revision);
-  expect(used(scene)).toEqual([[500, 1]]);
-  scene.bind(web, 'n1');
-  expect(used(scene)).toEqual([[500, 1]]);
-  scene.remove(web);
-  expect(used(scene)).toEqual([[0, 0]]);
+  const fixture = new SchedulingFixture(nodeObject('n1'), web);
+  fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision);
+  expect(used(fixture)).toEqual([[500, 1]]);
+  fixture.bind(web, 'n1');
+  expect(used(fixture)).toEqual([[500, 1]]);
+  fixture.remove(web);
+  expect(used(fixture)).toEqual([[0, 0]]);
 });
 
 test("undoing an assumption frees its resources, unless the pod has been bound since", () => {
-  const scene = new SpecScene(nodeObject('n1'), web);
-  scene.table.expect(id, wantedOf(web), 'n1', scene.revision)();
-  expect(used(scene)).toEqual([[0, 0]]);
-  const takeBack = scene.table.expect(id, wantedOf(web), 'n1', scene.revision);
-  scene.bind(web, 'n1');
-  takeBack();
-  expect(used(scene)).toEqual([[500, 1]]);
+  const fixture = new SchedulingFixture(nodeObject('n1'), web);
+  fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision)();
+  expect(used(fixture)).toEqual([[0, 0]]);
+  const undo = fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision);
+  fixture.bind(web, 'n1');
+  undo();
+  expect(used(fixture)).toEqual([[500, 1]]);
 });
 
 test("does not count an assumed pod that was deleted or replaced during scheduling", () => {
-  const scene = new SpecScene(nodeObject('n1'), web);
-  scene.remove(web);
-  scene.table.expect(id, wantedOf(web), 'n1', scene.revision);
-  expect(used(scene)).toEqual([[0, 0]]);
-  scene.show(podObject('web', { metadata: { uid: 'another' } }));
-  scene.table.expect(id, wantedOf(web), 'n1', scene.revision);
-  expect(used(scene)).toEqual([[0, 0]]);
+  const fixture = new SchedulingFixture(nodeObject('n1'), web);
+  fixture.remove(web);
+  fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision);
+  expect(used(fixture)).toEqual([[0, 0]]);
+  fixture.add(podObject('web', { metadata: { uid: 'another' } }));
+  fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision);
+  expect(used(fixture)).toEqual([[0, 0]]);
 });
 
 test("keeps an assumption when the record being scheduled reaches the view late", () => {
-  const scene = new SpecScene(nodeObject('n1'));
+  const fixture = new SchedulingFixture(nodeObject('n1'));
   // The record is stored as the next revision, and the host acts before its view has it.
-  scene.table.expect(id, wantedOf(web), 'n1', scene.revision + 1);
-  expect(used(scene)).toEqual([[500, 1]]);
-  scene.show(web);
-  expect(used(scene)).toEqual([[500, 1]]);
+  fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision + 1);
+  expect(used(fixture)).toEqual([[500, 1]]);
+  fixture.add(web);
+  expect(used(fixture)).toEqual([[500, 1]]);
   // A later unbound record means that the offer was not granted.
-  scene.show(web);
-  expect(used(scene)).toEqual([[0, 0]]);
+  fixture.add(web);
+  expect(used(fixture)).toEqual([[0, 0]]);
 });
 
 test("emits requeue triggers only for changes that can help a pending pod", () => {
-  const scene = new SpecScene(nodeObject('n1'), web);
-  const stirs: object[] = [];
-  const off = scene.table.onStir((stir) => stirs.push(stir));
+  const fixture = new SchedulingFixture(nodeObject('n1'), web);
+  const triggers: object[] = [];
+  const off = fixture.table.onRequeueTrigger((trigger) => triggers.push(trigger));
   const after = (change: () => void) => {
     change();
-    return stirs.splice(0);
+    return triggers.splice(0);
   };
-  expect(after(() => scene.show(nodeObject('n2')))).toEqual([{ help: 'node', node: 'n2' }]);
+  expect(after(() => fixture.add(nodeObject('n2')))).toEqual([{ help: 'node', node: 'n2' }]);
   // Heartbeat and image changes trigger nothing.
   const images = [{ names: ['docker.io/library/nginx:latest'], sizeBytes: 1 }];
-  const heard = { conditions: [{ type: 'Ready', status: 'True', lastHeartbeatTime: 'later' }] };
-  expect(after(() => scene.show(nodeObject('n2', { status: { images, ...heard } })))).toEqual([]);
-  const takeBack = scene.table.expect(id, wantedOf(web), 'n1', scene.revision);
-  expect(after(takeBack)).toEqual([{ help: 'promise', node: 'n1' }]);
-  expect(after(() => scene.bind(web, 'n1'))).toEqual([{ help: 'pods' }]);
-  expect(after(() => scene.bind(web, 'n1'))).toEqual([]);
-  expect(after(() => scene.remove(web))).toEqual([{ help: 'room', node: 'n1' }, { help: 'pods' }]);
+  const heartbeat = { conditions: [{ type: 'Ready', status: 'True', lastHeartbeatTime: 'later' }] };
+  expect(after(() => fixture.add(nodeObject('n2', { status: { images, ...heartbeat } })))).toEqual([]);
+  const undo = fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision);
+  expect(after(undo)).toEqual([{ help: 'promise', node: 'n1' }]);
+  expect(after(() => fixture.bind(web, 'n1'))).toEqual([{ help: 'pods' }]);
+  expect(after(() => fixture.bind(web, 'n1'))).toEqual([]);
+  expect(after(() => fixture.remove(web))).toEqual([{ help: 'room', node: 'n1' }, { help: 'pods' }]);
   off();
-  expect(after(() => scene.show(nodeObject('n3')))).toEqual([]);
+  expect(after(() => fixture.add(nodeObject('n3')))).toEqual([]);
 });
 
 test("an updated node keeps its usage, and a deleted node is not a candidate", () => {
-  const scene = new SpecScene(nodeObject('n1'));
-  scene.bind(web, 'n1');
-  scene.show(nodeObject('n1', { allocatable: { cpu: '8' } }));
-  expect(used(scene)).toEqual([[500, 1]]);
-  expect(scene.table.node('n1')!.allocatable.cpuMillis).toBe(8_000);
-  scene.remove(nodeObject('n1'));
-  expect(used(scene)).toEqual([]);
-  scene.show(nodeObject('n1'));
-  expect(used(scene)).toEqual([[500, 1]]);
+  const fixture = new SchedulingFixture(nodeObject('n1'));
+  fixture.bind(web, 'n1');
+  fixture.add(nodeObject('n1', { allocatable: { cpu: '8' } }));
+  expect(used(fixture)).toEqual([[500, 1]]);
+  expect(fixture.table.node('n1')!.allocatable.cpuMillis).toBe(8_000);
+  fixture.remove(nodeObject('n1'));
+  expect(used(fixture)).toEqual([]);
+  fixture.add(nodeObject('n1'));
+  expect(used(fixture)).toEqual([[500, 1]]);
 });

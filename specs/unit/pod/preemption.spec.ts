@@ -11,20 +11,20 @@ const classOf = (name: string, value: number, more: object = {}) =>
     ...more,
   }) as unknown as KubeObject;
 
-const asking = (cpu: string, priorityClassName?: string) => ({
+const requesting = (cpu: string, priorityClassName?: string) => ({
   priorityClassName,
   terminationGracePeriodSeconds: 5,
   containers: [{ name: 'main', image: 'nginx', resources: { requests: { cpu } } }],
 });
 
-async function full(policy = 'PreemptLowerPriority') {
+async function fullCluster(policy = 'PreemptLowerPriority') {
   const world = new KernelWorld();
   const host = await world.host('h1');
   const agent = await world.agent('n1');
   const client = world.client();
   const until = <T>(promise: Promise<T>) => world.clock.until(promise);
   await until(client.create(classOf('high', 1_000, { preemptionPolicy: policy })));
-  await until(client.create(podNamed('low', asking('3'))));
+  await until(client.create(podNamed('low', requesting('3'))));
   await world.clock.advance(500);
   return { world, host, agent, client, until };
 }
@@ -33,17 +33,17 @@ const statusOf = ({ status }: KubeObject) =>
   status as { phase?: string; nominatedNodeName?: string; conditions?: Record<string, string>[] };
 
 test("terminates the victim gracefully with a Preempted Event, then binds the pod", async () => {
-  const { world, host, agent, client, until } = await full();
+  const { world, host, agent, client, until } = await fullCluster();
   const facts = world.facts();
   const [low] = (await until(client.list('pods'))).items;
-  const high = await until(client.create(podNamed('high', asking('3', 'high'))));
+  const high = await until(client.create(podNamed('high', requesting('3', 'high'))));
   await world.clock.advance(300);
   expect(facts.filter((fact) => fact.startsWith('pods.default.low'))).toEqual([
     'pods.default.low.evicted',
     'pods.default.low.deleting',
     'pods.default.low.deleted',
   ]);
-  const stops = agent.orders.filter(({ verb }) => verb === 'stop').map(({ body }) => body);
+  const stops = agent.requests.filter(({ verb }) => verb === 'stop').map(({ body }) => body);
   expect(stops[0]).toMatchObject({ uid: low!.metadata.uid, graceSeconds: 5 });
   await world.clock.advance(10_000);
   const placed = await until(client.get('pods', 'high'));
@@ -61,9 +61,9 @@ test("terminates the victim gracefully with a Preempted Event, then binds the po
 });
 
 test("while the victim terminates, it has DisruptionTarget and the pod has nominatedNodeName", async () => {
-  const { world, host, agent, client, until } = await full();
+  const { world, host, agent, client, until } = await fullCluster();
   agent.lingering = true;
-  await until(client.create(podNamed('high', asking('3', 'high'))));
+  await until(client.create(podNamed('high', requesting('3', 'high'))));
   await world.clock.advance(300);
   const low = await until(client.get('pods', 'low'));
   expect(low.metadata.deletionTimestamp).toBeDefined();
@@ -77,7 +77,7 @@ test("while the victim terminates, it has DisruptionTarget and the pod has nomin
   );
   expect(statusOf(await until(client.get('pods', 'high')))).toMatchObject({ nominatedNodeName: 'n1' });
   // The freed resources are reserved for the nominated pod.
-  await until(client.create(podNamed('other', asking('1'))));
+  await until(client.create(podNamed('other', requesting('1'))));
   await world.clock.advance(10_000);
   expect(statusOf(await until(client.get('pods', 'other'))).conditions).toContainEqual(
     expect.objectContaining({ reason: 'Unschedulable' }),
@@ -87,10 +87,10 @@ test("while the victim terminates, it has DisruptionTarget and the pod has nomin
 });
 
 test("a pod with preemptionPolicy Never stays pending", async () => {
-  const { world, host, agent, client, until } = await full('Never');
-  await until(client.create(podNamed('high', asking('3', 'high'))));
+  const { world, host, agent, client, until } = await fullCluster('Never');
+  await until(client.create(podNamed('high', requesting('3', 'high'))));
   await world.clock.advance(10_000);
-  expect(agent.orders.filter(({ verb }) => verb === 'stop')).toEqual([]);
+  expect(agent.requests.filter(({ verb }) => verb === 'stop')).toEqual([]);
   const [condition] = statusOf(await until(client.get('pods', 'high'))).conditions!;
   expect(condition!.message).toBe(
     '0/1 nodes are available: 1 Insufficient cpu. preemption: not eligible due to preemptionPolicy=Never.',
@@ -99,8 +99,8 @@ test("a pod with preemptionPolicy Never stays pending", async () => {
 });
 
 test("`why` lists the victims whose preemption would make the pod fit", async () => {
-  const { world, host, client, until } = await full('Never');
-  await until(client.create(podNamed('high', asking('3', 'high'))));
+  const { world, host, client, until } = await fullCluster('Never');
+  await until(client.create(podNamed('high', requesting('3', 'high'))));
   await world.clock.advance(1_000);
   expect((await until(client.why('high'))).nodes).toEqual([
     { name: 'n1', fits: false, reasons: ['Insufficient cpu'], couldMakeRoom: true, victims: ['default/low'] },
@@ -109,13 +109,13 @@ test("`why` lists the victims whose preemption would make the pod fit", async ()
 });
 
 test("keeps the nomination while the node is slow to release the resources", async () => {
-  const { world, host, agent, client, until } = await full();
+  const { world, host, agent, client, until } = await fullCluster();
   agent.refuse = 'Insufficient cpu';
-  await until(client.create(podNamed('high', asking('3', 'high'))));
+  await until(client.create(podNamed('high', requesting('3', 'high'))));
   await world.clock.advance(2_500);
   expect(statusOf(await until(client.get('pods', 'high'))).nominatedNodeName).toBe('n1');
   agent.refuse = undefined;
-  await until(client.create(podNamed('replacement', asking('3'))));
+  await until(client.create(podNamed('replacement', requesting('3'))));
   await world.clock.advance(15_000);
   const { items } = await until(client.list('pods'));
   expect(items.map((pod) => `${pod.metadata.name} ${statusOf(pod).phase}`)).toEqual([

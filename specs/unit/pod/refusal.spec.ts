@@ -8,35 +8,35 @@ const stepper = new Stepper(podMachine);
 const REORDER = 'xstate.after.reorder.pod.bound';
 const REPLACE = 'xstate.after.replace.pod.unschedulable';
 
-function orderOf({ effects }: Step): string {
+function runRequestIdOf({ effects }: Step): string {
   const run = effects.find(({ type }) => type === 'run');
   return (run!.params as { order: string }).order;
 }
 
-function then(state: Step, event: object): Step {
+function apply(state: Step, event: object): Step {
   return stepper.step(state, event as never);
 }
 
 const refused = (order: string) => ({ type: 'pod.refused', message: 'full', order, at: 9 });
 
 test("a refusal of the latest run request unbinds the pod", () => {
-  const bound = then(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
-  const after = then(bound, refused(orderOf(bound)));
+  const bound = apply(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
+  const after = apply(bound, refused(runRequestIdOf(bound)));
   expect([after.value, after.context.object.spec]).toEqual(['unschedulable', {}]);
 });
 
 test("ignores a late refusal of a run request that was resent", () => {
-  const first = then(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
-  const again = then(first, { type: REORDER, at: 2 });
+  const first = apply(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
+  const again = apply(first, { type: REORDER, at: 2 });
   expect(again.value).toBe('bound');
-  expect(then(again, refused(orderOf(first))).changed).toBe(false);
+  expect(apply(again, refused(runRequestIdOf(first))).changed).toBe(false);
 });
 
 test("ignores a late refusal from the previous node", () => {
-  const first = then(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
-  const unbound = then(first, refused(orderOf(first)));
-  const placing = then(unbound, { type: REPLACE, at: 3 });
-  const second = then(placing, { type: 'pod.granted', node: 'n2', at: 4 });
+  const first = apply(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
+  const unbound = apply(first, refused(runRequestIdOf(first)));
+  const placing = apply(unbound, { type: REPLACE, at: 3 });
+  const second = apply(placing, { type: 'pod.granted', node: 'n2', at: 4 });
   expect(second.value).toBe('bound');
-  expect(then(second, refused(orderOf(first))).changed).toBe(false);
+  expect(apply(second, refused(runRequestIdOf(first))).changed).toBe(false);
 });

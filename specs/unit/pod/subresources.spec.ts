@@ -1,22 +1,22 @@
 // Scheduling gates, other schedulers, and the subresources that change a pod's spec.
-import { BeatingWorld, conditionOf } from '../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../support/beating-world.ts';
 import { RUNNING } from '../../support/fake-agent.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 
-async function scene(spec: object) {
-  const world = await BeatingWorld.start(2);
+async function setup(spec: object) {
+  const world = await HeartbeatWorld.start(2);
   await world.clock.until(world.api.create(podNamed('web', spec)));
-  await world.pass(2);
+  await world.advanceSeconds(2);
   const patch = async (body: object, subresource?: 'status' | 'binding' | 'ephemeralcontainers') => {
     await world.clock.until(world.api.patch('pods', 'web', body, { subresource }));
-    await world.pass(1);
+    await world.advanceSeconds(1);
     return world.pod('web');
   };
   return { world, patch, bind: (name: string) => patch({ target: { name } }, 'binding') };
 }
 
 test('a gated pod is scheduled when its last gate is removed', async () => {
-  const { patch, bind } = await scene({ schedulingGates: [{ name: 'a' }, { name: 'b' }] });
+  const { patch, bind } = await setup({ schedulingGates: [{ name: 'a' }, { name: 'b' }] });
   const gated = await patch({ spec: { schedulingGates: [{ name: 'b' }] } });
   expect([gated.spec.nodeName, conditionOf(gated, 'PodScheduled').reason]).toEqual([
     undefined,
@@ -27,7 +27,7 @@ test('a gated pod is scheduled when its last gate is removed', async () => {
 });
 
 test('a pod of another scheduler waits for its Binding', async () => {
-  const { patch, bind } = await scene({ schedulerName: 'other' });
+  const { patch, bind } = await setup({ schedulerName: 'other' });
   const condition = { type: 'PodScheduled', status: 'False', reason: 'Unschedulable' };
   const waiting = await patch({ status: { conditions: [condition] } }, 'status');
   expect(waiting.status).toMatchObject({ phase: 'Pending', conditions: [condition] });
@@ -44,9 +44,9 @@ test('a pod of another scheduler waits for its Binding', async () => {
 const debug = { name: 'debug', image: 'busybox' };
 
 test('ephemeral containers can only be added, and only through their subresource', async () => {
-  const { patch } = await scene({});
+  const { patch } = await setup({});
   const spec = { ephemeralContainers: [debug] };
-  await expect(scene(spec)).rejects.toThrow('cannot be set on create');
+  await expect(setup(spec)).rejects.toThrow('cannot be set on create');
   await expect(patch({ spec })).rejects.toThrow('pod updates may not change');
   const added = await patch({ spec: { ...spec, hostPID: true } }, 'ephemeralcontainers');
   expect([added.spec.hostPID, added.spec.ephemeralContainers]).toMatchObject([undefined, [debug]]);
@@ -60,16 +60,16 @@ test('ephemeral containers can only be added, and only through their subresource
 });
 
 test('a changed spec is sent to the node until it reports that generation', async () => {
-  const { world, patch } = await scene({ nodeName: 'n1' });
+  const { world, patch } = await setup({ nodeName: 'n1' });
   const agent = world.agents.get('n1')!;
   const sent = () =>
-    agent.orders.filter(({ verb }) => verb === 'run').map(({ body }) => body.pod.metadata.generation);
+    agent.requests.filter(({ verb }) => verb === 'run').map(({ body }) => body.pod.metadata.generation);
   await world.clock.until(agent.report(await world.pod('web'), { ...RUNNING, observedGeneration: 1 }));
   await patch({ metadata: { labels: { only: 'metadata' } } });
-  world.lose('n1');
+  world.partition('n1');
   await patch({ spec: { ephemeralContainers: [debug] } }, 'ephemeralcontainers');
   expect(sent()).toEqual([1]);
-  world.find('n1');
-  await world.pass(20);
+  world.heal('n1');
+  await world.advanceSeconds(20);
   expect(sent()).toEqual([1, 2]);
 });

@@ -1,11 +1,11 @@
 // The scheduling queue end to end. A change that can help requeues unschedulable pods immediately, by priority and then
 // age. Other changes requeue nothing.
 import type { RunningHost } from '../../../actors/host.ts';
-import { WAKER } from '../../../actors/pod/scheduling/queue/waker.ts';
+import { SCHEDULING_QUEUE_LIMITS } from '../../../actors/pod/scheduling/queue/waker.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
-const asking = (cpu: string, more: object = {}) => ({
+const requesting = (cpu: string, more: object = {}) => ({
   terminationGracePeriodSeconds: 1,
   containers: [{ name: 'main', image: 'nginx', resources: { requests: { cpu } } }],
   ...more,
@@ -13,8 +13,8 @@ const asking = (cpu: string, more: object = {}) => ({
 
 const labels = { app: 'web' };
 const rule = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: labels } };
-const required = (way: 'podAffinity' | 'podAntiAffinity', more: object = {}) => ({
-  affinity: { [way]: { requiredDuringSchedulingIgnoredDuringExecution: [{ ...rule, ...more }] } },
+const required = (affinityType: 'podAffinity' | 'podAntiAffinity', more: object = {}) => ({
+  affinity: { [affinityType]: { requiredDuringSchedulingIgnoredDuringExecution: [{ ...rule, ...more }] } },
 });
 
 async function world(hosts = 1) {
@@ -45,7 +45,7 @@ const SOON_MS = 500;
 
 test("schedules a pod as soon as a node joins, however long it has been pending", async () => {
   const { kernel, clock, create, nodeOf, stop } = await world();
-  await create(podNamed('web', asking('1')));
+  await create(podNamed('web', requesting('1')));
   await clock.advance(LONG_MS);
   expect(await nodeOf('web')).toBeUndefined();
   await kernel.agent('n1');
@@ -57,23 +57,23 @@ test("schedules a pod as soon as a node joins, however long it has been pending"
 test.each<[string, object, (client: any) => Promise<unknown>]>([
   [
     'a label of the node',
-    asking('1', { nodeSelector: { disk: 'ssd' } }),
+    requesting('1', { nodeSelector: { disk: 'ssd' } }),
     (client) => client.patch('nodes', 'n1', { metadata: { labels: { disk: 'ssd' } } }),
   ],
-  ['the end of a pod there', asking('3'), (client) => client.delete('pods', 'first')],
+  ['the deletion of another pod', requesting('3'), (client) => client.delete('pods', 'first')],
   [
-    'a pod that it wants near',
-    asking('100m', required('podAffinity')),
+    'a pod that matches its affinity',
+    requesting('100m', required('podAffinity')),
     (client) => client.create({ ...podNamed('near'), metadata: { name: 'near', labels } }),
   ],
   [
     'a label that another pod loses',
-    asking('100m', required('podAntiAffinity', { labelSelector: { matchLabels: { app: 'first' } } })),
+    requesting('100m', required('podAntiAffinity', { labelSelector: { matchLabels: { app: 'first' } } })),
     (client) => client.patch('pods', 'first', { metadata: { labels: { app: null } } }),
   ],
   [
     'a label of a namespace',
-    asking(
+    requesting(
       '100m',
       required('podAffinity', { labelSelector: {}, namespaceSelector: { matchLabels: { team: 'a' } } }),
     ),
@@ -83,7 +83,7 @@ test.each<[string, object, (client: any) => Promise<unknown>]>([
   const { kernel, clock, client, until, create, named, nodeOf, stop } = await world();
   await kernel.agent('n1');
   await named('n1');
-  const first = podNamed('first', asking('2'));
+  const first = podNamed('first', requesting('2'));
   await create({ ...first, metadata: { ...first.metadata, labels: { app: 'first' } } });
   await clock.advance(SOON_MS);
   await create(podNamed('web', spec));
@@ -102,13 +102,13 @@ test("requeues pods when a node is uncordoned or untainted", async () => {
     until(client.patch('nodes', 'n1', { spec: { unschedulable } }));
   const taint = (taints: object[] | null) => until(client.patch('nodes', 'n1', { spec: { taints } }));
   await cordon(true);
-  await create(podNamed('a', asking('1')));
+  await create(podNamed('a', requesting('1')));
   await clock.advance(LONG_MS);
   await cordon(null);
   await clock.advance(SOON_MS);
   expect(await nodeOf('a')).toBe('n1');
   await taint([{ key: 'own', effect: 'NoSchedule' }]);
-  await create(podNamed('b', asking('1')));
+  await create(podNamed('b', requesting('1')));
   await clock.advance(LONG_MS);
   expect(await nodeOf('b')).toBeUndefined();
   await taint(null);
@@ -126,7 +126,7 @@ test("schedules by priority and then by age, across hosts", async () => {
     const object = { apiVersion: 'scheduling.k8s.io/v1', kind: 'PriorityClass', metadata, value };
     await create({ ...object, preemptionPolicy: 'Never' } as unknown as KubeObject);
   }
-  await create(podNamed('first', asking('4')));
+  await create(podNamed('first', requesting('4')));
   await clock.advance(SOON_MS);
   const waiting = [
     ['x1', 'low'],
@@ -136,7 +136,7 @@ test("schedules by priority and then by age, across hosts", async () => {
     ['x4', 'low'],
   ] as const;
   for (const [name, priorityClassName] of waiting) {
-    await create(podNamed(name, asking('4', { priorityClassName })));
+    await create(podNamed(name, requesting('4', { priorityClassName })));
     await clock.advance(1_000);
   }
   await clock.advance(LONG_MS);
@@ -159,9 +159,9 @@ test("schedules by priority and then by age, across hosts", async () => {
 test("an irrelevant change causes no writes", async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world();
   await kernel.agent('n1');
-  await create(podNamed('first', asking('4')));
+  await create(podNamed('first', requesting('4')));
   await clock.advance(SOON_MS);
-  for (let n = 0; n < 50; n += 1) await create(podNamed(`w${n}`, asking('2')));
+  for (let n = 0; n < 50; n += 1) await create(podNamed(`w${n}`, requesting('2')));
   await clock.advance(LONG_MS);
   const versions = async () =>
     (await until(client.list('pods'))).items.map(({ metadata }) => metadata.resourceVersion);
@@ -181,19 +181,19 @@ test("an irrelevant change causes no writes", async () => {
 
 test("limits the number of concurrent scheduling attempts", async () => {
   const { kernel, clock, create, running, stop } = await world();
-  for (let n = 0; n < 60; n += 1) await create(podNamed(`w${n}`, asking('10m')));
+  for (let n = 0; n < 60; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
   await clock.advance(LONG_MS);
-  let most = 0;
+  let peak = 0;
   running[0]!.kernel.view.onChange(() => {
     let placing = 0;
     for (const { record } of running[0]!.kernel.view.all('pods'))
       if (record.actor.value === 'placing') placing += 1;
-    most = Math.max(most, placing);
+    peak = Math.max(peak, placing);
   });
   await kernel.agent('n1');
   await clock.advance(5_000);
-  expect(most).toBeGreaterThan(1);
-  expect(most).toBeLessThanOrEqual(WAKER.atOnce);
+  expect(peak).toBeGreaterThan(1);
+  expect(peak).toBeLessThanOrEqual(SCHEDULING_QUEUE_LIMITS.maxInFlight);
   const bound = [...running[0]!.kernel.view.all('pods')].filter(
     ({ record }) => (record.object.spec as { nodeName?: string }).nodeName === 'n1',
   );
@@ -203,7 +203,7 @@ test("limits the number of concurrent scheduling attempts", async () => {
 
 test("a host that takes over shards requeues their pending pods without a further change", async () => {
   const { kernel, clock, running, create, nodeOf, client, until } = await world(2);
-  for (let n = 0; n < 10; n += 1) await create(podNamed(`w${n}`, asking('10m')));
+  for (let n = 0; n < 10; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
   await clock.advance(LONG_MS);
   await kernel.agent('n1');
   // The first host crashes before it requeues any pod.
@@ -219,12 +219,12 @@ test("retries a pod that a node refused with back-off, without a requeue trigger
   const { kernel, clock, create, stop } = await world();
   const agent = await kernel.agent('n1');
   agent.refuse = 'Insufficient cpu';
-  await create(podNamed('web', asking('1')));
+  await create(podNamed('web', requesting('1')));
   const times: number[] = [];
   for (let second = 0; second < 60; second += 1) {
-    const before = agent.orders.length;
+    const before = agent.requests.length;
     await clock.advance(1_000);
-    if (agent.orders.length > before) times.push(second);
+    if (agent.requests.length > before) times.push(second);
   }
   expect(times.length).toBeGreaterThanOrEqual(7);
   expect(times.length).toBeLessThanOrEqual(10);

@@ -1,6 +1,6 @@
 // The `why` request over NATS, for a pending pod, a running pod and a missing pod.
 import type { Client } from '../../../messaging/client/index.ts';
-import { answerOf } from '../../../messaging/envelope.ts';
+import { decodeReply } from '../../../messaging/envelope.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 async function cluster(...nodes: string[]) {
@@ -12,7 +12,7 @@ async function cluster(...nodes: string[]) {
   return { world, host, agents, client, until: world.clock.until.bind(world.clock) };
 }
 
-const asking = (cpu: string) => ({
+const requesting = (cpu: string) => ({
   containers: [{ name: 'main', image: 'nginx', resources: { requests: { cpu } } }],
 });
 
@@ -46,7 +46,7 @@ test("for a pending pod, lists each node's reasons and the refusals of nodes tha
 
 test("for a running pod, shows the decision and evaluates its own node without it", async () => {
   const { world, host, client, until } = await cluster('n1', 'n2');
-  await until(client.create(podNamed('web', asking('3'))));
+  await until(client.create(podNamed('web', requesting('3'))));
   await world.clock.advance(500);
   const { nodeName } = (await until(client.get('pods', 'web'))).spec as { nodeName: string };
   const report = await until(client.why('web'));
@@ -67,8 +67,8 @@ test("fails for a missing pod and for other kinds", async () => {
   const { world, host, client, until } = await cluster('n1');
   await expect(until(client.why('default/none'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
   const subject = 'troupe.spec.api.why.nodes._.n1';
-  const asked = world.network.bus('raw').request(subject, new Uint8Array(), { timeoutMs: 1_000 });
-  const answer = answerOf.bind(undefined, await until(asked));
-  expect(answer).toThrow('nodes do not support why');
+  const request = world.network.bus('raw').request(subject, new Uint8Array(), { timeoutMs: 1_000 });
+  const readReply = decodeReply.bind(undefined, await until(request));
+  expect(readReply).toThrow('nodes do not support why');
   await until(host.stop());
 });

@@ -6,7 +6,7 @@ const CANARY = 'c4n4ry';
 const CANARY64 = Buffer.from(CANARY).toString('base64');
 const text64 = (text: string) => Buffer.from(text).toString('base64');
 
-function judge(object: object): any {
+function validated(object: object): any {
   const result = validate(object, { strict: true });
   return isLeft(result) ? result.left.message : result.right.object;
 }
@@ -22,9 +22,9 @@ const secret = (fields: object) => ({
   metadata: { name: 's' },
   ...fields,
 });
-const ofConfigMap = (fields: object) =>
-  String(judge(configMap(fields))).replace('ConfigMap "c" is invalid: ', '');
-const ofSecret = (fields: object) => String(judge(secret(fields))).replace('Secret "s" is invalid: ', '');
+const configMapError = (fields: object) =>
+  String(validated(configMap(fields))).replace('ConfigMap "c" is invalid: ', '');
+const secretError = (fields: object) => String(validated(secret(fields))).replace('Secret "s" is invalid: ', '');
 
 const KEY =
   "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or " +
@@ -55,22 +55,22 @@ test.each<[object, string]>([
   [{ data: { a: BIG } }, '[]: Too long: may not be more than 1048576 bytes'],
   [{ binaryData: { a: text64(BIG) } }, '[]: Too long: may not be more than 1048576 bytes'],
 ])("rejects an invalid ConfigMap with Kubernetes' message (%#)", (fields, expected) => {
-  expect(ofConfigMap(fields)).toBe(expected);
+  expect(configMapError(fields)).toBe(expected);
 });
 
 test("stores a ConfigMap's binary data in canonical base64, and allows exactly one mebibyte", () => {
-  const { data, binaryData } = judge(configMap({ data: { a: '1', b: null }, binaryData: { c: 'AQ\n==' } }));
+  const { data, binaryData } = validated(configMap({ data: { a: '1', b: null }, binaryData: { c: 'AQ\n==' } }));
   expect({ data, binaryData }).toEqual({ data: { a: '1', b: '' }, binaryData: { c: 'AQ==' } });
-  expect(judge(configMap({ data: { a: BIG.slice(1) } })).data.a.length).toBe(1_048_576);
-  expect(judge(secret({ data: { a: text64(BIG.slice(1)) } })).type).toBe('Opaque');
+  expect(validated(configMap({ data: { a: BIG.slice(1) } })).data.a.length).toBe(1_048_576);
+  expect(validated(secret({ data: { a: text64(BIG.slice(1)) } })).type).toBe('Opaque');
 });
 
 test("merges stringData into data, overriding existing keys, and does not store it", () => {
-  const object = judge(secret({ data: { a: text64('old'), b: text64('b') }, stringData: { a: 'new ü' } }));
+  const object = validated(secret({ data: { a: text64('old'), b: text64('b') }, stringData: { a: 'new ü' } }));
   expect(object.data).toEqual({ a: text64('new ü'), b: text64('b') });
   expect(object).not.toHaveProperty('stringData');
   expect(object.type).toBe('Opaque');
-  expect(judge(secret({})).data).toBeUndefined();
+  expect(validated(secret({})).data).toBeUndefined();
 });
 
 const REQUIRED = 'Required value';
@@ -108,12 +108,12 @@ test.each<[object, string]>([
       [{ metadata: [CANARY] }, 'Secret "" is invalid: metadata', 'must be an object'],
       [{ metadata: { name: 's', annotations: [CANARY] } }, 'metadata.annotations', 'must be a map'],
     ] as const
-  ).map(([fields, path, why]): [object, string] => [
+  ).map(([fields, path, detail]): [object, string] => [
     fields,
-    `${path}: Invalid value: "<secret contents redacted>": ${why}`,
+    `${path}: Invalid value: "<secret contents redacted>": ${detail}`,
   ]),
 ])("rejects an invalid Secret without quoting its values (%#)", (fields, expected) => {
-  const message = ofSecret(fields);
+  const message = secretError(fields);
   expect(message.slice(0, expected.length)).toBe(expected);
   expect(message).not.toMatch(new RegExp(`${CANARY}|${CANARY64}`));
 });
@@ -124,7 +124,7 @@ test.each([
   { kind: 'Secrets', apiVersion: 'v1', data: { a: CANARY64 } },
   { kind: '', apiVersion: 'v1', metadata: { name: 's', annotations: { 'last-applied': CANARY64 } } },
 ])("does not quote the values of a Secret with a missing or wrong kind or apiVersion (%#)", (object) => {
-  const message = judge(object);
+  const message = validated(object);
   expect(message).toMatch(/^(Object '.*' is missing in|no matches for kind "Secrets")/);
   expect(message).not.toMatch(new RegExp(`${CANARY}|${CANARY64}`));
 });
@@ -135,9 +135,9 @@ test.each<[string, object, object, string]>([
   ['ConfigMap', { immutable: true }, { immutable: true, binaryData: { a: 'AQ==' } }, 'binaryData'],
   ['Secret', { immutable: true, data: { a: 'AQ==' } }, { immutable: true, data: {} }, 'data'],
   ['Secret', { immutable: true }, {}, 'immutable'],
-])("rejects changes to an immutable %s (%#)", (kind, was, is, path) => {
-  const before = judge({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...was });
-  const after = judge({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...is });
+])("rejects changes to an immutable %s (%#)", (kind, oldFields, newFields, path) => {
+  const before = validated({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...oldFields });
+  const after = validated({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...newFields });
   const result = validateUpdate(before, after);
   expect(isLeft(result) && result.left.message).toBe(
     `${kind} "x" is invalid: ${path}: Forbidden: field is immutable when \`immutable\` is set`,
@@ -148,7 +148,7 @@ test.each<[string, object, object, string]>([
 });
 
 test('the type of a Secret cannot change', () => {
-  const result = validateUpdate(judge(secret({})), judge(secret({ type: 'mine' })));
+  const result = validateUpdate(validated(secret({})), validated(secret({ type: 'mine' })));
   expect(isLeft(result) && result.left.message).toBe(
     'Secret "s" is invalid: type: Invalid value: "mine": field is immutable',
   );

@@ -66,9 +66,9 @@ test.each<[string, object, RegExp]>([
     { jobTemplate: { spec: { template: { spec: { containers: [{ name: 'a', image: 'b' }] } } } } },
     /spec\.jobTemplate\.spec\.template\.spec\.restartPolicy: Required value/,
   ],
-])("rejects the schedule %s with %j", (schedule, more, words) => {
+])("rejects the schedule %s with %j", (schedule, more, expected) => {
   const outcome = validate(cronJob(schedule, more), { strict: true });
-  expect(isLeft(outcome) && outcome.left.message).toMatch(words);
+  expect(isLeft(outcome) && outcome.left.message).toMatch(expected);
 });
 
 test.each([

@@ -2,7 +2,7 @@
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
-function refusal(fields: object): string {
+function validationError(fields: object): string {
   const containers = [{ name: 'a', image: 'a', ...fields }];
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers } };
   const result = validate(pod, { strict: true });
@@ -90,6 +90,6 @@ test.each<[object, string | RegExp]>([
   ],
   [{ envFrom: [{}] }, 'envFrom[0]: Invalid value: "": must specify one of: `configMapRef` or `secretRef`'],
 ])("validates environment variables with Kubernetes' message (%#)", (fields, expected) => {
-  if (typeof expected === 'string') expect(refusal(fields)).toBe(expected);
-  else expect(refusal(fields)).toMatch(expected);
+  if (typeof expected === 'string') expect(validationError(fields)).toBe(expected);
+  else expect(validationError(fields)).toMatch(expected);
 });

@@ -1,13 +1,13 @@
-import { contains, networkOf, overlaps, rangesOf } from '../../../schemas/ipv4-range.ts';
+import { contains, networkOf, overlaps, subnetsOf } from '../../../schemas/ipv4-range.ts';
 
 test("splits a range into subnets, in order", () => {
-  expect([...rangesOf('10.244.0.0/22', 24)]).toEqual([
+  expect([...subnetsOf('10.244.0.0/22', 24)]).toEqual([
     '10.244.0.0/24',
     '10.244.1.0/24',
     '10.244.2.0/24',
     '10.244.3.0/24',
   ]);
-  expect([...rangesOf('10.244.0.0/16', 24)]).toHaveLength(256);
+  expect([...subnetsOf('10.244.0.0/16', 24)]).toHaveLength(256);
 });
 
 test.each([
@@ -21,7 +21,7 @@ test.each([
 });
 
 test.each(['10.244.0.0/33', '10.244.0/16', '300.1.1.1/8', 'x'])("rejects \"%s\" as a range", (text) => {
-  expect(() => [...rangesOf(text, 24)]).toThrow(`"${text}" is not an IPv4 range such as 10.244.0.0/16`);
+  expect(() => [...subnetsOf(text, 24)]).toThrow(`"${text}" is not an IPv4 range such as 10.244.0.0/16`);
 });
 
 test.each([

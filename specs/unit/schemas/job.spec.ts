@@ -94,8 +94,8 @@ test.each<[string, object, RegExp]>([
     { ...codes({}), podReplacementPolicy: 'TerminatingOrFailed' },
     /podReplacementPolicy: Unsupported value: "TerminatingOrFailed": supported values: "Failed"/,
   ],
-])("rejects a Job with %s", (_what, more, words) => {
-  expect(messageOf(job(more))).toMatch(words);
+])("rejects a Job with %s", (_what, more, expected) => {
+  expect(messageOf(job(more))).toMatch(expected);
 });
 
 test("rejects a Job name that is too long for its pods' labels or hostnames", () => {
@@ -127,7 +127,7 @@ test.each<[object, object, string]>([
   ],
   [{}, { completionMode: 'Indexed' }, 'spec.completionMode: Invalid value: "Indexed": field is immutable'],
   [{}, restarting('OnFailure'), 'field is immutable'],
-])("validates an update from %j to %j: %s", (before, after, words) => {
+])("validates an update from %j to %j: %s", (before, after, expected) => {
   const outcome = validateUpdate(job(before), job(after));
-  expect(isLeft(outcome) ? outcome.left.message : 'fine').toContain(words);
+  expect(isLeft(outcome) ? outcome.left.message : 'fine').toContain(expected);
 });

@@ -12,8 +12,8 @@ test.each([
   ['ev', 'Event'],
   ['cm', 'ConfigMap'],
   ['secrets', 'Secret'],
-])("the name %s resolves to the kind %s", (word, kind) => {
-  expect(findKind(word)?.kind).toBe(kind);
+])("the name %s resolves to the kind %s", (name, kind) => {
+  expect(findKind(name)?.kind).toBe(kind);
 });
 
 test("unknown names resolve to no kind", () => {
@@ -26,6 +26,6 @@ test("finds a kind by an object's apiVersion and kind", () => {
 });
 
 test("no two kinds share a name or short name", () => {
-  const words = KINDS.flatMap((kind) => [...new Set([kind.plural, kind.singular, ...kind.shortNames])]);
-  expect(new Set(words).size).toBe(words.length);
+  const names = KINDS.flatMap((kind) => [...new Set([kind.plural, kind.singular, ...kind.shortNames])]);
+  expect(new Set(names).size).toBe(names.length);
 });

@@ -9,7 +9,7 @@ function read(text: string): Manifest[] {
   return result.right;
 }
 
-const refusal = (text: string, options = {}) => {
+const parseFailure = (text: string, options = {}) => {
   const result = parseManifests(text, 'web.yaml', options);
   return isLeft(result) ? `${result.left.code} ${result.left.message}` : 'read';
 };
@@ -89,21 +89,21 @@ test.each([
   ['- a\n', 'line 1: an object with apiVersion and kind was expected'],
   ['hello\n', 'line 1: an object with apiVersion and kind was expected'],
 ])("rejects a malformed file with its line (%#)", (text, reason) => {
-  expect(refusal(text)).toBe(`BAD_REQUEST error parsing web.yaml: ${reason}`);
+  expect(parseFailure(text)).toBe(`BAD_REQUEST error parsing web.yaml: ${reason}`);
 });
 
 test('many keys and aliases are read in linear time', () => {
   const lines = (line: (index: number) => string) =>
     Array.from({ length: 15_000 }, (_, i) => line(i)).join('');
-  const began = process.cpuUsage();
+  const cpuBefore = process.cpuUsage();
   expect(Object.keys(read(lines((i) => `k${i}: v\n`))[0]!.value as object)).toHaveLength(15_000);
-  expect(refusal(`a:\n${lines((i) => `- &a${i} b\n- *a${i}\n`)}`)).toBe('read');
+  expect(parseFailure(`a:\n${lines((i) => `- &a${i} b\n- *a${i}\n`)}`)).toBe('read');
   // A quadratic algorithm would take minutes of CPU time.
-  expect(process.cpuUsage(began).user / 1_000).toBeLessThan(10_000);
+  expect(process.cpuUsage(cpuBefore).user / 1_000).toBeLessThan(10_000);
 });
 
 test("rejects a file that is too large before parsing it", () => {
-  expect(refusal('a: "ä"', { maxBytes: 6 })).toBe(
+  expect(parseFailure('a: "ä"', { maxBytes: 6 })).toBe(
     'TOO_LARGE error parsing web.yaml: the file has 7 bytes; the limit is 6',
   );
 });
@@ -192,5 +192,5 @@ test.each([
   ['// note\n{\n"a": 1}\n', 'JSON has no comments'],
   ['a: 1\nb:\u00a02\nc: 3\n', 'no-break space'],
 ])('names the mistake in pasted text (%#)', (text, hint) => {
-  expect(refusal(text)).toContain(hint);
+  expect(parseFailure(text)).toContain(hint);
 });

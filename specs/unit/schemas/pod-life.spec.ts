@@ -2,7 +2,7 @@
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
-function complaints(container: object, spec: object = {}, annotations?: object): string {
+function validationError(container: object, spec: object = {}, annotations?: object): string {
   const pod = {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -15,21 +15,21 @@ function complaints(container: object, spec: object = {}, annotations?: object):
 
 const rules = (...values: number[]) => [{ action: 'Restart', exitCodes: { operator: 'In', values } }];
 const BASE = 'troupe.dev/restart-backoff-base-seconds';
-const MOST = 'troupe.dev/restart-backoff-max-seconds';
+const MAX = 'troupe.dev/restart-backoff-max-seconds';
 const SECONDS = 'must be a number of seconds between 0.1 and 86400';
 
 test.each([
   [{ [BASE]: 'soon' }, `metadata.annotations[${BASE}]: Invalid value: "soon": ${SECONDS}`],
-  [{ [MOST]: '0' }, `metadata.annotations[${MOST}]: Invalid value: "0": ${SECONDS}`],
+  [{ [MAX]: '0' }, `metadata.annotations[${MAX}]: Invalid value: "0": ${SECONDS}`],
   [{ [BASE]: '' }, `metadata.annotations[${BASE}]: Invalid value: "": ${SECONDS}`],
   [{ [BASE]: '90000' }, `metadata.annotations[${BASE}]: Invalid value: "90000": ${SECONDS}`],
   [
-    { [BASE]: '9', [MOST]: '3' },
-    `metadata.annotations[${MOST}]: Invalid value: "3": must not be less than ${BASE}`,
+    { [BASE]: '9', [MAX]: '3' },
+    `metadata.annotations[${MAX}]: Invalid value: "3": must not be less than ${BASE}`,
   ],
-  [{ [BASE]: '0.5', [MOST]: '60' }, ''],
+  [{ [BASE]: '0.5', [MAX]: '60' }, ''],
 ])("validates the back-off annotations %j: %s", (annotations, expected) => {
-  expect(complaints({}, {}, annotations)).toBe(expected);
+  expect(validationError({}, {}, annotations)).toBe(expected);
 });
 
 test.each([
@@ -56,12 +56,12 @@ test.each([
     'spec.containers[0].readinessProbe.terminationGracePeriodSeconds: Invalid value: 5: must not be set for readinessProbes',
   ],
 ])("validates restart rules, hooks and probes in %j: %s", (container, expected) => {
-  expect(complaints(container)).toBe(expected);
+  expect(validationError(container)).toBe(expected);
 });
 
 test("rejects restart rules on a sidecar, which always restarts", () => {
   const sidecar = { name: 'b', image: 'b', restartPolicy: 'Always', restartPolicyRules: rules(1) };
-  expect(complaints({}, { initContainers: [sidecar] })).toBe(
+  expect(validationError({}, { initContainers: [sidecar] })).toBe(
     'spec.initContainers[0].restartPolicyRules: Forbidden: may not be set for sidecar containers',
   );
 });

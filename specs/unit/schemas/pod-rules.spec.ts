@@ -2,15 +2,15 @@
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
-function refusal(spec: object): string {
+function validationError(spec: object): string {
   const containers = [{ name: 'a', image: 'a' }];
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers, ...spec } };
   const result = validate(pod, { strict: true });
   return isLeft(result) ? result.left.message.replace('Pod "web" is invalid: ', '') : 'valid';
 }
 
-const inContainer = (fields: object) => refusal({ containers: [{ name: 'a', image: 'a', ...fields }] });
-const inVolume = (fields: object) => refusal({ volumes: [{ name: 'v', ...fields }] });
+const inContainer = (fields: object) => validationError({ containers: [{ name: 'a', image: 'a', ...fields }] });
+const inVolume = (fields: object) => validationError({ volumes: [{ name: 'v', ...fields }] });
 const inProbe = (fields: object) =>
   inContainer({ livenessProbe: { exec: { command: ['true'] }, ...fields } });
 
@@ -19,10 +19,10 @@ const RANGE = 'must be between 1 and 65535, inclusive';
 
 type Row = [object, string | RegExp];
 
-function check(judge: (fields: object) => string) {
+function check(errorOf: (fields: object) => string) {
   return (fields: object, expected: string | RegExp) => {
-    if (typeof expected === 'string') expect(judge(fields)).toBe(expected);
-    else expect(judge(fields)).toMatch(expected);
+    if (typeof expected === 'string') expect(errorOf(fields)).toBe(expected);
+    else expect(errorOf(fields)).toMatch(expected);
   };
 }
 
@@ -128,7 +128,7 @@ test.each<Row>([
     'spec.securityContext.fsGroup: Invalid value: -1: must be between 0 and 2147483647, inclusive',
   ],
   [{ readinessGates: [{}] }, 'spec.readinessGates[0].conditionType: Required value'],
-])("validates the pod spec with Kubernetes' message (%#)", check(refusal));
+])("validates the pod spec with Kubernetes' message (%#)", check(validationError));
 
 test.each<Row>([
   [
@@ -251,7 +251,7 @@ test.each<Row>([
 
 test("requires hostPort to equal containerPort on the host network", () => {
   const containers = [{ name: 'a', image: 'a', ports: [{ containerPort: 80, hostPort: 81 }] }];
-  expect(refusal({ hostNetwork: true, containers })).toBe(
+  expect(validationError({ hostNetwork: true, containers })).toBe(
     'spec.containers[0].ports[0].containerPort: Invalid value: 80: must match `hostPort` when `hostNetwork` is true',
   );
 });
@@ -332,9 +332,9 @@ test.each<Row>([
 
 test("rejects duplicate volume names and invalid mounts", () => {
   const volumes = [{ name: 'v' }, { name: 'v' }];
-  expect(refusal({ volumes })).toBe('spec.volumes[1].name: Duplicate value: "v"');
+  expect(validationError({ volumes })).toBe('spec.volumes[1].name: Duplicate value: "v"');
   const mounts = (...volumeMounts: object[]) =>
-    refusal({ volumes: [{ name: 'v' }], containers: [{ name: 'a', image: 'a', volumeMounts }] });
+    validationError({ volumes: [{ name: 'v' }], containers: [{ name: 'a', image: 'a', volumeMounts }] });
   const mount = { name: 'v', mountPath: '/d' };
   const at = 'spec.containers[0].volumeMounts';
   expect(mounts(mount, mount)).toBe(`${at}[1].mountPath: Invalid value: "/d": must be unique`);
@@ -462,4 +462,4 @@ test.each<Row>([
     'spec.nodeName: Forbidden: cannot be set until all schedulingGates have been cleared',
   ],
   [{ schedulingGates: [{ name: 'g' }, { name: 'g' }] }, 'spec.schedulingGates[1]: Duplicate value: "g"'],
-])("validates scheduling constraints with Kubernetes' message (%#)", check(refusal));
+])("validates scheduling constraints with Kubernetes' message (%#)", check(validationError));

@@ -3,7 +3,7 @@
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
-function refusal(spec: object): string {
+function validationError(spec: object): string {
   const containers = [{ name: 'a', image: 'a' }];
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers, ...spec } };
   const result = validate(pod, { strict: true });
@@ -54,7 +54,7 @@ test.each([
   ],
   [{ claims: [{ name: 'gpu' }] }, `${at}.claims[0].name: Not found: "gpu"`],
 ])("validates the container resources %j", (resources, expected) => {
-  const found = refusal(withResources(resources));
+  const found = validationError(withResources(resources));
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
 });
@@ -65,8 +65,8 @@ test("a container's resource claims must be unique and declared by its pod", () 
     resourceClaims,
     ...withResources({ claims: names.map((name) => ({ name })) }),
   });
-  expect(refusal(claims('gpu'))).toBe('valid');
-  expect(refusal(claims('gpu', 'gpu'))).toBe(`${at}.claims[1]: Duplicate value: "gpu"`);
+  expect(validationError(claims('gpu'))).toBe('valid');
+  expect(validationError(claims('gpu', 'gpu'))).toBe(`${at}.claims[1]: Duplicate value: "gpu"`);
 });
 
 test.each([
@@ -85,11 +85,11 @@ test.each([
     'spec.overhead.limits[cpu]: Invalid value: "-1": must be greater than or equal to 0',
   ],
 ])("validates the pod-level resources %j", (spec, expected) => {
-  expect(refusal(spec)).toBe(expected);
+  expect(validationError(spec)).toBe(expected);
 });
 
 const inSecurity = (securityContext: object) =>
-  refusal({ containers: [{ name: 'a', image: 'a', securityContext }] });
+  validationError({ containers: [{ name: 'a', image: 'a', securityContext }] });
 const own = 'spec.containers[0].securityContext';
 const RANGE = 'must be between 0 and 2147483647, inclusive';
 
@@ -144,7 +144,7 @@ test.each([
   ],
   [{ sysctls: [{ value: '1' }] }, 'spec.securityContext.sysctls[0].name: Required value'],
 ])("validates the pod securityContext %j", (securityContext, expected) => {
-  const found = refusal({ securityContext });
+  const found = validationError({ securityContext });
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
 });
@@ -152,8 +152,8 @@ test.each([
 test("rejects a host port that is used twice with the same protocol", () => {
   const port = { containerPort: 80, hostPort: 8080 };
   expect(
-    refusal({ containers: [{ name: 'a', image: 'a', ports: [port, { ...port, containerPort: 81 }] }] }),
+    validationError({ containers: [{ name: 'a', image: 'a', ports: [port, { ...port, containerPort: 81 }] }] }),
   ).toBe('spec.containers[0].ports[1].hostPort: Duplicate value: "TCP//8080"');
   const other = { ...port, protocol: 'UDP' };
-  expect(refusal({ containers: [{ name: 'a', image: 'a', ports: [port, other] }] })).toBe('valid');
+  expect(validationError({ containers: [{ name: 'a', image: 'a', ports: [port, other] }] })).toBe('valid');
 });

@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { withJsonBody } from '../../../actors/kernel/api/yaml-body.ts';
 import { decodeBody } from '../../../gateway/bodies/decode.ts';
-import { addressOf } from '../../../messaging/client/target.ts';
+import { identifyObject } from '../../../messaging/client/target.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { parseManifests } from '../../../schemas/manifest.ts';
@@ -33,22 +33,22 @@ test('a password with any punctuation appears in no syntax error or warning', ()
     CANARY,
   );
   const noise = fc.string({ unit: marks, maxLength: 3 });
-  const places = fc.constantFrom(
+  const templates = fc.constantFrom(
     (text: string) => `stringData:\n  password: ${text}\n`,
     (text: string) => `stringData: { password: ${text} }\n`,
     (text: string) => `stringData:\n  password: "${text}"\n`,
     (text: string) => `{"stringData":{"password":${text}}}`,
   );
-  let refused = 0;
-  const property = fc.property(places, noise, noise, (place, before, after) => {
-    const text = place(`${before}${CANARY}${after}`);
-    const said: string[] = [];
-    const error = errorOf(() => orThrow(parseManifests(text, 'a', { onWarning: (one) => said.push(one) })));
-    if (error) refused += 1;
-    expect([error, ...said].join()).not.toContain(CANARY);
+  let rejected = 0;
+  const property = fc.property(templates, noise, noise, (template, before, after) => {
+    const text = template(`${before}${CANARY}${after}`);
+    const warnings: string[] = [];
+    const error = errorOf(() => orThrow(parseManifests(text, 'a', { onWarning: (one) => warnings.push(one) })));
+    if (error) rejected += 1;
+    expect([error, ...warnings].join()).not.toContain(CANARY);
   });
   fc.assert(property, { seed: 1, numRuns: 2_000 });
-  expect(refused).toBeGreaterThan(500);
+  expect(rejected).toBeGreaterThan(500);
 });
 
 test.each([`{"password":${CANARY}}`, `password: *${CANARY}`])("neither the HTTPS nor the NATS API quotes the malformed body %s", (text) => {
@@ -70,7 +70,7 @@ test.each<[unknown]>([
   [`password: ${CANARY}`],
 ])('an object without a type is not quoted: %j', (object) => {
   for (const error of [
-    errorOf(() => addressOf(object as KubeObject)),
+    errorOf(() => identifyObject(object as KubeObject)),
     errorOf(() => orThrow(validate(object, { strict: true }))),
   ]) {
     expect(error).toMatch(/is missing in|an object was expected/);

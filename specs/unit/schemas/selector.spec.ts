@@ -19,7 +19,7 @@ function read(text: string): Selector {
   return result.right;
 }
 
-const refusal = (text: string) => {
+const parseFailure = (text: string) => {
   const result = parseSelector(text);
   return isLeft(result) ? `${result.left.code} ${result.left.message}` : 'read';
 };
@@ -62,14 +62,14 @@ test.each([
   ['a in ()', "values: Invalid value: []: for 'in', 'notin' operators, values set can't be empty"],
   ['a>x', `values[0]: Invalid value: "x": for 'Gt', 'Lt' operators, the value must be an integer`],
 ])("rejects the selector %s", (text, reason) => {
-  expect(refusal(text)).toBe(`BAD_REQUEST unable to parse requirement: ${reason}`);
+  expect(parseFailure(text)).toBe(`BAD_REQUEST unable to parse requirement: ${reason}`);
 });
 
 test("rejects selector keys and values that are not valid labels", () => {
-  expect(refusal('a/b/c')).toMatch(
+  expect(parseFailure('a/b/c')).toMatch(
     /^BAD_REQUEST unable to parse requirement: key: Invalid value: "a\/b\/c": a qual/,
   );
-  expect(refusal('a=-x')).toMatch(
+  expect(parseFailure('a=-x')).toMatch(
     /parse requirement: values\[0\]\[a\]: Invalid value: "-x": a valid label must be/,
   );
 });
@@ -97,14 +97,14 @@ test("parsing a selector never throws, for any string", () => {
 });
 
 test("converts and validates LabelSelector objects", () => {
-  const of = (object: any) => {
+  const convert = (object: any) => {
     const result = selectorOf(object);
     return isLeft(result) ? result.left.message : result.right;
   };
-  expect(of(undefined)).toBe(NOTHING);
-  expect(of({})).toEqual(EVERYTHING);
+  expect(convert(undefined)).toBe(NOTHING);
+  expect(convert({})).toEqual(EVERYTHING);
   expect(matches(NOTHING, {})).toBe(false);
-  const selector = of({
+  const selector = convert({
     matchLabels: { app: 'web' },
     matchExpressions: [
       { key: 'tier', operator: 'In', values: ['a', 'b'] },
@@ -113,10 +113,10 @@ test("converts and validates LabelSelector objects", () => {
   }) as Selector;
   expect(formatSelector(selector)).toBe('app=web,!old,tier in (a,b)');
   expect(matches(selector, { app: 'web', tier: 'b' })).toBe(true);
-  expect(of({ matchExpressions: [{ key: 'a', operator: 'Like' }] })).toBe(
+  expect(convert({ matchExpressions: [{ key: 'a', operator: 'Like' }] })).toBe(
     '"Like" is not a valid label selector operator',
   );
-  expect(of({ matchExpressions: [{ key: 'a', operator: 'Exists', values: ['x'] }] })).toBe(
+  expect(convert({ matchExpressions: [{ key: 'a', operator: 'Exists', values: ['x'] }] })).toBe(
     'values: Invalid value: ["x"]: values set must be empty for exists and does not exist',
   );
 });

@@ -1,13 +1,13 @@
 // The defaults and validation of Services, Endpoints and EndpointSlices, with Kubernetes' messages.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import type { Kind } from '../../../schemas/kind.ts';
-import { carryService } from '../../../schemas/service/carry.ts';
+import { prepareServiceUpdate } from '../../../schemas/service/carry.ts';
 import { endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import { endpointsKind } from '../../../schemas/service/endpoints.ts';
 import { type Service, serviceKind } from '../../../schemas/service/kind.ts';
 import { validate, validateUpdate } from '../../../schemas/validate.ts';
 
-function judge(object: object, kind: Kind): any {
+function validated(object: object, kind: Kind): any {
   const result = validate(structuredClone(object), { strict: true, kind });
   return isLeft(result) ? result.left.message : result.right.object;
 }
@@ -17,12 +17,12 @@ const service = (spec: object, name = 's') => ({
   metadata: { name },
   spec,
 });
-const ofService = (spec: object) =>
-  String(judge(service(spec), serviceKind)).replace('Service "s" is invalid: ', '');
+const serviceError = (spec: object) =>
+  String(validated(service(spec), serviceKind)).replace('Service "s" is invalid: ', '');
 const PORTS = [{ port: 80 }];
 
 test("a Service gets Kubernetes' defaults", () => {
-  expect(judge(service({ ports: PORTS, selector: { app: 'web' } }), serviceKind).spec).toEqual({
+  expect(validated(service({ ports: PORTS, selector: { app: 'web' } }), serviceKind).spec).toEqual({
     type: 'ClusterIP',
     sessionAffinity: 'None',
     ports: [{ port: 80, protocol: 'TCP', targetPort: 80 }],
@@ -31,7 +31,7 @@ test("a Service gets Kubernetes' defaults", () => {
     ipFamilies: ['IPv4'],
     ipFamilyPolicy: 'SingleStack',
   });
-  const balanced = judge(
+  const balanced = validated(
     service({ ports: PORTS, type: 'LoadBalancer', sessionAffinity: 'ClientIP' }),
     serviceKind,
   ).spec;
@@ -40,9 +40,9 @@ test("a Service gets Kubernetes' defaults", () => {
     externalTrafficPolicy: 'Cluster',
     sessionAffinityConfig: { clientIP: { timeoutSeconds: 10_800 } },
   });
-  const headless = judge(service({ clusterIP: 'None' }), serviceKind).spec;
+  const headless = validated(service({ clusterIP: 'None' }), serviceKind).spec;
   expect(headless).toMatchObject({ clusterIP: 'None', clusterIPs: ['None'] });
-  const named = judge(service({ type: 'ExternalName', externalName: 'db.example.com.' }), serviceKind).spec;
+  const named = validated(service({ type: 'ExternalName', externalName: 'db.example.com.' }), serviceKind).spec;
   expect(named).toEqual({ type: 'ExternalName', externalName: 'db.example.com.', sessionAffinity: 'None' });
 });
 
@@ -164,21 +164,21 @@ test.each<[object, string]>([
     `spec.selector: Invalid value: "a b": name part ${NOT_QUALIFIED}`,
   ],
 ])("rejects an invalid Service with Kubernetes' message (%#)", (spec, expected) => {
-  expect(ofService(spec)).toBe(expected);
+  expect(serviceError(spec)).toBe(expected);
 });
 
 test("the name of a Service must be a DNS-1035 label", () => {
-  expect(judge(service({ ports: PORTS }, '1s'), serviceKind)).toBe(
+  expect(validated(service({ ports: PORTS }, '1s'), serviceKind)).toBe(
     'Service "1s" is invalid: metadata.name: Invalid value: "1s": a DNS-1035 label must consist of lower case ' +
       "alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character " +
       "(e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')",
   );
 });
 
-const stored = (spec: object): Service => judge(service(spec), serviceKind);
+const stored = (spec: object): Service => validated(service(spec), serviceKind);
 const changed = (before: Service, spec: object) => {
-  const wanted = carryService(before, service(spec) as Service);
-  const checked = judge(wanted, serviceKind);
+  const wanted = prepareServiceUpdate(before, service(spec) as Service);
+  const checked = validated(wanted, serviceKind);
   if (typeof checked === 'string') return checked.replace('Service "s" is invalid: ', '');
   const result = validateUpdate(before, checked);
   return isLeft(result) ? result.left.message.replace('Service "s" is invalid: ', '') : checked.spec;
@@ -231,7 +231,7 @@ test.each<[object[], string]>([
     'subsets[0].ports[0].name: Required value',
   ],
 ])("rejects invalid Endpoints with Kubernetes' message (%#)", (subsets, expected) => {
-  expect(String(judge(endpoints(subsets), endpointsKind)).replace('Endpoints "s" is invalid: ', '')).toBe(
+  expect(String(validated(endpoints(subsets), endpointsKind)).replace('Endpoints "s" is invalid: ', '')).toBe(
     expected,
   );
 });
@@ -259,6 +259,6 @@ test.each<[object, string]>([
   ],
   [{ ports: [{ name: 'a' }, { name: 'a' }] }, 'ports[1].name: Duplicate value: "a"'],
 ])("rejects an invalid EndpointSlice with Kubernetes' message (%#)", (fields, expected) => {
-  const found = String(judge(slice(fields), endpointSliceKind));
+  const found = String(validated(slice(fields), endpointSliceKind));
   expect(found.replace('EndpointSlice.discovery.k8s.io "s" is invalid: ', '')).toBe(expected);
 });

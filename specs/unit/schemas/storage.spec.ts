@@ -10,23 +10,23 @@ import {
   volume,
 } from '../../support/storage-world.ts';
 
-function judge(object: object): any {
+function validated(object: object): any {
   const result = validate(structuredClone(object), { strict: true });
   return isLeft(result) ? result.left.message.replace(/^.* is invalid: /, '') : result.right.object;
 }
-function judgeUpdate(before: object, after: object): string {
-  const result = validateUpdate(judge(before), judge(after));
+function updateError(before: object, after: object): string {
+  const result = validateUpdate(validated(before), validated(after));
   return isLeft(result) ? result.left.message.replace(/^.*? is invalid: /, '') : 'valid';
 }
 
 test("volumes, claims and StorageClasses get Kubernetes' defaults", () => {
-  expect(judge(volume('v', '1Gi')).spec).toMatchObject({
+  expect(validated(volume('v', '1Gi')).spec).toMatchObject({
     persistentVolumeReclaimPolicy: 'Retain',
     volumeMode: 'Filesystem',
     hostPath: { path: '/data/v', type: '' },
   });
-  expect(judge(claim('c', '1Gi')).spec).toMatchObject({ volumeMode: 'Filesystem' });
-  expect(judge(storageClass('s'))).toMatchObject({
+  expect(validated(claim('c', '1Gi')).spec).toMatchObject({ volumeMode: 'Filesystem' });
+  expect(validated(storageClass('s'))).toMatchObject({
     reclaimPolicy: 'Delete',
     volumeBindingMode: 'Immediate',
   });
@@ -59,7 +59,7 @@ test.each<[object, string]>([
     'spec.persistentVolumeReclaimPolicy: Unsupported value: "Keep": supported values: "Delete", "Recycle", "Retain"',
   ],
 ])("rejects a PersistentVolume with %j", (spec, expected) => {
-  expect(judge(volume('v', '1Gi', spec))).toBe(expected);
+  expect(validated(volume('v', '1Gi', spec))).toBe(expected);
 });
 
 test.each<[object, string]>([
@@ -79,13 +79,13 @@ test.each<[object, string]>([
     "spec.selector.matchExpressions[0].values: Required value: must be specified when `operator` is 'In' or 'NotIn'",
   ],
 ])("rejects a claim with %j", (spec, expected) => {
-  expect(judge(claim('c', '1Gi', spec))).toBe(expected);
+  expect(validated(claim('c', '1Gi', spec))).toBe(expected);
 });
 
 test("validates the template of an ephemeral volume like a claim", () => {
   const ephemeral = { volumeClaimTemplate: { spec: { accessModes: ['ReadWriteOnce'] } } };
   const spec = { containers: [{ name: 'a', image: 'a' }], volumes: [{ name: 'v', ephemeral }] };
-  expect(judge({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec })).toBe(
+  expect(validated({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec })).toBe(
     'spec.volumes[0].ephemeral.volumeClaimTemplate.spec.resources[storage]: Required value',
   );
 });
@@ -94,7 +94,7 @@ test("rejects an ephemeral volume whose generated claim name is too long", () =>
   const volumes = [{ name: 'v', ephemeral: { volumeClaimTemplate: { spec: claim('', '1Gi').spec } } }];
   const spec = { containers: [{ name: 'a', image: 'a' }], volumes };
   const name = 'p'.repeat(252);
-  expect(judge({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec })).toBe(
+  expect(validated({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec })).toBe(
     `spec.volumes[0].name: Invalid value: "v": PVC name "${name}-v": must be no more than 253 bytes`,
   );
 });
@@ -148,7 +148,7 @@ test.each<[string, object, object, string]>([
     'reclaimPolicy: Forbidden: updates to reclaimPolicy are forbidden.',
   ],
 ])("validates a storage update: %s", (_what, before, after, expected) => {
-  expect(judgeUpdate(before, after)).toBe(expected);
+  expect(updateError(before, after)).toBe(expected);
 });
 
 const GROUP = 'snapshot.storage.k8s.io';
@@ -156,11 +156,11 @@ const OF_SNAPSHOT = { apiGroup: GROUP, kind: 'VolumeSnapshot', name: 's' };
 
 test("mirrors a claim's dataSource and dataSourceRef", () => {
   for (const field of ['dataSource', 'dataSourceRef']) {
-    const { spec } = judge(claim('c', '1Gi', { [field]: OF_SNAPSHOT }));
+    const { spec } = validated(claim('c', '1Gi', { [field]: OF_SNAPSHOT }));
     expect([spec.dataSource, spec.dataSourceRef]).toEqual([OF_SNAPSHOT, OF_SNAPSHOT]);
   }
   const far = { ...OF_SNAPSHOT, namespace: 'other' };
-  expect(judge(claim('c', '1Gi', { dataSourceRef: far })).spec.dataSource).toBeUndefined();
+  expect(validated(claim('c', '1Gi', { dataSourceRef: far })).spec.dataSource).toBeUndefined();
 });
 
 test.each<[object, string]>([
@@ -194,7 +194,7 @@ test.each<[object, string]>([
     snapshotClass('c', { driver: 'd', deletionPolicy: 'Keep' }),
     'deletionPolicy: Unsupported value: "Keep": supported values: "Delete", "Retain"',
   ],
-])("rejects an invalid snapshot object or data source (%#)", (object, expected) => expect(judge(object)).toBe(expected));
+])("rejects an invalid snapshot object or data source (%#)", (object, expected) => expect(validated(object)).toBe(expected));
 
 test.each<[object, object, string]>([
   [
@@ -214,5 +214,5 @@ test.each<[object, object, string]>([
   ],
   [snapshotContent('c', 's'), snapshotContent('c', 's', { deletionPolicy: 'Retain' }), 'valid'],
 ])("enforces the immutable fields of snapshots and their contents (%#)", (before, after, expected) => {
-  expect(judgeUpdate(before, after)).toBe(expected);
+  expect(updateError(before, after)).toBe(expected);
 });

@@ -14,7 +14,7 @@ const POD = {
 
 const fieldsOf = (description: Description) => Object.keys(description.fields ?? {});
 
-const refusal = (value: unknown, strict = true) => {
+const validationError = (value: unknown, strict = true) => {
   const result = validate(value, { strict });
   return isLeft(result) ? `${result.left.code} ${result.left.message}` : 'valid';
 };
@@ -118,7 +118,7 @@ test("strict validation lists all unknown fields, and otherwise they are kept wi
     colour: 1,
     spec: { ...POD.spec, contaniers: [], volumes: [{ name: 'a', emptyDir: { size: 1 } }] },
   };
-  expect(refusal(pod)).toBe(
+  expect(validationError(pod)).toBe(
     'BAD_REQUEST Pod in version "v1" cannot be handled as a Pod: strict decoding error: ' +
       'unknown field "spec.contaniers", unknown field "spec.volumes[0].emptyDir.size", unknown field "colour"',
   );
@@ -146,7 +146,7 @@ test("a __proto__ key is an unknown field and does not pollute the object", () =
   expect(warnings).toEqual(['unknown field "spec.__proto__"']);
   expect((object.spec as any).hostNetwork).toBeUndefined();
   const labels = JSON.parse('{"__proto__": "x"}');
-  expect(refusal({ ...POD, metadata: { name: 'web', labels } })).toMatch(
+  expect(validationError({ ...POD, metadata: { name: 'web', labels } })).toMatch(
     /unknown field "metadata.labels\[__proto__\]"$/,
   );
 });
@@ -197,8 +197,8 @@ test.each([
     'INVALID Namespace "a" is invalid: metadata.namespace: Forbidden: not allowed on this type',
   ],
 ])("rejects a value with a missing or invalid kind or metadata (%#)", (value, text) => {
-  if (text instanceof RegExp) expect(refusal(value)).toMatch(text);
-  else expect(refusal(value)).toBe(text);
+  if (text instanceof RegExp) expect(validationError(value)).toMatch(text);
+  else expect(validationError(value)).toBe(text);
 });
 
 test("a validation error has its causes in the Status, as in Kubernetes", () => {
@@ -220,11 +220,11 @@ test("a validation error has its causes in the Status, as in Kubernetes", () => 
 
 test("rejects input that is too deep, too long or has too many errors with a short message", () => {
   const deep = JSON.parse(`${'['.repeat(100_000)}${']'.repeat(100_000)}`);
-  expect(refusal({ ...POD, extra: deep })).toBe('BAD_REQUEST the object is nested more than 64 levels deep');
-  expect(refusal({ a: deep })).toBe("BAD_REQUEST Object 'Kind' is missing in '{}'");
-  expect(refusal({ ...POD, spec: 'x'.repeat(1_000_000) }).length).toBeLessThan(1000);
+  expect(validationError({ ...POD, extra: deep })).toBe('BAD_REQUEST the object is nested more than 64 levels deep');
+  expect(validationError({ a: deep })).toBe("BAD_REQUEST Object 'Kind' is missing in '{}'");
+  expect(validationError({ ...POD, spec: 'x'.repeat(1_000_000) }).length).toBeLessThan(1000);
   const containers = Array(10_000).fill({ name: 'a' });
-  expect(refusal({ ...POD, spec: { containers } }).match(/Required value|Duplicate/g)).toHaveLength(100);
+  expect(validationError({ ...POD, spec: { containers } }).match(/Required value|Duplicate/g)).toHaveLength(100);
 });
 
 test("validation never throws and never accepts a malformed Pod, for any value", () => {
@@ -259,7 +259,7 @@ test("validates Nodes, Namespaces and Events", () => {
   const event = { apiVersion: 'v1', kind: 'Event', metadata, involvedObject: { kind: 'Pod' }, count: 1 };
   expect(accepted(event).object).toMatchObject({ count: 1, metadata: { namespace: 'default' } });
   expect(
-    refusal({ apiVersion: 'v1', kind: 'Node', metadata, status: { capacity: { cpu: 'lots' } } }),
+    validationError({ apiVersion: 'v1', kind: 'Node', metadata, status: { capacity: { cpu: 'lots' } } }),
   ).toMatch(
     /^INVALID Node "n1" is invalid: status\.capacity\[cpu\]: Invalid value: "lots": quantities must match/,
   );

@@ -2,7 +2,7 @@
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { validate } from '../../../schemas/validate.ts';
 
-function refusal(spec: object): string {
+function validationError(spec: object): string {
   const containers = [{ name: 'a', image: 'a' }];
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers, ...spec } };
   const result = validate(pod, { strict: true });
@@ -50,7 +50,7 @@ test.each([
     `${V}.downwardAPI.items[0].fieldRef.fieldPath: Unsupported value: "status.podIP"`,
   ],
 ])("validates the volume source %j", (source, expected) => {
-  const text = refusal({ volumes: [{ name: 'v', ...source }] });
+  const text = validationError({ volumes: [{ name: 'v', ...source }] });
   if (expected === 'valid') expect(text).toBe('valid');
   else expect(text).toContain(expected);
 });
@@ -77,7 +77,7 @@ test.each([
   [{ recursiveReadOnly: 'IfPossible', readOnly: true }, 'valid'],
 ])("validates the volume mount %j", (mount, expected) => {
   const volumeMounts = [{ name: 'v', mountPath: '/v', ...mount }];
-  const text = refusal({
+  const text = validationError({
     volumes: [{ name: 'v', emptyDir: {} }],
     containers: [{ name: 'a', image: 'a', volumeMounts }],
   });

@@ -103,8 +103,8 @@ test.each<[string, object, RegExp]>([
     { minReadySeconds: 600 },
     /spec\.progressDeadlineSeconds: Invalid value: 600: must be greater than minReadySeconds/,
   ],
-])("rejects an invalid Deployment: %s", (_what, more, words) => {
-  expect(messageOf(deployment(1, more))).toMatch(words);
+])("rejects an invalid Deployment: %s", (_what, more, expected) => {
+  expect(messageOf(deployment(1, more))).toMatch(expected);
 });
 
 test("a ReplicaSet has the same rules as a Deployment, and the selector of both is immutable", () => {
@@ -112,14 +112,14 @@ test("a ReplicaSet has the same rules as a Deployment, and the selector of both 
   expect(messageOf(replicaSet(1, { selector: {} }))).toMatch(/empty selector is invalid for deployment/);
   const labels = { app: 'web', tier: 'front' };
   const changed = { selector: { matchLabels: labels }, template: template('nginx', labels) };
-  for (const make of [replicaSet, deployment]) {
-    const outcome = validateUpdate(make(1), make(1, changed));
+  for (const build of [replicaSet, deployment]) {
+    const outcome = validateUpdate(build(1), build(1, changed));
     expect(isLeft(outcome) && outcome.left.message).toMatch(/spec\.selector: .*: field is immutable/);
-    expect(isLeft(validateUpdate(make(1), make(5)))).toBe(false);
+    expect(isLeft(validateUpdate(build(1), build(5)))).toBe(false);
   }
 });
 
-const refusedBy = (kind: string, more: object) => messageOf({ ...daemonSet(more), kind });
+const errorAs = (kind: string, more: object) => messageOf({ ...daemonSet(more), kind });
 
 test.each<[string, object, RegExp]>([
   ['DaemonSet', { selector: {} }, /empty selector is invalid for daemonset/],
@@ -139,8 +139,8 @@ test.each<[string, object, RegExp]>([
     { updateStrategy: { type: 'OnDelete', rollingUpdate: {} } },
     /rollingUpdate: Invalid value: {}: only allowed for updateStrategy 'RollingUpdate'/,
   ],
-])("rejects a %s with %j", (kind, more, words) => {
-  expect(refusedBy(kind, more)).toMatch(words);
+])("rejects a %s with %j", (kind, more, expected) => {
+  expect(errorAs(kind, more)).toMatch(expected);
 });
 
 test("a StatefulSet's containers may mount its claim templates, but not undeclared volumes", () => {
@@ -151,8 +151,8 @@ test("a StatefulSet's containers may mount its claim templates, but not undeclar
       spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
     },
   ];
-  expect(refusedBy('StatefulSet', { ...spec({ containers }), volumeClaimTemplates: claims })).toBe('fine');
-  expect(refusedBy('StatefulSet', spec({ containers }))).toMatch(
+  expect(errorAs('StatefulSet', { ...spec({ containers }), volumeClaimTemplates: claims })).toBe('fine');
+  expect(errorAs('StatefulSet', spec({ containers }))).toMatch(
     /volumeMounts\[0\]\.name: Not found: "data"/,
   );
 });

@@ -1,10 +1,10 @@
 // The load balancer address pool: its syntax, the choice of an address, and the choice of the announcing node.
 import fc from 'fast-check';
-import { poolConfig, poolIn } from '../../../actors/service/load-balancer/config.ts';
+import { poolConfig, readPoolConfig } from '../../../actors/service/load-balancer/config.ts';
 import { announcerFor, planAddress } from '../../../actors/service/load-balancer/plan.ts';
 import { balancerPool } from '../../../actors/service/load-balancer/pool.ts';
-import { offersFor } from '../../../actors/service/ranges.ts';
-import { loadBalancerPoolOf } from '../../../cli/up/service-flags.ts';
+import { allocationOrder } from '../../../actors/service/ranges.ts';
+import { parseLoadBalancerPool } from '../../../cli/up/service-flags.ts';
 
 const SERVICES = '10.96.0.0/16';
 
@@ -20,17 +20,17 @@ test.each([
   expect(['192.0.2.200', 'x', '', '999.0.2.1'].map((address) => pool.indexOf(address))).toEqual(
     Array(4).fill(undefined),
   );
-  expect([...offersFor('a/b', pool)].sort()).toEqual([...expected].sort());
+  expect([...allocationOrder('a/b', pool)].sort()).toEqual([...expected].sort());
 });
 
 test.each(['x', '192.0.2.9-192.0.2.1', '192.0.2.0/33', '192.0.2.0/x', '1-2-3', 'fd00::/64', '10.0.0.0/8'])(
   "rejects the pool %s",
   (text) => {
     expect(() => balancerPool(text)).toThrow(`load balancer pool: Invalid value: "${text}": must `);
-    expect(() => loadBalancerPoolOf({ loadBalancerPool: text }, 'up')).toThrow(
+    expect(() => parseLoadBalancerPool({ loadBalancerPool: text }, 'up')).toThrow(
       'for "--load-balancer-pool" flag: must ',
     );
-    expect(poolIn({ data: { pool: text } } as any, SERVICES)).toMatchObject({ pool: undefined });
+    expect(readPoolConfig({ data: { pool: text } } as any, SERVICES)).toMatchObject({ pool: undefined });
   },
 );
 
@@ -39,19 +39,19 @@ test.each(['10.96.0.0/24', '10.95.255.250-10.96.0.0', '192.0.2.1,10.96.255.255']
   (text) => {
     const problem = `load balancer pool: Invalid value: "${text}": must not overlap ${SERVICES}, the Service CIDR`;
     const where = 'pool in configmap kube-system/load-balancer';
-    expect(poolIn(poolConfig(text), SERVICES)).toEqual({ pool: undefined, problem: `${where}: ${problem}` });
-    expect(poolIn(poolConfig(text), '10.97.0.0/16').pool?.text).toBe(text);
+    expect(readPoolConfig(poolConfig(text), SERVICES)).toEqual({ pool: undefined, problem: `${where}: ${problem}` });
+    expect(readPoolConfig(poolConfig(text), '10.97.0.0/16').pool?.text).toBe(text);
     const flags = { loadBalancerPool: text };
-    expect(loadBalancerPoolOf(flags, 'up')).toBe(text);
-    expect(() => loadBalancerPoolOf({ ...flags, serviceClusterIpRange: SERVICES }, 'up')).toThrow(
+    expect(parseLoadBalancerPool(flags, 'up')).toBe(text);
+    expect(() => parseLoadBalancerPool({ ...flags, serviceClusterIpRange: SERVICES }, 'up')).toThrow(
       `for "--load-balancer-pool" flag: must not overlap ${SERVICES}`,
     );
   },
 );
 
 test("reads the pool from its ConfigMap", () => {
-  expect(poolIn(poolConfig('192.0.2.0/30'), SERVICES).pool?.size).toBe(4);
-  expect(poolIn(undefined, SERVICES)).toEqual({
+  expect(readPoolConfig(poolConfig('192.0.2.0/30'), SERVICES).pool?.size).toBe(4);
+  expect(readPoolConfig(undefined, SERVICES)).toEqual({
     pool: undefined,
     problem: 'no address pool is configured: no pool in configmap kube-system/load-balancer',
   });
@@ -78,13 +78,13 @@ test.each<[object, string | undefined, () => boolean, object]>([
     free,
     { problem: 'requested address 1.2.3.4 is not in the pool 192.0.2.0/31' },
   ],
-])("plans the address of a Service (%#)", (spec, had, isFree, expected) => {
-  expect(planAddress(service(spec), had, now, isFree)).toEqual(expected);
+])("plans the address of a Service (%#)", (spec, current, isFree, expected) => {
+  expect(planAddress(service(spec), current, now, isFree)).toEqual(expected);
 });
 
 test("keeps an assigned address while there is no pool, even if another is requested", () => {
   const none = { pool: undefined, problem: 'no pool' };
-  const plan = (had?: string) => planAddress(service({ loadBalancerIP: '192.0.2.0' }), had, none, free);
+  const plan = (current?: string) => planAddress(service({ loadBalancerIP: '192.0.2.0' }), current, none, free);
   expect([plan('192.0.2.1'), plan()]).toEqual([
     { keep: '192.0.2.1', problem: 'no pool' },
     { problem: 'no pool' },

@@ -1,5 +1,5 @@
 // LoadBalancer Services: each gets its own address from the pool, and a node that announces it.
-import { claimKey, take } from '../../../actors/service/claim-key.ts';
+import { allocationKey, tryAllocate } from '../../../actors/service/claim-key.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
@@ -33,7 +33,7 @@ const addressOf = ({ status }: any): string | undefined => status.loadBalancer.i
 const conditionOf = ({ status }: any) =>
   status.conditions?.map(({ type, status, reason }: any) => [type, status, reason]);
 async function holderOf(address: string): Promise<string | undefined> {
-  const entry = await bucket.get(claimKey('balancer', address));
+  const entry = await bucket.get(allocationKey('balancer', address));
   return entry?.operation === 'put'
     ? JSON.parse(Buffer.from(entry.value).toString()).object.spec.service
     : undefined;
@@ -103,14 +103,14 @@ describe('with a pool', () => {
     await until(Promise.all(names.map((name) => client.create(service(name)))));
     await settle();
     const all = await Promise.all(names.map(get));
-    const given = all.filter(addressOf);
-    expect(new Set(given.map(addressOf)).size).toBe(4);
-    expect(given).toHaveLength(4);
+    const assigned = all.filter(addressOf);
+    expect(new Set(assigned.map(addressOf)).size).toBe(4);
+    expect(assigned).toHaveLength(4);
     const waiting = all.find((one) => !addressOf(one));
     expect(waiting.status.conditions[0].message).toBe(`address pool ${POOL} is exhausted`);
-    await until(client.delete('services', given[0].metadata.name));
+    await until(client.delete('services', assigned[0].metadata.name));
     await settle();
-    const now = await Promise.all(names.filter((name) => name !== given[0].metadata.name).map(get));
+    const now = await Promise.all(names.filter((name) => name !== assigned[0].metadata.name).map(get));
     expect(new Set(now.map(addressOf).filter(Boolean)).size).toBe(4);
   });
 
@@ -168,15 +168,15 @@ describe('with a pool', () => {
     await create('web');
     const [n1, n2] = [await world.agent('n1'), await world.agent('n2')];
     const announcer = async () => (await get('web')).status.loadBalancer.announcedBy;
-    const say = async (agent: typeof n1, status: string) => {
+    const reportCondition = async (agent: typeof n1, status: string) => {
       await until(agent.register([{ type: 'LoadBalancersUnavailable', status }]));
       await settle();
       return announcer();
     };
     expect(await announcer()).toBe('n1');
-    expect(await say(n1, 'True')).toBe('n2');
-    expect(await say(n2, 'True')).toBeUndefined();
-    expect(await say(n1, 'False')).toBe('n1');
+    expect(await reportCondition(n1, 'True')).toBe('n2');
+    expect(await reportCondition(n2, 'True')).toBeUndefined();
+    expect(await reportCondition(n1, 'False')).toBe('n1');
   });
 
   test("stops announcing from a lost node, and keeps the address", async () => {
@@ -234,7 +234,7 @@ describe('with a pool', () => {
   });
 
   test("frees a leaked address allocation", async () => {
-    await until(take(bucket, 'balancer', '192.0.2.3', { namespace: 'default', service: 'ghost', uid: 'u' }));
+    await until(tryAllocate(bucket, 'balancer', '192.0.2.3', { namespace: 'default', service: 'ghost', uid: 'u' }));
     expect(await holderOf('192.0.2.3')).toBe('ghost');
     const address = addressOf(await create('web'))!;
     await world.clock.advance(130_000);
@@ -260,18 +260,18 @@ test("an invalid or recreated pool keeps existing addresses, and a different ran
     const web = await get('web');
     return [addressOf(web), web.status.loadBalancer.announcedBy, web.status.conditions[0].message];
   };
-  const fine = [address, 'n1', `${address}; announced by node n1`];
+  const healthy = [address, 'n1', `${address}; announced by node n1`];
   await until(client.apply(config('192.0.2.0/33')));
   const problem = /; pool in configmap kube-system\/load-balancer: .*Invalid value: "192\.0\.2\.0\/33"/;
   expect(await now()).toEqual([address, 'n1', expect.stringMatching(problem)]);
   expect((await eventsOf('web'))[1]).toMatch(/^Warning SyncLoadBalancerFailed: .*"192\.0\.2\.0\/33"/);
   await until(client.apply(config(POOL)));
-  expect(await now()).toEqual(fine);
+  expect(await now()).toEqual(healthy);
   await until(client.delete('configmaps', 'kube-system/load-balancer'));
   expect(await now()).toEqual([address, 'n1', expect.stringMatching(/; no address pool is configured: /)]);
   expect(await holderOf(address)).toBe('web');
   await until(client.apply(config(POOL)));
-  expect(await now()).toEqual(fine);
+  expect(await now()).toEqual(healthy);
   await until(client.apply(config('198.51.100.1')));
   expect((await now())[0]).toBe('198.51.100.1');
 });

@@ -1,7 +1,7 @@
 // Cluster IP and node port allocation: allocated before the Service is stored, released when no longer needed, and
 // freed if leaked.
-import { claimKey, letGo, take } from '../../../actors/service/claim-key.ts';
-import { UNHELD_MS } from '../../../actors/service/sweep.ts';
+import { allocationKey, releaseAllocation, tryAllocate } from '../../../actors/service/claim-key.ts';
+import { LEAK_GRACE_MS } from '../../../actors/service/sweep.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -20,7 +20,7 @@ const service = (name: string, spec: object = {}): KubeObject => ({
 const until = <T>(promise: Promise<T>) => world.clock.until(promise);
 const create = (name: string, spec?: object): Promise<any> => until(client.create(service(name, spec)));
 const holder = async (kind: 'address' | 'port', value: string) => {
-  const entry = await bucket.get(claimKey(kind, value));
+  const entry = await bucket.get(allocationKey(kind, value));
   if (entry?.operation !== 'put') return undefined;
   return JSON.parse(Buffer.from(entry.value).toString()).object.spec.service;
 };
@@ -55,12 +55,12 @@ test("recreates a deleted `kubernetes` Service with the same IP", async () => {
 test("50 concurrent creates never share an IP, and fail when the range is full", async () => {
   const names = Array.from({ length: 50 }, (_, i) => `s${i}`);
   const results = await until(Promise.allSettled(names.map((name) => client.create(service(name)))));
-  const given = results.flatMap((one) =>
+  const allocated = results.flatMap((one) =>
     one.status === 'fulfilled' ? [(one.value as any).spec.clusterIP] : [],
   );
   // The range has 30 addresses, and the `kubernetes` Service uses one.
-  expect(given).toHaveLength(29);
-  expect(new Set(given).size).toBe(29);
+  expect(allocated).toHaveLength(29);
+  expect(new Set(allocated).size).toBe(29);
   const errors = results.flatMap((one) => (one.status === 'rejected' ? [one.reason.message] : []));
   expect(new Set(errors)).toEqual(new Set(['failed to allocate a serviceIP: range is full']));
 });
@@ -95,8 +95,8 @@ test.each([
 });
 
 test("allocates one unique node port per port, honouring requested ones", async () => {
-  const asked = await create('asked', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] });
-  expect(asked.spec.ports[0].nodePort).toBe(30_001);
+  const requested = await create('asked', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] });
+  expect(requested.spec.ports[0].nodePort).toBe(30_001);
   await expect(create('late', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] })).rejects.toThrow(
     'Service "late" is invalid: spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated',
   );
@@ -233,11 +233,11 @@ test("releases a node port or IP as soon as the Service no longer needs it", asy
 test("a stale release does not free a port that was allocated again", async () => {
   const web = { namespace: 'default', service: 'web', uid: 'u' };
   const port = { kind: 'port', value: '30001' } as const;
-  const takeIt = () => until(take(bucket, port.kind, port.value, web));
-  await takeIt();
+  const allocatePort = () => until(tryAllocate(bucket, port.kind, port.value, web));
+  await allocatePort();
   const decidedAt = await until(bucket.lastRevision());
-  await takeIt();
-  await until(letGo(bucket, port, web, decidedAt));
+  await allocatePort();
+  await until(releaseAllocation(bucket, port, web, decidedAt));
   expect(await holder('port', '30001')).toBe('web');
   // The port is allocated again while the delete is in flight.
   let arrive = () => {};
@@ -251,24 +251,24 @@ test("a stale release does not free a port that was allocated again", async () =
       return bucket.delete(key, revision);
     },
   } as unknown as Bucket;
-  const release = letGo(slow, port, web, await until(bucket.lastRevision()));
+  const release = releaseAllocation(slow, port, web, await until(bucket.lastRevision()));
   await world.clock.advance(10);
-  await takeIt();
+  await allocatePort();
   arrive();
   await until(release);
   expect(await holder('port', '30001')).toBe('web');
-  await until(letGo(bucket, port, web, await until(bucket.lastRevision())));
+  await until(releaseAllocation(bucket, port, web, await until(bucket.lastRevision())));
   expect(await holder('port', '30001')).toBeUndefined();
 });
 
 test("a rejected Service keeps no allocations", async () => {
   const ports = [{ port: 80, nodePort: 30_001 }];
   await create('owner', { type: 'NodePort', ports });
-  const wanted = [
+  const requestedPorts = [
     { name: 'a', port: 81, nodePort: 30_002 },
     ...ports.map((port) => ({ name: 'b', ...port })),
   ];
-  const refused = create('refused', { type: 'NodePort', clusterIP: '10.96.0.20', ports: wanted });
+  const refused = create('refused', { type: 'NodePort', clusterIP: '10.96.0.20', ports: requestedPorts });
   await expect(refused).rejects.toThrow('provided port is already allocated');
   expect([await holder('address', '10.96.0.20'), await holder('port', '30002')]).toEqual([
     undefined,
@@ -276,7 +276,7 @@ test("a rejected Service keeps no allocations", async () => {
   ]);
   // A rejected update keeps the allocations that the Service already had.
   const web = await create('web', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_002 }] });
-  await expect(until(client.patch('services', 'web', { spec: { ports: wanted } }))).rejects.toThrow();
+  await expect(until(client.patch('services', 'web', { spec: { ports: requestedPorts } }))).rejects.toThrow();
   expect([await holder('address', web.spec.clusterIP), await holder('port', '30002')]).toEqual([
     'web',
     'web',
@@ -293,28 +293,28 @@ test("allocates an IP when an ExternalName Service becomes ClusterIP", async () 
 
 test("frees an allocation whose Service was never stored, and keeps one whose Service exists", async () => {
   const ghost = { namespace: 'default', service: 'ghost', uid: 'u' };
-  expect(await until(take(bucket, 'address', '10.96.0.9', ghost))).toMatchObject({ isNew: true });
+  expect(await until(tryAllocate(bucket, 'address', '10.96.0.9', ghost))).toMatchObject({ isNew: true });
   await create('web', { clusterIP: '10.96.0.10' });
-  await world.clock.advance(UNHELD_MS / 2);
+  await world.clock.advance(LEAK_GRACE_MS / 2);
   expect(await holder('address', '10.96.0.9')).toBe('ghost');
-  await world.clock.advance(2 * UNHELD_MS);
+  await world.clock.advance(2 * LEAK_GRACE_MS);
   expect(await holder('address', '10.96.0.9')).toBeUndefined();
   expect(await holder('address', '10.96.0.10')).toBe('web');
 });
 
 test("gives up after five writes with an unknown outcome", async () => {
   const unsure = new TroupeError('UNSURE', 'no answer');
-  let asked = 0;
+  let requested = 0;
   const silent = {
     get: async () => undefined,
     update: async () => {
-      asked += 1;
+      requested += 1;
       throw unsure;
     },
   } as unknown as Bucket;
   const ghost = { namespace: 'default', service: 'ghost', uid: 'u' };
-  await expect(take(silent, 'address', '10.96.0.9', ghost)).rejects.toBe(unsure);
-  expect(asked).toBe(5);
+  await expect(tryAllocate(silent, 'address', '10.96.0.9', ghost)).rejects.toBe(unsure);
+  expect(requested).toBe(5);
 });
 
 test("a reapply keeps the cluster IP, and a dry run allocates nothing", async () => {

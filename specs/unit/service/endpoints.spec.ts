@@ -23,16 +23,16 @@ async function pod(name: string, ip: string, more: { ready?: boolean; port?: num
   const ports = [{ name: 'web', containerPort: port }];
   const body = podNamed(name, { containers: [{ name: 'main', image: 'nginx', ports }], ...spec });
   body.metadata.labels = { app: 'web' };
-  const made: any = await until(client.create(body));
+  const created: any = await until(client.create(body));
   await world.clock.advance(50);
-  await say(made, ip, ready);
-  return made as KubeObject;
+  await reportStatus(created, ip, ready);
+  return created as KubeObject;
 }
 
-async function say(made: KubeObject, ip: string, ready: boolean): Promise<void> {
+async function reportStatus(created: KubeObject, ip: string, ready: boolean): Promise<void> {
   const conditions = [{ type: 'Ready', status: ready ? 'True' : 'False' }];
   const status = { phase: 'Running', podIP: ip, podIPs: [{ ip }], conditions };
-  await until(agent.report(made, status));
+  await until(agent.report(created, status));
   await world.clock.advance(50);
 }
 
@@ -46,8 +46,8 @@ async function endpointsIn(name: string): Promise<string[]> {
   const all = (await slicesOf(name)).flatMap(({ endpoints }) => endpoints);
   return all
     .map(({ addresses, conditions = {} }) => {
-      const true_ = Object.entries(conditions).filter(([, value]) => value);
-      return [addresses[0], ...true_.map(([word]) => word)].join(' ');
+      const trueConditions = Object.entries(conditions).filter(([, value]) => value);
+      return [addresses[0], ...trueConditions.map(([word]) => word)].join(' ');
     })
     .sort();
 }
@@ -75,9 +75,9 @@ test("marks only ready, non-terminating pods as ready endpoints", async () => {
       ports: [{ name: 'http', port: 8080, protocol: 'TCP' }],
     },
   ]);
-  await say(a, '10.0.0.1', false);
+  await reportStatus(a, '10.0.0.1', false);
   expect(await endpointsIn('web')).toEqual(['10.0.0.1', '10.0.0.2']);
-  await say(a, '10.0.0.1', true);
+  await reportStatus(a, '10.0.0.1', true);
   agent.lingering = true;
   await until(client.delete('pods', 'a'));
   await world.clock.advance(50);
@@ -86,7 +86,7 @@ test("marks only ready, non-terminating pods as ready endpoints", async () => {
 });
 
 test("slices carry their Service's labels, are owned by it, and are deleted with it", async () => {
-  const made: any = await until(client.create(service('web', {})));
+  const created: any = await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const [slice] = await slicesOf('web');
   expect(slice!.metadata).toMatchObject({
@@ -96,7 +96,7 @@ test("slices carry their Service's labels, are owned by it, and are deleted with
       'kubernetes.io/service-name': 'web',
       'endpointslice.kubernetes.io/managed-by': 'endpointslice-controller.k8s.io',
     },
-    ownerReferences: [{ kind: 'Service', name: 'web', uid: made.metadata.uid, controller: true }],
+    ownerReferences: [{ kind: 'Service', name: 'web', uid: created.metadata.uid, controller: true }],
   });
   expect(slice!.endpoints[0]).toMatchObject({ nodeName: 'n1', targetRef: { kind: 'Pod', name: 'a' } });
   await until(client.delete('services', 'web'));
@@ -297,8 +297,8 @@ test("restores a slice that is modified or deleted", async () => {
 
 test.each<[string, object]>([
   ['its Service', { 'kubernetes.io/service-name': null }],
-  ['whose it is', { 'endpointslice.kubernetes.io/managed-by': null }],
-  ['everything', { 'kubernetes.io/service-name': null, 'endpointslice.kubernetes.io/managed-by': null }],
+  ['its manager', { 'endpointslice.kubernetes.io/managed-by': null }],
+  ['both labels', { 'kubernetes.io/service-name': null, 'endpointslice.kubernetes.io/managed-by': null }],
   ['another Service', { 'kubernetes.io/service-name': 'other' }],
 ])("replaces a slice after a label change that affects %s", async (_what, labels) => {
   await until(client.create(service('web', {})));
@@ -347,7 +347,7 @@ test("publishing one of a pod's many Services does not reconcile the others agai
   await world.clock.advance(20_000);
   const names = Array.from({ length: 50 }, (_, index) => `web${index}`);
   for (const name of names) await until(client.create(service(name, {})));
-  const made = await pod('a', '10.0.0.1');
+  const created = await pod('a', '10.0.0.1');
   // Delay the writes so that they are stored one after another.
   let delayMs = 0;
   world.network.faults = {
@@ -357,12 +357,12 @@ test("publishing one of a pod's many Services does not reconcile the others agai
       return { delayMs };
     },
   };
-  const asked = jest.spyOn(EndpointSet, 'observe');
-  await say(made, '10.0.0.1', false);
+  const observe = jest.spyOn(EndpointSet, 'observe');
+  await reportStatus(created, '10.0.0.1', false);
   await world.clock.advance(500);
   expect(await endpointsIn('web0')).toEqual(['10.0.0.1']);
-  const looks = [...asked.mock.calls];
-  asked.mockRestore();
+  const observations = [...observe.mock.calls];
+  observe.mockRestore();
   // Once for the pod, once for the Endpoints commit, and once for the slice.
-  expect(looks.length).toBeLessThanOrEqual(3 * names.length);
+  expect(observations.length).toBeLessThanOrEqual(3 * names.length);
 });

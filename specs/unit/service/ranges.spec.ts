@@ -1,6 +1,6 @@
 // The pools of cluster IPs and node ports.
 import fc from 'fast-check';
-import { addressPool, offersFor, portPool } from '../../../actors/service/ranges.ts';
+import { addressPool, allocationOrder, portPool } from '../../../actors/service/ranges.ts';
 
 test.each([
   ['10.96.0.0/16', 65_534, 256, '10.96.0.1', '10.96.255.254'],
@@ -36,8 +36,8 @@ test("offers every value once, in an order derived from the name, with the reser
   fc.assert(
     fc.property(fc.string(), fc.integer({ min: 1, max: 400 }), (name, size) => {
       const pool = portPool(`1000-${999 + size}`);
-      const offers = [...offersFor(name, pool)];
-      expect(offers).toEqual([...offersFor(name, pool)]);
+      const offers = [...allocationOrder(name, pool)];
+      expect(offers).toEqual([...allocationOrder(name, pool)]);
       expect(new Set(offers).size).toBe(size);
       const reserved = offers.filter((port) => pool.indexOf(port)! < pool.reserved);
       expect(offers.slice(size - pool.reserved)).toEqual(reserved);

@@ -1,6 +1,6 @@
 // Service ranges are cluster-wide. The first host stores them, and every host allocates from the stored ranges.
 import { checkedRanges } from '../../../actors/service/settled.ts';
-import { servicesOf, serviceWords } from '../../../cli/up/service-flags.ts';
+import { parseServiceRangeFlags, serviceArguments } from '../../../cli/up/service-flags.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
 const NARROW = { network: '10.97.0.0/28', nodePorts: '31000-31010' };
@@ -17,9 +17,9 @@ test("a host without configured ranges uses the stored ones, even after all host
   await world.clock.until(first.stop());
   await world.host('h2');
   await world.host('h3', { services: { network: '10.97.0.5/28' } });
-  const made: any = await world.clock.until(world.client().create(service('web')));
-  expect(made.spec.clusterIP).toMatch(/^10\.97\.0\.\d+$/);
-  expect(made.spec.ports[0].nodePort).toBeGreaterThanOrEqual(31_000);
+  const created: any = await world.clock.until(world.client().create(service('web')));
+  expect(created.spec.clusterIP).toMatch(/^10\.97\.0\.\d+$/);
+  expect(created.spec.ports[0].nodePort).toBeGreaterThanOrEqual(31_000);
   const bucket = await world.clock.until(world.of('spec').store.bucket('troupe_spec'));
   const entry = await bucket.get('clusters._.spec');
   expect(JSON.parse(Buffer.from(entry!.value).toString()).object.spec).toEqual({
@@ -53,18 +53,18 @@ test.each([
 
 test("refuses one of two hosts that start concurrently with different ranges", async () => {
   const world = new KernelWorld();
-  const begun = await Promise.allSettled([
+  const results = await Promise.allSettled([
     world.host('h1', { services: { network: '10.97.0.0/24' } }),
     world.host('h2', { services: { network: '10.98.0.0/24' } }),
   ]);
-  expect(begun.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+  expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
 });
 
 test("parses and forwards the range flags", () => {
-  expect(servicesOf({}, 'up')).toBeUndefined();
+  expect(parseServiceRangeFlags({}, 'up')).toBeUndefined();
   const flags = { serviceClusterIpRange: '10.97.3.0/16', serviceNodePortRange: '40000-40100' };
-  expect(servicesOf(flags, 'up')).toEqual({ network: '10.97.0.0/16', nodePorts: '40000-40100' });
-  expect(serviceWords(flags)).toEqual([
+  expect(parseServiceRangeFlags(flags, 'up')).toEqual({ network: '10.97.0.0/16', nodePorts: '40000-40100' });
+  expect(serviceArguments(flags)).toEqual([
     '--service-cluster-ip-range',
     '10.97.3.0/16',
     '--service-node-port-range',
@@ -91,12 +91,12 @@ test.each([
   ],
   [{ serviceNodePortRange: '9-8' }, '"9-8" for "--service-node-port-range" flag: must be two ports'],
 ])("rejects the flags %j", (flags, expected) => {
-  expect(() => servicesOf(flags, 'up')).toThrow(expected);
+  expect(() => parseServiceRangeFlags(flags, 'up')).toThrow(expected);
 });
 
 test("the pod and Service CIDRs can swap their defaults", () => {
   const flags = { clusterCidr: '10.96.0.1/16', serviceClusterIpRange: '10.244.0.0/16' };
-  expect(servicesOf(flags, 'up')).toEqual({ podNetwork: '10.96.0.0/16', network: '10.244.0.0/16' });
+  expect(parseServiceRangeFlags(flags, 'up')).toEqual({ podNetwork: '10.96.0.0/16', network: '10.244.0.0/16' });
 });
 
 test("accepts an empty range configuration", () => {

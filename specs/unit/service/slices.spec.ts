@@ -1,6 +1,6 @@
 // How endpoints are distributed over slices: each exactly once, with as few writes as possible.
 import fc from 'fast-check';
-import { type Group, planSlices, SLICE_SIZE, type SlicePlan } from '../../../actors/service/slices.ts';
+import { type EndpointGroup, planSlices, SLICE_SIZE, type SlicePlan } from '../../../actors/service/slices.ts';
 import type { Endpoint, EndpointSlice, SlicePort } from '../../../schemas/service/endpoint-slice.ts';
 
 const HTTP: SlicePort[] = [{ name: 'http', port: 80, protocol: 'TCP' }];
@@ -17,7 +17,7 @@ const slice = (name: string, endpoints: Endpoint[], ports = HTTP) =>
 
 /** Returns the slices that exist after the plan is applied. */
 function after(known: readonly EndpointSlice[], { change, create, remove }: SlicePlan): EndpointSlice[] {
-  const staying = known
+  const kept = known
     .filter(({ metadata }) => !remove.includes(metadata.name))
     .map((one) => {
       const content = change.get(one.metadata.name);
@@ -26,7 +26,7 @@ function after(known: readonly EndpointSlice[], { change, create, remove }: Slic
   const fresh = create.map(({ endpoints, ports }, i) =>
     slice(`new${known.length + i}`, [...endpoints], [...ports]),
   );
-  return [...staying, ...fresh];
+  return [...kept, ...fresh];
 }
 
 test("a Service without endpoints has one empty slice", () => {
@@ -76,23 +76,23 @@ test("from any state, lists each endpoint once within the size limit, and a seco
   const numbers = fc.uniqueArray(fc.integer({ min: 0, max: 400 }), { maxLength: 300 });
   fc.assert(
     fc.property(numbers, numbers, numbers, (before, first, second) => {
-      const groupsOf = (...sets: number[][]): Group[] =>
+      const groupsOf = (...sets: number[][]): EndpointGroup[] =>
         sets
           .map((set, i) => ({ ports: i === 0 ? HTTP : OTHER, endpoints: set.map((n) => endpoint(n)) }))
           .filter(({ endpoints }) => endpoints.length > 0);
       const known = after([], planSlices(groupsOf(before), []));
       const others = second.filter((n) => !first.includes(n));
-      const wanted = groupsOf(first, others);
-      const now = after(known, planSlices(wanted, known));
-      for (const { ports, endpoints } of wanted) {
-        const there = now
+      const desired = groupsOf(first, others);
+      const now = after(known, planSlices(desired, known));
+      for (const { ports, endpoints } of desired) {
+        const actual = now
           .filter((one) => one.ports![0]?.port === ports[0]!.port)
           .flatMap((one) => one.endpoints);
         const inOrder = (all: readonly Endpoint[]) => all.map(({ addresses }) => addresses[0]).sort();
-        expect(inOrder(there)).toEqual(inOrder(endpoints));
+        expect(inOrder(actual)).toEqual(inOrder(endpoints));
       }
       expect(now.every((one) => one.endpoints.length <= SLICE_SIZE)).toBe(true);
-      expect(planSlices(wanted, now)).toEqual({ change: new Map(), create: [], remove: [] });
+      expect(planSlices(desired, now)).toEqual({ change: new Map(), create: [], remove: [] });
     }),
     { numRuns: 100 },
   );

@@ -76,8 +76,8 @@ function bootstrap(...args: string[]): { status: number | null; stdout: string; 
     CONTAINERD_2: 'own',
     PATH: `${join(root, 'bin')}:${process.env.PATH}`,
   };
-  const words = [join(root, 'setup/bootstrap.mjs'), ...args];
-  const { status, stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8', env });
+  const argv = [join(root, 'setup/bootstrap.mjs'), ...args];
+  const { status, stdout, stderr } = spawnSync(process.execPath, argv, { encoding: 'utf8', env });
   return { status, stdout, stderr: stderr.replace(/\d+\.\d s/g, '0.0 s') };
 }
 

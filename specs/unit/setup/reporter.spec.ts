@@ -23,9 +23,9 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 test.each([
-  ['a run that ends is counted', [], { status: 0, stderr: '' }],
+  ['writes the counts of a run that exits', [], { status: 0, stderr: '' }],
   [
-    'a run that a spec keeps from ending fails, and what is open is told',
+    'fails a run that does not exit, and lists its open handles',
     ['leaves'],
     { status: 1, stderr: '0.1 s after the last spec there is still open: Timeout\n' },
   ],

@@ -137,10 +137,10 @@ describe('through a gateway', () => {
   afterAll(() => gateway.close());
 
   test('every path needs a role, and system:monitoring is enough', async () => {
-    const statuses = (question: object) =>
+    const statuses = (options: object) =>
       Promise.all(
         [...PATHS, '/metrics/hosts', '/metrics/nodes'].map(
-          async (path) => (await gateway.ask('GET', path, question)).status,
+          async (path) => (await gateway.request('GET', path, options)).status,
         ),
       );
     const headers = { 'Impersonate-User': 'prometheus' };
@@ -151,10 +151,10 @@ describe('through a gateway', () => {
   });
 
   test('it counts its own requests, and unknown paths create no labels', async () => {
-    await gateway.ask('POST', '/api/v1/namespaces/default/configmaps', { body: configMap('a') });
-    await gateway.ask('GET', '/api/v1/namespaces/default/configmaps/missing');
-    for (const path of ['/api/v1/junk', '/junk', '/api/v1/%zz']) await gateway.ask('GET', path);
-    const { text, headers } = await gateway.ask('GET', '/metrics');
+    await gateway.request('POST', '/api/v1/namespaces/default/configmaps', { body: configMap('a') });
+    await gateway.request('GET', '/api/v1/namespaces/default/configmaps/missing');
+    for (const path of ['/api/v1/junk', '/junk', '/api/v1/%zz']) await gateway.request('GET', path);
+    const { text, headers } = await gateway.request('GET', '/metrics');
     expect(headers['content-type']).toBe('text/plain; version=0.0.4; charset=utf-8');
     expect(text).toContain(
       'troupe_gateway_requests_total{verb="create",resource="configmaps",code="201"} 1\n',
@@ -170,11 +170,11 @@ describe('through a gateway', () => {
     ['/api/v1/nodes/n9/proxy/metrics', 404, 'nodes "n9" not found'],
     ['/api/v1/nodes/n1/proxy/metrics/cadvisor', 404, 'the proxy subresource of a node serves only /metrics'],
   ])('%s is an error', async (path, status, message) => {
-    expect(await gateway.ask('GET', path)).toMatchObject({ status, value: { message } });
+    expect(await gateway.request('GET', path)).toMatchObject({ status, value: { message } });
   });
 
   test('the guide lists exactly the families that are served', async () => {
-    const texts = await Promise.all(PATHS.map(async (path) => (await gateway.ask('GET', path)).text));
+    const texts = await Promise.all(PATHS.map(async (path) => (await gateway.request('GET', path)).text));
     const served = [...texts.join('').matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
     const guide = readFileSync('docs/operations/monitoring.md', 'utf8')
       .split('\n')

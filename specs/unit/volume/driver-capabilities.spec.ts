@@ -20,23 +20,23 @@ test.each(['Immediate', 'WaitForFirstConsumer'])(
     agent.allocatable = { [`attachable-volumes-csi-${DRIVER}`]: '2' };
     await world.clock.until(agent.register());
     const annotations = { 'troupe.dev/provisioners': DRIVER };
-    await world.change('nodes', 'n1', {
+    await world.patch('nodes', 'n1', {
       metadata: { annotations, labels: { 'kubernetes.io/hostname': 'n1' } },
     });
-    await world.make(storageClass('csi', { provisioner: DRIVER, volumeBindingMode }));
+    await world.create(storageClass('csi', { provisioner: DRIVER, volumeBindingMode }));
     for (const name of ['a', 'b', 'c']) {
-      await world.make(claim(name, '1Gi', { storageClassName: 'csi' }));
-      await world.make(podUsing(name, [name]));
+      await world.create(claim(name, '1Gi', { storageClassName: 'csi' }));
+      await world.create(podUsing(name, [name]));
     }
-    await world.make(podUsing('shares-a', ['a']));
-    await world.pass(5);
+    await world.create(podUsing('shares-a', ['a']));
+    await world.advanceSeconds(5);
     const nodes = [];
     for (const name of ['a', 'b', 'c', 'shares-a'])
       nodes.push((await world.read('pods', name)).spec.nodeName);
     expect(nodes).toEqual(['n1', 'n1', undefined, 'n1']);
     expect(await world.eventsOf('c')).toContainEqual(expect.stringContaining('exceed max volume count'));
     await world.clock.until(world.api.delete('pods', 'b', { gracePeriodSeconds: 0 }));
-    await world.pass(5);
+    await world.advanceSeconds(5);
     expect((await world.read('pods', 'c')).spec.nodeName).toBe('n1');
   },
 );
@@ -44,13 +44,13 @@ test.each(['Immediate', 'WaitForFirstConsumer'])(
 test.each([true, false])(
   'a deferred expansion reaches the node that mounts the volume (done: %s)',
   async (done) => {
-    await world.make(storageClass('csi', { provisioner: DRIVER, allowVolumeExpansion: true }));
-    await world.make(claim('a', '1Gi', { storageClassName: 'csi' }));
+    await world.create(storageClass('csi', { provisioner: DRIVER, allowVolumeExpansion: true }));
+    await world.create(claim('a', '1Gi', { storageClassName: 'csi' }));
     const name = (await world.claim('a')).spec!.volumeName!;
     const expand = async (storage: string, answer: object) => {
-      agent.storage.answer = () => answer;
-      await world.change('persistentvolumeclaims', 'a', { spec: { resources: { requests: { storage } } } });
-      await world.pass(10);
+      agent.storage.handle = () => answer;
+      await world.patch('persistentvolumeclaims', 'a', { spec: { resources: { requests: { storage } } } });
+      await world.advanceSeconds(10);
       return machineVolumeOf(name, await world.volume(name)).nodeExpansionBytes;
     };
     expect(await expand('2Gi', { done, isInUse: !done, isNodeExpansionDeferred: true })).toBe(2 ** 31);

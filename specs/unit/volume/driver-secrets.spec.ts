@@ -5,10 +5,10 @@ import type { FakeAgent } from '../../support/fake-agent.ts';
 import { claim, StorageWorld, storageClass } from '../../support/storage-world.ts';
 
 const DRIVER = 'csi.example.com';
-const WORD = 'correct-horse';
+const PASSWORD = 'correct-horse';
 /** Builds a template placeholder such as `pvc.name` in the CSI syntax. */
-const part = (name: string) => `$\{${name}}`;
-const KEY = part("pvc.annotations['key']");
+const placeholder = (name: string) => `$\{${name}}`;
+const KEY = placeholder("pvc.annotations['key']");
 
 let world: StorageWorld;
 let agent: FakeAgent;
@@ -29,27 +29,27 @@ const secret = (name: string) => ({
   apiVersion: 'v1',
   kind: 'Secret',
   metadata: { name },
-  stringData: { password: WORD },
+  stringData: { password: PASSWORD },
 });
 const web = (annotations: Record<string, string> = {}) => {
-  const made = claim('web', '1Gi', { storageClassName: 'fast' });
-  return { ...made, metadata: { ...made.metadata, annotations } };
+  const pvc = claim('web', '1Gi', { storageClassName: 'fast' });
+  return { ...pvc, metadata: { ...pvc.metadata, annotations } };
 };
 
 test("passes Secrets to provision, expand and delete calls, and stores only references in the volume", async () => {
-  await world.make(secret('maker'));
-  await world.make(secret('of-web'));
-  await world.make(
+  await world.create(secret('maker'));
+  await world.create(secret('of-web'));
+  await world.create(
     classWith({
       'provisioner-secret-name': 'maker',
       'provisioner-secret-namespace': 'default',
-      'controller-expand-secret-name': `of-${part('pvc.name')}`,
-      'controller-expand-secret-namespace': part('pvc.namespace'),
-      'node-stage-secret-name': `${KEY}-${part('pv.name')}`,
-      'node-stage-secret-namespace': part('pvc.namespace'),
+      'controller-expand-secret-name': `of-${placeholder('pvc.name')}`,
+      'controller-expand-secret-namespace': placeholder('pvc.namespace'),
+      'node-stage-secret-name': `${KEY}-${placeholder('pv.name')}`,
+      'node-stage-secret-namespace': placeholder('pvc.namespace'),
     }),
   );
-  await world.make(web({ key: 'mine' }));
+  await world.create(web({ key: 'mine' }));
   const { volumeName = '' } = (await world.claim('web')).spec!;
   const { metadata, spec } = await world.volume(volumeName);
   expect(spec?.csi).toEqual({
@@ -62,18 +62,18 @@ test("passes Secrets to provision, expand and delete calls, and stores only refe
     'volume.kubernetes.io/provisioner-deletion-secret-name': 'maker',
     'volume.kubernetes.io/provisioner-deletion-secret-namespace': 'default',
   });
-  await world.change('persistentvolumeclaims', 'web', {
+  await world.patch('persistentvolumeclaims', 'web', {
     spec: { resources: { requests: { storage: '2Gi' } } },
   });
   await world.remove('persistentvolumeclaims', 'web');
   expect(await world.volume(volumeName)).toBeUndefined();
-  const password = { password: WORD };
+  const password = { password: PASSWORD };
   expect(agent.storage.secrets).toEqual({ provision: password, expand: password, unprovision: password });
   const bucket = await world.network.store('reader').bucket(bucketsOf(world.cluster).objects);
   for (const key of [`persistentvolumes._.${volumeName}`, 'persistentvolumeclaims.default.web']) {
     const stored = (await bucket.history(key)).map(({ value }) => new TextDecoder().decode(value)).join();
     expect(stored).toContain(volumeName);
-    expect(stored).not.toMatch(new RegExp(`${WORD}|${Buffer.from(WORD).toString('base64')}`));
+    expect(stored).not.toMatch(new RegExp(`${PASSWORD}|${Buffer.from(PASSWORD).toString('base64')}`));
   }
 });
 
@@ -87,19 +87,19 @@ test.each([
     `node-publish-secret-namespace]: Invalid value: "${KEY}": there is no ${KEY}`,
   ],
 ])("a class with an invalid Secret reference provisions nothing and records an Event: %j", async (parameters, why) => {
-  await world.make(classWith(parameters));
-  await world.make(web({ key: 'kube-system' }));
+  await world.create(classWith(parameters));
+  await world.create(web({ key: 'kube-system' }));
   expect((await world.eventsOf('web')).filter((event) => !event.startsWith('Provisioning:')).join('\n')).toBe(
     `ProvisioningFailed: failed to provision volume with StorageClass "fast": parameters[csi.storage.k8s.io/${why}`,
   );
-  expect(agent.storage.asked).toEqual([]);
+  expect(agent.storage.requests).toEqual([]);
 });
 
 test("provisioning waits for a missing Secret", async () => {
-  await world.make(classWith({ 'provisioner-secret-name': 's', 'provisioner-secret-namespace': 'default' }));
-  await world.make(web());
+  await world.create(classWith({ 'provisioner-secret-name': 's', 'provisioner-secret-namespace': 'default' }));
+  await world.create(web());
   expect((await world.eventsOf('web')).at(-1)).toMatch(/: secret "default\/s" not found$/);
-  await world.make(secret('s'));
-  await world.pass(5);
+  await world.create(secret('s'));
+  await world.advanceSeconds(5);
   expect(await world.stateOf('web')).toMatch(/^Bound /);
 });

@@ -13,38 +13,38 @@ beforeEach(async () => {
 const phaseOf = async (name: string) => (await world.volume(name))?.status?.phase;
 
 test("Retain keeps the volume Released until its claimRef is cleared", async () => {
-  await world.make(volume('pv', '5Gi'));
-  await world.make(claim('web', '5Gi'));
+  await world.create(volume('pv', '5Gi'));
+  await world.create(claim('web', '5Gi'));
   await world.remove('persistentvolumeclaims', 'web');
   expect(await world.claim('web')).toBeUndefined();
   expect(await phaseOf('pv')).toBe('Released');
-  await world.make(claim('web', '5Gi'));
+  await world.create(claim('web', '5Gi'));
   expect(await world.stateOf('web')).toBe('Pending ');
-  await world.change('persistentvolumes', 'pv', { spec: { claimRef: null } });
+  await world.patch('persistentvolumes', 'pv', { spec: { claimRef: null } });
   expect(await world.stateOf('web')).toBe('Bound pv');
-  expect(agent.storage.asked).toEqual([]);
+  expect(agent.storage.requests).toEqual([]);
 });
 
 test("Delete removes the PersistentVolume and its storage", async () => {
-  await world.make(storageClass('fast'));
-  await world.make(claim('web', '5Gi', { storageClassName: 'fast' }));
+  await world.create(storageClass('fast'));
+  await world.create(claim('web', '5Gi', { storageClassName: 'fast' }));
   const { volumeName } = (await world.claim('web')).spec!;
-  expect([...agent.storage.made.keys()]).toEqual([volumeName]);
+  expect([...agent.storage.volumes.keys()]).toEqual([volumeName]);
   await world.remove('persistentvolumeclaims', 'web');
   expect(await world.volume(volumeName!)).toBeUndefined();
-  expect(agent.storage.made.size).toBe(0);
+  expect(agent.storage.volumes.size).toBe(0);
 });
 
 test("a volume whose deletion fails is Failed with an Event, and is deleted on a later retry", async () => {
-  await world.make(storageClass('fast'));
-  await world.make(claim('web', '5Gi', { storageClassName: 'fast' }));
+  await world.create(storageClass('fast'));
+  await world.create(claim('web', '5Gi', { storageClassName: 'fast' }));
   const { volumeName = '' } = (await world.claim('web')).spec!;
   agent.storage.refuse = 'device is busy';
   await world.remove('persistentvolumeclaims', 'web');
   expect((await world.volume(volumeName)).status).toEqual({ phase: 'Failed', message: 'device is busy' });
   expect(await world.eventsOf(volumeName)).toEqual(['VolumeFailedDelete: device is busy']);
   agent.storage.refuse = undefined;
-  await world.pass(30);
+  await world.advanceSeconds(30);
   expect(await world.volume(volumeName)).toBeUndefined();
 });
 
@@ -52,8 +52,8 @@ test.each(['before', 'after'])(
   "a volume without a deleter is removed when it is deleted %s its claim",
   async (when) => {
     const { storage } = agent;
-    await world.make(volume('pv', '5Gi', { persistentVolumeReclaimPolicy: 'Delete' }));
-    await world.make(claim('web', '5Gi'));
+    await world.create(volume('pv', '5Gi', { persistentVolumeReclaimPolicy: 'Delete' }));
+    await world.create(claim('web', '5Gi'));
     if (when === 'before') await world.remove('persistentvolumes', 'pv');
     expect(await phaseOf('pv')).toBe('Bound');
     await world.remove('persistentvolumeclaims', 'web');
@@ -66,16 +66,16 @@ test.each(['before', 'after'])(
     }
     expect(await world.volume('pv')).toBeUndefined();
     // A provisioned volume's storage is deleted before its object.
-    await world.make(storageClass('fast'));
-    await world.make(claim('made', '5Gi', { storageClassName: 'fast' }));
+    await world.create(storageClass('fast'));
+    await world.create(claim('made', '5Gi', { storageClassName: 'fast' }));
     const { volumeName = '' } = (await world.claim('made')).spec!;
     storage.refuse = 'device is busy';
     await world.remove('persistentvolumeclaims', 'made');
     await world.remove('persistentvolumes', volumeName);
     expect(await phaseOf(volumeName)).toBe('Failed');
     storage.refuse = undefined;
-    await world.pass(30);
-    expect([await world.volume(volumeName), storage.made.size]).toEqual([undefined, 0]);
+    await world.advanceSeconds(30);
+    expect([await world.volume(volumeName), storage.volumes.size]).toEqual([undefined, 0]);
   },
 );
 
@@ -85,17 +85,17 @@ test("deletes only dynamically provisioned CSI volumes with their claims", async
   storage.driver = driver;
   storage.isOnNode = false;
   const csi = { driver, volumeHandle: 'precious' };
-  await world.make(
+  await world.create(
     volume('brought', '5Gi', { hostPath: undefined, csi, persistentVolumeReclaimPolicy: 'Delete' }),
   );
-  await world.make(storageClass('csi', { provisioner: driver }));
-  await world.make(claim('old', '5Gi'));
-  await world.make(claim('new', '5Gi', { storageClassName: 'csi' }));
+  await world.create(storageClass('csi', { provisioner: driver }));
+  await world.create(claim('old', '5Gi'));
+  await world.create(claim('new', '5Gi', { storageClassName: 'csi' }));
   const { volumeName = '' } = (await world.claim('new')).spec!;
   expect(await world.stateOf('old')).toBe('Bound brought');
   for (const name of ['old', 'new']) await world.remove('persistentvolumeclaims', name);
-  await world.pass(30);
-  expect(storage.asked).toEqual([`provision ${volumeName}`, `unprovision ${volumeName}`]);
+  await world.advanceSeconds(30);
+  expect(storage.requests).toEqual([`provision ${volumeName}`, `unprovision ${volumeName}`]);
   expect(await world.volume(volumeName)).toBeUndefined();
   const message =
     'error getting deleter volume plugin for volume "brought": no deletable volume plugin matched';
@@ -104,33 +104,33 @@ test("deletes only dynamically provisioned CSI volumes with their claims", async
 });
 
 test("a deleted claim stays while a pod uses it, and a deleted volume while it is bound", async () => {
-  await world.make(volume('pv', '5Gi'));
-  await world.make(claim('web', '5Gi'));
-  await world.make(podUsing('user', ['web']));
+  await world.create(volume('pv', '5Gi'));
+  await world.create(claim('web', '5Gi'));
+  await world.create(podUsing('user', ['web']));
   await world.remove('persistentvolumes', 'pv');
   await world.remove('persistentvolumeclaims', 'web');
-  await world.pass(600);
+  await world.advanceSeconds(600);
   expect((await world.claim('web')).metadata.deletionTimestamp).toBeDefined();
   expect(await phaseOf('pv')).toBe('Bound');
   await world.remove('pods', 'user');
-  await world.pass(1);
+  await world.advanceSeconds(1);
   expect([await world.claim('web'), await world.volume('pv')]).toEqual([undefined, undefined]);
 });
 
 test("removing the finalizer deletes a claim immediately", async () => {
-  await world.make(volume('pv', '5Gi'));
-  await world.make(claim('web', '5Gi'));
-  await world.make(podUsing('user', ['web']));
+  await world.create(volume('pv', '5Gi'));
+  await world.create(claim('web', '5Gi'));
+  await world.create(podUsing('user', ['web']));
   await world.remove('persistentvolumeclaims', 'web');
-  await world.change('persistentvolumeclaims', 'web', { metadata: { finalizers: null } });
+  await world.patch('persistentvolumeclaims', 'web', { metadata: { finalizers: null } });
   expect(await world.claim('web')).toBeUndefined();
 });
 
 test("a claim becomes Lost when its volume is force-deleted", async () => {
-  await world.make(volume('pv', '5Gi'));
-  await world.make(claim('web', '5Gi'));
+  await world.create(volume('pv', '5Gi'));
+  await world.create(claim('web', '5Gi'));
   await world.remove('persistentvolumes', 'pv');
-  await world.change('persistentvolumes', 'pv', { metadata: { finalizers: null } });
+  await world.patch('persistentvolumes', 'pv', { metadata: { finalizers: null } });
   expect((await world.claim('web')).status?.phase).toBe('Lost');
   expect(await world.eventsOf('web')).toContain(
     'ClaimLost: Bound claim has lost its PersistentVolume. Any data on the volume is lost!',
@@ -138,37 +138,37 @@ test("a claim becomes Lost when its volume is force-deleted", async () => {
 });
 
 test("restores a cleared claimRef of a bound volume instead of binding another claim", async () => {
-  await world.make(volume('pv', '5Gi'));
-  await world.make(claim('web', '5Gi'));
-  await world.make(podUsing('user', ['web']));
-  await world.make(claim('other', '5Gi'));
-  await world.change('persistentvolumes', 'pv', { spec: { claimRef: null } });
-  await world.pass(30);
+  await world.create(volume('pv', '5Gi'));
+  await world.create(claim('web', '5Gi'));
+  await world.create(podUsing('user', ['web']));
+  await world.create(claim('other', '5Gi'));
+  await world.patch('persistentvolumes', 'pv', { spec: { claimRef: null } });
+  await world.advanceSeconds(30);
   expect([await world.stateOf('web'), await world.stateOf('other')]).toEqual(['Bound pv', 'Pending ']);
   expect((await world.volume('pv')).spec?.claimRef).toMatchObject({ namespace: 'default', name: 'web' });
   expect((await world.eventsOf('web')).join()).not.toContain('ClaimLost');
 });
 
 test("a Lost claim rebinds its recreated volume before other claims can", async () => {
-  await world.make(volume('pv', '5Gi'));
-  await world.make(claim('web', '5Gi'));
-  await world.make(claim('other', '5Gi'));
-  const takeAway = async () => {
+  await world.create(volume('pv', '5Gi'));
+  await world.create(claim('web', '5Gi'));
+  await world.create(claim('other', '5Gi'));
+  const forceDelete = async () => {
     await world.remove('persistentvolumes', 'pv');
-    await world.change('persistentvolumes', 'pv', { metadata: { finalizers: null } });
+    await world.patch('persistentvolumes', 'pv', { metadata: { finalizers: null } });
     expect(await world.stateOf('web')).toBe('Lost pv');
   };
-  await takeAway();
-  await world.make(volume('pv', '6Gi'));
+  await forceDelete();
+  await world.create(volume('pv', '6Gi'));
   expect([await world.stateOf('web'), await world.stateOf('other')]).toEqual(['Bound pv', 'Pending ']);
   expect((await world.claim('web')).status?.capacity).toEqual({ storage: '6Gi' });
-  await takeAway();
+  await forceDelete();
   const { namespace, name, uid } = (await world.claim('web')).metadata;
-  await world.make(volume('pv', '5Gi', { claimRef: { namespace, name, uid } }));
+  await world.create(volume('pv', '5Gi', { claimRef: { namespace, name, uid } }));
   expect(await world.stateOf('web')).toBe('Bound pv');
   // A recreated volume that is too small is available to other claims.
-  await takeAway();
-  await world.make(claim('small', '1Gi'));
-  await world.make(volume('pv', '1Gi'));
+  await forceDelete();
+  await world.create(claim('small', '1Gi'));
+  await world.create(volume('pv', '1Gi'));
   expect([await world.stateOf('web'), await world.stateOf('small')]).toEqual(['Lost pv', 'Bound pv']);
 });

@@ -30,14 +30,14 @@ const claimed = {
 const released = [claimed, { type: 'volume.look' }, { type: 'volume.released' }];
 const removed = { type: 'volume.removed' };
 
-interface Way {
+interface StatePath {
   readonly events: object[];
   /** The events after its deletion that lead to `gone`. */
   readonly end: object[];
   readonly spec?: object;
 }
 
-const CLAIM: Record<string, Way> = {
+const CLAIM: Record<string, StatePath> = {
   pending: { events: [], end: [unused] },
   binding: { events: [match], end: [unused] },
   provisioning: {
@@ -56,7 +56,7 @@ const CLAIM: Record<string, Way> = {
 };
 
 const DELETE = { persistentVolumeReclaimPolicy: 'Delete' };
-const VOLUME: Record<string, Way> = {
+const VOLUME: Record<string, StatePath> = {
   available: { events: [], end: [] },
   bound: { events: [claimed], end: released.slice(1) },
   verifying: { events: released.slice(0, 2), end: released.slice(2) },
@@ -68,7 +68,7 @@ const VOLUME: Record<string, Way> = {
 const take = { type: 'snapshot.match', content: 'c' };
 const hasContent = { type: 'snapshot.bound', content: 'c' };
 const free = { type: 'snapshot.free' };
-const SNAPSHOT: Record<string, Way> = {
+const SNAPSHOT: Record<string, StatePath> = {
   pending: { events: [], end: [free] },
   binding: { events: [take], end: [free] },
   backingOff: { events: [take, { type: 'snapshot.refused', message: 'taken' }], end: [free] },
@@ -81,15 +81,15 @@ const isTaken = { type: 'content.taken', handle: 'h', isReady: true };
 const isUnready = { ...isTaken, isReady: false };
 const isFree = { type: 'content.free' };
 const unneeded = [isFree, { type: 'content.removed' }];
-const look = { type: 'content.look' };
-const CONTENT: Record<string, Way> = {
+const reconcile = { type: 'content.look' };
+const CONTENT: Record<string, StatePath> = {
   taking: { events: [], end: [isTaken, ...unneeded] },
   backingOff: { events: [{ type: 'content.refused', message: 'full' }], end: unneeded },
   ready: { events: [isTaken], end: unneeded },
   preparing: { events: [isUnready], end: unneeded },
-  verifying: { events: [isTaken, look], end: unneeded },
-  removing: { events: [isTaken, look, isFree], end: unneeded.slice(1) },
-  gone: { events: [isTaken, look, ...unneeded], end: [] },
+  verifying: { events: [isTaken, reconcile], end: unneeded },
+  removing: { events: [isTaken, reconcile, isFree], end: unneeded.slice(1) },
+  gone: { events: [isTaken, reconcile, ...unneeded], end: [] },
 };
 
 describe.each([
@@ -97,7 +97,7 @@ describe.each([
   ['content', contentMachine, CONTENT, snapshotContent('c', 's')],
   ['claim', claimMachine, CLAIM, claim('c', '1Gi')],
   ['volume', volumeMachine, VOLUME, volume('v', '1Gi')],
-] as const)("%s state machine", (_what, machine, ways, made) => {
+] as const)("%s state machine", (_what, machine, paths, manifest) => {
   const stepper = new Stepper(machine);
   /** Applies events as the kernel does: a deletion sets deletionTimestamp on the object. */
   const walk = (from: Step, events: readonly object[]) => {
@@ -111,28 +111,28 @@ describe.each([
     return state;
   };
   const start = (spec: object = {}) => {
-    const object = { ...made, spec: { ...made.spec, ...spec } };
+    const object = { ...manifest, spec: { ...manifest.spec, ...spec } };
     return walk(stepper.start({ object } as never), [created]);
   };
 
   test("the test paths cover every state", () => {
-    expect(Object.keys(ways).sort()).toEqual(Object.keys(machine.states).sort());
+    expect(Object.keys(paths).sort()).toEqual(Object.keys(machine.states).sort());
   });
 
-  test.each(Object.entries(ways))("%s is reachable and can be deleted", (state, { events, end, spec }) => {
-    const there = walk(start(spec), events);
-    expect(there.value).toBe(state);
-    const ended = state === 'gone' ? there : walk(there, [deleted, ...end]);
+  test.each(Object.entries(paths))("%s is reachable and can be deleted", (state, { events, end, spec }) => {
+    const reached = walk(start(spec), events);
+    expect(reached.value).toBe(state);
+    const ended = state === 'gone' ? reached : walk(reached, [deleted, ...end]);
     expect(ended.value).toBe('gone');
     expect((ended.context as { object: KubeObject }).object.metadata.finalizers).toEqual([]);
   });
 
-  test.each(Object.keys(ways))("a deleted object in %s is removed as soon as its finalizers are cleared", (state) => {
-    const { events, spec } = ways[state as keyof typeof ways]!;
-    const there = walk(start(spec), [...events, deleted]);
-    const { object } = there.context as { object: KubeObject };
+  test.each(Object.keys(paths))("a deleted object in %s is removed as soon as its finalizers are cleared", (state) => {
+    const { events, spec } = paths[state as keyof typeof paths]!;
+    const reached = walk(start(spec), [...events, deleted]);
+    const { object } = reached.context as { object: KubeObject };
     const bare = { ...object, metadata: { ...object.metadata, finalizers: [] } };
-    const free = { ...there, context: { ...there.context, object: bare } };
+    const free = { ...reached, context: { ...reached.context, object: bare } };
     expect(stepper.step(free, { at: 1, ...changed } as never).value).toBe('gone');
   });
 });

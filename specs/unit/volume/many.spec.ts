@@ -1,5 +1,5 @@
 // Binding many claims to as many volumes. A host's work grows linearly, not quadratically, and yields to other work.
-import { Matching } from '../../../actors/volume/claim/observe.ts';
+import { VolumeMatcher } from '../../../actors/volume/claim/observe.ts';
 import { StorageTable } from '../../../actors/volume/table.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { claim, StorageWorld, volume } from '../../support/storage-world.ts';
@@ -13,16 +13,16 @@ beforeEach(async () => {
   world = new StorageWorld();
   await world.host('h1');
   work = { volumes: 0, looks: 0, inARow: 0 };
-  const { freeOf } = StorageTable.prototype;
-  jest.spyOn(StorageTable.prototype, 'freeOf').mockImplementation(function* (this: StorageTable, ...asked) {
-    for (const one of freeOf.apply(this, asked)) {
+  const { availableVolumes: freeOf } = StorageTable.prototype;
+  jest.spyOn(StorageTable.prototype, 'availableVolumes').mockImplementation(function* (this: StorageTable, ...args) {
+    for (const one of freeOf.apply(this, args)) {
       work.volumes += 1;
       yield one;
     }
   });
-  const { next } = Matching.prototype;
+  const { next } = VolumeMatcher.prototype;
   let inARow = 0;
-  jest.spyOn(Matching.prototype, 'next').mockImplementation(function (this: Matching, key) {
+  jest.spyOn(VolumeMatcher.prototype, 'next').mockImplementation(function (this: VolumeMatcher, key) {
     if (inARow++ === 0) void Promise.resolve().then(() => (inARow = 0));
     work.inARow = Math.max(work.inARow, inARow);
     work.looks += 1;
@@ -31,7 +31,7 @@ beforeEach(async () => {
 });
 afterEach(() => jest.restoreAllMocks());
 
-const make = (one: (name: string, size: string) => KubeObject) =>
+const createAll = (one: (name: string, size: string) => KubeObject) =>
   world.clock.until(
     Promise.all(Array.from({ length: MANY }, (_, index) => world.api.create(one(`x-${index}`, '1Gi')))),
   );
@@ -40,9 +40,9 @@ test.each([
   ['the claims', volume, claim],
   ['the volumes', claim, volume],
 ])("binds 150 claims with linear work when %s are created last", async (_what, first, second) => {
-  await make(first);
+  await createAll(first);
   await world.clock.advance(10_000);
-  await make(second);
+  await createAll(second);
   await world.clock.advance(10_000);
   const { items } = await world.clock.until(world.api.list('persistentvolumeclaims'));
   const names = items.flatMap(({ spec }) => (spec as { volumeName?: string }).volumeName ?? []);

@@ -3,8 +3,8 @@ import { AttachAnswer, ProvisionAnswer } from '../../../schemas/protocols/volume
 
 test("a provision reply is either complete or in progress", () => {
   const source = { local: { path: '/volumes/pvc-1' } };
-  const made = { done: true, capacityBytes: 1024, source, isOnNode: true };
-  expect(isRight(ProvisionAnswer.decode(made))).toBe(true);
+  const complete = { done: true, capacityBytes: 1024, source, isOnNode: true };
+  expect(isRight(ProvisionAnswer.decode(complete))).toBe(true);
   expect(isRight(ProvisionAnswer.decode({ done: false }))).toBe(true);
   expect(isRight(ProvisionAnswer.decode({ done: true, source }))).toBe(false);
 });

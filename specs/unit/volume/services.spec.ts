@@ -25,10 +25,10 @@ const web = (more: object = {}) =>
 
 test("a NATS provisioner creates, expands and deletes volumes for pods on any node", async () => {
   await serve();
-  await world.make(shared({ volumeBindingMode: 'WaitForFirstConsumer' }));
-  await world.make(web());
+  await world.create(shared({ volumeBindingMode: 'WaitForFirstConsumer' }));
+  await world.create(web());
   expect(await world.stateOf('web')).toBe('Pending ');
-  await world.make(podUsing('user', ['web']));
+  await world.create(podUsing('user', ['web']));
   const { volumeName = '' } = (await world.claim('web')).spec!;
   expect(readdirSync(directory)).toEqual([volumeName]);
   const { spec } = await world.volume(volumeName);
@@ -38,43 +38,43 @@ test("a NATS provisioner creates, expands and deletes volumes for pods on any no
   });
   expect(spec?.nodeAffinity).toBeUndefined();
   const larger = { spec: { resources: { requests: { storage: '2Gi' } } } };
-  await world.change('persistentvolumeclaims', 'web', larger);
+  await world.patch('persistentvolumeclaims', 'web', larger);
   expect((await world.claim('web')).status?.capacity).toEqual({ storage: '2Gi' });
   await world.remove('pods', 'user');
   await world.remove('persistentvolumeclaims', 'web');
-  await world.pass(5);
+  await world.advanceSeconds(5);
   expect([await world.volume(volumeName), readdirSync(directory)]).toEqual([undefined, []]);
 });
 
 test("while no provisioner responds, a claim waits with an Event and can be deleted", async () => {
-  await world.make(shared());
-  await world.make(web());
+  await world.create(shared());
+  await world.create(web());
   expect((await world.eventsOf('web')).at(-1)).toMatch(
     /^ProvisioningFailed: .*"shared": .*storage\.shared\.provision/,
   );
   await world.remove('persistentvolumeclaims', 'web');
   expect(await world.claim('web')).toBeUndefined();
-  await world.make(web());
+  await world.create(web());
   await serve();
-  await world.pass(10);
+  await world.advanceSeconds(10);
   expect(await world.stateOf('web')).toMatch(/^Bound /);
 });
 
 test.each([
   ['nonsense', { made: 'yes' }, {}, 'invalid response from "nats.troupe.dev/shared" to provision'],
   [
-    'a volume that is none',
+    'an invalid volume',
     { done: true, capacityBytes: 1, source: {}, isOnNode: false },
     {},
     'spec: Required value: must specify a volume type',
   ],
   ['a refusal', {}, { 'Nats-Service-Error': 'the disk is full' }, 'the disk is full'],
-])("records an Event when the provisioner replies with %s", async (_what, answer, headers, why) => {
+])("records an Event when the provisioner replies with %s", async (_what, reply, headers, why) => {
   const subject = `troupe.${world.cluster}.storage.shared.provision`;
-  world.network.bus('maker').subscribe(subject, (message) => message.respond(encode(answer), headers));
-  await world.make(shared());
-  await world.make(web());
-  await world.pass(30);
+  world.network.bus('maker').subscribe(subject, (message) => message.respond(encode(reply), headers));
+  await world.create(shared());
+  await world.create(web());
+  await world.advanceSeconds(30);
   expect((await world.eventsOf('web')).join('\n')).toContain(why);
   expect(await world.stateOf('web')).toBe('Pending ');
 });

@@ -22,11 +22,11 @@ beforeEach(async () => {
   await world.host('h1');
   agent = await world.storageNode('n1', DRIVER);
   agent.storage.driver = DRIVER;
-  await world.make(storageClass('fast', { provisioner: DRIVER }));
-  await world.make(claim('data', '2Gi', FAST));
+  await world.create(storageClass('fast', { provisioner: DRIVER }));
+  await world.create(claim('data', '2Gi', FAST));
 });
 
-const taken = (name = 'snap') => world.read('volumesnapshots', name);
+const readSnapshot = (name = 'snap') => world.read('volumesnapshots', name);
 const contents = async () =>
   (await world.clock.until(world.api.list('volumesnapshotcontents'))).items as any[];
 const from = (name: string, kind = 'VolumeSnapshot') => ({
@@ -35,11 +35,11 @@ const from = (name: string, kind = 'VolumeSnapshot') => ({
 });
 
 test("takes a snapshot with its driver's default class, and deletes it with the VolumeSnapshot", async () => {
-  await world.make(snapshotClass('other', { driver: 'other.example.com' }, true));
-  await world.make(snapshotClass('usual', { ...USUAL, parameters: { tier: 'cold' } }, true));
-  const { metadata } = await world.make(snapshot('snap', 'data'));
+  await world.create(snapshotClass('other', { driver: 'other.example.com' }, true));
+  await world.create(snapshotClass('usual', { ...USUAL, parameters: { tier: 'cold' } }, true));
+  const { metadata } = await world.create(snapshot('snap', 'data'));
   const content = `snapcontent-${metadata.uid}`;
-  expect(await taken()).toMatchObject({
+  expect(await readSnapshot()).toMatchObject({
     metadata: { finalizers: ['snapshot.storage.kubernetes.io/volumesnapshot-bound-protection'] },
     spec: { volumeSnapshotClassName: 'usual' },
     status: {
@@ -71,40 +71,40 @@ test("takes a snapshot with its driver's default class, and deletes it with the 
     'SnapshotReady: Snapshot default/snap is ready to use.',
   ]);
   await world.remove('volumesnapshots', 'snap');
-  expect([await taken(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
+  expect([await readSnapshot(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
 test("Retain keeps the content and the driver's snapshot, and deleting the content keeps the snapshot", async () => {
-  await world.make(snapshotClass('keep', { ...USUAL, deletionPolicy: 'Retain' }));
-  await world.make(snapshot('snap', 'data', { volumeSnapshotClassName: 'keep' }));
+  await world.create(snapshotClass('keep', { ...USUAL, deletionPolicy: 'Retain' }));
+  await world.create(snapshot('snap', 'data', { volumeSnapshotClassName: 'keep' }));
   await world.remove('volumesnapshots', 'snap');
   const [content] = await contents();
-  expect([await taken(), content.status.readyToUse]).toEqual([undefined, true]);
+  expect([await readSnapshot(), content.status.readyToUse]).toEqual([undefined, true]);
   await world.remove('volumesnapshotcontents', content.metadata.name);
   expect([await contents(), agent.storage.snapshots.size]).toEqual([[], 1]);
 });
 
 test("a deleted content stays until its VolumeSnapshot is deleted", async () => {
-  await world.make(snapshotClass('usual', USUAL, true));
-  await world.make(snapshot('snap', 'data'));
+  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshot('snap', 'data'));
   const [{ metadata }] = await contents();
   await world.remove('volumesnapshotcontents', metadata.name);
-  await world.pass(10);
+  await world.advanceSeconds(10);
   expect([(await contents()).length, agent.storage.snapshots.size]).toEqual([1, 1]);
   await world.remove('volumesnapshots', 'snap');
-  expect([await taken(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
+  expect([await readSnapshot(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
 test("binds a pre-provisioned content to its VolumeSnapshot, and refuses a second one", async () => {
-  const brought = { source: { volumeSnapshotContentName: 'brought' } };
+  const preProvisioned = { source: { volumeSnapshotContentName: 'brought' } };
   agent.storage.snapshots.set('brought', { sizeBytes: 1024 ** 3 });
-  await world.make(snapshot('snap', '', brought));
+  await world.create(snapshot('snap', '', preProvisioned));
   expect(await world.eventsOf('snap')).toEqual(['SnapshotContentMissing: VolumeSnapshotContent is missing']);
-  await world.make(snapshotContent('brought', 'snap'));
-  await world.make(snapshot('other', '', brought));
-  expect((await taken()).status).toMatchObject({ readyToUse: true, restoreSize: '1Gi' });
-  expect((await taken()).status.error).toBeUndefined();
-  expect((await taken('other')).status).toMatchObject({
+  await world.create(snapshotContent('brought', 'snap'));
+  await world.create(snapshot('other', '', preProvisioned));
+  expect((await readSnapshot()).status).toMatchObject({ readyToUse: true, restoreSize: '1Gi' });
+  expect((await readSnapshot()).status.error).toBeUndefined();
+  expect((await readSnapshot('other')).status).toMatchObject({
     readyToUse: false,
     error: { message: 'VolumeSnapshotContent [brought] is bound to a different snapshot' },
   });
@@ -141,7 +141,7 @@ test.each<[string, object, object, string]>([
       `usual is for driver other.example.com, but the volume uses ${DRIVER}`,
   ],
   [
-    'half a Secret',
+    'an incomplete Secret reference',
     { volumeSnapshotClassName: 'usual' },
     { parameters: { 'csi.storage.k8s.io/snapshotter-secret-name': 's' } },
     'SnapshotContentCreationFailed: Failed to create snapshot content with error ' +
@@ -149,127 +149,127 @@ test.each<[string, object, object, string]>([
       'namespace',
   ],
 ])("reports an error and can be deleted immediately with %s", async (_what, spec, more, expected) => {
-  await world.make(snapshotClass('usual', { ...USUAL, ...more }));
-  await world.make(snapshot('snap', 'data', spec));
+  await world.create(snapshotClass('usual', { ...USUAL, ...more }));
+  await world.create(snapshot('snap', 'data', spec));
   expect(await world.eventsOf('snap')).toEqual([expected]);
-  const { status } = await taken();
+  const { status } = await readSnapshot();
   expect(status).toMatchObject({ readyToUse: false, error: { message: expected.replace(/^\w+: /, '') } });
   await world.remove('volumesnapshots', 'snap');
-  expect([await taken(), await contents()]).toEqual([undefined, []]);
+  expect([await readSnapshot(), await contents()]).toEqual([undefined, []]);
 });
 
 test("retries with back-off while the driver refuses, and then succeeds", async () => {
-  await world.make(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', USUAL, true));
   agent.storage.refuse = `CSI driver ${DRIVER} does not support snapshots`;
-  await world.make(snapshot('snap', 'data'));
-  await world.pass(600);
-  const asked = agent.storage.asked.filter((one) => one.startsWith('snapshot')).length;
-  expect(asked).toBeGreaterThan(5);
-  expect(asked).toBeLessThan(30);
-  expect((await taken()).status.error.message).toMatch(/does not support snapshots$/);
+  await world.create(snapshot('snap', 'data'));
+  await world.advanceSeconds(600);
+  const attempts = agent.storage.requests.filter((one) => one.startsWith('snapshot')).length;
+  expect(attempts).toBeGreaterThan(5);
+  expect(attempts).toBeLessThan(30);
+  expect((await readSnapshot()).status.error.message).toMatch(/does not support snapshots$/);
   expect(await world.eventsOf('snap')).toContain(`SnapshotCreationFailed: ${agent.storage.refuse}`);
   agent.storage.refuse = undefined;
-  await world.pass(300);
-  const { readyToUse, error } = (await taken()).status;
+  await world.advanceSeconds(300);
+  const { readyToUse, error } = (await readSnapshot()).status;
   expect([readyToUse, error]).toEqual([true, undefined]);
 });
 
 test("lost replies create only one snapshot, and none remains if it is deleted in the meantime", async () => {
-  await world.make(snapshotClass('usual', USUAL, true));
-  agent.storage.mute = 4;
-  await world.make(snapshot('snap', 'data'));
-  await world.pass(1);
+  await world.create(snapshotClass('usual', USUAL, true));
+  agent.storage.lostReplies = 4;
+  await world.create(snapshot('snap', 'data'));
+  await world.advanceSeconds(1);
   expect(agent.storage.snapshots.size).toBe(1);
   await world.clock.until(world.api.delete('volumesnapshots', 'snap'));
-  await world.pass(120);
-  expect([await taken(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
+  await world.advanceSeconds(120);
+  expect([await readSnapshot(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
 test("host crashes during creation and deletion neither duplicate nor leak snapshots", async () => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
-  await world.make(snapshotClass('usual', USUAL, true));
-  const dying = async (host: string, work: (name: string) => Promise<unknown>) => {
+  await world.create(snapshotClass('usual', USUAL, true));
+  const crashDuring = async (host: string, work: (name: string) => Promise<unknown>) => {
     const { crash } = await world.host(host);
-    await world.pass(20);
-    agent.storage.underWay = 6;
+    await world.advanceSeconds(20);
+    agent.storage.inProgressReplies = 6;
     await world.clock.until(Promise.all(names.map(work)));
     await world.clock.advance(5);
     crash();
-    await world.pass(120);
+    await world.advanceSeconds(120);
   };
-  await dying('h2', (name) => world.api.create(snapshot(name, 'data')));
+  await crashDuring('h2', (name) => world.api.create(snapshot(name, 'data')));
   const { items } = await world.clock.until(world.api.list('volumesnapshots'));
   expect(items.map(({ status }) => status?.readyToUse)).toEqual(names.map(() => true));
   expect(agent.storage.snapshots.size).toBe(names.length);
-  await dying('h3', (name) => world.api.delete('volumesnapshots', name));
-  expect([await taken('a'), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
+  await crashDuring('h3', (name) => world.api.delete('volumesnapshots', name));
+  expect([await readSnapshot('a'), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
 test("passes the class's Secret to the driver on create and delete", async () => {
   const prefix = 'csi.storage.k8s.io/snapshotter-secret';
   const parameters = { [`${prefix}-name`]: `of-$\{volumesnapshot.name}`, [`${prefix}-namespace`]: 'default' };
   const stringData = { password: 'correct-horse' };
-  await world.make({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'of-snap' }, stringData });
-  await world.make(snapshotClass('usual', { ...USUAL, parameters }, true));
-  await world.make(snapshot('snap', 'data'));
+  await world.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'of-snap' }, stringData });
+  await world.create(snapshotClass('usual', { ...USUAL, parameters }, true));
+  await world.create(snapshot('snap', 'data'));
   expect(JSON.stringify(await contents())).not.toMatch(/correct-horse|password/);
   await world.remove('volumesnapshots', 'snap');
   expect(agent.storage.secrets).toMatchObject({ snapshot: stringData, unsnapshot: stringData });
 });
 
 test("reports an invalid reply from a node, and retries", async () => {
-  await world.make(snapshotClass('usual', USUAL, true));
-  agent.storage.nonsense = 4;
-  await world.make(snapshot('snap', 'data'));
-  await world.pass(5);
-  expect((await taken()).status.error.message).toBe('invalid response from "n1" to snapshot');
-  await world.pass(20);
-  expect((await taken()).status).toMatchObject({ readyToUse: true });
+  await world.create(snapshotClass('usual', USUAL, true));
+  agent.storage.malformedReplies = 4;
+  await world.create(snapshot('snap', 'data'));
+  await world.advanceSeconds(5);
+  expect((await readSnapshot()).status.error.message).toBe('invalid response from "n1" to snapshot');
+  await world.advanceSeconds(20);
+  expect((await readSnapshot()).status).toMatchObject({ readyToUse: true });
   expect(agent.storage.snapshots.size).toBe(1);
 });
 
 test("polls a snapshot that is not ready, and a restore waits for it", async () => {
-  await world.make(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', USUAL, true));
   agent.storage.areReady = false;
-  await world.make(snapshot('snap', 'data'));
-  await world.make(claim('copy', '2Gi', from('snap')));
+  await world.create(snapshot('snap', 'data'));
+  await world.create(claim('copy', '2Gi', from('snap')));
   expect(await world.eventsOf('copy')).toEqual([
     'ProvisioningFailed: failed to provision volume with StorageClass "fast": error getting handle for DataSource ' +
       'Type VolumeSnapshot by Name snap: snapshot snap is not Ready',
   ]);
   agent.storage.areReady = true;
-  await world.pass(10);
+  await world.advanceSeconds(10);
   expect(await world.stateOf('copy')).toMatch(/^Bound pvc-/);
   const { volumeName = '' } = (await world.claim('copy')).spec!;
   const [{ status }] = await contents();
-  expect(agent.storage.made.get(volumeName)).toMatchObject({
+  expect(agent.storage.volumes.get(volumeName)).toMatchObject({
     from: { snapshotHandle: status.snapshotHandle },
   });
 });
 
 test("a deleted snapshot stays while a volume is being restored from it", async () => {
-  await world.make(snapshotClass('usual', USUAL, true));
-  await world.make(snapshot('snap', 'data'));
-  agent.storage.underWay = 3;
+  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshot('snap', 'data'));
+  agent.storage.inProgressReplies = 3;
   await world.clock.until(world.api.create(claim('copy', '2Gi', from('snap'))));
   await world.remove('volumesnapshots', 'snap');
   expect(await world.eventsOf('snap')).toContain(
     'SnapshotDeletePending: Snapshot is being used to restore a PVC',
   );
   expect(agent.storage.snapshots.size).toBe(1);
-  await world.pass(60);
+  await world.advanceSeconds(60);
   expect(await world.stateOf('copy')).toMatch(/^Bound pvc-/);
-  expect([await taken(), agent.storage.snapshots.size]).toEqual([undefined, 0]);
+  expect([await readSnapshot(), agent.storage.snapshots.size]).toEqual([undefined, 0]);
 });
 
 test("a deleted claim stays while a snapshot of it is being taken", async () => {
-  await world.make(snapshotClass('usual', USUAL, true));
-  agent.storage.underWay = 3;
-  await world.make(snapshot('snap', 'data'));
+  await world.create(snapshotClass('usual', USUAL, true));
+  agent.storage.inProgressReplies = 3;
+  await world.create(snapshot('snap', 'data'));
   await world.remove('persistentvolumeclaims', 'data');
   expect((await world.claim('data')).metadata.deletionTimestamp).toBeDefined();
-  await world.pass(60);
-  expect([await world.claim('data'), (await taken()).status.readyToUse]).toEqual([undefined, true]);
+  await world.advanceSeconds(60);
+  expect([await world.claim('data'), (await readSnapshot()).status.readyToUse]).toEqual([undefined, true]);
 });
 
 const failed = (why: string) =>
@@ -299,30 +299,30 @@ test.each<[string, string, object, string]>([
       `than or equal in size to the specified PVC data source, requested ${GIB} but source is ${2 * GIB}`,
   ],
   [
-    'something else',
+    'an unsupported kind',
     '2Gi',
     { dataSource: { apiGroup: 'example.com', kind: 'Backup', name: 'b' } },
     'claim dataSource Backup is not supported',
   ],
 ])("does not provision from an invalid data source: %s", async (_what, size, spec, why) => {
-  await world.make(snapshotClass('usual', USUAL, true));
-  await world.make(snapshot('snap', 'data'));
-  await world.make(claim('copy', size, { ...from('snap'), ...spec }));
+  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshot('snap', 'data'));
+  await world.create(claim('copy', size, { ...from('snap'), ...spec }));
   expect(await world.eventsOf('copy')).toEqual([failed(why)]);
-  expect(agent.storage.made.size).toBe(1);
+  expect(agent.storage.volumes.size).toBe(1);
 });
 
 test("reports that non-CSI provisioners support neither clones nor snapshots", async () => {
   await world.storageNode('n2', 'troupe.dev/local-path');
-  await world.make(storageClass('local'));
-  await world.make(
+  await world.create(storageClass('local'));
+  await world.create(
     claim('copy', '2Gi', { ...from('data', 'PersistentVolumeClaim'), storageClassName: 'local' }),
   );
   expect((await world.eventsOf('copy')).at(-1)).toMatch(
     /"local": troupe.dev\/local-path provisions only empty volumes, but the claim has a dataSource$/,
   );
-  await world.make(claim('plain', '2Gi', { storageClassName: 'local' }));
-  await world.make(snapshot('snap', 'plain'));
+  await world.create(claim('plain', '2Gi', { storageClassName: 'local' }));
+  await world.create(snapshot('snap', 'plain'));
   expect(await world.eventsOf('snap')).toEqual([
     'SnapshotContentCreationFailed: Failed to create snapshot content with error snapshotting non-CSI volumes is not ' +
       'supported, snapshot:default/snap',
@@ -331,15 +331,15 @@ test("reports that non-CSI provisioners support neither clones nor snapshots", a
 
 test("provisions a clone from its source volume, on a node that can reach the source", async () => {
   const second = await world.storageNode('n2', DRIVER);
-  await world.make(storageClass('late', { provisioner: DRIVER, volumeBindingMode: 'WaitForFirstConsumer' }));
+  await world.create(storageClass('late', { provisioner: DRIVER, volumeBindingMode: 'WaitForFirstConsumer' }));
   const spec = { ...from('data', 'PersistentVolumeClaim'), storageClassName: 'late' };
-  await world.make(claim('copy', '2Gi', spec));
-  await world.make(podUsing('user', ['copy']));
-  await world.pass(5);
+  await world.create(claim('copy', '2Gi', spec));
+  await world.create(podUsing('user', ['copy']));
+  await world.advanceSeconds(5);
   expect(await world.stateOf('copy')).toMatch(/^Bound pvc-/);
   const { volumeName: source } = (await world.claim('data')).spec!;
   const { volumeName = '', dataSourceRef } = (await world.claim('copy')).spec!;
   expect(dataSourceRef).toEqual({ kind: 'PersistentVolumeClaim', name: 'data' });
-  expect(agent.storage.made.get(volumeName)).toMatchObject({ from: { volumeHandle: source } });
-  expect(second.storage.made.size).toBe(0);
+  expect(agent.storage.volumes.get(volumeName)).toMatchObject({ from: { volumeHandle: source } });
+  expect(second.storage.volumes.size).toBe(0);
 });

@@ -25,12 +25,12 @@ test("binds a claim when its first pod is created, and a later pod reads that po
     volumeBindingMode: 'WaitForFirstConsumer',
     allowVolumeExpansion: true,
   };
-  await world.make(storageClass('sized', sized, true));
-  await world.make(claim('data', '1Ki'));
+  await world.create(storageClass('sized', sized, true));
+  await world.create(claim('data', '1Ki'));
   expect(await world.stateOf('data')).toBe('Pending ');
   const containers = [{ name: 'main', image: 'app', volumeMounts: [{ name: 'data', mountPath: '/data' }] }];
   const run = async (name: string) => {
-    await world.make(podUsing(name, ['data'], { containers }));
+    await world.create(podUsing(name, ['data'], { containers }));
     await world.clock.advance(5_000);
     expect((await world.read('pods', name)).status.phase).toBe('Running');
   };
@@ -38,20 +38,20 @@ test("binds a claim when its first pod is created, and a later pod reads that po
   const name = `pvc-${(await world.claim('data')).metadata.uid}`;
   expect(await world.stateOf('data')).toBe(`Bound ${name}`);
   machine.volumes.write(mounts.get('first')!, '/data/file', 'kept');
-  const writeMuch = () => machine.volumes.write(mounts.get('first')!, '/data/large', 'x'.repeat(2_000));
-  expect(writeMuch).toThrow(/space/);
-  await world.change('persistentvolumeclaims', 'data', {
+  const writeLargeFile = () => machine.volumes.write(mounts.get('first')!, '/data/large', 'x'.repeat(2_000));
+  expect(writeLargeFile).toThrow(/space/);
+  await world.patch('persistentvolumeclaims', 'data', {
     spec: { resources: { requests: { storage: '4Ki' } } },
   });
   await world.clock.advance(5_000);
-  writeMuch();
-  const held = () => world.clock.until(world.client('reader').measure('data'));
-  expect(await held()).toBe(2_004);
+  writeLargeFile();
+  const usedBytes = () => world.clock.until(world.client('reader').measure('data'));
+  expect(await usedBytes()).toBe(2_004);
   await world.remove('pods', 'first');
   await world.clock.advance(40_000);
   expect(await world.read('pods', 'first')).toBeUndefined();
   expect(machine.volumes.tree.mountPoints()).toEqual([]);
-  expect(await held()).toBeUndefined();
+  expect(await usedBytes()).toBeUndefined();
   await run('second');
   expect(machine.volumes.read(mounts.get('second')!, '/data/file')).toBe('kept');
   await world.remove('persistentvolumeclaims', 'data');

@@ -1,5 +1,5 @@
 // Every workload backs off when the API refuses what it creates, whatever the cause, and recovers afterwards.
-import { denial, isWebhookError } from '../../../actors/admission/webhooks/review.ts';
+import { webhookDenial, isWebhookError } from '../../../actors/admission/webhooks/review.ts';
 import { type Cluster, startCluster } from '../../../index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -203,6 +203,6 @@ test.each([
 );
 
 test('a webhook’s denial with code 500 is a refusal, unlike other internal errors', () => {
-  expect(isWebhookError(denial('check.example.dev', { code: 500 }))).toBe(true);
+  expect(isWebhookError(webhookDenial('check.example.dev', { code: 500 }))).toBe(true);
   expect(isWebhookError(new TroupeError('INTERNAL', 'the store failed'))).toBe(false);
 });

@@ -1,13 +1,13 @@
 // CronJobs end to end: one Job per scheduled time on any host, concurrency policies, and history limits.
-import { BeatingWorld } from '../../support/beating-world.ts';
+import { HeartbeatWorld } from '../../support/beating-world.ts';
 import { cronJob } from '../../support/workloads.ts';
 
 const MINUTE = 60;
 /** The test clock starts at 2026-01-01T00:00Z. This is that time in minutes since the epoch. */
 const FIRST = Date.parse('2026-01-01T00:00:00Z') / 60_000;
 
-async function scene(more: object = {}, hosts = 1, schedule = '* * * * *') {
-  const world = await BeatingWorld.start(1, { hosts });
+async function setup(more: object = {}, hosts = 1, schedule = '* * * * *') {
+  const world = await HeartbeatWorld.start(1, { hosts });
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   await until(world.api.create(cronJob(schedule, more)));
   const get = async () => (await until(world.api.get('cronjobs', 'tick'))) as any;
@@ -27,14 +27,14 @@ async function scene(more: object = {}, hosts = 1, schedule = '* * * * *') {
         await until(agent.report(pod, { phase: 'Succeeded' }));
       }
     }
-    await world.pass(2);
+    await world.advanceSeconds(2);
   };
   return { world, until, get, jobs, minutes, patch, succeed };
 }
 
 test("creates one Job per scheduled time, named by the minute, and applies the history limit", async () => {
-  const { world, get, jobs, minutes, succeed } = await scene({ successfulJobsHistoryLimit: 2 });
-  await world.pass(MINUTE + 3);
+  const { world, get, jobs, minutes, succeed } = await setup({ successfulJobsHistoryLimit: 2 });
+  await world.advanceSeconds(MINUTE + 3);
   expect(await minutes()).toEqual(['1']);
   const [first] = await jobs();
   const { metadata, status } = await get();
@@ -57,7 +57,7 @@ test("creates one Job per scheduled time, named by the minute, and applies the h
   });
   for (let minute = 1; minute < 4; minute += 1) {
     await succeed();
-    await world.pass(MINUTE - 2);
+    await world.advanceSeconds(MINUTE - 2);
   }
   expect(await minutes()).toEqual(['2 done', '3 done', '4']);
   expect((await get()).status.lastSuccessfulTime).toMatch(/^2026-01-01T00:03:0/);
@@ -69,8 +69,8 @@ test.each([
   ['Forbid', ['1']],
   ['Replace', ['3']],
 ])("applies concurrencyPolicy %s while a Job is running", async (concurrencyPolicy, running) => {
-  const { world, minutes, succeed } = await scene({ concurrencyPolicy });
-  await world.pass(3 * MINUTE + 5);
+  const { world, minutes, succeed } = await setup({ concurrencyPolicy });
+  await world.advanceSeconds(3 * MINUTE + 5);
   expect(await minutes()).toEqual(running);
   await succeed();
   // Missed times result in one Job, as soon as the policy allows it.
@@ -80,51 +80,51 @@ test.each([
 });
 
 test("runs one Job for the times missed while suspended, unless startingDeadlineSeconds has passed", async () => {
-  const { world, minutes, patch } = await scene({ suspend: true });
-  await world.pass(3 * MINUTE + 30);
+  const { world, minutes, patch } = await setup({ suspend: true });
+  await world.advanceSeconds(3 * MINUTE + 30);
   expect(await minutes()).toEqual([]);
   await patch({ suspend: false });
-  await world.pass(3);
+  await world.advanceSeconds(3);
   expect(await minutes()).toEqual(['3']);
   await patch({ suspend: true, startingDeadlineSeconds: 10 });
-  await world.pass(2 * MINUTE);
+  await world.advanceSeconds(2 * MINUTE);
   await patch({ suspend: false });
-  await world.pass(3);
+  await world.advanceSeconds(3);
   expect(await minutes()).toEqual(['3']);
-  await world.pass(MINUTE);
+  await world.advanceSeconds(MINUTE);
   expect(await minutes()).toEqual(['3', '6']);
 });
 
 test("does not recreate a deleted Job, and applies a new schedule immediately", async () => {
-  const { world, until, jobs, minutes, patch } = await scene();
-  await world.pass(MINUTE + 3);
+  const { world, until, jobs, minutes, patch } = await setup();
+  await world.advanceSeconds(MINUTE + 3);
   await until(world.api.delete('jobs', (await jobs())[0].metadata.name));
-  await world.pass(20);
+  await world.advanceSeconds(20);
   expect(await minutes()).toEqual([]);
   await patch({ schedule: '*/5 * * * *' });
-  await world.pass(3 * MINUTE);
+  await world.advanceSeconds(3 * MINUTE);
   expect(await minutes()).toEqual([]);
-  await world.pass(MINUTE);
+  await world.advanceSeconds(MINUTE);
   expect(await minutes()).toEqual(['5']);
 });
 
 test("creates exactly one Job per scheduled time across host partitions", async () => {
-  const { world, minutes } = await scene({}, 3);
+  const { world, minutes } = await setup({}, 3);
   for (const host of ['h1', 'h2', 'h3']) {
-    await world.pass(MINUTE - 10);
-    world.lose(host);
-    await world.pass(MINUTE);
-    world.find(host);
-    await world.pass(10);
+    await world.advanceSeconds(MINUTE - 10);
+    world.partition(host);
+    await world.advanceSeconds(MINUTE);
+    world.heal(host);
+    await world.advanceSeconds(10);
   }
   expect(await minutes()).toEqual(['1', '2', '3', '4', '5', '6']);
 });
 
 test("deleting a CronJob deletes its Jobs and their pods", async () => {
-  const { world, until, jobs } = await scene();
-  await world.pass(MINUTE + 3);
+  const { world, until, jobs } = await setup();
+  await world.advanceSeconds(MINUTE + 3);
   await until(world.api.delete('cronjobs', 'tick'));
-  await world.pass(5);
+  await world.advanceSeconds(5);
   expect([await jobs(), (await until(world.api.list('pods', { namespace: 'default' }))).items]).toEqual([
     [],
     [],
@@ -132,11 +132,11 @@ test("deleting a CronJob deletes its Jobs and their pods", async () => {
 });
 
 test('@every counts from the last run, and Jobs get their defaults only when they are created', async () => {
-  const { world, get, jobs, minutes, patch } = await scene({}, 1, '@every 2m');
+  const { world, get, jobs, minutes, patch } = await setup({}, 1, '@every 2m');
   expect(Object.keys((await get()).spec.jobTemplate.spec)).toEqual(['template']);
-  await world.pass(MINUTE);
+  await world.advanceSeconds(MINUTE);
   await patch({ jobTemplate: { spec: { parallelism: 3 } } });
-  await world.pass(3 * MINUTE + 10);
+  await world.advanceSeconds(3 * MINUTE + 10);
   expect(await minutes()).toEqual(['2', '4']);
   const [{ spec, status }] = await jobs();
   expect([spec.completions, spec.backoffLimit, status.active]).toEqual([undefined, 6, 3]);

@@ -1,32 +1,32 @@
 // Deployments end to end: one ReplicaSet per template, rolling updates and rollbacks.
-import { BeatingWorld, conditionOf } from '../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../support/beating-world.ts';
 import { RolloutChecks } from '../../support/rollout-checks.ts';
-import { deployment, podsOf, template } from '../../support/workloads.ts';
+import { deployment, activePodsOf, template } from '../../support/workloads.ts';
 
 const rolling = (maxSurge: number | string, maxUnavailable: number | string) => ({
   strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge, maxUnavailable } },
 });
 
-async function scene(replicas: number, more: object = {}, hosts = 1) {
-  const world = await BeatingWorld.start(2, { hosts });
+async function setup(replicas: number, more: object = {}, hosts = 1) {
+  const world = await HeartbeatWorld.start(2, { hosts });
   const checks = new RolloutChecks();
   world.network.buckets.get('troupe_spec')!.observe('>', {
-    onEntry: (entry) => checks.committed(entry),
+    onEntry: (entry) => checks.onCommit(entry),
     onGone: () => {},
   });
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   await until(world.api.create(deployment(replicas, more)));
-  await world.pass(3);
+  await world.advanceSeconds(3);
   const get = async () => (await until(world.api.get('deploy', 'web'))) as any;
   const sets = async () => (await until(world.api.list('rs', { namespace: 'default' }))).items as any[];
   const patch = (spec: object) => until(world.api.patch('deploy', 'web', { spec }));
   const roll = (image: string) => patch({ template: template(image) });
-  const images = async () => (await podsOf(world)).map(({ spec }) => spec.containers[0].image).sort();
+  const images = async () => (await activePodsOf(world)).map(({ spec }) => spec.containers[0].image).sort();
   return { world, checks, until, get, sets, patch, roll, images };
 }
 
 test("creates a ReplicaSet with the template hash, and reports its status and conditions", async () => {
-  const { world, get, sets, images } = await scene(3);
+  const { world, get, sets, images } = await setup(3);
   const [set, ...more] = await sets();
   const hash = set.metadata.labels['pod-template-hash'];
   expect([more, set.metadata.name, hash]).toEqual([
@@ -75,24 +75,24 @@ test.each([
 ] as const)(
   "a rollout of %i replicas stays within maxSurge %s and maxUnavailable %s at every revision",
   async (replicas, surge, unavailable) => {
-    const { world, checks, roll, images, get } = await scene(replicas, rolling(surge, unavailable), 2);
+    const { world, checks, roll, images, get } = await setup(replicas, rolling(surge, unavailable), 2);
     const most = replicas + (surge === '100%' ? replicas : surge);
     checks.expect({ most, least: replicas - unavailable });
     await roll('nginx:2');
-    await world.pass(30);
-    expect([checks.broken, await images()]).toEqual([undefined, Array(replicas).fill('nginx:2')]);
+    await world.advanceSeconds(30);
+    expect([checks.violation, await images()]).toEqual([undefined, Array(replicas).fill('nginx:2')]);
     expect((await get()).status).toMatchObject({ updatedReplicas: replicas, availableReplicas: replicas });
     // The rollout uses the allowed surge.
-    expect(checks.seen.most).toBeGreaterThanOrEqual(Math.min(most, replicas + 1));
+    expect(checks.observed.most).toBeGreaterThanOrEqual(Math.min(most, replicas + 1));
   },
 );
 
 test("Recreate terminates all old pods before creating a new one", async () => {
-  const { world, checks, roll, images } = await scene(3, { strategy: { type: 'Recreate' } });
+  const { world, checks, roll, images } = await setup(3, { strategy: { type: 'Recreate' } });
   checks.expect({ most: 3, least: 0 });
   await roll('nginx:2');
-  await world.pass(10);
-  expect([checks.broken, await images(), checks.seen.least]).toEqual([
+  await world.advanceSeconds(10);
+  expect([checks.violation, await images(), checks.observed.least]).toEqual([
     undefined,
     Array(3).fill('nginx:2'),
     0,
@@ -100,16 +100,16 @@ test("Recreate terminates all old pods before creating a new one", async () => {
 });
 
 test("a rollback reuses the old ReplicaSet with a new revision number", async () => {
-  const { world, roll, sets, get, images } = await scene(2);
+  const { world, roll, sets, get, images } = await setup(2);
   for (const image of ['nginx:2', 'nginx']) {
     await roll(image);
-    await world.pass(15);
+    await world.advanceSeconds(15);
   }
-  const notes = (await sets()).map(({ metadata: { annotations } }) => [
+  const revisions = (await sets()).map(({ metadata: { annotations } }) => [
     annotations['deployment.kubernetes.io/revision'],
     annotations['deployment.kubernetes.io/revision-history'],
   ]);
-  expect(notes.sort()).toEqual([
+  expect(revisions.sort()).toEqual([
     ['2', undefined],
     ['3', '1'],
   ]);
@@ -118,83 +118,83 @@ test("a rollback reuses the old ReplicaSet with a new revision number", async ()
 });
 
 test("keeps only revisionHistoryLimit old ReplicaSets", async () => {
-  const { world, roll, sets } = await scene(1, { revisionHistoryLimit: 1 });
+  const { world, roll, sets } = await setup(1, { revisionHistoryLimit: 1 });
   for (const image of ['nginx:2', 'nginx:3', 'nginx:4']) {
     await roll(image);
-    await world.pass(15);
+    await world.advanceSeconds(15);
   }
   const images = (await sets()).map(({ spec }) => spec.template.spec.containers[0].image);
   expect(images.sort()).toEqual(['nginx:3', 'nginx:4']);
 });
 
 test("a paused Deployment scales but does not roll out a new template", async () => {
-  const { world, patch, images, get } = await scene(2);
+  const { world, patch, images, get } = await setup(2);
   await patch({ paused: true, replicas: 3, template: template('nginx:2') });
-  await world.pass(5);
+  await world.advanceSeconds(5);
   expect(await images()).toEqual(['nginx', 'nginx', 'nginx']);
   expect(conditionOf(await get(), 'Progressing')).toMatchObject({
     status: 'Unknown',
     reason: 'DeploymentPaused',
   });
   await patch({ paused: false });
-  await world.pass(15);
+  await world.advanceSeconds(15);
   expect(await images()).toEqual(Array(3).fill('nginx:2'));
 });
 
 test("a template that never becomes ready keeps the old pods, and reports ProgressDeadlineExceeded", async () => {
-  const { world, checks, roll, get } = await scene(4, { ...rolling(1, 0), progressDeadlineSeconds: 30 });
+  const { world, checks, roll, get } = await setup(4, { ...rolling(1, 0), progressDeadlineSeconds: 30 });
   checks.expect({ most: 5, least: 4 });
   for (const agent of world.agents.values()) agent.refuse = 'node(s) have no room';
   await roll('nginx:2');
-  await world.pass(20);
+  await world.advanceSeconds(20);
   expect(conditionOf(await get(), 'Progressing')).toMatchObject({ status: 'True' });
-  await world.pass(40);
+  await world.advanceSeconds(40);
   expect(conditionOf(await get(), 'Progressing')).toMatchObject({
     status: 'False',
     reason: 'ProgressDeadlineExceeded',
   });
-  expect([checks.broken, (await get()).status.updatedReplicas]).toEqual([undefined, 1]);
+  expect([checks.violation, (await get()).status.updatedReplicas]).toEqual([undefined, 1]);
   for (const agent of world.agents.values()) agent.refuse = undefined;
-  await world.pass(60);
+  await world.advanceSeconds(60);
   expect(conditionOf(await get(), 'Progressing')).toMatchObject({ reason: 'NewReplicaSetAvailable' });
 });
 
 test("increments collisionCount when another ReplicaSet has the name", async () => {
-  const { until, world, sets } = await scene(1);
+  const { until, world, sets } = await setup(1);
   const [{ metadata, spec }] = await sets();
   await until(world.api.delete('deploy', 'web'));
-  await world.pass(3);
+  await world.advanceSeconds(3);
   const other = { ...spec, replicas: 0, selector: { matchLabels: { app: 'other' } } };
   const labels = { app: 'other' };
   const body: any = { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: metadata.name, labels } };
   await until(world.api.create({ ...body, spec: { ...other, template: template('nginx', labels) } }));
   await until(world.api.create(deployment(1)));
-  await world.pass(5);
+  await world.advanceSeconds(5);
   const names = (await sets()).map((set) => set.metadata.name);
-  expect([names.length, (await podsOf(world)).length]).toEqual([2, 1]);
+  expect([names.length, (await activePodsOf(world)).length]).toEqual([2, 1]);
   expect(((await until(world.api.get('deploy', 'web'))) as any).status.collisionCount).toBe(1);
 });
 
 test("adopts orphaned ReplicaSets, and deleting it deletes its ReplicaSets and pods", async () => {
-  const { world, until, sets } = await scene(2);
+  const { world, until, sets } = await setup(2);
   await until(world.api.delete('deploy', 'web', { propagationPolicy: 'Orphan' }));
-  await world.pass(3);
-  const before = await podsOf(world);
+  await world.advanceSeconds(3);
+  const before = await activePodsOf(world);
   expect([before.length, (await sets())[0].metadata.ownerReferences ?? []]).toEqual([2, []]);
   await until(world.api.create(deployment(2)));
-  await world.pass(5);
+  await world.advanceSeconds(5);
   const names = (pods: any[]) => pods.map(({ metadata }) => metadata.name).sort();
-  expect([(await sets()).length, names(await podsOf(world))]).toEqual([1, names(before)]);
+  expect([(await sets()).length, names(await activePodsOf(world))]).toEqual([1, names(before)]);
   await until(world.api.delete('deploy', 'web'));
-  await world.pass(5);
-  expect([await sets(), await podsOf(world)]).toEqual([[], []]);
+  await world.advanceSeconds(5);
+  expect([await sets(), await activePodsOf(world)]).toEqual([[], []]);
 });
 
 test("recreates a ReplicaSet as soon as its foreground deletion completes", async () => {
-  const { world, until, sets, images } = await scene(2);
+  const { world, until, sets, images } = await setup(2);
   const [{ metadata }] = await sets();
   await until(world.api.delete('rs', metadata.name, { propagationPolicy: 'Foreground' }));
-  await world.pass(8);
+  await world.advanceSeconds(8);
   expect([(await sets())[0]?.metadata.uid === metadata.uid, await images()]).toEqual([
     false,
     ['nginx', 'nginx'],

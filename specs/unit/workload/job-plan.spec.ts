@@ -1,10 +1,10 @@
 // The plan that a Job derives from its observed pods, and the states of its machine.
 import { Stepper } from '../../../actors/kernel/activation/step.ts';
-import type { JobSeen, PodSeen } from '../../../actors/workload/job/events.ts';
-import { freeIndexes, textOfIndexes, withIndex } from '../../../actors/workload/job/indexes.ts';
+import type { JobObserved, ObservedJobPod } from '../../../actors/workload/job/events.ts';
+import { freeIndexes, formatIndexes, withIndex } from '../../../actors/workload/job/indexes.ts';
 import { jobMachine } from '../../../actors/workload/job/machine.ts';
-import { isNews, type JobContext, planOf } from '../../../actors/workload/job/plan.ts';
-import { podNameOf } from '../../../actors/workload/job/pod.ts';
+import { needsJobUpdate, type JobContext, planJob } from '../../../actors/workload/job/plan.ts';
+import { jobPodName } from '../../../actors/workload/job/pod.ts';
 import { job } from '../../support/workloads.ts';
 
 const AT = 1_000_000;
@@ -14,7 +14,7 @@ const context = (spec: object, more: Partial<JobContext> = {}): JobContext => {
   const metadata = { ...object.metadata, uid: 'job', generation: 1 };
   return { ...stepper.start({ object }).context, object: { ...object, metadata }, ...more };
 };
-const running: Omit<PodSeen, 'name' | 'uid'> = {
+const running: Omit<ObservedJobPod, 'name' | 'uid'> = {
   state: 'running',
   leaving: false,
   ready: true,
@@ -22,63 +22,63 @@ const running: Omit<PodSeen, 'name' | 'uid'> = {
   restarts: 0,
 };
 /** Builds an observation. `a` is running, `a+` has succeeded, `a-` has failed, and `a~` is terminating. */
-const seen = (text: string, revision = 5): JobSeen => {
+const observation = (text: string, revision = 5): JobObserved => {
   const pods = text
     .split(' ')
     .filter(Boolean)
-    .map(([name = '', mark]): PodSeen => {
+    .map(([name = '', mark]): ObservedJobPod => {
       const state = mark === '+' ? 'succeeded' : mark === '-' ? 'failed' : 'running';
       return { ...running, name, uid: `uid-${name}`, state, leaving: mark === '~' };
     });
   return { type: 'job.seen', uid: 'job', generation: 1, revision, pods };
 };
-const open = (names: string) => Object.fromEntries(names.split('').map((name) => [name, {}]));
+const tracked = (names: string) => Object.fromEntries(names.split('').map((name) => [name, {}]));
 
 test.each<[string, object, Partial<JobContext>, string, object]>([
-  ['nothing is there', {}, {}, '', { made: 2 }],
+  ['it has no pods', {}, {}, '', { made: 2 }],
   [
-    'one has succeeded: another is made',
+    'a pod has succeeded and another is needed',
     {},
-    { pods: open('ab') },
+    { pods: tracked('ab') },
     'a+ b',
     { made: 1, succeeded: 1, let: 'a' },
   ],
   [
-    'one has counted already',
+    'a success was already counted',
     {},
-    { pods: open('b'), succeeded: 1 },
+    { pods: tracked('b'), succeeded: 1 },
     'a+ b',
     { made: 1, succeeded: 1, let: 'a' },
   ],
   [
-    'no more than are still to be done',
+    'only one completion remains',
     {},
-    { pods: open('b'), succeeded: 2 },
+    { pods: tracked('b'), succeeded: 2 },
     'b',
     { made: 0, succeeded: 2 },
   ],
-  ['one has failed: the next one waits', {}, { pods: open('ab') }, 'a- b', { made: 0, failed: 1, let: 'a' }],
-  ['one is on its way out', {}, { pods: open('ab') }, 'a~ b', { made: 0, failed: 1, let: 'a' }],
+  ['a pod has failed and the back-off applies', {}, { pods: tracked('ab') }, 'a- b', { made: 0, failed: 1, let: 'a' }],
+  ['a pod is terminating', {}, { pods: tracked('ab') }, 'a~ b', { made: 0, failed: 1, let: 'a' }],
   [
-    'and has its place until it has ended',
+    'a pod is terminating with podReplacementPolicy Failed',
     { podReplacementPolicy: 'Failed' },
-    { pods: open('ab') },
+    { pods: tracked('ab') },
     'a~ b',
     { made: 0 },
   ],
-  ['too many: the last one goes', { parallelism: 1 }, { pods: open('ab') }, 'a b', { made: 0, ended: 'b' }],
-  ['who is not shown yet has its place', {}, { pods: open('ab') }, 'a', { made: 0 }],
-  ['suspended', { suspend: true }, { pods: open('ab') }, 'a b', { made: 0, ended: 'ba' }],
-  ['done', {}, { pods: open('a'), succeeded: 2 }, 'a+', { made: 0, succeeded: 3, let: 'a', end: 'Complete' }],
+  ['it has more pods than its parallelism', { parallelism: 1 }, { pods: tracked('ab') }, 'a b', { made: 0, ended: 'b' }],
+  ['a created pod is not in the view yet', {}, { pods: tracked('ab') }, 'a', { made: 0 }],
+  ['suspended', { suspend: true }, { pods: tracked('ab') }, 'a b', { made: 0, ended: 'ba' }],
+  ['done', {}, { pods: tracked('a'), succeeded: 2 }, 'a+', { made: 0, succeeded: 3, let: 'a', end: 'Complete' }],
   [
-    'failed too often: the others go',
+    'it exceeds its backoffLimit',
     { backoffLimit: 0 },
-    { pods: open('ab') },
+    { pods: tracked('ab') },
     'a- b',
     { made: 0, failed: 1, let: 'a', ended: 'b' },
   ],
 ])("Job plan: %s", (_what, spec, before, pods, expected) => {
-  const after = planOf(context(spec, before), seen(pods), AT);
+  const after = planJob(context(spec, before), observation(pods), AT);
   const names = (of: object) => Object.keys(of).join('');
   expect({
     made: after.drawn,
@@ -91,18 +91,18 @@ test.each<[string, object, Partial<JobContext>, string, object]>([
 });
 
 test("an observation is relevant only if it changes the plan and matches the Job's UID and generation", () => {
-  const now = planOf(context({}, { pods: open('ab') }), seen('a b'), AT);
-  expect(isNews(now, seen('a b', 9), AT)).toBe(false);
-  expect(isNews(now, seen('a+ b', 9), AT)).toBe(true);
-  expect(isNews(now, seen('a+ b', 4), AT)).toBe(false);
-  expect(isNews(now, { ...seen('a+ b', 9), uid: 'another' }, AT)).toBe(false);
-  expect(isNews(now, { ...seen('a+ b', 9), generation: 2 }, AT)).toBe(false);
+  const now = planJob(context({}, { pods: tracked('ab') }), observation('a b'), AT);
+  expect(needsJobUpdate(now, observation('a b', 9), AT)).toBe(false);
+  expect(needsJobUpdate(now, observation('a+ b', 9), AT)).toBe(true);
+  expect(needsJobUpdate(now, observation('a+ b', 4), AT)).toBe(false);
+  expect(needsJobUpdate(now, { ...observation('a+ b', 9), uid: 'another' }, AT)).toBe(false);
+  expect(needsJobUpdate(now, { ...observation('a+ b', 9), generation: 2 }, AT)).toBe(false);
 });
 
 test("generates unique, valid pod names", () => {
   const { metadata } = job({}, 'x'.repeat(63));
   const names = Array.from({ length: 50_000 }, (_, number) =>
-    podNameOf({ ...metadata, uid: 'u' }, number, 99),
+    jobPodName({ ...metadata, uid: 'u' }, number, 99),
   );
   expect(new Set(names).size).toBe(names.length);
   expect(names.every((name) => /^x{54}-99-[0-9a-z]{5}$/.test(name))).toBe(true);
@@ -110,7 +110,7 @@ test("generates unique, valid pod names", () => {
 
 test("formats completed indexes as ranges like Kubernetes, and finds free indexes", () => {
   const all = [5, 0, 2, 1, 7, 8].reduce(withIndex, [] as ReturnType<typeof withIndex>);
-  expect(textOfIndexes(all)).toBe('0-2,5,7,8');
+  expect(formatIndexes(all)).toBe('0-2,5,7,8');
   expect(freeIndexes(all, new Set([3]), 12, 3)).toEqual([4, 6, 9]);
   expect(freeIndexes(all, new Set(), 4, 3)).toEqual([3]);
 });
@@ -118,9 +118,9 @@ test("formats completed indexes as ranges like Kubernetes, and finds free indexe
 test("every state is reachable and can be deleted", () => {
   const at = { at: AT };
   const running = stepper.start({ object: context({}).object });
-  const scaling = stepper.step(running, { ...seen(''), ...at });
+  const scaling = stepper.step(running, { ...observation(''), ...at });
   const after = (spec: object, ...events: object[]) =>
-    [...events, seen('')].reduce<any>(
+    [...events, observation('')].reduce<any>(
       (state, event) => stepper.step(state, { ...event, ...at } as any),
       stepper.start({ object: context(spec).object }),
     );

@@ -1,21 +1,21 @@
 // Jobs end to end: creating and deleting pods, and counting successes and failures.
-import { BeatingWorld, conditionOf } from '../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../support/beating-world.ts';
 import { job, template } from '../../support/workloads.ts';
 
 const TRACKING = 'batch.kubernetes.io/job-tracking';
 
-async function scene(more: object = {}, hosts = 1) {
-  const world = await BeatingWorld.start(2, { hosts });
+async function setup(more: object = {}, hosts = 1) {
+  const world = await HeartbeatWorld.start(2, { hosts });
   for (const agent of world.agents.values()) agent.stopped = exited(143);
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   await until(world.api.create(job(more)));
-  await world.pass(2);
+  await world.advanceSeconds(2);
   const get = async () => (await until(world.api.get('jobs', 'sum'))) as any;
   const pods = async () => (await until(world.api.list('pods', { namespace: 'default' }))).items as any[];
   const phases = async () => (await pods()).map(({ status }) => status.phase).sort();
   const patch = (spec: object) => until(world.api.patch('jobs', 'sum', { spec }));
   /** Finishes `count` running pods with this status. */
-  const end = async (count: number, status: object = { phase: 'Succeeded' }, seconds = 2) => {
+  const finishPods = async (count: number, status: object = { phase: 'Succeeded' }, seconds = 2) => {
     const running = [...world.agents.values()].flatMap((agent) => {
       return [...agent.running].map(([uid, pod]) => ({ agent, uid, pod }));
     });
@@ -23,9 +23,9 @@ async function scene(more: object = {}, hosts = 1) {
       agent.running.delete(uid);
       await until(agent.report(pod, status));
     }
-    await world.pass(seconds);
+    await world.advanceSeconds(seconds);
   };
-  return { world, until, get, pods, phases, patch, end };
+  return { world, until, get, pods, phases, patch, finishPods };
 }
 
 const container = (more: object) => {
@@ -40,7 +40,7 @@ const summary = ({ status }: any) =>
   status.conditions?.map(({ type, status: is, reason }: any) => `${type}=${is} ${reason}`);
 
 test("runs `parallelism` pods until `completions` have succeeded, with Kubernetes' labels and conditions", async () => {
-  const { world, get, pods, phases, end } = await scene({ completions: 3, parallelism: 2 });
+  const { world, get, pods, phases, finishPods } = await setup({ completions: 3, parallelism: 2 });
   const { metadata, spec, status } = await get();
   const { uid } = metadata;
   const labels = { 'batch.kubernetes.io/job-name': 'sum', 'job-name': 'sum' };
@@ -56,9 +56,9 @@ test("runs `parallelism` pods until `completions` have succeeded, with Kubernete
     uid,
     controller: true,
   });
-  await end(2);
+  await finishPods(2);
   expect((await get()).status).toMatchObject({ active: 1, succeeded: 2 });
-  await end(1);
+  await finishPods(1);
   const done = await get();
   const { startTime, completionTime } = done.status;
   expect(Date.parse(completionTime) - Date.parse(startTime)).toBeGreaterThan(2_000);
@@ -74,10 +74,10 @@ test("runs `parallelism` pods until `completions` have succeeded, with Kubernete
 });
 
 test("without completions, completes after the first success once the other pods have finished", async () => {
-  const { get, phases, end } = await scene({ parallelism: 3 });
-  await end(1);
+  const { get, phases, finishPods } = await setup({ parallelism: 3 });
+  await finishPods(1);
   expect([await phases(), summary(await get())]).toEqual([['Running', 'Running', 'Succeeded'], undefined]);
-  await end(2, exited(1));
+  await finishPods(2, exited(1));
   expect((await get()).status).toMatchObject({
     succeeded: 1,
     failed: 2,
@@ -86,16 +86,16 @@ test("without completions, completes after the first success once the other pods
 });
 
 test("backs off longer after each failure, and fails at the backoffLimit", async () => {
-  const { world, get, pods, end } = await scene({ backoffLimit: 2 });
-  await end(1, exited(1), 8);
+  const { world, get, pods, finishPods } = await setup({ backoffLimit: 2 });
+  await finishPods(1, exited(1), 8);
   expect(await pods()).toHaveLength(1);
-  await world.pass(4);
+  await world.advanceSeconds(4);
   expect(await pods()).toHaveLength(2);
-  await end(1, exited(1), 18);
+  await finishPods(1, exited(1), 18);
   expect(await pods()).toHaveLength(2);
-  await world.pass(4);
+  await world.advanceSeconds(4);
   expect(await pods()).toHaveLength(3);
-  await end(1, exited(1), 60);
+  await finishPods(1, exited(1), 60);
   expect((await get()).status).toMatchObject({ failed: 3 });
   expect(summary(await get())).toEqual([
     'FailureTarget=True BackoffLimitExceeded',
@@ -108,12 +108,12 @@ test("backs off longer after each failure, and fails at the backoffLimit", async
 test("counts container restarts towards the backoffLimit", async () => {
   const { spec } = template('busybox');
   const restarting = { spec: { ...spec, restartPolicy: 'OnFailure' } };
-  const { world, until, get, pods } = await scene({ backoffLimit: 2, template: restarting });
+  const { world, until, get, pods } = await setup({ backoffLimit: 2, template: restarting });
   const [pod] = await pods();
   const restarted = async (restartCount: number) => {
     const status = { phase: 'Running', ...container({ restartCount }) };
     await until(world.agents.get(pod.spec.nodeName)!.report(pod, status));
-    await world.pass(3);
+    await world.advanceSeconds(3);
     return summary(await get());
   };
   expect(await restarted(1)).toBeUndefined();
@@ -125,7 +125,7 @@ test("counts container restarts towards the backoffLimit", async () => {
 });
 
 test("an Indexed Job completes each index once, and passes the index to its pods", async () => {
-  const { get, pods, end } = await scene({ completionMode: 'Indexed', completions: 5, parallelism: 3 });
+  const { get, pods, finishPods } = await setup({ completionMode: 'Indexed', completions: 5, parallelism: 3 });
   const [first] = await pods();
   expect(first.metadata.name).toMatch(/^sum-0-[a-z0-9]{5}$/);
   const index = { 'batch.kubernetes.io/job-completion-index': '0' };
@@ -135,10 +135,10 @@ test("an Indexed Job completes each index once, and passes the index to its pods
     'sum-0',
     [{ name: 'JOB_COMPLETION_INDEX', valueFrom: { fieldRef: { apiVersion: 'v1', fieldPath } } }],
   ]);
-  await end(1, exited(1), 12);
-  await end(3);
+  await finishPods(1, exited(1), 12);
+  await finishPods(3);
   expect((await get()).status).toMatchObject({ succeeded: 3, failed: 1, completedIndexes: '0-2' });
-  await end(2);
+  await finishPods(2);
   expect((await get()).status).toMatchObject({ succeeded: 5, completedIndexes: '0-4' });
   const hosts = (await pods()).map(({ spec }) => spec.hostname);
   expect([hosts.length, [...new Set(hosts)].sort()]).toEqual([
@@ -148,16 +148,16 @@ test("an Indexed Job completes each index once, and passes the index to its pods
 });
 
 test("suspending deletes active pods without counting failures, and resuming resets startTime", async () => {
-  const { world, get, pods, patch, end } = await scene({ completions: 4, parallelism: 2 });
+  const { world, get, pods, patch, finishPods } = await setup({ completions: 4, parallelism: 2 });
   const { startTime } = (await get()).status;
-  await end(1);
+  await finishPods(1);
   await patch({ suspend: true });
-  await world.pass(5);
+  await world.advanceSeconds(5);
   const { status } = await get();
   expect([(await pods()).length, status.active, status.failed]).toEqual([1, undefined, undefined]);
   expect(summary({ status })).toEqual(['Suspended=True JobSuspended']);
   await patch({ suspend: false });
-  await world.pass(3);
+  await world.advanceSeconds(3);
   const resumed = await get();
   expect(resumed.status).toMatchObject({ active: 2, succeeded: 1 });
   expect(summary(resumed)).toEqual(['Suspended=False JobResumed']);
@@ -165,32 +165,32 @@ test("suspending deletes active pods without counting failures, and resuming res
 });
 
 test("applies a changed parallelism immediately", async () => {
-  const { world, get, patch } = await scene({ completions: 9, parallelism: 4 });
+  const { world, get, patch } = await setup({ completions: 9, parallelism: 4 });
   for (const [parallelism, active] of [
     [1, 1],
     [0, undefined],
     [6, 6],
   ]) {
     await patch({ parallelism });
-    await world.pass(4);
+    await world.advanceSeconds(4);
     expect((await get()).status.active).toBe(active);
   }
   expect((await get()).status.failed).toBeUndefined();
 });
 
 test("fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished", async () => {
-  const { world, until, get, pods } = await scene({ activeDeadlineSeconds: 30, ttlSecondsAfterFinished: 60 });
-  await world.pass(25);
+  const { world, until, get, pods } = await setup({ activeDeadlineSeconds: 30, ttlSecondsAfterFinished: 60 });
+  await world.advanceSeconds(25);
   expect(summary(await get())).toBeUndefined();
-  await world.pass(8);
+  await world.advanceSeconds(8);
   expect(summary(await get())).toEqual([
     'FailureTarget=True DeadlineExceeded',
     'Failed=True DeadlineExceeded',
   ]);
   expect([(await get()).status.failed, await pods()]).toEqual([1, []]);
-  await world.pass(50);
+  await world.advanceSeconds(50);
   expect((await get()).metadata.deletionTimestamp).toBeUndefined();
-  await world.pass(15);
+  await world.advanceSeconds(15);
   await expect(until(world.api.get('jobs', 'sum'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
@@ -199,16 +199,16 @@ test("applies the Ignore and FailJob rules of a podFailurePolicy", async () => {
     { action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget' }] },
     { action: 'FailJob', onExitCodes: { operator: 'In', values: [42] } },
   ];
-  const { get, pods, end } = await scene({
+  const { get, pods, finishPods } = await setup({
     podFailurePolicy: { rules },
     backoffLimit: 0,
     parallelism: 2,
     completions: 2,
   });
   const disrupted = { ...exited(143), conditions: [{ type: 'DisruptionTarget', status: 'True' }] };
-  await end(1, disrupted);
+  await finishPods(1, disrupted);
   expect([(await pods()).length, (await get()).status.failed]).toEqual([3, undefined]);
-  await end(1, exited(42), 4);
+  await finishPods(1, exited(42), 4);
   const failed = await get();
   expect(failed.status.failed).toBe(2);
   expect(conditionOf(failed, 'Failed')).toMatchObject({
@@ -220,10 +220,10 @@ test("applies the Ignore and FailJob rules of a podFailurePolicy", async () => {
 });
 
 test("replaces a deleted pod, and counts a finished pod before it is removed", async () => {
-  const { world, until, get, pods, end } = await scene({ completions: 3, parallelism: 1 });
+  const { world, until, get, pods, finishPods } = await setup({ completions: 3, parallelism: 1 });
   const [first] = await pods();
   await until(world.api.delete('pods', first.metadata.name));
-  await world.pass(14);
+  await world.advanceSeconds(14);
   expect((await get()).status).toMatchObject({ active: 1, failed: 1 });
   const names = (await pods()).map(({ metadata }) => metadata.name);
   expect([names.length, names.includes(first.metadata.name)]).toEqual([1, false]);
@@ -236,37 +236,37 @@ test("replaces a deleted pod, and counts a finished pod before it is removed", a
     until(agent.report(pod, { phase: 'Succeeded' })),
     until(world.api.delete('pods', pod.metadata.name)),
   ]);
-  await world.pass(3);
+  await world.advanceSeconds(3);
   expect((await get()).status.succeeded).toBe(1);
-  await end(2);
-  await end(1);
+  await finishPods(2);
+  await finishPods(1);
   expect((await get()).status).toMatchObject({ succeeded: 3, conditions: [{}, { type: 'Complete' }] });
 });
 
 test("creates and counts exactly the required pods across host failures", async () => {
-  const { world, get, pods, end } = await scene({ completions: 12, parallelism: 4 }, 3);
-  let most = 0;
+  const { world, get, pods, finishPods } = await setup({ completions: 12, parallelism: 4 }, 3);
+  let peakActive = 0;
   for (const lost of ['h1', undefined, 'h2', undefined, undefined, undefined]) {
-    if (lost) world.lose(lost);
-    await end(4, { phase: 'Succeeded' }, lost ? 25 : 3);
-    most = Math.max(most, (await get()).status.active ?? 0);
-    if (lost) world.find(lost);
+    if (lost) world.partition(lost);
+    await finishPods(4, { phase: 'Succeeded' }, lost ? 25 : 3);
+    peakActive = Math.max(peakActive, (await get()).status.active ?? 0);
+    if (lost) world.heal(lost);
   }
   expect((await get()).status).toMatchObject({ succeeded: 12, conditions: [{}, { type: 'Complete' }] });
-  expect([most, (await pods()).length]).toEqual([4, 12]);
+  expect([peakActive, (await pods()).length]).toEqual([4, 12]);
 });
 
 test.each([
   ['Background', []],
   ['Foreground', []],
   ['Orphan', ['', '', '']],
-] as const)("deleting a Job with propagationPolicy %s deletes or orphans its pods", async (propagationPolicy, left) => {
-  const { world, until, pods, end } = await scene({ completions: 3, parallelism: 2 });
-  await end(1);
+] as const)("deleting a Job with propagationPolicy %s deletes or orphans its pods", async (propagationPolicy, expectedOwners) => {
+  const { world, until, pods, finishPods } = await setup({ completions: 3, parallelism: 2 });
+  await finishPods(1);
   await until(world.api.delete('jobs', 'sum', { propagationPolicy }));
-  await world.pass(5);
+  await world.advanceSeconds(5);
   await expect(until(world.api.get('jobs', 'sum'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
-  const staying = await pods();
-  expect(staying.map(({ metadata }) => metadata.ownerReferences?.[0]?.name ?? '')).toEqual(left);
-  expect(staying.flatMap(({ metadata }) => metadata.finalizers ?? [])).toEqual([]);
+  const remaining = await pods();
+  expect(remaining.map(({ metadata }) => metadata.ownerReferences?.[0]?.name ?? '')).toEqual(expectedOwners);
+  expect(remaining.flatMap(({ metadata }) => metadata.finalizers ?? [])).toEqual([]);
 });

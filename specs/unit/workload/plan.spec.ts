@@ -1,7 +1,7 @@
 // The plan that a ReplicaSet derives from its counted pods, and the order in which it deletes them.
 import type { Member } from '../../../actors/workload/replicaset/events.ts';
-import { isNews, NOT_COUNTED, planOf, type SetContext } from '../../../actors/workload/replicaset/plan.ts';
-import { type KnownPod, ranked } from '../../../actors/workload/replicaset/ranking.ts';
+import { needsReplicaSetUpdate, NOT_COUNTED, planReplicaSet, type SetContext } from '../../../actors/workload/replicaset/plan.ts';
+import { type ReplicaPodSummary, sortForDeletion } from '../../../actors/workload/replicaset/ranking.ts';
 import { replicaSet } from '../../support/workloads.ts';
 
 const context = (replicas: number, more: Partial<SetContext> = {}): SetContext => {
@@ -35,24 +35,24 @@ const count = (names: string, leaving: string[] = [], revision = 5) => ({
 });
 
 test.each([
-  ['nothing is there', 3, '', {}, 3, ''],
+  ['no pods exist', 3, '', {}, 3, ''],
   ['one is missing', 3, 'ab', {}, 1, ''],
-  ['two are too many: the first go', 1, 'abc', {}, 0, 'ab'],
-  ['what was asked for is not asked for again', 3, 'a', { making: ['x', 'y'] }, 0, ''],
-  ['who was told to end counts until it leaves', 3, 'abc', { ending: { a: 'uid-a' } }, 0, ''],
-  ['another pod of that name is another one', 1, 'ab', { ending: { a: 'former' } }, 0, 'a'],
-  ['who is still to come is not made up for by those there', 2, 'ab', { making: ['x'] }, 0, ''],
+  ['deletes the first two of two surplus pods', 1, 'abc', {}, 0, 'ab'],
+  ['does not repeat pending creations', 3, 'a', { making: ['x', 'y'] }, 0, ''],
+  ['a pod with a pending deletion counts until it terminates', 3, 'abc', { ending: { a: 'uid-a' } }, 0, ''],
+  ['a pending deletion does not match a new pod with the same name', 1, 'ab', { ending: { a: 'former' } }, 0, 'a'],
+  ['a pending creation does not cause a deletion', 2, 'ab', { making: ['x'] }, 0, ''],
   [
-    'after a failure nothing for a while',
+    'creates nothing during the back-off',
     3,
     'a',
     { isHeldBack: true, failure: { message: 'no', at: 1 }, tally: { ...NOT_COUNTED, generation: 1 } },
     0,
     '',
   ],
-  ['and then one alone', 9, 'a', { failure: { message: 'no', at: 1 } }, 1, ''],
+  ['creates a single pod after the back-off', 9, 'a', { failure: { message: 'no', at: 1 } }, 1, ''],
   [
-    'and no second while that one is outstanding',
+    'creates no second pod while that one is pending',
     9,
     'a',
     { failure: { message: 'no', at: 1 }, making: ['x'] },
@@ -61,36 +61,36 @@ test.each([
   ],
 ] as [string, number, string, Partial<SetContext>, number, string][])(
   "ReplicaSet plan: %s",
-  (_what, replicas, there, before, made, ended) => {
-    const { make, end, context: after } = planOf(context(replicas, before), count(there));
-    expect([make.length, Object.keys(end).join('')]).toEqual([made, ended]);
-    expect(there.length + after.making.length).toBeLessThanOrEqual(
-      Math.max(replicas, there.length + (before.making?.length ?? 0)),
+  (_what, replicas, existing, before, created, deleted) => {
+    const { toCreate: make, toDelete: end, context: after } = planReplicaSet(context(replicas, before), count(existing));
+    expect([make.length, Object.keys(end).join('')]).toEqual([created, deleted]);
+    expect(existing.length + after.making.length).toBeLessThanOrEqual(
+      Math.max(replicas, existing.length + (before.making?.length ?? 0)),
     );
   },
 );
 
 test("generates unique pod names in the generateName format", () => {
-  const first = planOf(context(3), count(''));
-  expect(first.make).toEqual([...new Set(first.make)]);
-  for (const name of first.make) expect(name).toMatch(/^web-[a-z0-9]{5}$/);
-  const seen = count('', [first.make[0]!], 6);
-  const second = planOf(first.context, seen);
-  expect(second.make).toHaveLength(1);
-  expect(first.make).not.toContain(second.make[0]);
+  const first = planReplicaSet(context(3), count(''));
+  expect(first.toCreate).toEqual([...new Set(first.toCreate)]);
+  for (const name of first.toCreate) expect(name).toMatch(/^web-[a-z0-9]{5}$/);
+  const seen = count('', [first.toCreate[0]!], 6);
+  const second = planReplicaSet(first.context, seen);
+  expect(second.toCreate).toHaveLength(1);
+  expect(first.toCreate).not.toContain(second.toCreate[0]);
 });
 
 test("a count is relevant only if it changes the plan and matches the ReplicaSet's UID and generation", () => {
-  const { context: now } = planOf(context(1), count('a'));
-  expect(isNews(context(1), count('a'))).toBe(true);
-  expect(isNews(now, count('a', [], 9))).toBe(false);
-  expect(isNews(now, count('', [], 9))).toBe(true);
-  expect(isNews(now, count('', [], 4))).toBe(false);
-  expect(isNews(now, { ...count('', [], 9), uid: 'another' })).toBe(false);
-  expect(isNews(now, { ...count('', [], 9), generation: 2 })).toBe(false);
+  const { context: now } = planReplicaSet(context(1), count('a'));
+  expect(needsReplicaSetUpdate(context(1), count('a'))).toBe(true);
+  expect(needsReplicaSetUpdate(now, count('a', [], 9))).toBe(false);
+  expect(needsReplicaSetUpdate(now, count('', [], 9))).toBe(true);
+  expect(needsReplicaSetUpdate(now, count('', [], 4))).toBe(false);
+  expect(needsReplicaSetUpdate(now, { ...count('', [], 9), uid: 'another' })).toBe(false);
+  expect(needsReplicaSetUpdate(now, { ...count('', [], 9), generation: 2 })).toBe(false);
 });
 
-const pod = (uid: string, more: Partial<KnownPod> = {}): KnownPod => ({
+const pod = (uid: string, more: Partial<ReplicaPodSummary> = {}): ReplicaPodSummary => ({
   name: uid,
   uid,
   labels: {},
@@ -107,27 +107,27 @@ const pod = (uid: string, more: Partial<KnownPod> = {}): KnownPod => ({
 });
 
 test.each([
-  ['without a node before waiting', { node: undefined }, { phase: 'Pending' }],
-  ['waiting before running', { phase: 'Pending' }, { isReady: false }],
+  ['unscheduled before pending', { node: undefined }, { phase: 'Pending' }],
+  ['pending before running', { phase: 'Pending' }, { isReady: false }],
   ['not ready before ready', { isReady: false }, { cost: -5 }],
-  ['cheaper before dearer', { cost: -1 }, { readySince: 2_000 }],
-  ['ready for less long', { readySince: 2_000 }, { restarts: 3 }],
-  ['restarted more often', { restarts: 1 }, { createdAt: 2_000 }],
+  ['lower deletion cost first', { cost: -1 }, { readySince: 2_000 }],
+  ['more recently ready first', { readySince: 2_000 }, { restarts: 3 }],
+  ['more restarts first', { restarts: 1 }, { createdAt: 2_000 }],
   ['newer before older', { createdAt: 2_000 }, {}],
-] as [string, Partial<KnownPod>, Partial<KnownPod>][])("scale-down order: %s", (_what, sooner, later) => {
-  expect(ranked([pod('b', later), pod('c', sooner)]).map(({ uid }) => uid)).toEqual(['c', 'b']);
+] as [string, Partial<ReplicaPodSummary>, Partial<ReplicaPodSummary>][])("scale-down order: %s", (_what, sooner, later) => {
+  expect(sortForDeletion([pod('b', later), pod('c', sooner)]).map(({ uid }) => uid)).toEqual(['c', 'b']);
 });
 
 test("deletes a pod that is not yet available first, regardless of its deletion cost", () => {
   const pods = [pod('a', { cost: -5 }), pod('b', { readySince: 2_000 })];
-  const isAvailable = ({ uid }: KnownPod) => uid === 'a';
-  expect(ranked(pods, pods, isAvailable).map(({ uid }) => uid)).toEqual(['b', 'a']);
+  const isAvailable = ({ uid }: ReplicaPodSummary) => uid === 'a';
+  expect(sortForDeletion(pods, pods, isAvailable).map(({ uid }) => uid)).toEqual(['b', 'a']);
 });
 
 test("deletes pods that share a node before pods that are alone on theirs", () => {
   const pods = [pod('a'), pod('b', { node: 'n' }), pod('c', { node: 'n' })];
-  expect(ranked(pods).map(({ uid }) => uid)).toEqual(['b', 'c', 'a']);
+  expect(sortForDeletion(pods).map(({ uid }) => uid)).toEqual(['b', 'c', 'a']);
   const newer = [pod('d', { node: 'm' }), pod('e', { node: 'm' })];
   const old = [pod('a', { node: 'n' }), pod('b', { node: 'm' })];
-  expect(ranked(old, [...old, ...newer]).map(({ uid }) => uid)).toEqual(['b', 'a']);
+  expect(sortForDeletion(old, [...old, ...newer]).map(({ uid }) => uid)).toEqual(['b', 'a']);
 });

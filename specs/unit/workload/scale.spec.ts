@@ -3,11 +3,11 @@ import type { Host } from '../../../actors/kernel/host.ts';
 import { scale } from '../../../actors/workload/scale.ts';
 
 test("a host that was disconnected refuses a queued scale request, which may be outdated", async () => {
-  const asked: unknown[] = [];
-  const router = { ask: async (id: unknown) => void asked.push(id) };
+  const routed: unknown[] = [];
+  const router = { ask: async (id: unknown) => void routed.push(id) };
   const host = { name: 'h1', isHeard: false, router, registry: new Map() } as unknown as Host;
   const id = { plural: 'deployments', namespace: 'default', name: 'web' };
   const late = scale(id, { spec: { replicas: 9 } }, host, { id: 'late' });
   await expect(late).rejects.toMatchObject({ code: 'UNAVAILABLE' });
-  expect(asked).toEqual([]);
+  expect(routed).toEqual([]);
 });

@@ -1,11 +1,11 @@
 // The next size of each ReplicaSet of a Deployment, following Kubernetes' rollout rules and bounds.
-import { boundsOf, type Sized, sizesOf } from '../../../actors/workload/deployment/sizes.ts';
+import { rolloutBounds, type ReplicaSetSize, nextReplicaSetSizes } from '../../../actors/workload/deployment/sizes.ts';
 
 /**
  * Builds ReplicaSets from oldest to newest. Each tuple has the replicas, the available pods and the maximum pods it may
  * have.
  */
-const setsOf = (...sets: [number, number, number?, Partial<Sized>?][]): Sized[] =>
+const setsOf = (...sets: [number, number, number?, Partial<ReplicaSetSize>?][]): ReplicaSetSize[] =>
   sets.map(([wanted, available, most = wanted, more], index) => ({
     name: 'abc'[index]!,
     isNew: index === sets.length - 1,
@@ -20,7 +20,7 @@ const rolling = (replicas: number, maxSurge: number | string, maxUnavailable: nu
   replicas,
   strategy: { type: 'RollingUpdate' as const, rollingUpdate: { maxSurge, maxUnavailable } },
 });
-const sizes = (sets: Sized[], spec: Parameters<typeof sizesOf>[1]) => [...sizesOf(sets, spec).values()];
+const sizes = (sets: ReplicaSetSize[], spec: Parameters<typeof nextReplicaSetSizes>[1]) => [...nextReplicaSetSizes(sets, spec).values()];
 
 test.each([
   [10, '25%', '25%', 3, 2],
@@ -30,13 +30,13 @@ test.each([
   [0, '25%', '25%', 0, 0],
   [3, 5, 9, 5, 3],
 ] as const)("%i replicas with maxSurge %s and maxUnavailable %s allow a surge of %i and %i unavailable", (replicas, up, down, surge, unavailable) => {
-  expect(boundsOf(rolling(replicas, up, down))).toEqual({ replicas, surge, unavailable });
+  expect(rolloutBounds(rolling(replicas, up, down))).toEqual({ replicas, surge, unavailable });
 });
 
 test.each([
-  ['the first template comes at once', [[0, 0]], 10, 3, 2, [10]],
+  ['the first template scales up fully', [[0, 0]], 10, 3, 2, [10]],
   [
-    'room for the new ones, and none to spare',
+    'surge only',
     [
       [10, 10],
       [0, 0],
@@ -47,7 +47,7 @@ test.each([
     [10, 3],
   ],
   [
-    'some may be missing: they go at once',
+    'maxUnavailable scales down the old set immediately',
     [
       [10, 10],
       [0, 0],
@@ -58,7 +58,7 @@ test.each([
     [8, 3],
   ],
   [
-    'new ones that are not available let nobody go',
+    'unavailable new pods block the scale-down',
     [
       [8, 8],
       [5, 0],
@@ -69,7 +69,7 @@ test.each([
     [8, 5],
   ],
   [
-    'as they become available the old ones go',
+    'old pods are removed as new ones become available',
     [
       [8, 8],
       [5, 3],
@@ -80,7 +80,7 @@ test.each([
     [5, 5],
   ],
   [
-    'a set that still has pods takes up room',
+    'pods of a shrinking set count against the surge',
     [
       [5, 5, 8],
       [5, 5],
@@ -91,7 +91,7 @@ test.each([
     [3, 5],
   ],
   [
-    'old ones that were never available hold up nothing',
+    'unavailable old pods do not block the rollout',
     [
       [10, 4],
       [0, 0],
@@ -102,7 +102,7 @@ test.each([
     [8, 0],
   ],
   [
-    'the last old ones go when all new ones are there',
+    'the last old pods are removed when all new ones are available',
     [
       [2, 2],
       [10, 10],
@@ -113,7 +113,7 @@ test.each([
     [0, 10],
   ],
   [
-    'a set that was made larger by hand',
+    'a manually enlarged set is scaled back',
     [
       [0, 0],
       [14, 14],
@@ -124,7 +124,7 @@ test.each([
     [0, 10],
   ],
   [
-    'the oldest of several goes first',
+    'the oldest set is scaled down first',
     [
       [4, 4],
       [4, 4],
@@ -149,11 +149,11 @@ test("Recreate scales up the new ReplicaSet only after every old pod has termina
   expect(sizes(setsOf([0, 0], [0, 0]), spec)).toEqual([0, 3]);
 });
 
-const was = (desired: number, allowed: number) => ({ desired, allowed });
+const scaledFrom = (desired: number, allowed: number) => ({ desired, allowed });
 
 test.each([
   [
-    'both grow by their share',
+    'both sets grow',
     [
       [8, 8],
       [5, 0],
@@ -164,7 +164,7 @@ test.each([
     [14, 9],
   ],
   [
-    'both shrink by their share, and nobody who is needed goes',
+    'both sets shrink and keep the required pods',
     [
       [8, 8],
       [5, 0],
@@ -175,7 +175,7 @@ test.each([
     [5, 3],
   ],
   [
-    'to nothing',
+    'to zero',
     [
       [8, 8],
       [5, 5],
@@ -189,7 +189,7 @@ test.each([
   "proportional scaling during a rollout: %s",
   (_what, sets, replicas, surge, unavailable, expected) => {
     const marked = setsOf(
-      ...sets.map(([wanted, available]) => [wanted, available, wanted, was(10, 13)] as never),
+      ...sets.map(([wanted, available]) => [wanted, available, wanted, scaledFrom(10, 13)] as never),
     );
     const paused = { ...rolling(replicas, surge, unavailable), paused: true };
     expect(sizes(marked, paused)).toEqual(expected);
@@ -197,13 +197,13 @@ test.each([
 );
 
 test("proportional scaling counts the remaining pods of a ReplicaSet that is scaled to zero", () => {
-  const sets = setsOf([0, 0, 3], [8, 8, 8, was(10, 13)], [5, 0, 5, was(10, 13)]);
+  const sets = setsOf([0, 0, 3], [8, 8, 8, scaledFrom(10, 13)], [5, 0, 5, scaledFrom(10, 13)]);
   const grown = sizes(sets, rolling(20, 3, 2));
   expect(3 + grown.reduce((sum, size) => sum + size, 0)).toBe(23);
 });
 
 test("a paused Deployment follows scaling but does not continue a rollout", () => {
   const paused = { ...rolling(6, 1, 0), paused: true };
-  expect(sizes(setsOf([4, 4, 4, was(4, 5)]), paused)).toEqual([6]);
-  expect(sizes(setsOf([5, 5, 5, was(6, 7)], [1, 0, 1, was(6, 7)]), paused)).toEqual([5, 1]);
+  expect(sizes(setsOf([4, 4, 4, scaledFrom(4, 5)]), paused)).toEqual([6]);
+  expect(sizes(setsOf([5, 5, 5, scaledFrom(6, 7)], [1, 0, 1, scaledFrom(6, 7)]), paused)).toEqual([5, 1]);
 });

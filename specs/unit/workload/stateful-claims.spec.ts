@@ -12,31 +12,31 @@ const claims = [
   },
 ];
 
-async function scene(replicas: number, policy: object = {}) {
+async function setup(replicas: number, policy: object = {}) {
   const world = new StorageWorld();
   await world.host('h1');
   await world.storageNode('n1');
-  await world.make(storageClass('quick', {}, true));
+  await world.create(storageClass('quick', {}, true));
   const more = {
     template: { metadata, spec: { ...spec, containers } },
     volumeClaimTemplates: claims,
     persistentVolumeClaimRetentionPolicy: policy,
   };
-  await world.make(statefulSet(replicas, more));
-  await world.pass(4);
+  await world.create(statefulSet(replicas, more));
+  await world.advanceSeconds(4);
   const names = async () => {
     const { items } = await world.clock.until(world.api.list('pvc'));
     return items.map((claim) => claim.metadata.name).sort();
   };
   const scale = async (count: number) => {
     await world.clock.until(world.api.scale('sts', 'web', count));
-    await world.pass(6);
+    await world.advanceSeconds(6);
   };
   return { world, names, scale };
 }
 
 test("each pod gets its own claim, which is retained across scaling and deletion by default", async () => {
-  const { world, names, scale } = await scene(2);
+  const { world, names, scale } = await setup(2);
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
   const before = await world.claim('data-web-1');
   expect(before.metadata.labels).toEqual({ app: 'web' });
@@ -51,12 +51,12 @@ test("each pod gets its own claim, which is retained across scaling and deletion
   await scale(2);
   expect((await world.claim('data-web-1')).metadata.uid).toBe(before.metadata.uid);
   await world.remove('sts', 'web');
-  await world.pass(5);
+  await world.advanceSeconds(5);
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
 });
 
 test("whenScaled Delete removes the claim of a scaled-down pod, and scaling up creates a new one", async () => {
-  const { world, names, scale } = await scene(2, { whenScaled: 'Delete' });
+  const { world, names, scale } = await setup(2, { whenScaled: 'Delete' });
   const before = await world.claim('data-web-1');
   await scale(1);
   expect(await names()).toEqual(['data-web-0']);
@@ -64,20 +64,20 @@ test("whenScaled Delete removes the claim of a scaled-down pod, and scaling up c
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
   expect((await world.claim('data-web-1')).metadata.uid).not.toBe(before.metadata.uid);
   await world.remove('pods', 'web-1');
-  await world.pass(3);
+  await world.advanceSeconds(3);
   await world.remove('sts', 'web');
-  await world.pass(5);
+  await world.advanceSeconds(5);
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
 });
 
 test("whenDeleted Delete removes the claims with the StatefulSet, even if it is set later", async () => {
-  const { world, names, scale } = await scene(2);
+  const { world, names, scale } = await setup(2);
   const policy = { whenDeleted: 'Delete' };
-  await world.change('sts', 'web', { spec: { persistentVolumeClaimRetentionPolicy: policy } });
-  await world.pass(2);
+  await world.patch('sts', 'web', { spec: { persistentVolumeClaimRetentionPolicy: policy } });
+  await world.advanceSeconds(2);
   await scale(1);
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
   await world.remove('sts', 'web');
-  await world.pass(8);
+  await world.advanceSeconds(8);
   expect(await names()).toEqual([]);
 });

@@ -1,6 +1,6 @@
 // The states, facts and messages of workloads and Services, as a NATS subscriber sees them.
 import { DEFINITIONS } from '../../../actors/host.ts';
-import { downgraded, upgraded } from '../../../actors/kernel/registry/versions.ts';
+import { downgradeRecord, upgradeRecord } from '../../../actors/kernel/registry/versions.ts';
 import { startCluster } from '../../../index.ts';
 import { daemonSet, deployment, job, statefulSet, template } from '../../support/workloads.ts';
 
@@ -83,11 +83,11 @@ test.each(['deployment', 'replicaset', 'daemonset', 'statefulset', 'job', 'cronj
     const definition = DEFINITIONS.find(({ kind }) => kind.singular === name)!;
     const deadlines = { [`xstate.after.20000.${name}.working`]: 5 };
     const stored: any = { object: {}, actor: { value: 'working', context: {}, deadlines } };
-    const record = upgraded(stored, definition, 'key');
+    const record = upgradeRecord(stored, definition, 'key');
     const timers = definition.machine.states[record.actor.value as string]!.after.map(
       ({ eventType }) => eventType,
     );
     expect(Object.keys(record.actor.deadlines)).toEqual(timers);
-    expect(downgraded(record, definition, 1)).toEqual(stored);
+    expect(downgradeRecord(record, definition, 1)).toEqual(stored);
   },
 );

@@ -8,51 +8,51 @@ import { decodeObject } from '../../../../schemas/validate.ts';
 import { lastApplied, withLastApplied } from '../merge.ts';
 import {
   afterChange,
-  changeOf,
+  diffFields,
   METADATA_PATH,
-  ownable,
+  ownablePart,
   ownableFields,
-  type Scope,
-  type Writer,
+  type FieldScope,
+  type FieldWriter,
 } from './changes.ts';
-import { entriesOf, type Owner, ownersOf, pathText, withManagedFields } from './managed-fields.ts';
-import { BETWEEN, fieldsOf, merged, PRESENT, without } from './parts.ts';
+import { toManagedFields, type FieldOwner, parseManagedFields, formatFieldPath, withManagedFields } from './managed-fields.ts';
+import { PATH_SEPARATOR, flattenFields, mergeApplied, PRESENT, removeReleased } from './parts.ts';
 import { DEFAULT_MANAGER, withImpliedManager } from './update.ts';
 
-export interface Applying extends Writer {
+export interface ApplyOptions extends FieldWriter {
   /** Takes over conflicting fields. */
   readonly force: boolean;
 }
 
-const LONGEST_MANAGER = 128;
+const MAX_MANAGER_LENGTH = 128;
 /** The manager of `kubectl apply --server-side`, which takes over from client-side apply without a conflict. */
 const KUBECTL = 'kubectl';
 
 /** Errors: `INVALID` if the name is empty or too long. */
 export function checkManager(manager: unknown): void {
-  if (typeof manager === 'string' && manager !== '' && manager.length <= LONGEST_MANAGER) return;
+  if (typeof manager === 'string' && manager !== '' && manager.length <= MAX_MANAGER_LENGTH) return;
   const why =
     manager === ''
       ? 'is required for apply patch'
-      : `must be a string of at most ${LONGEST_MANAGER} characters`;
+      : `must be a string of at most ${MAX_MANAGER_LENGTH} characters`;
   const kind = manager === '' ? 'Required value' : 'Invalid value';
   throw new TroupeError('INVALID', `PatchOptions.meta.k8s.io "" is invalid: fieldManager: ${kind}: ${why}`);
 }
 
 /** Errors: `CONFLICT`, which names the managers of the conflicting fields; `BAD_REQUEST`. */
-export function applyAsOwner(
+export function serverSideApply(
   current: KubeObject | undefined,
   document: KubeObject,
-  applying: Applying,
+  options: ApplyOptions,
 ): KubeObject {
-  const { kind, manager, force, now, subresource } = applying;
+  const { kind, manager, force, now, subresource } = options;
   if (document.metadata.managedFields) {
     throw new TroupeError('BAD_REQUEST', 'metadata.managedFields must be nil');
   }
-  const about = descriptionOf(kind);
+  const description = descriptionOf(kind);
   const isStatus = subresource === 'status';
-  const paths = new Set(fieldsOf(ownable(document, applying), about).keys());
-  const own: Owner = {
+  const paths = new Set(flattenFields(ownablePart(document, options), description).keys());
+  const own: FieldOwner = {
     manager,
     operation: 'Apply',
     apiVersion: kind.apiVersion,
@@ -61,12 +61,12 @@ export function applyAsOwner(
     paths,
   };
   if (!current)
-    return withManagedFields(without(document, about, () => false, true) as KubeObject, entriesOf([own]));
+    return withManagedFields(removeReleased(document, description, () => false, true) as KubeObject, toManagedFields([own]));
 
   const isMigrating =
     manager === KUBECTL && !subresource && current.metadata.annotations?.[LAST_APPLIED] !== undefined;
-  const inherited = isMigrating ? clientSidePaths(current, applying) : new Set<string>();
-  const owners = ownersOf(withImpliedManager(current, kind));
+  const inherited = isMigrating ? clientSidePaths(current, options) : new Set<string>();
+  const owners = parseManagedFields(withImpliedManager(current, kind));
   const former = owners.find(
     (owner) => owner.manager === manager && owner.operation === 'Apply' && owner.subresource === subresource,
   );
@@ -74,35 +74,35 @@ export function applyAsOwner(
   const others = owners
     .filter((owner) => owner !== former)
     .map((owner) =>
-      owner.manager === DEFAULT_MANAGER ? afterChange(owner, { set: new Map(), gone: inherited }) : owner,
+      owner.manager === DEFAULT_MANAGER ? afterChange(owner, { set: new Map(), removed: inherited }) : owner,
     );
 
-  const held = withPathsAbove([paths, ...others.map((owner) => owner.paths)]).add(METADATA_PATH);
-  const released = withPathsAbove([former?.paths ?? inherited]);
-  const whole = merged(current, isStatus ? { status: document.status } : document, about);
-  const wanted = without(
+  const stillOwned = withAncestorPaths([paths, ...others.map((owner) => owner.paths)]).add(METADATA_PATH);
+  const released = withAncestorPaths([former?.paths ?? inherited]);
+  const whole = mergeApplied(current, isStatus ? { status: document.status } : document, description);
+  const wanted = removeReleased(
     whole,
-    about,
-    (path) => released.has(path) && !held.has(path),
+    description,
+    (path) => released.has(path) && !stillOwned.has(path),
     isStatus,
   ) as KubeObject;
 
-  const change = changeOf(current, wanted, applying);
+  const change = diffFields(current, wanted, options);
   const isConflict = (path: string) => (change.set.get(path) ?? PRESENT) !== PRESENT && !inherited.has(path);
   const conflicts = others
     .map((owner) => ({ owner, paths: [...owner.paths].filter(isConflict) }))
     .filter((conflict) => conflict.paths.length > 0);
-  if (!force && conflicts.length > 0) throw conflictOf(conflicts);
+  if (!force && conflicts.length > 0) throw applyConflictError(conflicts);
 
   const result = withManagedFields(
     wanted,
-    entriesOf([...others.map((owner) => afterChange(owner, change)), own]),
+    toManagedFields([...others.map((owner) => afterChange(owner, change)), own]),
   );
   return isMigrating ? withLastApplied(result, kind.redact?.(document) ?? document) : result;
 }
 
 /** The fields that still have the value of the last client-side apply, including its defaults. */
-function clientSidePaths(current: KubeObject, scope: Scope): Set<string> {
+function clientSidePaths(current: KubeObject, scope: FieldScope): Set<string> {
   const { kind } = scope;
   const last = decodeObject(lastApplied(current), { strict: false, kind });
   if (last._tag === 'Left') return new Set();
@@ -114,21 +114,21 @@ function clientSidePaths(current: KubeObject, scope: Scope): Set<string> {
 }
 
 /** The given paths and all their ancestors. */
-function withPathsAbove(sets: readonly ReadonlySet<string>[]): Set<string> {
+function withAncestorPaths(sets: readonly ReadonlySet<string>[]): Set<string> {
   const all = new Set<string>();
   for (const path of sets.flatMap((set) => [...set])) {
-    for (let end = path.length; end > 0; end = path.lastIndexOf(BETWEEN, end - 1))
+    for (let end = path.length; end > 0; end = path.lastIndexOf(PATH_SEPARATOR, end - 1))
       all.add(path.slice(0, end));
   }
   return all;
 }
 
-function conflictOf(conflicts: readonly { owner: Owner; paths: readonly string[] }[]): TroupeError {
+function applyConflictError(conflicts: readonly { owner: FieldOwner; paths: readonly string[] }[]): TroupeError {
   const named = conflicts.map(({ owner, paths }) => {
     const through = owner.subresource ? ` with subresource "${owner.subresource}"` : '';
     const using = owner.operation === 'Update' ? ` using ${owner.apiVersion}` : '';
     const by = `${JSON.stringify(owner.manager)}${through}${using}`;
-    return { by, fields: paths.map(pathText).sort() };
+    return { by, fields: paths.map(formatFieldPath).sort() };
   });
   named.sort((left, right) => (left.by < right.by ? -1 : 1));
   const causes = named.flatMap(({ by, fields }) =>

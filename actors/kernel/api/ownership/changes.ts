@@ -3,32 +3,32 @@ import type { Kind } from '../../../../schemas/kinds.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
-import type { Owner } from './managed-fields.ts';
-import { BETWEEN, type Fields, fieldsOf } from './parts.ts';
+import type { FieldOwner } from './managed-fields.ts';
+import { PATH_SEPARATOR, type FieldMap, flattenFields } from './parts.ts';
 
-export interface Scope {
+export interface FieldScope {
   readonly kind: Kind;
   readonly subresource?: string;
 }
 
-export interface Writer extends Scope {
+export interface FieldWriter extends FieldScope {
   readonly manager: string;
   /** RFC 3339. */
   readonly now: string;
 }
 
-export interface Change {
+export interface FieldChanges {
   /** Fields that are new or have a different value. */
-  readonly set: Fields;
-  readonly gone: ReadonlySet<string>;
-  readonly isNone: boolean;
+  readonly set: FieldMap;
+  readonly removed: ReadonlySet<string>;
+  readonly isEmpty: boolean;
 }
 
 export const METADATA_PATH = 'f:metadata';
-export const LAST_APPLIED_PATH = [METADATA_PATH, 'f:annotations', `f:${LAST_APPLIED}`].join(BETWEEN);
+export const LAST_APPLIED_PATH = [METADATA_PATH, 'f:annotations', `f:${LAST_APPLIED}`].join(PATH_SEPARATOR);
 
 /** The part of the object that a write to this subresource can own. */
-export function ownable(object: KubeObject, { kind, subresource }: Scope): Record<string, unknown> {
+export function ownablePart(object: KubeObject, { kind, subresource }: FieldScope): Record<string, unknown> {
   const {
     apiVersion: _version,
     kind: _kind,
@@ -44,18 +44,18 @@ export function ownable(object: KubeObject, { kind, subresource }: Scope): Recor
 }
 
 /** Also includes the fields that only contain other fields. */
-export function ownableFields(object: KubeObject, scope: Scope): Fields {
-  return fieldsOf(ownable(object, scope), descriptionOf(scope.kind), true);
+export function ownableFields(object: KubeObject, scope: FieldScope): FieldMap {
+  return flattenFields(ownablePart(object, scope), descriptionOf(scope.kind), true);
 }
 
-export function changeOf(before: KubeObject, after: KubeObject, scope: Scope): Change {
+export function diffFields(before: KubeObject, after: KubeObject, scope: FieldScope): FieldChanges {
   const [old, fresh] = [ownableFields(before, scope), ownableFields(after, scope)];
   const set = new Map([...fresh].filter(([path, value]) => !sameJson(old.get(path), value)));
-  const gone = new Set([...old.keys()].filter((path) => !fresh.has(path)));
-  return { set, gone, isNone: set.size + gone.size === 0 };
+  const removed = new Set([...old.keys()].filter((path) => !fresh.has(path)));
+  return { set, removed, isEmpty: set.size + removed.size === 0 };
 }
 
 /** A manager loses the fields that another one changes or removes. */
-export function afterChange(owner: Owner, { set, gone }: Omit<Change, 'isNone'>): Owner {
-  return { ...owner, paths: new Set([...owner.paths].filter((path) => !set.has(path) && !gone.has(path))) };
+export function afterChange(owner: FieldOwner, { set, removed }: Omit<FieldChanges, 'isEmpty'>): FieldOwner {
+  return { ...owner, paths: new Set([...owner.paths].filter((path) => !set.has(path) && !removed.has(path))) };
 }

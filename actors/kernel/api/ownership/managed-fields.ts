@@ -4,9 +4,9 @@ import type { Untyped } from '../../../../schemas/any.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../../schemas/shape.ts';
-import { BETWEEN, type Tree } from './parts.ts';
+import { PATH_SEPARATOR, type FieldTree } from './parts.ts';
 
-export interface Owner {
+export interface FieldOwner {
   readonly manager: string;
   /** `Apply` declares the full intent, so omitted fields are removed. `Update` only records changed fields. */
   readonly operation: 'Apply' | 'Update';
@@ -19,7 +19,7 @@ export interface Owner {
 
 export type ManagedFields = KubeObject['metadata']['managedFields'];
 
-export function ownersOf({ metadata, apiVersion }: KubeObject): Owner[] {
+export function parseManagedFields({ metadata, apiVersion }: KubeObject): FieldOwner[] {
   return (metadata.managedFields ?? []).map((entry) => {
     const { manager = '', operation, time, subresource, fieldsV1 } = entry as Record<string, Untyped>;
     return {
@@ -34,7 +34,7 @@ export function ownersOf({ metadata, apiVersion }: KubeObject): Owner[] {
 }
 
 /** Omits managers that own no fields. */
-export function entriesOf(owners: readonly Owner[]): ManagedFields {
+export function toManagedFields(owners: readonly FieldOwner[]): ManagedFields {
   const entries = owners
     .filter(({ paths }) => paths.size > 0)
     .map(({ paths, ...entry }) => ({ ...entry, fieldsType: 'FieldsV1', fieldsV1: treeOf(paths) }));
@@ -51,7 +51,7 @@ export function withManagedFields(object: KubeObject, managedFields: ManagedFiel
 /** True if the objects differ at most in the times and order of their `managedFields`. Such a write is not stored. */
 export function isUnchanged(before: KubeObject, after: KubeObject): boolean {
   const comparable = (object: KubeObject) =>
-    ownersOf(object)
+    parseManagedFields(object)
       .map(({ manager, operation, subresource, paths }) =>
         JSON.stringify([manager, operation, subresource, [...paths].sort()]),
       )
@@ -69,18 +69,18 @@ function pathsIn(tree: unknown, path = ''): string[] {
   if (names.length === 0) return path === '' ? [] : [path];
   return names.flatMap((name) => {
     if (name === '.') return [path];
-    return pathsIn(tree[name], path === '' ? name : `${path}${BETWEEN}${name}`);
+    return pathsIn(tree[name], path === '' ? name : `${path}${PATH_SEPARATOR}${name}`);
   });
 }
 
-function treeOf(paths: ReadonlySet<string>): Tree {
-  const root: Tree = Object.create(null);
-  const ends = new Set<Tree>();
+function treeOf(paths: ReadonlySet<string>): FieldTree {
+  const root: FieldTree = Object.create(null);
+  const ends = new Set<FieldTree>();
   for (const path of [...paths].sort()) {
     let at = root;
-    for (const name of path.split(BETWEEN)) {
+    for (const name of path.split(PATH_SEPARATOR)) {
       if (ends.has(at)) at['.'] = {};
-      at[name] ??= Object.create(null) as Tree;
+      at[name] ??= Object.create(null) as FieldTree;
       at = at[name];
     }
     ends.add(at);
@@ -89,9 +89,9 @@ function treeOf(paths: ReadonlySet<string>): Tree {
 }
 
 /** Formats a path for messages, such as `.spec.containers[name="web"].image`. */
-export function pathText(path: string): string {
+export function formatFieldPath(path: string): string {
   return path
-    .split(BETWEEN)
+    .split(PATH_SEPARATOR)
     .map((name) => {
       const text = name.slice(2);
       if (name.startsWith('f:')) return `.${text}`;

@@ -13,24 +13,24 @@ interface Part {
 }
 
 /** Maps each path to its value. A field that has children has the value `PRESENT`. */
-export type Fields = ReadonlyMap<string, unknown>;
+export type FieldMap = ReadonlyMap<string, unknown>;
 
 export const PRESENT = Symbol('present');
 
 /** `FieldsV1`: a tree of names. `.` marks a field that has parts and is itself owned. */
-export type Tree = { [name: string]: Tree };
+export type FieldTree = { [name: string]: FieldTree };
 
 /** Separates the names in a path. No field name contains it. */
-export const BETWEEN = '\0';
+export const PATH_SEPARATOR = '\0';
 
 /** `withParents` adds the fields that only hold other fields. */
-export function fieldsOf(value: unknown, about: Description | undefined, withParents = false): Fields {
+export function flattenFields(value: unknown, about: Description | undefined, withParents = false): FieldMap {
   const fields = new Map<string, unknown>();
   const add = (inner: unknown, of: Description | undefined, path: string) => {
     const parts = partsOf(inner, of);
     if (parts === undefined) fields.set(path, inner);
     for (const part of parts ?? []) {
-      const at = under(path, part.name);
+      const at = childPath(path, part.name);
       add(part.value, part.about, at);
       const isEmpty = isPlainObject(part.value) && Object.keys(part.value).length === 0;
       if ((withParents || part.isOwn || isEmpty) && !fields.has(at)) fields.set(at, PRESENT);
@@ -42,9 +42,9 @@ export function fieldsOf(value: unknown, about: Description | undefined, withPar
 }
 
 /** The fields that a create sets. Structs such as `spec` exist in an empty object too, so they are not marked. */
-export function createdTree(value: unknown, about: Description | undefined): Tree {
-  const walk = (parts: readonly Part[], isNew: boolean): Tree => {
-    const tree: Tree = isNew && parts.length > 0 ? { '.': {} } : {};
+export function createdTree(value: unknown, about: Description | undefined): FieldTree {
+  const walk = (parts: readonly Part[], isNew: boolean): FieldTree => {
+    const tree: FieldTree = isNew && parts.length > 0 ? { '.': {} } : {};
     for (const part of parts) {
       const inner = partsOf(part.value, part.about);
       if (inner?.length === 0 && !isNew && part.name === 'f:metadata') continue;
@@ -56,19 +56,19 @@ export function createdTree(value: unknown, about: Description | undefined): Tre
 }
 
 /** Merges the applied value into the live value. */
-export function merged(live: unknown, applied: unknown, about: Description | undefined): unknown {
+export function mergeApplied(live: unknown, applied: unknown, about: Description | undefined): unknown {
   const [old, given] = [partsOf(live, about), partsOf(applied, about)];
   if (!old || !given || Array.isArray(live) !== Array.isArray(applied)) return applied;
   const before = new Map(old.map((part) => [part.name, part.value]));
   const parts = given.map((part) => ({
     ...part,
-    value: merged(before.get(part.name), part.value, part.about),
+    value: mergeApplied(before.get(part.name), part.value, part.about),
   }));
-  return joined(live, together(old, parts));
+  return fromParts(live, mergeOrder(old, parts));
 }
 
 /** Orders parts as Kubernetes does: applied parts in their own order, and live-only parts near their old position. */
-function together(old: readonly Part[], given: readonly Part[]): Part[] {
+function mergeOrder(old: readonly Part[], given: readonly Part[]): Part[] {
   const oldNames = new Set(old.map(({ name }) => name));
   const names = new Set(given.map(({ name }) => name));
   const shared = given.filter(({ name }) => oldNames.has(name)).map(({ name }) => name);
@@ -76,23 +76,23 @@ function together(old: readonly Part[], given: readonly Part[]): Part[] {
   const result: Part[] = [];
   let [left, right, nextShared] = [0, 0, 0];
   while (left < old.length || right < given.length) {
-    const [was, is] = [old[left], given[right]];
-    const isCommon = was !== undefined && names.has(was.name);
-    if (was && !isCommon) {
-      result.push(was);
+    const [livePart, appliedPart] = [old[left], given[right]];
+    const isCommon = livePart !== undefined && names.has(livePart.name);
+    if (livePart && !isCommon) {
+      result.push(livePart);
       left += 1;
       continue;
     }
-    if (was && is && was.name !== is.name && nextShared < shared.length && was.name !== shared[nextShared]) {
+    if (livePart && appliedPart && livePart.name !== appliedPart.name && nextShared < shared.length && livePart.name !== shared[nextShared]) {
       left += 1;
       continue;
     }
-    if (was && (was.name === is?.name || done.has(was.name))) left += 1;
-    if (!is) continue;
-    result.push(is);
-    done.add(is.name);
+    if (livePart && (livePart.name === appliedPart?.name || done.has(livePart.name))) left += 1;
+    if (!appliedPart) continue;
+    result.push(appliedPart);
+    done.add(appliedPart.name);
     right += 1;
-    if (is.name === shared[nextShared]) nextShared += 1;
+    if (appliedPart.name === shared[nextShared]) nextShared += 1;
   }
   return result;
 }
@@ -101,7 +101,7 @@ function together(old: readonly Part[], given: readonly Part[]): Part[] {
  * Removes the released paths from a value. A released list, map or `metadata` keeps the entries that Troupe added, and
  * is removed only when it is empty. Any other struct is removed with its defaults, unless `keepsStructs` is set.
  */
-export function without(
+export function removeReleased(
   value: unknown,
   about: Description | undefined,
   isReleased: (path: string) => boolean,
@@ -111,20 +111,20 @@ export function without(
   const parts = partsOf(value, about);
   if (parts === undefined) return value;
   const kept = parts.flatMap((part) => {
-    const at = under(path, part.name);
-    const rest = without(part.value, part.about, isReleased, keepsStructs, at);
-    const goesWhole =
+    const at = childPath(path, part.name);
+    const rest = removeReleased(part.value, part.about, isReleased, keepsStructs, at);
+    const isRemovedWhole =
       part.isOwn || (!keepsStructs && part.about?.type === 'object' && part.name !== 'f:metadata');
-    return isReleased(at) && (goesWhole || !partsOf(rest, part.about)?.length)
+    return isReleased(at) && (isRemovedWhole || !partsOf(rest, part.about)?.length)
       ? []
       : [{ ...part, value: rest }];
   });
-  return joined(value, kept);
+  return fromParts(value, kept);
 }
 
-const under = (path: string, name: string) => (path === '' ? name : `${path}${BETWEEN}${name}`);
+const childPath = (path: string, name: string) => (path === '' ? name : `${path}${PATH_SEPARATOR}${name}`);
 
-function joined(like: unknown, parts: readonly Part[]): unknown {
+function fromParts(like: unknown, parts: readonly Part[]): unknown {
   if (Array.isArray(like)) return parts.map(({ value }) => value);
   return Object.fromEntries(parts.map(({ name, value }) => [name.slice('f:'.length), value]));
 }

@@ -4,7 +4,7 @@
 import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { mergePatch } from '../../../../schemas/patch/merge-patch.ts';
 import type { Validated } from '../../../../schemas/validate.ts';
-import { type Admitting, checkChanged } from '../validation.ts';
+import { type Admitting, validateWrite } from '../validation.ts';
 import type { VerbContext } from '../verb-context.ts';
 import type { VerbRequest } from '../verb-request.ts';
 import { checkManager } from './apply.ts';
@@ -22,7 +22,7 @@ export function* checkAndTrack(
   let { managedFields } = wanted.metadata;
   const isSent = before && !serverSide && managedFields !== before.metadata.managedFields;
   const input = isSent ? wanted : withManagedFields(wanted, undefined);
-  const steps = checkChanged(input, before, request, kind);
+  const steps = validateWrite(input, before, request, kind);
   const decoded = steps.next().value as KubeObject;
   if (!serverSide) {
     const writer = { kind, manager, now, subresource };

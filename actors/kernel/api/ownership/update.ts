@@ -5,8 +5,8 @@
 import type { Kind } from '../../../../schemas/kinds.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
-import { afterChange, changeOf, LAST_APPLIED_PATH, ownable, type Writer } from './changes.ts';
-import { entriesOf, type ManagedFields, type Owner, ownersOf, withManagedFields } from './managed-fields.ts';
+import { afterChange, diffFields, LAST_APPLIED_PATH, ownablePart, type FieldWriter } from './changes.ts';
+import { toManagedFields, type ManagedFields, type FieldOwner, parseManagedFields, withManagedFields } from './managed-fields.ts';
 import { createdTree } from './parts.ts';
 
 export const DEFAULT_MANAGER = 'troupe';
@@ -18,16 +18,16 @@ const ANCIENT = 'ancient-changes';
 export function withImpliedManager(object: KubeObject, kind: Kind): KubeObject {
   const { managedFields, creationTimestamp: now } = object.metadata;
   if (managedFields || now === undefined) return object;
-  return withManagedFields(object, ownedByOne(object, { kind, manager: DEFAULT_MANAGER, now }));
+  return withManagedFields(object, singleManagerFields(object, { kind, manager: DEFAULT_MANAGER, now }));
 }
 
-export function managedAfterCreate(object: KubeObject, writer: Writer): ManagedFields {
-  return writer.manager === DEFAULT_MANAGER ? undefined : ownedByOne(object, writer);
+export function managedAfterCreate(object: KubeObject, writer: FieldWriter): ManagedFields {
+  return writer.manager === DEFAULT_MANAGER ? undefined : singleManagerFields(object, writer);
 }
 
-function ownedByOne(object: KubeObject, writer: Writer): ManagedFields {
+function singleManagerFields(object: KubeObject, writer: FieldWriter): ManagedFields {
   const { kind, manager, now: time } = writer;
-  const fieldsV1 = createdTree(ownable(object, writer), descriptionOf(kind));
+  const fieldsV1 = createdTree(ownablePart(object, writer), descriptionOf(kind));
   // `kubectl apply --server-side` takes over all fields of this annotation's manager, and removes those that its
   // manifest lacks. `troupe` also owns fields such as a pod's nodeName.
   if (manager === DEFAULT_MANAGER) delete fieldsV1['f:metadata']?.['f:annotations']?.[`f:${LAST_APPLIED}`];
@@ -38,15 +38,15 @@ function ownedByOne(object: KubeObject, writer: Writer): ManagedFields {
 }
 
 /** `after` can have `managedFields` of its own, which replace the stored ones. `[{}]` clears them. */
-export function managedAfterUpdate(before: KubeObject, after: KubeObject, writer: Writer): ManagedFields {
+export function managedAfterUpdate(before: KubeObject, after: KubeObject, writer: FieldWriter): ManagedFields {
   const { kind, manager, now, subresource } = writer;
   const stored = before.metadata.managedFields;
   const sent = after.metadata.managedFields ?? [];
   const isGiven = !subresource && sent.some((entry) => stored || entry.manager !== DEFAULT_MANAGER);
   if (!isGiven && !stored && manager === DEFAULT_MANAGER) return undefined;
-  const change = changeOf(before, after, writer);
-  if (change.isNone) return isGiven ? entriesOf(ownersOf(after)) : stored;
-  const owners = ownersOf(isGiven ? after : withImpliedManager(before, kind)).map((owner) =>
+  const change = diffFields(before, after, writer);
+  if (change.isEmpty) return isGiven ? toManagedFields(parseManagedFields(after)) : stored;
+  const owners = parseManagedFields(isGiven ? after : withImpliedManager(before, kind)).map((owner) =>
     afterChange(owner, change),
   );
   const former = owners.find(
@@ -54,7 +54,7 @@ export function managedAfterUpdate(before: KubeObject, after: KubeObject, writer
   );
   const paths = new Set([...(former?.paths ?? []), ...change.set.keys()]);
   if (manager === DEFAULT_MANAGER) paths.delete(LAST_APPLIED_PATH);
-  const own: Owner = {
+  const own: FieldOwner = {
     manager,
     operation: 'Update',
     apiVersion: kind.apiVersion,
@@ -62,11 +62,11 @@ export function managedAfterUpdate(before: KubeObject, after: KubeObject, writer
     subresource,
     paths,
   };
-  return entriesOf(capped([...owners.filter((owner) => owner !== former), own]));
+  return toManagedFields(capUpdateManagers([...owners.filter((owner) => owner !== former), own]));
 }
 
 /** `owners` are in the order of their last write. */
-function capped(owners: readonly Owner[]): readonly Owner[] {
+function capUpdateManagers(owners: readonly FieldOwner[]): readonly FieldOwner[] {
   const updaters = owners.filter(({ operation, paths }) => operation === 'Update' && paths.size > 0);
   if (updaters.length <= MAX_UPDATERS) return owners;
   const old = updaters.filter(

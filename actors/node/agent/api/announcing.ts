@@ -14,7 +14,7 @@ interface FactData {
 /** `data` holds the `state` and any other fields of the fact. */
 export type Announce = (pod: Pod, fact: string, data: FactData) => void;
 
-export interface AnnouncerOptions {
+export interface FactPublisherOptions {
   readonly wire: Wire;
   readonly clock: Clock;
   readonly cluster: string;
@@ -23,7 +23,7 @@ export interface AnnouncerOptions {
   readonly incarnation: string;
 }
 
-export function announcer({ wire, clock, cluster, node, incarnation }: AnnouncerOptions): Announce {
+export function createFactPublisher({ wire, clock, cluster, node, incarnation }: FactPublisherOptions): Announce {
   const source = `troupe/${cluster}/${node}`;
   let count = 0;
   return (pod, fact, data) => {

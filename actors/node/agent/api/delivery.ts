@@ -17,8 +17,8 @@ export class Delivery {
   private timer: Timer | undefined;
   private dueAt = 0;
   private isDirty = false;
-  private isUnderWay = false;
-  private isRepeating = false;
+  private isInFlight = false;
+  private isRetrying = false;
   private isStopped = false;
   private failures = 0;
 
@@ -29,13 +29,13 @@ export class Delivery {
   /** Marks the state as changed and sends it within `delayMs`. With 0, sends it at the end of this turn. */
   changed(delayMs: number): void {
     this.isDirty = true;
-    if (this.isUnderWay || this.isRepeating || this.isStopped) return;
+    if (this.isInFlight || this.isRetrying || this.isStopped) return;
     this.arm(delayMs);
   }
 
   /** Runs a pending retry immediately, for example after a reconnect. */
-  hurry(): void {
-    if (!this.isRepeating || this.isUnderWay || this.isStopped) return;
+  retryNow(): void {
+    if (!this.isRetrying || this.isInFlight || this.isStopped) return;
     this.failures = 0;
     this.arm(0);
   }
@@ -61,7 +61,7 @@ export class Delivery {
 
   private send(): void {
     this.isDirty = false;
-    this.isUnderWay = true;
+    this.isInFlight = true;
     this.options.send().then(
       () => this.done(true),
       () => this.done(false),
@@ -69,8 +69,8 @@ export class Delivery {
   }
 
   private done(isAcknowledged: boolean): void {
-    this.isUnderWay = false;
-    this.isRepeating = !isAcknowledged;
+    this.isInFlight = false;
+    this.isRetrying = !isAcknowledged;
     if (this.isStopped) return;
     const { repeatFirstMs, repeatMostMs } = this.options.limits;
     if (!isAcknowledged) this.arm(backOff(this.failures++, repeatFirstMs, repeatMostMs));

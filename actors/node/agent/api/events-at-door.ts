@@ -7,10 +7,10 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Wire } from './wire.ts';
 
-export function eventsAtDoor(wire: Pick<Wire, 'ask'>): Pick<Bucket, 'put' | 'update'> {
+export function apiEventBucket(wire: Pick<Wire, 'callApi'>): Pick<Bucket, 'put' | 'update'> {
   const write = async (verb: 'create' | 'apply', key: string, value: Uint8Array) => {
     const { object } = decode(value) as { object: KubeObject };
-    const stored = (await wire.ask(verb, idOfKey(key), object)) as KubeObject;
+    const stored = (await wire.callApi(verb, idOfKey(key), object)) as KubeObject;
     return Number(stored.metadata.resourceVersion);
   };
   return {

@@ -6,22 +6,22 @@ import { respondMetrics } from '../../../../messaging/telemetry/scrape.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { OfferAnswer } from '../../../../schemas/protocols/node.ts';
 import type { NodeUse } from '../../../../schemas/usage.ts';
-import type { Roster } from '../pod/roster.ts';
-import type { StorageDesk } from '../storage/desk.ts';
+import type { PodWorkers } from '../pod/roster.ts';
+import type { StorageRequestHandler } from '../storage/desk.ts';
 import type { NodeStreams } from '../streams/streams.ts';
 import type { AgentTelemetry } from '../telemetry.ts';
 import { readOffer, readRun, readStop } from './events.ts';
 
 export interface InboxOptions {
   readonly node: string;
-  readonly roster: Roster;
+  readonly podWorkers: PodWorkers;
   readonly mountsTokens?: boolean;
   /** False until the pod network is ready. */
   readonly isOpen: () => boolean;
   /** Handles the streaming verbs and sends their replies. */
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
-  readonly storage: StorageDesk;
+  readonly storage: StorageRequestHandler;
   readonly telemetry: AgentTelemetry;
   /** The epoch of this machine's registration. It increases each time another machine takes over the node name. */
   readonly epoch: () => number | undefined;
@@ -32,20 +32,20 @@ export interface InboxOptions {
 /** The Kubernetes scheduler's message for a node that is not ready. */
 const NOT_READY = 'node(s) had untolerated taint {node.kubernetes.io/not-ready: }';
 
-export function answer(options: InboxOptions, message: Message): void {
+export function handleAgentRequest(options: InboxOptions, message: Message): void {
   const verb = parseNodeVerb(message.subject);
-  const [meant, own] = [Number(message.headers[HEADER.epoch] ?? Number.NaN), options.epoch()];
-  if (own !== undefined && meant > own) {
+  const [targetEpoch, ownEpoch] = [Number(message.headers[HEADER.epoch] ?? Number.NaN), options.epoch()];
+  if (ownEpoch !== undefined && targetEpoch > ownEpoch) {
     // The request is for a newer holder of the node name, which also receives it and replies.
     options.onTaken();
     return;
   }
-  if (own !== undefined && meant < own) {
-    const why = `node "${options.node}" is now registered by another machine: its epoch is ${own}, not ${meant}`;
-    respondError(message, new TroupeError('UNAVAILABLE', why));
+  if (ownEpoch !== undefined && targetEpoch < ownEpoch) {
+    const reason = `node "${options.node}" is now registered by another machine: its epoch is ${ownEpoch}, not ${targetEpoch}`;
+    respondError(message, new TroupeError('UNAVAILABLE', reason));
     return;
   }
-  if (options.streams.answer(verb, message)) return;
+  if (options.streams.handle(verb, message)) return;
   const { telemetry } = options;
   if (verb === 'metrics') return void respondMetrics(message, async () => telemetry.families());
   telemetry
@@ -55,25 +55,25 @@ export function answer(options: InboxOptions, message: Message): void {
 }
 
 async function perform(options: InboxOptions, verb: string, message: Message): Promise<object> {
-  const { node, roster, isOpen } = options;
+  const { node, podWorkers, isOpen } = options;
   const body = decode(message.data);
   switch (verb) {
     case 'offer': {
       const offer = readOffer(body);
-      return isOpen() ? roster.offer(offer) : ({ granted: false, reason: NOT_READY } satisfies OfferAnswer);
+      return isOpen() ? podWorkers.offer(offer) : ({ granted: false, reason: NOT_READY } satisfies OfferAnswer);
     }
     case 'run': {
       const { pod, fence, policyRevision } = readRun(body, options.mountsTokens);
       if (!isOpen()) throw new TroupeError('UNAVAILABLE', `node "${node}" is not ready to run pods`);
-      return roster.run(pod, fence, policyRevision);
+      return podWorkers.run(pod, fence, policyRevision);
     }
     case 'stop':
-      return roster.stop(readStop(body));
+      return podWorkers.stop(readStop(body));
     case 'usage':
       return options.usage();
     default: {
-      const answered = options.storage.answer(verb, body);
-      if (answered) return answered;
+      const reply = options.storage.handle(verb, body);
+      if (reply) return reply;
       throw new TroupeError('UNSUPPORTED', `unknown node verb "${verb}"`);
     }
   }

@@ -2,8 +2,8 @@
 // node's own prefix, which authenticates the sender. Callers retry failed requests.
 
 import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
-import { question } from '../../../../messaging/client/question.ts';
-import { answerOf, encode, HEADER } from '../../../../messaging/envelope.ts';
+import { hedgedRequest } from '../../../../messaging/client/question.ts';
+import { decodeReply, encode, HEADER } from '../../../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../../../messaging/identity.ts';
 import type { World } from '../../../../messaging/ports.ts';
 import { type Subjects, subjectsOf } from '../../../../messaging/subjects.ts';
@@ -33,23 +33,23 @@ export class Wire {
   }
 
   /** Sends an event to an actor's mailbox and resolves to its reply. */
-  tell(id: ActorId, event: object): Promise<unknown> {
+  sendEvent(id: ActorId, event: object): Promise<unknown> {
     const subject = this.subjects.fromNode(this.node).mail(shardOf(id, this.shards), id);
     const traceparent = this.onSend(event);
     return this.request(subject, event, traceparent ? { [HEADER.traceparent]: traceparent } : undefined);
   }
 
   /** Sends an API request. It is resent to another host if the first one stalls. */
-  ask(verb: string, id: ActorId, body?: object, options?: object): Promise<unknown> {
-    const more: Record<string, string> = options ? { [HEADER.options]: JSON.stringify(options) } : {};
+  callApi(verb: string, id: ActorId, body?: object, options?: object): Promise<unknown> {
+    const extraHeaders: Record<string, string> = options ? { [HEADER.options]: JSON.stringify(options) } : {};
     const isRead = verb === 'get' || verb === 'list' || verb === 'token';
     const { readAgainMs, writeAgainMs } = CLIENT_LIMITS;
     const subject = this.subjects.fromNode(this.node).api(verb, id);
-    return this.request(subject, body, more, isRead ? readAgainMs : writeAgainMs);
+    return this.request(subject, body, extraHeaders, isRead ? readAgainMs : writeAgainMs);
   }
 
   readonly requestToken = (account: ActorId, spec: TokenRequestSpec): Promise<TokenRequest> =>
-    this.ask('token', account, { spec }) as Promise<TokenRequest>;
+    this.callApi('token', account, { spec }) as Promise<TokenRequest>;
 
   /** Requests the NetworkPolicy rules for this node's pods from any host. */
   policies(): Promise<unknown> {
@@ -69,24 +69,24 @@ export class Wire {
   private async request(
     subject: string,
     body: object | undefined,
-    more: Record<string, string> = {},
+    extraHeaders: Record<string, string> = {},
     againMs = this.limits.requestMs,
   ): Promise<unknown> {
     const { bus, clock, random } = this.world;
     const headers: Record<string, string> = {
       [HEADER.id]: random.uuid(),
       [HEADER.from]: `node/${this.node}`,
-      ...more,
+      ...extraHeaders,
     };
     if (this.epoch !== undefined) headers[HEADER.epoch] = String(this.epoch);
     const data = body === undefined ? new Uint8Array(0) : encode(body);
     const send = (timeoutMs: number) => bus.request(subject, data, { timeoutMs, headers });
-    const message = await question(send, { clock, timeoutMs: this.limits.requestMs, againMs });
+    const message = await hedgedRequest(send, { clock, timeoutMs: this.limits.requestMs, hedgeMs: againMs });
     if (message.headers[HEADER.serviceErrorCode] === '503' && message.data.length === 0) {
       throw new TroupeError('UNAVAILABLE', `${subject}: no responders`);
     }
     try {
-      return answerOf(message);
+      return decodeReply(message);
     } catch (error) {
       if (hasCode(error, 'NAME_TAKEN')) this.onTaken();
       throw error;

@@ -4,14 +4,14 @@ import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { oomScoreAdjustOf } from '../../../../schemas/pod/qos.ts';
 import type { ContainerConfig } from '../../ports/runtime.ts';
-import { containerBounds } from '../pod/bounds.ts';
+import { containerCgroupLimits } from '../pod/bounds.ts';
 import { namespacesOf, podLabels } from '../pod/sandbox.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { volumeDevices } from '../volumes/mounts.ts';
 import { type Environment, expandVariables } from './environment.ts';
 import { type ImageUser, securityOf } from './security.ts';
 
-export interface RunOf {
+export interface ContainerRunInput {
   readonly attempt: number;
   readonly strikes: number;
   readonly imageRef: string;
@@ -27,7 +27,7 @@ export function containerConfig(
   scope: NodeScope,
   pod: Pod,
   container: Container,
-  run: RunOf,
+  run: ContainerRunInput,
 ): ContainerConfig {
   const expand = (text: string) => expandVariables(text, run.env);
   return {
@@ -52,7 +52,7 @@ export function containerConfig(
     stdinOnce: container.stdinOnce,
     tty: container.tty,
     namespaces: run.pidTarget ? { ...namespacesOf(pod), pidTarget: run.pidTarget } : namespacesOf(pod),
-    resources: containerBounds(container, oomScoreAdjustOf(pod.spec!, container, scope.capacity.memoryBytes)),
+    resources: containerCgroupLimits(container, oomScoreAdjustOf(pod.spec!, container, scope.capacity.memoryBytes)),
     security: securityOf(scope, pod, container, run.image),
   };
 }

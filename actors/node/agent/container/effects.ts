@@ -14,15 +14,15 @@ import {
   runtimeErrorKind,
   type SandboxConfig,
 } from '../../ports/runtime.ts';
-import { ensureImage, imageOf } from '../images/ensure.ts';
+import { ensureImage, inspectImage } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';
-import type { PodPlace } from '../pod/downward.ts';
-import type { Watched } from '../probes/probes.ts';
-import type { RememberedReferences } from '../references/remembered.ts';
+import type { DownwardContext } from '../pod/downward.ts';
+import type { ProbedRun } from '../probes/probes.ts';
+import type { CachedReferences } from '../references/remembered.ts';
 import type { NodeScope } from '../scope.ts';
-import { messageOf } from '../volumes/termination.ts';
+import { readTerminationMessage } from '../volumes/termination.ts';
 import { containerConfig } from './config.ts';
-import { type Environment, environmentOf, referencesOf } from './environment.ts';
+import { type Environment, buildEnvironment, environmentReferences } from './environment.ts';
 import type { HookName } from './hooks.ts';
 import type { containerMachine } from './machine.ts';
 import { CONFIG_RETRY_MS, type ContainerEvent, type Observation } from './run.ts';
@@ -38,22 +38,22 @@ export interface ContainerScope {
   readonly fence: number;
   readonly sandboxId: string;
   readonly sandbox: SandboxConfig;
-  readonly place: PodPlace;
-  readonly references: RememberedReferences;
+  readonly place: DownwardContext;
+  readonly references: CachedReferences;
   note(type: 'Normal' | 'Warning', reason: string, message: string): void;
   /** Records the ID that the runtime assigned to this container. */
-  madeAs(id: string): void;
+  recordId(id: string): void;
   /** IDs of earlier runs that can be removed. */
   outdated(): readonly string[];
   /** The ID of another container of the pod, while it runs. */
   runningId(name: string): string | undefined;
-  ended(ok: boolean): void;
+  onTerminated(ok: boolean): void;
   /** Resolves when the pod's NetworkPolicies are enforced. */
-  protect(): Promise<void> | undefined;
-  folder(): Promise<void>;
+  awaitNetworkPolicies(): Promise<void> | undefined;
+  ensureFolder(): Promise<void>;
   /** The pod's IP, or the node's IP if the pod uses the host network. */
   readonly address: string;
-  watch(run: Watched): void;
+  watch(run: ProbedRun): void;
   unwatch(): void;
   /** Runs a lifecycle hook of the run `id`. Repeated calls share one execution. */
   hook(name: HookName, id: string, withinSeconds: number): Promise<string | undefined>;
@@ -68,17 +68,17 @@ export async function performContainer(
   const { type, params } = effect as ActionOf<typeof containerMachine>;
   switch (type) {
     case 'ensureImage':
-      return unsupported(scope) ?? ensureImage(scope);
+      return refuseUnsupported(scope) ?? ensureImage(scope);
     case 'createContainer':
       return createContainer(scope, params);
     case 'startContainer':
       return startContainer(scope, params.id);
     case 'inspect':
-      return { type: 'container.observed', ...(await seen(scope.node, params.id)) };
+      return { type: 'container.observed', ...(await inspectContainer(scope.node, params.id)) };
     case 'stopContainer':
       return stopContainer(scope, params);
     case 'awaitChange':
-      return changed(scope);
+      return awaitReferenceChange(scope);
     case 'runPostStart':
       return postStart(scope, params.id);
     case 'runPreStop':
@@ -93,14 +93,14 @@ export async function performContainer(
       scope.note(params.type ?? 'Warning', params.reason, params.message);
       return undefined;
     case 'tellPod':
-      scope.ended(params.ok);
+      scope.onTerminated(params.ok);
       return undefined;
     default:
       throw new TroupeError('INTERNAL', `unknown container effect "${effect.type}"`);
   }
 }
 
-function unsupported({ pod, container, note }: ContainerScope): ContainerEvent | undefined {
+function refuseUnsupported({ pod, container, note }: ContainerScope): ContainerEvent | undefined {
   const field = unsupportedField(pod, container);
   if (!field) return undefined;
   const message = `${field}: not supported`;
@@ -118,9 +118,9 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
   const { node, pod, container, place, references, note } = scope;
   try {
     const read = references.get.bind(references);
-    const services = await servicesFor(scope);
-    const env = await environmentOf({ pod, container, place, read, services });
-    const image = needsImageUser(pod, container) ? await imageOf(scope) : undefined;
+    const services = await serviceEnvironment(scope);
+    const env = await buildEnvironment({ pod, container, place, read, services });
+    const image = needsImageUser(pod, container) ? await inspectImage(scope) : undefined;
     checkNotRoot(pod, container, image);
     await checkSeccompProfile(node.files, pod, container);
     const config = containerConfig(node, pod, container, {
@@ -130,19 +130,19 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
       env,
       pidTarget: pidTargetOf(scope),
     });
-    const protecting = scope.protect();
+    const protecting = scope.awaitNetworkPolicies();
     if (protecting) await protecting;
-    await scope.folder();
+    await scope.ensureFolder();
     const mounts = await scope.mounts(run.attempt, env);
     const id = await node.runtime.call((runtime) =>
       runtime
         .createContainer(scope.sandboxId, { ...config, mounts }, scope.sandbox)
-        .catch((error) => taken(scope, run, error)),
+        .catch((error) => existingContainerId(scope, run, error)),
     );
-    scope.madeAs(id);
+    scope.recordId(id);
     note('Normal', 'Created', `Created container: ${container.name}`);
-    for (const old of scope.outdated()) forget(node, old);
-    return { type: 'container.created', observation: created(scope, id, run) };
+    for (const old of scope.outdated()) removeInBackground(node, old);
+    return { type: 'container.created', observation: createdObservation(scope, id, run) };
   } catch (error) {
     const reason = error instanceof ConfigProblem ? 'CreateContainerConfigError' : 'CreateContainerError';
     const message = error instanceof Error ? error.message : String(error);
@@ -160,12 +160,12 @@ function pidTargetOf({ pod, container, runningId }: ContainerScope): string | un
 }
 
 /** Errors: a `ConfigProblem` with kubelet's message if the Services have not been listed yet. */
-async function servicesFor({ node, pod }: ContainerScope): Promise<Environment> {
+async function serviceEnvironment({ node, pod }: ContainerScope): Promise<Environment> {
   const { services, clock, limits } = node;
-  const over = new AbortController();
-  const late = clock.after(limits.requestMs, () => over.abort());
-  await services.known(over.signal);
-  late.cancel();
+  const timeout = new AbortController();
+  const timeoutTimer = clock.after(limits.requestMs, () => timeout.abort());
+  await services.known(timeout.signal);
+  timeoutTimer.cancel();
   if (!services.isKnown) {
     throw new ConfigProblem('services have not yet been read at least once, cannot construct envs');
   }
@@ -180,10 +180,10 @@ async function servicesFor({ node, pod }: ContainerScope): Promise<Environment> 
  * Waits for a change to a ConfigMap or Secret that the environment references, so that the container is retried early.
  * The error stays in the status for at least `noticeMs`.
  */
-async function changed(scope: ContainerScope): Promise<ContainerEvent | undefined> {
+async function awaitReferenceChange(scope: ContainerScope): Promise<ContainerEvent | undefined> {
   const { pod, container, references } = scope;
   const { clock, limits } = scope.node;
-  const wanted = referencesOf(pod, container);
+  const wanted = environmentReferences(pod, container);
   if (wanted.length === 0) return undefined;
   const since = clock.monotonic();
   const until = new AbortController();
@@ -198,7 +198,7 @@ async function changed(scope: ContainerScope): Promise<ContainerEvent | undefine
 /**
  * Handles "already exists" by returning the ID of the container that an earlier call created before its reply was lost.
  */
-async function taken(scope: ContainerScope, run: Creation, error: unknown): Promise<string> {
+async function existingContainerId(scope: ContainerScope, run: Creation, error: unknown): Promise<string> {
   if (runtimeErrorKind(error) !== 'alreadyExists' || !hasCode(error, 'RUNTIME')) throw error;
   if (typeof error.details.id === 'string') return error.details.id;
   const { sandboxId, container } = scope;
@@ -208,7 +208,7 @@ async function taken(scope: ContainerScope, run: Creation, error: unknown): Prom
   return same.id;
 }
 
-function forget(node: NodeScope, id: string): void {
+function removeInBackground(node: NodeScope, id: string): void {
   node.runtime
     .call((runtime) => runtime.removeContainer(id))
     .catch((error: unknown) =>
@@ -216,7 +216,7 @@ function forget(node: NodeScope, id: string): void {
     );
 }
 
-function created(scope: ContainerScope, id: string, run: Creation): Observation {
+function createdObservation(scope: ContainerScope, id: string, run: Creation): Observation {
   const image = scope.container.image ?? '';
   return { ...BLANK, id, state: 'created', attempt: run.attempt, image, imageRef: run.imageRef };
 }
@@ -227,17 +227,17 @@ async function startContainer(scope: ContainerScope, id: string): Promise<Contai
     await node.runtime.call((runtime) => runtime.startContainer(id));
   } catch (error) {
     const { message } = asTroupeError(error);
-    const { observation, at } = await seen(node, id);
+    const { observation, at } = await inspectContainer(node, id);
     if (observation.state === 'running') return { type: 'container.started', observation, at };
     note('Warning', 'Failed', `Error: ${message}`);
-    const end = observation.state === 'exited' ? observation : notStarted(observation, at, message);
+    const end = observation.state === 'exited' ? observation : startErrorObservation(observation, at, message);
     return { type: 'container.startFailed', observation: end, message, at };
   }
   note('Normal', 'Started', `Started container ${container.name}`);
-  return { type: 'container.started', ...(await seen(scope.node, id)) };
+  return { type: 'container.started', ...(await inspectContainer(scope.node, id)) };
 }
 
-function notStarted(observation: Observation, at: number, message: string): Observation {
+function startErrorObservation(observation: Observation, at: number, message: string): Observation {
   return { ...observation, state: 'exited', finishedAt: at, exitCode: 128, reason: 'StartError', message };
 }
 
@@ -245,7 +245,7 @@ async function postStart(scope: ContainerScope, id: string): Promise<ContainerEv
   const { clock, limits } = scope.node;
   const message = await scope.hook('postStart', id, limits.postStartSeconds);
   if (message === undefined) return { type: 'postStart.done' };
-  noteHookFailure(scope, 'PostStart', message);
+  recordHookFailure(scope, 'PostStart', message);
   return { type: 'postStart.failed', message, at: clock.now() };
 }
 
@@ -254,12 +254,12 @@ async function preStop(
   { id, graceSeconds }: { id: string; graceSeconds: number },
 ): Promise<ContainerEvent> {
   const message = await scope.hook('preStop', id, graceSeconds);
-  if (message !== undefined) noteHookFailure(scope, 'PreStop', message);
+  if (message !== undefined) recordHookFailure(scope, 'PreStop', message);
   return { type: 'preStop.done', at: scope.node.clock.now() };
 }
 
 /** A hook's output may contain secrets, so it is logged but left out of the Event. */
-function noteHookFailure(
+function recordHookFailure(
   { node, pod, container, note }: ContainerScope,
   hook: string,
   message: string,
@@ -278,10 +278,10 @@ async function stopContainer(
 }
 
 /** Inspects a run. A container that no longer exists is reported as exited with an unknown status. */
-export async function seen(node: NodeScope, id: string): Promise<{ observation: Observation; at: number }> {
+export async function inspectContainer(node: NodeScope, id: string): Promise<{ observation: Observation; at: number }> {
   try {
     const status = await node.runtime.call((runtime) => runtime.containerStatus(id));
-    return { observation: await observed(node, status), at: node.clock.now() };
+    return { observation: await observeStatus(node, status), at: node.clock.now() };
   } catch (error) {
     if (runtimeErrorKind(error) !== 'notFound') throw error;
     return { observation: { ...VANISHED, id, finishedAt: node.clock.now() }, at: node.clock.now() };
@@ -309,8 +309,8 @@ const VANISHED: Omit<Observation, 'id'> = {
 };
 
 /** Converts the runtime's status to an observation, including the termination message. */
-export async function observed(node: NodeScope, status: ContainerStatus): Promise<Observation> {
-  return observationOf({ ...status, message: await messageOf(node, status) });
+export async function observeStatus(node: NodeScope, status: ContainerStatus): Promise<Observation> {
+  return observationOf({ ...status, message: await readTerminationMessage(node, status) });
 }
 
 function observationOf(status: ContainerStatus): Observation {

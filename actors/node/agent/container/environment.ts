@@ -8,22 +8,22 @@ import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Container, EnvVar } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ConfigPlural, Reference } from '../../ports/references.ts';
-import { fieldText, type PodPlace, resourceText } from '../pod/downward.ts';
+import { fieldText, type DownwardContext, resourceText } from '../pod/downward.ts';
 import { ConfigProblem } from './security.ts';
 
 export type Environment = ReadonlyMap<string, string>;
 
-export interface EnvironmentOf {
+export interface EnvironmentOptions {
   readonly pod: Pod;
   readonly container: Container;
-  readonly place: PodPlace;
+  readonly place: DownwardContext;
   /** Service variables. Other variables can reference and override them. */
   readonly services?: Environment;
   /** Returns the object, or undefined if it does not exist. */
   readonly read: (reference: Reference) => Promise<KubeObject | undefined>;
 }
 
-interface Selected {
+interface ConfigSelector {
   readonly name?: string;
   readonly optional?: boolean;
 }
@@ -33,9 +33,9 @@ const KIND = {
   secrets: { singular: 'secret', kind: 'Secret' },
 } as const;
 
-export async function environmentOf(options: EnvironmentOf): Promise<Environment> {
+export async function buildEnvironment(options: EnvironmentOptions): Promise<Environment> {
   const { container } = options;
-  const reader = new Reader(options);
+  const reader = new ConfigReader(options);
   const env = new Map<string, string>();
   // Since Kubernetes 1.34, every valid key is also a valid variable name, so no key is skipped.
   for (const { prefix = '', configMapRef, secretRef } of container.envFrom ?? []) {
@@ -53,10 +53,10 @@ export async function environmentOf(options: EnvironmentOf): Promise<Environment
 }
 
 /** The ConfigMaps and Secrets that a container's environment references. */
-export function referencesOf(pod: Pod, { env = [], envFrom = [] }: Container): Reference[] {
+export function environmentReferences(pod: Pod, { env = [], envFrom = [] }: Container): Reference[] {
   const namespace = pod.metadata.namespace ?? 'default';
   const found = new Map<string, Reference>();
-  const add = (plural: ConfigPlural, selected: Selected | undefined) => {
+  const add = (plural: ConfigPlural, selected: ConfigSelector | undefined) => {
     if (selected?.name) found.set(`${plural}/${selected.name}`, { plural, namespace, name: selected.name });
   };
   for (const source of [...envFrom, ...env.map(({ valueFrom }) => valueFrom)]) {
@@ -72,8 +72,8 @@ export function referencesOf(pod: Pod, { env = [], envFrom = [] }: Container): R
 async function variableText(
   { value, valueFrom }: EnvVar,
   env: Environment,
-  { pod, container, place, services }: EnvironmentOf,
-  reader: Reader,
+  { pod, container, place, services }: EnvironmentOptions,
+  reader: ConfigReader,
 ): Promise<string | undefined> {
   if (value || !valueFrom) return expandVariables(value ?? '', env, services);
   const { fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef } = valueFrom;
@@ -93,35 +93,35 @@ async function variableText(
 }
 
 /** Expands `$(NAME)` if NAME is defined, and `$$` to a dollar sign. All other text is unchanged. */
-export function expandVariables(text: string, env: Environment, further?: Environment): string {
+export function expandVariables(text: string, env: Environment, fallback?: Environment): string {
   if (!text.includes('$')) return text;
   return text.replace(/\$(?:\$|\(([^)]*)\))/g, (whole, name?: string) => {
     if (name === undefined) return '$';
-    return env.get(name) ?? further?.get(name) ?? whole;
+    return env.get(name) ?? fallback?.get(name) ?? whole;
   });
 }
 
 type Values = ReadonlyMap<string, () => string>;
 
 /** Reads ConfigMaps and Secrets, each at most once. */
-class Reader {
-  private readonly options: EnvironmentOf;
+class ConfigReader {
+  private readonly options: EnvironmentOptions;
   private readonly namespace: string;
   private readonly known = new Map<string, Promise<Values | undefined>>();
 
-  constructor(options: EnvironmentOf) {
+  constructor(options: EnvironmentOptions) {
     this.options = options;
     this.namespace = options.pod.metadata.namespace ?? 'default';
   }
 
-  async all(plural: ConfigPlural, { name = '', optional }: Selected): Promise<Values> {
+  async all(plural: ConfigPlural, { name = '', optional }: ConfigSelector): Promise<Values> {
     const values = await this.values(plural, name);
     if (values) return values;
     if (optional) return new Map();
     throw new ConfigProblem(`${KIND[plural].singular} "${name}" not found`);
   }
 
-  async one(plural: ConfigPlural, selected: Selected & { key: string }): Promise<string | undefined> {
+  async one(plural: ConfigPlural, selected: ConfigSelector & { key: string }): Promise<string | undefined> {
     const { name = '', key, optional } = selected;
     const value = (await this.all(plural, selected)).get(key);
     if (value !== undefined) return value();
@@ -147,13 +147,13 @@ class Reader {
     const entries = Object.entries((object.data ?? {}) as Record<string, string>);
     const place = (key: string) => `key ${key} in ${KIND[plural].kind} ${this.namespace}/${name}`;
     return new Map(
-      entries.map(([key, value]) => [key, () => textOf(value, plural === 'secrets', place(key))]),
+      entries.map(([key, value]) => [key, () => decodeValue(value, plural === 'secrets', place(key))]),
     );
   }
 }
 
 /** Rejects invalid values here, because the runtime's error message would quote the value. */
-function textOf(value: string, isBase64: boolean, place: string): string {
+function decodeValue(value: string, isBase64: boolean, place: string): string {
   let text: string;
   try {
     text = isBase64

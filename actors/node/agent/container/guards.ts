@@ -2,47 +2,47 @@
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
 import { type ContainerContext, type ContainerEvent, seenIn, wantsRestart } from './run.ts';
 
-interface Asked {
+interface GuardArgs {
   readonly context: ContainerContext;
   readonly event: ContainerEvent;
 }
 
 /** Inspections after an exit event before the event is treated as spurious. */
-const MOST_LOOKS = 5;
+const MAX_INSPECTIONS = 5;
 
-const isEnding = (context: ContainerContext) => context.endBy !== undefined;
+const isTerminating = (context: ContainerContext) => context.endBy !== undefined;
 const stop = (event: ContainerEvent) => eventOf(event, 'container.stop');
-const turned = (event: ContainerEvent) => eventOf(event, 'probe.turned');
+const probeEvent = (event: ContainerEvent) => eventOf(event, 'probe.turned');
 
 export const containerGuards = {
-  isStopAsked: ({ context }: Asked) => context.isStopAsked,
+  isStopRequested: ({ context }: GuardArgs) => context.isStopRequested,
   /** The grace period is zero, so the preStop hook is not awaited. */
-  isForced: ({ event }: Asked) => stop(event).by <= stop(event).at,
-  isSooner: ({ context, event }: Asked) => stop(event).by < (context.endBy ?? Number.POSITIVE_INFINITY),
-  mustPreStop: ({ context, event }: Asked) =>
+  isForced: ({ event }: GuardArgs) => stop(event).by <= stop(event).at,
+  isSooner: ({ context, event }: GuardArgs) => stop(event).by < (context.endBy ?? Number.POSITIVE_INFINITY),
+  mustPreStop: ({ context, event }: GuardArgs) =>
     context.settings.hasPreStop && stop(event).by > stop(event).at && context.current?.state === 'running',
-  hasPreStop: ({ context }: Asked) => context.settings.hasPreStop,
-  mustPostStart: ({ context }: Asked) => context.settings.hasPostStart && !context.isHooked,
-  hasEnded: ({ event }: Asked) => seenIn(event).observation.state === 'exited',
-  isCreated: ({ event }: Asked) => seenIn(event).observation.state === 'created',
+  hasPreStop: ({ context }: GuardArgs) => context.settings.hasPreStop,
+  mustPostStart: ({ context }: GuardArgs) => context.settings.hasPostStart && !context.isHooked,
+  hasExited: ({ event }: GuardArgs) => seenIn(event).observation.state === 'exited',
+  isCreated: ({ event }: GuardArgs) => seenIn(event).observation.state === 'created',
   /** The start call failed or timed out, but the container did start. */
-  hasStarted: ({ context, event }: Asked) =>
-    !isEnding(context) &&
+  hasStarted: ({ context, event }: GuardArgs) =>
+    !isTerminating(context) &&
     context.current?.state === 'created' &&
     seenIn(event).observation.state === 'running',
-  isRunning: ({ event }: Asked) => seenIn(event).observation.state === 'running',
-  isFalseAlarm: ({ context }: Asked) => context.looks >= MOST_LOOKS && !isEnding(context),
-  isStillThere: ({ context }: Asked) => context.looks >= MOST_LOOKS && isEnding(context),
-  isExitHeard: ({ context }: Asked) => context.exitHeard,
-  isPermanent: ({ event }: Asked) => eventOf(event, 'container.refused').permanent,
-  isPullFailure: ({ context }: Asked) =>
+  isRunning: ({ event }: GuardArgs) => seenIn(event).observation.state === 'running',
+  isSpuriousExit: ({ context }: GuardArgs) => context.inspections >= MAX_INSPECTIONS && !isTerminating(context),
+  isStillRunning: ({ context }: GuardArgs) => context.inspections >= MAX_INSPECTIONS && isTerminating(context),
+  hasExitEvent: ({ context }: GuardArgs) => context.exitEventReceived,
+  isPermanent: ({ event }: GuardArgs) => eventOf(event, 'container.refused').permanent,
+  isPullFailure: ({ context }: GuardArgs) =>
     context.waiting?.reason === 'ErrImagePull' || context.waiting?.reason === 'RegistryUnavailable',
-  isNoticed: ({ context }: Asked) => NOTICED.has(context.waiting?.reason ?? ''),
-  wantsRestart: ({ context }: Asked) => wantsRestart(context),
-  mayRestartNow: ({ context }: Asked) => wantsRestart(context) && context.restartDelayMs === 0,
-  isReadiness: ({ event }: Asked) => turned(event).probe === 'readiness',
-  isStartup: ({ event }: Asked) => turned(event).probe === 'startup' && turned(event).ok,
+  isStartFailure: ({ context }: GuardArgs) => START_FAILURE_REASONS.has(context.waiting?.reason ?? ''),
+  wantsRestart: ({ context }: GuardArgs) => wantsRestart(context),
+  mayRestartNow: ({ context }: GuardArgs) => wantsRestart(context) && context.restartDelayMs === 0,
+  isReadiness: ({ event }: GuardArgs) => probeEvent(event).probe === 'readiness',
+  isStartup: ({ event }: GuardArgs) => probeEvent(event).probe === 'startup' && probeEvent(event).ok,
 };
 
 /** Start failures that stay in the status briefly before CrashLoopBackOff replaces them. */
-const NOTICED = new Set(['RunContainerError', 'PostStartHookError']);
+const START_FAILURE_REASONS = new Set(['RunContainerError', 'PostStartHookError']);

@@ -2,7 +2,7 @@
 // to handle the failure.
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { LifecycleAction } from '../../../../schemas/pod/probe.ts';
-import { httpQuestion, runCommand } from '../probes/ask.ts';
+import { buildHttpRequest, runCommand } from '../probes/ask.ts';
 import type { ContainerScope } from './effects.ts';
 
 export type HookName = 'postStart' | 'preStop';
@@ -17,13 +17,13 @@ export async function runHook(
   const action = scope.container.lifecycle?.[name];
   if (!action) return undefined;
   try {
-    return await act(scope, action, containerId, withinSeconds);
+    return await runHandler(scope, action, containerId, withinSeconds);
   } catch (error) {
     return asTroupeError(error).message;
   }
 }
 
-async function act(
+async function runHandler(
   scope: ContainerScope,
   { exec, httpGet, sleep }: LifecycleAction,
   containerId: string,
@@ -37,10 +37,10 @@ async function act(
     return `command '${command.join(' ')}' exited with ${exitCode}: ${output}`;
   }
   if (httpGet) {
-    const question = httpQuestion({ container, address }, httpGet, withinSeconds * 1_000);
-    if (typeof question === 'string') return question;
-    const answer = await node.prober.http(question);
-    return 'failure' in answer ? answer.failure : undefined;
+    const request = buildHttpRequest({ container, address }, httpGet, withinSeconds * 1_000);
+    if (typeof request === 'string') return request;
+    const response = await node.prober.http(request);
+    return 'failure' in response ? response.failure : undefined;
   }
   if (sleep) {
     await node.clock.sleep(Math.min(sleep.seconds, withinSeconds) * 1_000, node.signal);

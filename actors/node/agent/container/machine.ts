@@ -3,18 +3,18 @@
 // is not stored; after an agent restart it is rebuilt from the runtime.
 
 import type { ContainerSettings } from './run.ts';
-import { containerSetup, FRESH } from './setup-machine.ts';
+import { containerSetup, NEW_RUN_FLAGS } from './setup-machine.ts';
 
 /** Stops a running container, after its preStop hook if it has one and the grace period allows. */
 const STOP = [
-  { guard: 'mustPreStop', target: 'preStopping', actions: ['keepStop', 'noteStopping'] },
-  { target: 'stopping', actions: ['keepStop', 'noteStopping'] },
+  { guard: 'mustPreStop', target: 'preStopping', actions: ['setStop', 'recordStopping'] },
+  { target: 'stopping', actions: ['setStop', 'recordStopping'] },
 ] as const;
 
 /** Stops a container whose liveness or startup probe failed. */
-const ILL = [
-  { guard: 'hasPreStop', target: 'preStopping', actions: ['keepIllness', 'noteIllness'] },
-  { target: 'stopping', actions: ['keepIllness', 'noteIllness'] },
+const PROBE_FAILED = [
+  { guard: 'hasPreStop', target: 'preStopping', actions: ['setUnhealthy', 'recordProbeFailure'] },
+  { target: 'stopping', actions: ['setUnhealthy', 'recordProbeFailure'] },
 ] as const;
 
 export const containerMachine = containerSetup.createMachine({
@@ -24,26 +24,26 @@ export const containerMachine = containerSetup.createMachine({
     restarts: 0,
     strikes: 0,
     pulls: 0,
-    looks: 0,
+    inspections: 0,
     imageRef: '',
-    exitHeard: false,
+    exitEventReceived: false,
     restartDelayMs: 0,
-    isStopAsked: false,
-    isUnwell: false,
-    ...FRESH,
+    isStopRequested: false,
+    isUnhealthy: false,
+    ...NEW_RUN_FLAGS,
   },
   initial: 'idle',
-  on: { 'image.changed': { actions: 'keepImageName' } },
+  on: { 'image.changed': { actions: 'setImageName' } },
   states: {
     idle: {
       on: {
         'container.start': 'pulling',
         'container.adopted': [
-          { guard: 'hasEnded', target: 'deciding', actions: ['adopt', 'see'] },
-          { guard: 'isRunning', target: 'up', actions: ['adopt', 'see'] },
-          { target: 'starting', actions: ['adopt', 'see'] },
+          { guard: 'hasExited', target: 'deciding', actions: ['adopt', 'applyObservation'] },
+          { guard: 'isRunning', target: 'up', actions: ['adopt', 'applyObservation'] },
+          { target: 'starting', actions: ['adopt', 'applyObservation'] },
         ],
-        'container.stop': { target: 'terminated', actions: 'keepStop' },
+        'container.stop': { target: 'terminated', actions: 'setStop' },
       },
     },
     // No container exists yet, so a stop does not wait for the pull. The pull continues for other containers that need
@@ -51,13 +51,13 @@ export const containerMachine = containerSetup.createMachine({
     pulling: {
       entry: { type: 'ensureImage', params: ({ context }) => ({ attempt: context.restarts }) },
       on: {
-        'image.ready': { target: 'creating', actions: 'keepImage' },
-        'image.failed': { target: 'pullBackOff', actions: 'keepPullFailure' },
+        'image.ready': { target: 'creating', actions: 'setImageRef' },
+        'image.failed': { target: 'pullBackOff', actions: 'setPullFailure' },
         'container.refused': [
-          { guard: 'isPermanent', target: 'refused', actions: 'keepRefusal' },
-          { target: 'configBackOff', actions: 'keepRefusal' },
+          { guard: 'isPermanent', target: 'refused', actions: 'setRefusal' },
+          { target: 'configBackOff', actions: 'setRefusal' },
         ],
-        'container.stop': { target: 'terminated', actions: 'keepStop' },
+        'container.stop': { target: 'terminated', actions: 'setStop' },
       },
     },
     pullBackOff: {
@@ -81,13 +81,13 @@ export const containerMachine = containerSetup.createMachine({
       },
       on: {
         'container.outdated': 'pulling',
-        'container.stop': { target: 'terminated', actions: 'keepStop' },
+        'container.stop': { target: 'terminated', actions: 'setStop' },
       },
     },
     // A permanent failure. There is no retry.
     refused: {
       tags: 'settled',
-      on: { 'container.stop': { target: 'terminated', actions: 'keepStop' } },
+      on: { 'container.stop': { target: 'terminated', actions: 'setStop' } },
     },
     creating: {
       entry: {
@@ -100,15 +100,15 @@ export const containerMachine = containerSetup.createMachine({
       },
       on: {
         'container.created': [
-          { guard: 'isStopAsked', target: 'terminated', actions: 'keepCreated' },
-          { target: 'starting', actions: 'keepCreated' },
+          { guard: 'isStopRequested', target: 'terminated', actions: 'setCreated' },
+          { target: 'starting', actions: 'setCreated' },
         ],
         'container.refused': [
-          { guard: 'isStopAsked', target: 'terminated' },
-          { guard: 'isPermanent', target: 'refused', actions: 'keepRefusal' },
-          { target: 'configBackOff', actions: 'keepRefusal' },
+          { guard: 'isStopRequested', target: 'terminated' },
+          { guard: 'isPermanent', target: 'refused', actions: 'setRefusal' },
+          { target: 'configBackOff', actions: 'setRefusal' },
         ],
-        'container.stop': { actions: 'keepStop' },
+        'container.stop': { actions: 'setStop' },
       },
     },
     // Retries early if a referenced ConfigMap or Secret changes.
@@ -117,21 +117,21 @@ export const containerMachine = containerSetup.createMachine({
       after: { configRetry: 'pulling' },
       on: {
         'references.changed': 'pulling',
-        'container.stop': { target: 'terminated', actions: 'keepStop' },
+        'container.stop': { target: 'terminated', actions: 'setStop' },
       },
     },
     starting: {
       entry: { type: 'startContainer', params: ({ context }) => ({ id: context.current!.id }) },
       on: {
         'container.started': [
-          { guard: 'hasEnded', target: 'deciding', actions: ['runs', 'see'] },
-          { guard: 'isStopAsked', target: 'stopping', actions: ['see', 'noteStopping'] },
-          { guard: 'isExitHeard', target: 'inspecting', actions: 'see' },
-          { target: 'up', actions: ['runs', 'see'] },
+          { guard: 'hasExited', target: 'deciding', actions: ['clearWaiting', 'applyObservation'] },
+          { guard: 'isStopRequested', target: 'stopping', actions: ['applyObservation', 'recordStopping'] },
+          { guard: 'hasExitEvent', target: 'inspecting', actions: 'applyObservation' },
+          { target: 'up', actions: ['clearWaiting', 'applyObservation'] },
         ],
-        'container.startFailed': { target: 'deciding', actions: ['see', 'showStartFailure'] },
-        'container.exited': { actions: 'hearExit' },
-        'container.stop': { actions: 'keepStop' },
+        'container.startFailed': { target: 'deciding', actions: ['applyObservation', 'showStartFailure'] },
+        'container.exited': { actions: 'setExitEvent' },
+        'container.stop': { actions: 'setStop' },
         // The container may or may not have started.
         'effect.failed': 'inspecting',
       },
@@ -141,10 +141,10 @@ export const containerMachine = containerSetup.createMachine({
     postStarting: {
       entry: { type: 'runPostStart', params: ({ context }) => ({ id: context.current!.id }) },
       on: {
-        'postStart.done': { target: 'running', actions: ['keepHooked', 'runs'] },
+        'postStart.done': { target: 'running', actions: ['setPostStartDone', 'clearWaiting'] },
         'postStart.failed': [
-          { guard: 'hasPreStop', target: 'preStopping', actions: ['keepHookFailure', 'noteHookFailure'] },
-          { target: 'stopping', actions: ['keepHookFailure', 'noteHookFailure'] },
+          { guard: 'hasPreStop', target: 'preStopping', actions: ['setHookFailure', 'recordHookFailure'] },
+          { target: 'stopping', actions: ['setHookFailure', 'recordHookFailure'] },
         ],
         'container.exited': 'inspecting',
         'container.stop': STOP,
@@ -153,8 +153,8 @@ export const containerMachine = containerSetup.createMachine({
     running: {
       tags: 'settled',
       entry: [
-        'settle',
-        'runs',
+        'applyProbeDefaults',
+        'clearWaiting',
         {
           type: 'watch',
           params: ({ context: { current, isStarted, isReady, isAdopted } }) => ({
@@ -170,48 +170,48 @@ export const containerMachine = containerSetup.createMachine({
         'container.exited': 'inspecting',
         'container.stop': STOP,
         'container.outdated': [
-          { guard: 'hasPreStop', target: 'preStopping', actions: 'outdate' },
-          { target: 'stopping', actions: 'outdate' },
+          { guard: 'hasPreStop', target: 'preStopping', actions: 'markOutdated' },
+          { target: 'stopping', actions: 'markOutdated' },
         ],
         'probe.turned': [
-          { guard: 'isReadiness', target: 'running', reenter: true, actions: 'keepReady' },
-          { guard: 'isStartup', target: 'running', reenter: true, actions: 'keepStarted' },
-          ...ILL,
+          { guard: 'isReadiness', target: 'running', reenter: true, actions: 'setReady' },
+          { guard: 'isStartup', target: 'running', reenter: true, actions: 'setStarted' },
+          ...PROBE_FAILED,
         ],
       },
     },
     // Fetches the exit status after an exit event. The runtime's status can lag slightly behind its event.
     inspecting: {
       entry: { type: 'inspect', params: ({ context }) => ({ id: context.current!.id }) },
-      after: { lookAgain: { target: 'inspecting', reenter: true, actions: 'countLook' } },
+      after: { lookAgain: { target: 'inspecting', reenter: true, actions: 'countInspection' } },
       on: {
         'container.observed': [
-          { guard: 'hasEnded', target: 'deciding', actions: 'see' },
+          { guard: 'hasExited', target: 'deciding', actions: 'applyObservation' },
           { guard: 'isCreated', target: 'starting' },
-          { guard: 'hasStarted', target: 'up', actions: ['runs', 'see'] },
-          { guard: 'isFalseAlarm', target: 'up', actions: 'runs' },
-          { guard: 'isStillThere', target: 'stopping', actions: 'runs' },
+          { guard: 'hasStarted', target: 'up', actions: ['clearWaiting', 'applyObservation'] },
+          { guard: 'isSpuriousExit', target: 'up', actions: 'clearWaiting' },
+          { guard: 'isStillRunning', target: 'stopping', actions: 'clearWaiting' },
         ],
-        'container.stop': { target: 'stopping', actions: ['keepStop', 'noteStopping'] },
+        'container.stop': { target: 'stopping', actions: ['setStop', 'recordStopping'] },
         'probe.turned': [
-          { guard: 'isReadiness', actions: 'keepReady' },
-          { guard: 'isStartup', actions: 'keepStarted' },
-          ...ILL,
+          { guard: 'isReadiness', actions: 'setReady' },
+          { guard: 'isStartup', actions: 'setStarted' },
+          ...PROBE_FAILED,
         ],
       },
     },
     deciding: {
       entry: 'unwatch',
       always: [
-        { guard: 'isStopAsked', target: 'terminated' },
-        { guard: 'mayRestartNow', target: 'pulling', actions: 'again' },
+        { guard: 'isStopRequested', target: 'terminated' },
+        { guard: 'mayRestartNow', target: 'pulling', actions: 'prepareRestart' },
         { guard: 'wantsRestart', target: 'crashBackOff' },
         { target: 'terminated' },
       ],
     },
     crashBackOff: {
       entry: [
-        'showCrashUnlessNew',
+        'showCrashUnlessStartFailure',
         {
           type: 'note',
           params: ({ context: { settings } }) => ({
@@ -221,12 +221,12 @@ export const containerMachine = containerSetup.createMachine({
         },
       ],
       after: {
-        notice: { guard: 'isNoticed', actions: 'showCrashBackOff' },
-        crashRetry: { target: 'pulling', actions: 'again' },
+        notice: { guard: 'isStartFailure', actions: 'showCrashBackOff' },
+        crashRetry: { target: 'pulling', actions: 'prepareRestart' },
       },
       on: {
-        'container.outdated': { target: 'pulling', actions: 'again' },
-        'container.stop': { target: 'terminated', actions: 'keepStop' },
+        'container.outdated': { target: 'pulling', actions: 'prepareRestart' },
+        'container.stop': { target: 'terminated', actions: 'setStop' },
       },
     },
     preStopping: {
@@ -237,14 +237,14 @@ export const containerMachine = containerSetup.createMachine({
           params: ({ context }) => ({ id: context.current!.id, graceSeconds: context.graceSeconds ?? 0 }),
         },
       ],
-      after: { graceOver: { target: 'stopping', actions: 'keepLeast' } },
+      after: { graceOver: { target: 'stopping', actions: 'setMinGrace' } },
       on: {
-        'preStop.done': { target: 'stopping', actions: 'keepLeft' },
+        'preStop.done': { target: 'stopping', actions: 'setRemainingGrace' },
         'container.exited': 'inspecting',
         'container.stop': [
-          { guard: 'isForced', target: 'stopping', actions: 'keepStop' },
-          { guard: 'isSooner', target: 'preStopping', reenter: true, actions: 'keepStop' },
-          { actions: 'keepStopAsked' },
+          { guard: 'isForced', target: 'stopping', actions: 'setStop' },
+          { guard: 'isSooner', target: 'preStopping', reenter: true, actions: 'setStop' },
+          { actions: 'setStopRequested' },
         ],
       },
     },
@@ -260,8 +260,8 @@ export const containerMachine = containerSetup.createMachine({
       on: {
         'container.exited': 'inspecting',
         'container.stop': [
-          { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'keepStop' },
-          { actions: 'keepStopAsked' },
+          { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'setStop' },
+          { actions: 'setStopRequested' },
         ],
       },
     },

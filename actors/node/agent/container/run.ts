@@ -4,15 +4,15 @@
 import { backOff } from '../../../../schemas/back-off.ts';
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
 import type { ProbeName } from '../probes/machine.ts';
-import { leftOf } from '../time-left.ts';
+import { timeLeftMs } from '../time-left.ts';
 
 export const PULL_BACK_OFF_MS = 10_000;
 export const CRASH_BACK_OFF_MS = 10_000;
-export const MOST_BACK_OFF_MS = 300_000;
+export const MAX_BACK_OFF_MS = 300_000;
 /** The minimum grace period that a container gets after its hook or other containers have used up the pod's. */
-export const LEAST_GRACE_SECONDS = 2;
+export const MIN_GRACE_SECONDS = 2;
 /** The crash back-off is reset once a container has run this long. */
-export const FORGIVEN_AFTER_MS = 600_000;
+export const BACK_OFF_RESET_MS = 600_000;
 /** Delay before retrying after a runtime or configuration error, as in Kubernetes. */
 export const CONFIG_RETRY_MS = 10_000;
 
@@ -70,7 +70,7 @@ export interface ContainerContext {
   readonly strikes: number;
   /** Consecutive failed pulls. */
   readonly pulls: number;
-  readonly looks: number;
+  readonly inspections: number;
   readonly imageRef: string;
   readonly current?: Observation;
   /** The run before the current one. */
@@ -85,17 +85,17 @@ export interface ContainerContext {
   readonly endBy?: number;
   readonly graceSeconds?: number;
   /** A stop was requested, so the container is not restarted. */
-  readonly isStopAsked: boolean;
+  readonly isStopRequested: boolean;
   /** The container is being stopped after a failed probe. It restarts unless its policy is `Never`. */
-  readonly isUnwell: boolean;
+  readonly isUnhealthy: boolean;
   /** The container is being stopped for a new image. It restarts regardless of its policy. */
   readonly isOutdated?: boolean;
-  readonly exitHeard: boolean;
+  readonly exitEventReceived: boolean;
   readonly restartDelayMs: number;
 }
 
 /** The stored probe results of a run, so that a restarted agent can report them without probing first. */
-export interface Health {
+export interface ProbeResults {
   readonly id: string;
   readonly started: boolean;
   readonly ready: boolean;
@@ -108,7 +108,7 @@ export type ContainerEvent =
       observation: Observation;
       last?: Observation;
       strikes: number;
-      health?: Health;
+      health?: ProbeResults;
       at: number;
     }
   | { type: 'image.changed'; image: string }
@@ -129,17 +129,17 @@ export type ContainerEvent =
   | { type: 'probe.turned'; probe: ProbeName; ok: boolean; graceSeconds: number; at: number }
   | { type: 'effect.failed'; message: string };
 
-type Of<Type extends ContainerEvent['type']> = Extract<ContainerEvent, { type: Type }>;
+type ContainerEventOf<Type extends ContainerEvent['type']> = Extract<ContainerEvent, { type: Type }>;
 const SEEN = [
   'container.observed',
   'container.started',
   'container.startFailed',
   'container.adopted',
 ] as const;
-export type Seen = Of<(typeof SEEN)[number]>;
+export type ObservationEvent = ContainerEventOf<(typeof SEEN)[number]>;
 
 /** Narrows to the events that carry an observation. */
-export const seenIn = (event: ContainerEvent): Seen => eventOf(event, ...SEEN);
+export const seenIn = (event: ContainerEvent): ObservationEvent => eventOf(event, ...SEEN);
 
 /** Formats a duration as Kubernetes does: `10s`, `1m20s`, `5m0s`. */
 export function durationText(ms: number): string {
@@ -153,18 +153,18 @@ export function crashDelayMs({ strikes, settings }: ContainerContext): number {
 }
 
 /** Seconds from `at` until `by`, capped at `most` in case the clock is set back. */
-export function secondsLeft(by: number, at: number, most = Number.POSITIVE_INFINITY): number {
-  return Math.min(most, Math.max(0, Math.ceil((by - at) / 1_000)));
+export function secondsLeft(by: number, at: number, maxSeconds = Number.POSITIVE_INFINITY): number {
+  return Math.min(maxSeconds, Math.max(0, Math.ceil((by - at) / 1_000)));
 }
 
-export function wantsRestart({ settings, current, isUnwell, isOutdated }: ContainerContext): boolean {
+export function wantsRestart({ settings, current, isUnhealthy, isOutdated }: ContainerContext): boolean {
   const exitCode = current?.exitCode ?? 0;
-  const ruled = settings.restartRules.some(
+  const matchesRule = settings.restartRules.some(
     ({ operator, values }) => values.includes(exitCode) === (operator === 'In'),
   );
-  if (ruled || isOutdated) return true;
+  if (matchesRule || isOutdated) return true;
   if (settings.restartPolicy === 'Never') return false;
-  if (isUnwell) return true;
+  if (isUnhealthy) return true;
   if (settings.restartPolicy === 'Always' && !settings.init) return true;
   return current?.exitCode !== 0;
 }
@@ -177,12 +177,12 @@ export function crashWaiting(context: ContainerContext): Waiting {
 }
 
 /** Applies an observation to the context. For an exit, also computes the restart delay. */
-export function taken(context: ContainerContext, { observation, at }: Seen): Partial<ContainerContext> {
+export function withObservation(context: ContainerContext, { observation, at }: ObservationEvent): Partial<ContainerContext> {
   if (observation.state !== 'exited') return { current: observation };
   const { startedAt, finishedAt } = observation;
   const ranMs = startedAt > 0 ? finishedAt - startedAt : 0;
-  const strikes = ranMs >= FORGIVEN_AFTER_MS ? 0 : context.strikes;
+  const strikes = ranMs >= BACK_OFF_RESET_MS ? 0 : context.strikes;
   const waitMs = crashDelayMs({ ...context, strikes });
-  const restartDelayMs = leftOf(waitMs, finishedAt || at, at);
+  const restartDelayMs = timeLeftMs(waitMs, finishedAt || at, at);
   return { current: observation, strikes, restartDelayMs };
 }

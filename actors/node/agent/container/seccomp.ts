@@ -11,11 +11,11 @@ export async function checkSeccompProfile(files: Files, pod: Pod, container: Con
   const profile = container.securityContext?.seccompProfile ?? pod.spec?.securityContext?.seccompProfile;
   if (profile?.type !== 'Localhost' || container.securityContext?.privileged) return;
   const name = profile.localhostProfile ?? '';
-  const problem = await problemOf(files, name);
+  const problem = await profileError(files, name);
   if (problem) throw new Error(`cannot load seccomp profile "${name}": ${problem}`);
 }
 
-async function problemOf(files: Files, name: string): Promise<string | undefined> {
+async function profileError(files: Files, name: string): Promise<string | undefined> {
   if (name === '') return 'localhostProfile must be set';
   let content: Uint8Array | undefined;
   try {

@@ -91,14 +91,14 @@ export function checkNotRoot(pod: Pod, container: Container, image: ImageUser | 
   if (!mustNotBeRoot(pod, container)) return;
   const user = container.securityContext?.runAsUser ?? pod.spec?.securityContext?.runAsUser;
   const { name, namespace, uid } = pod.metadata;
-  const place = `(pod: "${name}_${namespace}(${uid})", container: ${container.name})`;
+  const location = `(pod: "${name}_${namespace}(${uid})", container: ${container.name})`;
   if (user !== undefined) {
     if (user !== 0) return;
-    throw new ConfigProblem(`container's runAsUser breaks non-root policy ${place}`);
+    throw new ConfigProblem(`container's runAsUser breaks non-root policy ${location}`);
   }
   if (image?.uid === undefined && image?.userName) {
     const text = `container has runAsNonRoot and image has non-numeric user (${image.userName})`;
-    throw new ConfigProblem(`${text}, cannot verify user is non-root ${place}`);
+    throw new ConfigProblem(`${text}, cannot verify user is non-root ${location}`);
   }
-  if (!image?.uid) throw new ConfigProblem(`container has runAsNonRoot and image will run as root ${place}`);
+  if (!image?.uid) throw new ConfigProblem(`container has runAsNonRoot and image will run as root ${location}`);
 }

@@ -5,7 +5,7 @@ import type { Service } from '../../../../schemas/service/kind.ts';
 import type { ServiceView } from '../../ports/services.ts';
 
 /** The Service that every container gets variables for. */
-const ALWAYS = { namespace: 'default', name: 'kubernetes' };
+const KUBERNETES_SERVICE = { namespace: 'default', name: 'kubernetes' };
 
 export function serviceVariables(
   view: Pick<ServiceView, 'keys' | 'service'>,
@@ -14,8 +14,8 @@ export function serviceVariables(
 ): ReadonlyMap<string, string> {
   const services = new Map<string, Service>();
   const own = isLinked ? `${namespace}/` : undefined;
-  const always = view.service(`${ALWAYS.namespace}/${ALWAYS.name}`);
-  if (always) services.set(ALWAYS.name, always);
+  const apiService = view.service(`${KUBERNETES_SERVICE.namespace}/${KUBERNETES_SERVICE.name}`);
+  if (apiService) services.set(KUBERNETES_SERVICE.name, apiService);
   for (const key of view.keys()) {
     const service = own !== undefined && key.startsWith(own) ? view.service(key) : undefined;
     if (service) services.set(service.metadata.name, service);
@@ -30,12 +30,12 @@ function addService(variables: Map<string, string>, { metadata, spec }: Service)
   const address = spec?.clusterIP;
   const [first, ...others] = spec?.ports ?? [];
   if (!spec || !hasAddress(spec) || !address || !first) return;
-  const name = wordOf(metadata.name);
+  const name = toEnvName(metadata.name);
   variables.set(`${name}_SERVICE_HOST`, address);
   variables.set(`${name}_SERVICE_PORT`, String(first.port));
   const ports = [first, ...others];
   for (const port of ports) {
-    if (port.name) variables.set(`${name}_SERVICE_PORT_${wordOf(port.name)}`, String(port.port));
+    if (port.name) variables.set(`${name}_SERVICE_PORT_${toEnvName(port.name)}`, String(port.port));
   }
   // Variables compatible with Docker links.
   const host = address.includes(':') ? `[${address}]` : address;
@@ -51,4 +51,4 @@ function addService(variables: Map<string, string>, { metadata, spec }: Service)
   }
 }
 
-const wordOf = (name: string) => name.toUpperCase().replaceAll('-', '_');
+const toEnvName = (name: string) => name.toUpperCase().replaceAll('-', '_');

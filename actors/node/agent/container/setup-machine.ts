@@ -10,27 +10,27 @@ import {
   type ContainerContext,
   type ContainerEvent,
   crashWaiting,
-  type Health,
-  LEAST_GRACE_SECONDS,
-  MOST_BACK_OFF_MS,
+  type ProbeResults,
+  MIN_GRACE_SECONDS,
+  MAX_BACK_OFF_MS,
   PULL_BACK_OFF_MS,
   secondsLeft,
   seenIn,
-  taken,
+  withObservation,
 } from './run.ts';
 
 /** The initial flags of each run. */
-export const FRESH = { isHooked: false, isStarted: false, isReady: false, isAdopted: false } as const;
-const ENDING = { endBy: undefined, graceSeconds: undefined, isUnwell: false, isOutdated: undefined } as const;
+export const NEW_RUN_FLAGS = { isHooked: false, isStarted: false, isReady: false, isAdopted: false } as const;
+const CLEARED_TERMINATION = { endBy: undefined, graceSeconds: undefined, isUnhealthy: false, isOutdated: undefined } as const;
 const stopOf = (event: ContainerEvent) => eventOf(event, 'container.stop');
 
-export interface Creation {
+export interface CreateContainerParams {
   readonly attempt: number;
   readonly imageRef: string;
   readonly strikes: number;
 }
 
-export interface Watch extends Health {
+export interface WatchParams extends ProbeResults {
   readonly startedAt: number;
   readonly isAdopted: boolean;
 }
@@ -44,7 +44,7 @@ export const containerSetup = setup({
   types: { context: {} as ContainerContext, events: {} as ContainerEvent, tags: {} as 'settled' },
   actions: {
     ensureImage: effect() as (arg: unknown, params: { attempt: number }) => void,
-    createContainer: effect() as (arg: unknown, params: Creation) => void,
+    createContainer: effect() as (arg: unknown, params: CreateContainerParams) => void,
     awaitChange: effect(),
     startContainer: effect() as (arg: unknown, params: { id: string }) => void,
     inspect: effect() as (arg: unknown, params: { id: string }) => void,
@@ -52,101 +52,101 @@ export const containerSetup = setup({
     runPostStart: effect() as (arg: unknown, params: { id: string }) => void,
     runPreStop: effect() as (arg: unknown, params: { id: string; graceSeconds: number }) => void,
     /** Starts the probes, stores their results, and reports when the container has started. */
-    watch: effect() as (arg: unknown, params: Watch) => void,
+    watch: effect() as (arg: unknown, params: WatchParams) => void,
     unwatch: effect(),
     note: effect() as (arg: unknown, params: { type?: 'Normal'; reason: string; message: string }) => void,
     tellPod: effect() as (arg: unknown, params: { ok: boolean }) => void,
-    noteStopping: enqueueActions(({ context, enqueue }) => {
+    recordStopping: enqueueActions(({ context, enqueue }) => {
       enqueue(killing(`Stopping container ${context.settings.name}`));
     }),
-    noteHookFailure: enqueueActions(({ enqueue }) => enqueue(killing('FailedPostStartHook'))),
-    noteIllness: enqueueActions(({ context: { settings }, event, enqueue }) => {
+    recordHookFailure: enqueueActions(({ enqueue }) => enqueue(killing('FailedPostStartHook'))),
+    recordProbeFailure: enqueueActions(({ context: { settings }, event, enqueue }) => {
       const failed = `Container ${settings.name} failed ${eventOf(event, 'probe.turned').probe} probe`;
       const isLast = settings.restartPolicy === 'Never';
       enqueue(killing(isLast ? failed : `${failed}, will be restarted`));
     }),
-    see: assign(({ context, event }) => taken(context, seenIn(event))),
+    applyObservation: assign(({ context, event }) => withObservation(context, seenIn(event))),
     adopt: assign(({ event }) => {
       const { observation, last, strikes, health } = eventOf(event, 'container.adopted');
       const known = health?.id === observation.id ? health : undefined;
-      const is = { isHooked: known !== undefined, isStarted: !!known?.started, isReady: !!known?.ready };
+      const flags = { isHooked: known !== undefined, isStarted: !!known?.started, isReady: !!known?.ready };
       const { attempt, imageRef } = observation;
-      return { restarts: attempt, strikes, last, imageRef, ...is, isAdopted: true };
+      return { restarts: attempt, strikes, last, imageRef, ...flags, isAdopted: true };
     }),
-    keepImage: assign(({ event }) => ({ imageRef: eventOf(event, 'image.ready').imageRef, pulls: 0 })),
-    keepCreated: assign(({ event }) => ({ current: eventOf(event, 'container.created').observation })),
-    keepRefusal: assign(({ event }) => {
+    setImageRef: assign(({ event }) => ({ imageRef: eventOf(event, 'image.ready').imageRef, pulls: 0 })),
+    setCreated: assign(({ event }) => ({ current: eventOf(event, 'container.created').observation })),
+    setRefusal: assign(({ event }) => {
       const { reason, message } = eventOf(event, 'container.refused');
       return { waiting: { reason, message } };
     }),
-    keepPullFailure: assign(({ context, event }) => {
+    setPullFailure: assign(({ context, event }) => {
       const { reason, message } = eventOf(event, 'image.failed');
       return { waiting: { reason, message }, pulls: context.pulls + 1 };
     }),
     showPullBackOff: assign(({ context }) => {
       const { image } = context.settings;
-      const why = `${context.waiting?.reason}: ${context.waiting?.message}`;
+      const cause = `${context.waiting?.reason}: ${context.waiting?.message}`;
       return {
-        waiting: { reason: 'ImagePullBackOff', message: `Back-off pulling image "${image}": ${why}` },
+        waiting: { reason: 'ImagePullBackOff', message: `Back-off pulling image "${image}": ${cause}` },
       };
     }),
     showStartFailure: assign(({ event }) => ({
       waiting: { reason: 'RunContainerError', message: eventOf(event, 'container.startFailed').message },
     })),
     /** A start failure stays in the status briefly before CrashLoopBackOff replaces it. */
-    showCrashUnlessNew: assign((asked) =>
-      containerGuards.isNoticed(asked) ? {} : { waiting: crashWaiting(asked.context) },
+    showCrashUnlessStartFailure: assign((args) =>
+      containerGuards.isStartFailure(args) ? {} : { waiting: crashWaiting(args.context) },
     ),
     showCrashBackOff: assign(({ context }) => ({ waiting: crashWaiting(context) })),
-    runs: assign({ waiting: undefined, looks: 0, exitHeard: false }),
-    again: assign(({ context }) => ({
-      ...FRESH,
-      ...ENDING,
+    clearWaiting: assign({ waiting: undefined, inspections: 0, exitEventReceived: false }),
+    prepareRestart: assign(({ context }) => ({
+      ...NEW_RUN_FLAGS,
+      ...CLEARED_TERMINATION,
       restarts: context.restarts + 1,
       strikes: context.strikes + 1,
       last: context.current,
       current: undefined,
-      exitHeard: false,
-      looks: 0,
+      exitEventReceived: false,
+      inspections: 0,
     })),
-    countLook: assign({ looks: ({ context }) => context.looks + 1 }),
-    hearExit: assign({ exitHeard: true }),
-    keepStopAsked: assign({ isStopAsked: true }),
-    keepStop: assign(({ event }) => {
+    countInspection: assign({ inspections: ({ context }) => context.inspections + 1 }),
+    setExitEvent: assign({ exitEventReceived: true }),
+    setStopRequested: assign({ isStopRequested: true }),
+    setStop: assign(({ event }) => {
       const { by, at } = stopOf(event);
-      return { isStopAsked: true, endBy: by, graceSeconds: secondsLeft(by, at) };
+      return { isStopRequested: true, endBy: by, graceSeconds: secondsLeft(by, at) };
     }),
     /** After the preStop hook, the container gets the rest of its grace period, and at least the minimum. */
-    keepLeft: assign(({ context: { endBy, graceSeconds }, event }) => {
+    setRemainingGrace: assign(({ context: { endBy, graceSeconds }, event }) => {
       const { at } = eventOf(event, 'preStop.done');
-      return { graceSeconds: Math.max(LEAST_GRACE_SECONDS, secondsLeft(endBy ?? at, at, graceSeconds)) };
+      return { graceSeconds: Math.max(MIN_GRACE_SECONDS, secondsLeft(endBy ?? at, at, graceSeconds)) };
     }),
-    keepLeast: assign({ graceSeconds: LEAST_GRACE_SECONDS }),
-    keepHooked: assign({ isHooked: true }),
-    keepHookFailure: assign(({ context, event }) => {
+    setMinGrace: assign({ graceSeconds: MIN_GRACE_SECONDS }),
+    setPostStartDone: assign({ isHooked: true }),
+    setHookFailure: assign(({ context, event }) => {
       const { message, at } = eventOf(event, 'postStart.failed');
       const { graceSeconds } = context.settings;
       const waiting = { reason: 'PostStartHookError', message };
       return { waiting, graceSeconds, endBy: at + graceSeconds * 1_000 };
     }),
-    keepIllness: assign(({ event }) => {
+    setUnhealthy: assign(({ event }) => {
       const { graceSeconds, at } = eventOf(event, 'probe.turned');
-      return { isUnwell: true, graceSeconds, endBy: at + graceSeconds * 1_000 };
+      return { isUnhealthy: true, graceSeconds, endBy: at + graceSeconds * 1_000 };
     }),
-    keepImageName: assign(({ context, event }) => ({
+    setImageName: assign(({ context, event }) => ({
       settings: { ...context.settings, image: eventOf(event, 'image.changed').image },
       pulls: 0,
       strikes: 0,
     })),
-    outdate: enqueueActions(({ context, event, enqueue }) => {
+    markOutdated: enqueueActions(({ context, event, enqueue }) => {
       const { name, graceSeconds } = context.settings;
       const endBy = eventOf(event, 'container.outdated').at + graceSeconds * 1_000;
       enqueue.assign({ isOutdated: true, graceSeconds, endBy });
       enqueue(killing(`Container ${name} definition changed, will be restarted`));
     }),
-    keepStarted: assign({ isStarted: true }),
-    keepReady: assign({ isReady: ({ event }) => eventOf(event, 'probe.turned').ok }),
-    settle: assign(({ context: { settings, isStarted, isReady } }) => ({
+    setStarted: assign({ isStarted: true }),
+    setReady: assign({ isReady: ({ event }) => eventOf(event, 'probe.turned').ok }),
+    applyProbeDefaults: assign(({ context: { settings, isStarted, isReady } }) => ({
       isHooked: true,
       isStarted: isStarted || !settings.hasStartupProbe,
       isReady: isReady || !settings.hasReadinessProbe,
@@ -155,10 +155,10 @@ export const containerSetup = setup({
   guards: containerGuards,
   delays: {
     notice: ({ context }) => context.settings.noticeMs,
-    pullRetry: ({ context }) => backOff(context.pulls - 1, PULL_BACK_OFF_MS, MOST_BACK_OFF_MS),
+    pullRetry: ({ context }) => backOff(context.pulls - 1, PULL_BACK_OFF_MS, MAX_BACK_OFF_MS),
     crashRetry: ({ context }) => context.restartDelayMs,
     configRetry: CONFIG_RETRY_MS,
-    lookAgain: ({ context }) => backOff(context.looks, 100, 10_000),
+    lookAgain: ({ context }) => backOff(context.inspections, 100, 10_000),
     graceOver: ({ context }) => (context.graceSeconds ?? 0) * 1_000,
     stopAgain: ({ context }) => (context.graceSeconds ?? 0) * 1_000 + 30_000,
   },

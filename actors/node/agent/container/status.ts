@@ -56,7 +56,7 @@ function notStarted(container: Container, reason: string): ContainerStatus {
 
 function stateOf({ value, context }: State<ContainerContext>, placeholder: string): ContainerState {
   const { current, waiting } = context;
-  if (value === 'terminated') return ended(current);
+  if (value === 'terminated') return finalState(current);
   // As in Kubernetes, a container is not reported as running until its postStart hook has finished.
   if (value === 'postStarting')
     return { waiting: waiting ? { ...waiting } : { reason: 'ContainerCreating' } };
@@ -67,7 +67,7 @@ function stateOf({ value, context }: State<ContainerContext>, placeholder: strin
 }
 
 /** A container that was stopped before it ran is reported as ContainerStatusUnknown, as in Kubernetes. */
-function ended(current: Observation | undefined): ContainerState {
+function finalState(current: Observation | undefined): ContainerState {
   if (current?.state === 'exited') return { terminated: terminated(current) };
   const message = 'The container could not be located when the pod was terminated';
   return { terminated: { exitCode: 137, reason: 'ContainerStatusUnknown', message } };

@@ -17,20 +17,20 @@ import {
   type ContainerEvent,
   type ContainerSettings,
   CRASH_BACK_OFF_MS,
-  type Health,
-  MOST_BACK_OFF_MS,
+  type ProbeResults,
+  MAX_BACK_OFF_MS,
   type Observation,
   type RestartRule,
 } from './run.ts';
 import { isRunning } from './status.ts';
 
-type Own = Pick<ContainerScope, 'madeAs' | 'outdated' | 'watch' | 'unwatch' | 'hook'> & {
+type UnitOwnedScope = Pick<ContainerScope, 'recordId' | 'outdated' | 'watch' | 'unwatch' | 'hook'> & {
   /** The spec that the current run was pulled for. */
   container: Container;
 };
 
 /** The part of the container's scope that the pod supplies. */
-export type UnitScope = Omit<ContainerScope, keyof Own>;
+export type UnitScope = Omit<ContainerScope, keyof UnitOwnedScope>;
 
 export interface UnitOptions {
   readonly node: NodeScope;
@@ -41,7 +41,7 @@ export interface UnitOptions {
   readonly last: Observation | undefined;
   scope(): UnitScope;
   /** Called with the current run's probe results when it starts and whenever they change. */
-  onHealth(health: Health): void;
+  onHealth(health: ProbeResults): void;
   /** Called when the runtime assigns the container a new ID. */
   onId(id: string): void;
   onChange(): void;
@@ -55,7 +55,7 @@ export class ContainerUnit {
   private readonly options: UnitOptions;
   private readonly ownHook: ContainerScope['hook'];
   private readonly hooks = new Map<string, Promise<string | undefined>>();
-  private readonly own: Own;
+  private readonly own: UnitOwnedScope;
   private runs: string[] = [];
 
   constructor(options: UnitOptions) {
@@ -63,12 +63,12 @@ export class ContainerUnit {
     this.name = spec.name;
     this.spec = spec;
     this.options = options;
-    this.probes = this.makeProbes();
-    this.ownHook = (...asked) => this.hook({ ...options.scope(), ...own }, ...asked);
-    const own: Own = {
+    this.probes = this.createProbes();
+    this.ownHook = (...args) => this.hook({ ...options.scope(), ...own }, ...args);
+    const own: UnitOwnedScope = {
       container: spec,
-      madeAs: (id: string) => {
-        this.made(id);
+      recordId: (id: string) => {
+        this.recordRun(id);
         options.onId(id);
       },
       outdated: () => this.runs.splice(0, this.runs.length - 2),
@@ -124,7 +124,7 @@ export class ContainerUnit {
   }
 
   /** Records the ID of a run, oldest first, so that older runs can be removed. */
-  made(id: string): void {
+  recordRun(id: string): void {
     if (!this.runs.includes(id)) this.runs.push(id);
   }
 
@@ -147,10 +147,10 @@ export class ContainerUnit {
     return id === undefined || id === this.id ? event : undefined;
   }
 
-  private makeProbes(): Probes {
+  private createProbes(): Probes {
     const { node, spec, scope, settings } = this.options;
     return new Probes({
-      whom: (containerId) => ({ node, container: spec, containerId, address: scope().address }),
+      targetOf: (containerId) => ({ node, container: spec, containerId, address: scope().address }),
       note: (...note) => scope().note(...note),
       onVerdict: (probe, ok) => {
         const own = probe === 'readiness' ? undefined : spec[`${probe}Probe`]?.terminationGracePeriodSeconds;
@@ -173,7 +173,7 @@ export class ContainerUnit {
 }
 
 /** Derives the container machine's settings from the pod spec. */
-export function settingsOf(node: NodeScope, pod: Pod, container: Container): ContainerSettings {
+export function containerSettingsOf(node: NodeScope, pod: Pod, container: Container): ContainerSettings {
   const { metadata, spec } = pod;
   const { name, namespace = 'default', uid, annotations } = metadata;
   const { startupProbe, readinessProbe, lifecycle } = container;
@@ -184,7 +184,7 @@ export function settingsOf(node: NodeScope, pod: Pod, container: Container): Con
     restartPolicy: ephemeralOf(pod, container.name)
       ? 'Never'
       : (container.restartPolicy as 'Always' | undefined) || spec?.restartPolicy || 'Always',
-    restartRules: rulesOf(container),
+    restartRules: restartRulesOf(container),
     graceSeconds: spec?.terminationGracePeriodSeconds ?? 30,
     hasPostStart: lifecycle?.postStart !== undefined,
     hasPreStop: lifecycle?.preStop !== undefined,
@@ -196,7 +196,7 @@ export function settingsOf(node: NodeScope, pod: Pod, container: Container): Con
   };
 }
 
-function rulesOf({ restartPolicyRules = [] }: Container): RestartRule[] {
+function restartRulesOf({ restartPolicyRules = [] }: Container): RestartRule[] {
   return restartPolicyRules.map(({ exitCodes }) => ({
     operator: exitCodes?.operator ?? 'In',
     values: exitCodes?.values ?? [],
@@ -209,8 +209,8 @@ function backOffOf(annotations: Readonly<Record<string, string>> | undefined): {
   backOffMostMs: number;
 } {
   const base = backOffMs(annotations?.[BACK_OFF_ANNOTATIONS.base]) ?? CRASH_BACK_OFF_MS;
-  const most = backOffMs(annotations?.[BACK_OFF_ANNOTATIONS.most]) ?? MOST_BACK_OFF_MS;
-  return { backOffBaseMs: base, backOffMostMs: Math.max(base, most) };
+  const max = backOffMs(annotations?.[BACK_OFF_ANNOTATIONS.most]) ?? MAX_BACK_OFF_MS;
+  return { backOffBaseMs: base, backOffMostMs: Math.max(base, max) };
 }
 
 function backOffMs(text: string | undefined): number | undefined {

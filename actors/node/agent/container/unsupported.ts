@@ -4,26 +4,26 @@ import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { fieldPathOf } from '../pod/containers.ts';
-import { unprovided } from '../volumes/sources.ts';
+import { unsupportedVolumeField } from '../volumes/sources.ts';
 
-type Asked = readonly (readonly [field: string, asks: boolean])[];
+type FieldChecks = readonly (readonly [field: string, asks: boolean])[];
 
-const filled = (value: object | undefined) => value !== undefined && Object.values(value).some(Boolean);
+const isNonEmpty = (value: object | undefined) => value !== undefined && Object.values(value).some(Boolean);
 
 /** The first unsupported field that applies to this container, or undefined. */
 export function unsupportedField(pod: Pod, container: Container): string | undefined {
-  for (const [field, asks] of [...ofPod(pod), ...ofContainer(pod, container)]) if (asks) return field;
+  for (const [field, isSet] of [...podChecks(pod), ...containerChecks(pod, container)]) if (isSet) return field;
   return undefined;
 }
 
 const restartsAll = ({ restartPolicyRules = [] }: Container) =>
   restartPolicyRules.some(({ action }) => action !== 'Restart');
 
-function ofPod(pod: Pod): Asked {
+function podChecks(pod: Pod): FieldChecks {
   const spec = pod.spec!;
   return [
-    ...(spec.volumes ?? []).map(volumeAsked),
-    ['spec.resourceClaims', filled(spec.resourceClaims)],
+    ...(spec.volumes ?? []).map(volumeCheck),
+    ['spec.resourceClaims', isNonEmpty(spec.resourceClaims)],
     ['spec.hostUsers', spec.hostUsers === false],
     ['spec.hostnameOverride', spec.hostnameOverride !== undefined],
     ['spec.os', spec.os !== undefined && spec.os.name !== 'linux'],
@@ -31,17 +31,17 @@ function ofPod(pod: Pod): Asked {
       'spec.securityContext.supplementalGroupsPolicy',
       spec.securityContext?.supplementalGroupsPolicy === 'Strict',
     ],
-    ['spec.securityContext.seLinuxOptions', filled(spec.securityContext?.seLinuxOptions)],
-    ['spec.securityContext.windowsOptions', filled(spec.securityContext?.windowsOptions)],
+    ['spec.securityContext.seLinuxOptions', isNonEmpty(spec.securityContext?.seLinuxOptions)],
+    ['spec.securityContext.windowsOptions', isNonEmpty(spec.securityContext?.windowsOptions)],
   ];
 }
 
-function volumeAsked(volume: Volume): Asked[number] {
-  const source = unprovided(volume);
+function volumeCheck(volume: Volume): FieldChecks[number] {
+  const source = unsupportedVolumeField(volume);
   return [`spec.volumes{${volume.name}}.${source}`, source !== undefined];
 }
 
-function ofContainer(pod: Pod, container: Container): Asked {
+function containerChecks(pod: Pod, container: Container): FieldChecks {
   const at = fieldPathOf(pod, container.name);
   const security = container.securityContext;
   return [
@@ -52,9 +52,9 @@ function ofContainer(pod: Pod, container: Container): Asked {
     ],
     [`${at}.lifecycle.stopSignal`, container.lifecycle?.stopSignal !== undefined],
     [`${at}.restartPolicyRules`, restartsAll(container)],
-    [`${at}.resources.claims`, filled(container.resources?.claims)],
-    [`${at}.securityContext.seLinuxOptions`, filled(security?.seLinuxOptions)],
-    [`${at}.securityContext.windowsOptions`, filled(security?.windowsOptions)],
+    [`${at}.resources.claims`, isNonEmpty(container.resources?.claims)],
+    [`${at}.securityContext.seLinuxOptions`, isNonEmpty(security?.seLinuxOptions)],
+    [`${at}.securityContext.windowsOptions`, isNonEmpty(security?.windowsOptions)],
     [`${at}.securityContext.procMount`, security?.procMount === 'Unmasked'],
   ];
 }

@@ -5,38 +5,38 @@ import { isCritical } from '../../../../schemas/pod/qos.ts';
 import { quantityOf, type Shortage } from './thresholds.ts';
 
 /** One container's usage and request of the starved resource. */
-export interface ContainerShare {
+export interface ContainerConsumption {
   readonly name: string;
   readonly used: number;
   readonly requested: number;
 }
 
-export interface Share {
+export interface PodConsumption {
   readonly uid: string;
   readonly spec: PodSpec;
   readonly used: number;
   readonly requested: number;
-  readonly containers: readonly ContainerShare[];
+  readonly containers: readonly ContainerConsumption[];
 }
 
 /** Sorts pods in eviction order. Node-critical pods are excluded. */
-export function ranked(shares: readonly Share[]): Share[] {
-  const over = ({ used, requested }: Share) => used - requested;
-  return shares
+export function rankForEviction(pods: readonly PodConsumption[]): PodConsumption[] {
+  const excess = ({ used, requested }: PodConsumption) => used - requested;
+  return pods
     .filter(({ spec }) => !isCritical(spec))
     .sort(
       (left, right) =>
-        Number(over(right) > 0) - Number(over(left) > 0) ||
+        Number(excess(right) > 0) - Number(excess(left) > 0) ||
         (left.spec.priority ?? 0) - (right.spec.priority ?? 0) ||
-        over(right) - over(left) ||
+        excess(right) - excess(left) ||
         (left.uid < right.uid ? -1 : 1),
     );
 }
 
 /** kubelet's eviction message. */
-export function messageTo({ containers }: Share, { resource, threshold, available }: Shortage): string {
+export function evictionMessage({ containers }: PodConsumption, { resource, threshold, available }: Shortage): string {
   const amount = (number: number) => quantityOf(resource, number);
-  const greedy = containers
+  const overRequest = containers
     .filter(({ used, requested }) => used > requested)
     .map(
       ({ name, used, requested }) =>
@@ -44,5 +44,5 @@ export function messageTo({ containers }: Share, { resource, threshold, availabl
         `has larger consumption of ${resource}.`,
     );
   const quantity = `Threshold quantity: ${amount(threshold)}, available: ${amount(available)}.`;
-  return `The node was low on resource: ${resource}. ${quantity}${greedy.join('')}`;
+  return `The node was low on resource: ${resource}. ${quantity}${overRequest.join('')}`;
 }

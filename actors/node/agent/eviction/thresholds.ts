@@ -12,7 +12,7 @@ export interface Threshold {
 const MEBIBYTE = 2 ** 20;
 
 /** kubelet's evictionHard. Memory is listed first because it runs out fastest. */
-export const THRESHOLDS: readonly Threshold[] = [
+export const DEFAULT_EVICTION_HARD: readonly Threshold[] = [
   { signal: 'memory.available', amount: 100 * MEBIBYTE },
   { signal: 'nodefs.available', percent: 10 },
   { signal: 'nodefs.inodesFree', percent: 5 },
@@ -22,13 +22,13 @@ export const THRESHOLDS: readonly Threshold[] = [
 
 export type Pressure = 'MemoryPressure' | 'DiskPressure' | 'PIDPressure';
 
-interface SignalFacts {
+interface SignalInfo {
   readonly pressure: Pressure;
   /** kubelet's name for the starved resource. */
   readonly resource: string;
 }
 
-const SIGNALS: Readonly<Record<Signal, SignalFacts>> = {
+const SIGNALS: Readonly<Record<Signal, SignalInfo>> = {
   'memory.available': { pressure: 'MemoryPressure', resource: 'memory' },
   'nodefs.available': { pressure: 'DiskPressure', resource: 'ephemeral-storage' },
   'nodefs.inodesFree': { pressure: 'DiskPressure', resource: 'inodes' },
@@ -38,7 +38,7 @@ const SIGNALS: Readonly<Record<Signal, SignalFacts>> = {
 };
 
 /** A threshold that is met. */
-export interface Shortage extends SignalFacts {
+export interface Shortage extends SignalInfo {
   readonly signal: Signal;
   readonly threshold: number;
   readonly available: number;
@@ -48,22 +48,22 @@ export function shortagesOf(levels: Levels, thresholds: readonly Threshold[]): S
   return thresholds.flatMap((threshold) => {
     const level = levels[threshold.signal];
     if (!level) return [];
-    const least = leastOf(threshold, level);
+    const minimum = minAvailableOf(threshold, level);
     const { signal } = threshold;
-    return level.available < least
-      ? [{ ...SIGNALS[signal], signal, threshold: least, available: level.available }]
+    return level.available < minimum
+      ? [{ ...SIGNALS[signal], signal, threshold: minimum, available: level.available }]
       : [];
   });
 }
 
-function leastOf({ amount, percent = 0 }: Threshold, { capacity }: Pick<Level, 'capacity'>): number {
+function minAvailableOf({ amount, percent = 0 }: Threshold, { capacity }: Pick<Level, 'capacity'>): number {
   return amount ?? Math.floor((capacity * percent) / 100);
 }
 
 /** The part of a capacity that is not allocatable, because using it would trigger eviction. */
-export function keptFree(signal: Signal, capacity: number, thresholds: readonly Threshold[]): number {
+export function evictionReserve(signal: Signal, capacity: number, thresholds: readonly Threshold[]): number {
   const threshold = thresholds.find((one) => one.signal === signal);
-  return threshold ? Math.min(capacity, leastOf(threshold, { capacity })) : 0;
+  return threshold ? Math.min(capacity, minAvailableOf(threshold, { capacity })) : 0;
 }
 
 /** Formats bytes as a quantity such as `100Mi`, and counts as plain numbers. */
@@ -75,14 +75,14 @@ export function quantityOf(resource: string, amount: number): string {
  * Parses `memory.available<100Mi,nodefs.available<10%`. Unlisted signals keep kubelet's defaults. Throws an Error that
  * describes invalid input.
  */
-export function thresholdsOf(text: string): readonly Threshold[] {
-  const given = text.split(',').map((part) => thresholdOf(part.trim()));
+export function parseEvictionThresholds(text: string): readonly Threshold[] {
+  const given = text.split(',').map((part) => parseThreshold(part.trim()));
   const named = new Set(given.map(({ signal }) => signal));
   if (named.size < given.length) throw new Error(`${JSON.stringify(text)} lists an eviction signal twice`);
-  return [...given, ...THRESHOLDS.filter(({ signal }) => !named.has(signal))];
+  return [...given, ...DEFAULT_EVICTION_HARD.filter(({ signal }) => !named.has(signal))];
 }
 
-function thresholdOf(text: string): Threshold {
+function parseThreshold(text: string): Threshold {
   const [signal = '', value = '', ...more] = text.split('<');
   if (!Object.hasOwn(SIGNALS, signal) || more.length > 0) {
     throw new Error(`${JSON.stringify(text)} is not a threshold such as memory.available<100Mi`);

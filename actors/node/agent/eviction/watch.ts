@@ -6,20 +6,20 @@ import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { MachineLevels } from '../../ports/machine.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
 import { removeDeadContainers, saveRemovedRuns } from '../pod/dead-containers.ts';
-import { EVICTION_GRACE_SECONDS, evict, isEnding } from '../pod/eviction.ts';
-import type { Roster } from '../pod/roster.ts';
+import { EVICTION_GRACE_SECONDS, evict, isPodTerminating } from '../pod/eviction.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import { cgroupOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
-import { storageOf } from '../resources/storage.ts';
+import { containerDiskUsage } from '../resources/storage.ts';
 import { LABEL, type NodeScope, nodeReference } from '../scope.ts';
-import { messageTo, ranked, type Share } from './ranking.ts';
+import { evictionMessage, rankForEviction, type PodConsumption } from './ranking.ts';
 import { type Pressure, type Shortage, shortagesOf, type Threshold } from './thresholds.ts';
 
 const POLL_MS = 1_000;
 
 export interface PressureOptions {
   readonly node: NodeScope;
-  readonly roster: Roster;
+  readonly roster: PodWorkers;
   readonly levels: MachineLevels;
   readonly thresholds: readonly Threshold[];
   /** Removes unused images. Returns true if any space was freed. */
@@ -27,11 +27,11 @@ export interface PressureOptions {
   readonly onChange: (pressures: ReadonlySet<Pressure>) => void;
 }
 
-export class PressureWatch {
+export class EvictionManager {
   private readonly options: PressureOptions;
   /** Monotonic time at which each condition's threshold was last met. */
   private readonly seenAt = new Map<Pressure, number>();
-  private readonly told = new Set<Pressure>();
+  private readonly reported = new Set<Pressure>();
 
   constructor(options: PressureOptions) {
     this.options = options;
@@ -41,34 +41,34 @@ export class PressureWatch {
   async run(): Promise<void> {
     const { clock, limits, signal, trace } = this.options.node;
     while (!signal.aborted) {
-      await this.look().catch((error: unknown) => {
+      await this.check().catch((error: unknown) => {
         if (!signal.aborted) trace.log('warn', 'failed to collect node stats', { error: String(error) });
       });
       await clock.sleep(limits.pressureLookMs, signal);
     }
   }
 
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     const [first] = await this.shortages();
     if (!first) return;
     const { node, makeRoom } = this.options;
     const message = `Attempting to reclaim ${first.resource}`;
     node.note(nodeReference(node.node), { type: 'Warning', reason: 'EvictionThresholdMet', message });
-    let left: Shortage | undefined = first;
+    let remaining: Shortage | undefined = first;
     for (const reclaim of [() => this.removeDeadContainers(), makeRoom]) {
-      if (left?.pressure === 'DiskPressure' && (await reclaim())) left = await this.settled(left);
+      if (remaining?.pressure === 'DiskPressure' && (await reclaim())) remaining = await this.awaitReclaim(remaining);
     }
-    if (left?.pressure === 'DiskPressure') {
+    if (remaining?.pressure === 'DiskPressure') {
       await this.awaitDiskUsage();
-      [left] = await this.shortages();
+      [remaining] = await this.shortages();
     }
-    if (left && !node.signal.aborted) await this.relieve(left);
+    if (remaining && !node.signal.aborted) await this.evictOnePod(remaining);
   }
 
   /** Removes the containers of terminated pods. Returns true if there were any. */
   private async removeDeadContainers(): Promise<boolean> {
-    const { roster, node } = this.options;
-    const terminated = [...roster.workers()].filter(({ state }) => state.value === 'ended');
+    const { roster: podWorkers, node } = this.options;
+    const terminated = [...podWorkers.workers()].filter(({ state }) => state.value === 'ended');
     const before = terminated.filter((worker) => !worker.hasRemovedContainers);
     for (const worker of terminated) {
       try {
@@ -82,16 +82,16 @@ export class PressureWatch {
   }
 
   /** The runtime deletes layers in the background. Returns the shortage that remains when free space stops growing. */
-  private async settled(shortage: Shortage): Promise<Shortage | undefined> {
+  private async awaitReclaim(shortage: Shortage): Promise<Shortage | undefined> {
     const { clock, signal } = this.options.node;
-    let left: Shortage | undefined = shortage;
+    let remaining: Shortage | undefined = shortage;
     await clock.sleep(POLL_MS, signal);
     await this.waitUntil(async () => {
-      const before = left!;
-      [left] = await this.shortages();
-      return left?.signal !== before.signal || left.available <= before.available;
+      const before = remaining!;
+      [remaining] = await this.shortages();
+      return remaining?.signal !== before.signal || remaining.available <= before.available;
     });
-    return left;
+    return remaining;
   }
 
   /** Waits for fresh disk usage, because usage measured before the disk filled up would rank the wrong pod first. */
@@ -105,19 +105,19 @@ export class PressureWatch {
   }
 
   /** Gives up after `evictionWaitMs`. */
-  private async waitUntil(holds: () => boolean | Promise<boolean>): Promise<void> {
+  private async waitUntil(condition: () => boolean | Promise<boolean>): Promise<void> {
     const { clock, limits, signal } = this.options.node;
     const end = clock.monotonic() + limits.evictionWaitMs;
-    while (!signal.aborted && !(await holds()) && clock.monotonic() < end) await clock.sleep(POLL_MS, signal);
+    while (!signal.aborted && !(await condition()) && clock.monotonic() < end) await clock.sleep(POLL_MS, signal);
   }
 
   /** Running pods, and deleted pods that hold their resources during a long grace period. */
   private candidates(): PodWorker[] {
-    const { roster, node } = this.options;
+    const { roster: podWorkers, node } = this.options;
     const soon = node.clock.now() + EVICTION_GRACE_SECONDS * 1_000;
-    return [...roster.workers()].filter((worker) => {
+    return [...podWorkers.workers()].filter((worker) => {
       const { graceSeconds, live, endBy } = worker.state.context;
-      return !isEnding(worker) || (graceSeconds !== undefined && live.length > 0 && endBy > soon);
+      return !isPodTerminating(worker) || (graceSeconds !== undefined && live.length > 0 && endBy > soon);
     });
   }
 
@@ -130,38 +130,38 @@ export class PressureWatch {
       if (now - at >= node.limits.pressureTransitionMs) this.seenAt.delete(pressure);
     }
     const isSame =
-      this.seenAt.size === this.told.size && [...this.seenAt.keys()].every((one) => this.told.has(one));
+      this.seenAt.size === this.reported.size && [...this.seenAt.keys()].every((one) => this.reported.has(one));
     if (!isSame) {
-      this.told.clear();
-      for (const pressure of this.seenAt.keys()) this.told.add(pressure);
-      onChange(new Set(this.told));
+      this.reported.clear();
+      for (const pressure of this.seenAt.keys()) this.reported.add(pressure);
+      onChange(new Set(this.reported));
     }
     return shortages;
   }
 
   /** Evicts one pod and waits until its resources are free, so that the next check does not evict another for them. */
-  private async relieve(shortage: Shortage): Promise<void> {
-    const { node, roster } = this.options;
-    const shares = await this.sharesOf(shortage, this.candidates());
-    const [victim] = ranked(shares);
-    const worker = victim && roster.worker(victim.uid);
+  private async evictOnePod(shortage: Shortage): Promise<void> {
+    const { node, roster: podWorkers } = this.options;
+    const consumption = await this.measure(shortage, this.candidates());
+    const [victim] = rankForEviction(consumption);
+    const worker = victim && podWorkers.worker(victim.uid);
     if (!worker) {
       node.trace.log('warn', 'eviction manager: no pods to evict', { signal: shortage.signal });
       return;
     }
     if (worker.state.context.graceSeconds !== undefined) worker.stop(EVICTION_GRACE_SECONDS);
-    else evict(worker, messageTo(victim, shortage), true);
+    else evict(worker, evictionMessage(victim, shortage), true);
     await this.waitUntil(() => worker.isReleased || worker.isGone);
-    if (shortage.pressure === 'DiskPressure') await this.settled(shortage);
+    if (shortage.pressure === 'DiskPressure') await this.awaitReclaim(shortage);
   }
 
-  private sharesOf({ pressure }: Shortage, workers: readonly PodWorker[]): Promise<Share[]> {
-    if (pressure === 'MemoryPressure') return this.ofMemory(workers);
-    return pressure === 'PIDPressure' ? this.ofProcesses(workers) : this.ofDisk(workers);
+  private measure({ pressure }: Shortage, workers: readonly PodWorker[]): Promise<PodConsumption[]> {
+    if (pressure === 'MemoryPressure') return this.measureMemory(workers);
+    return pressure === 'PIDPressure' ? this.measureProcesses(workers) : this.measureDisk(workers);
   }
 
   /** Pods have no PID requests, so they are ranked by priority and then by process count. */
-  private ofProcesses(workers: readonly PodWorker[]): Promise<Share[]> {
+  private measureProcesses(workers: readonly PodWorker[]): Promise<PodConsumption[]> {
     const { node } = this.options;
     return Promise.all(
       workers.map(async ({ uid, pod }) => {
@@ -171,7 +171,7 @@ export class PressureWatch {
     );
   }
 
-  private async ofMemory(workers: readonly PodWorker[]): Promise<Share[]> {
+  private async measureMemory(workers: readonly PodWorker[]): Promise<PodConsumption[]> {
     const stats = await this.stats();
     return workers.map((worker) => {
       const used = new Map<string, number>();
@@ -179,19 +179,19 @@ export class PressureWatch {
         if (labels[LABEL.podUid] === worker.uid)
           used.set(labels[LABEL.container] ?? '', memoryWorkingSetBytes);
       }
-      return shareOf(worker, 'memory', used, 0);
+      return consumptionOf(worker, 'memory', used, 0);
     });
   }
 
-  private async ofDisk(workers: readonly PodWorker[]): Promise<Share[]> {
+  private async measureDisk(workers: readonly PodWorker[]): Promise<PodConsumption[]> {
     const stats = await this.stats();
-    const shares: Share[] = [];
+    const consumption: PodConsumption[] = [];
     for (const worker of workers) {
       try {
-        const used = await storageOf(this.options.node.files, worker, stats);
+        const used = await containerDiskUsage(this.options.node.files, worker, stats);
         const volumes = await worker.volumes.usage();
-        const more = volumes.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-        shares.push(shareOf(worker, 'ephemeral-storage', used, more));
+        const volumeBytes = volumes.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+        consumption.push(consumptionOf(worker, 'ephemeral-storage', used, volumeBytes));
       } catch (error) {
         // A pod that cannot be measured must not block the eviction of others.
         this.options.node.trace.log('warn', 'failed to collect pod stats', {
@@ -200,7 +200,7 @@ export class PressureWatch {
         });
       }
     }
-    return shares;
+    return consumption;
   }
 
   private stats(): Promise<readonly ContainerStats[]> {
@@ -210,18 +210,18 @@ export class PressureWatch {
   }
 }
 
-function shareOf(
+function consumptionOf(
   { uid, pod }: PodWorker,
   resource: 'memory' | 'ephemeral-storage',
   used: ReadonlyMap<string, number>,
-  more: number,
-): Share {
+  volumeBytes: number,
+): PodConsumption {
   const spec = pod.spec!;
   const containers = containersOf(spec).map((container) => ({
     name: container.name,
     used: used.get(container.name) ?? 0,
     requested: requestOf(container, resource),
   }));
-  const sum = containers.reduce((total, container) => total + container.used, more);
+  const sum = containers.reduce((total, container) => total + container.used, volumeBytes);
   return { uid, spec, used: sum, requested: podRequest(spec, resource), containers };
 }

@@ -5,14 +5,14 @@ import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { DiskSpace, DiskUsage } from '../../ports/machine.ts';
 import type { Image } from '../../ports/runtime.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
-import { bytesAbove, byUse, type ImageThresholds, usedPercent } from './thresholds.ts';
-import type { ImageUses } from './uses.ts';
+import { bytesAbove, byLastUse, type ImageThresholds, usedPercent } from './thresholds.ts';
+import type { ImageUsageTracker } from './uses.ts';
 
 export interface CollectorOptions {
   readonly node: Omit<NodeScope, 'images'>;
   readonly disk: DiskUsage;
   readonly thresholds: ImageThresholds;
-  readonly uses: ImageUses;
+  readonly uses: ImageUsageTracker;
   /** Names of the images that are being pulled. */
   readonly pulling: () => readonly string[];
   readonly onRemoved: () => void;
@@ -30,13 +30,13 @@ export class ImageCollector {
   /** Collects periodically until the agent stops. */
   async run(): Promise<void> {
     const { clock, signal, limits, trace } = this.options.node;
-    await this.oneAtATime(() => this.look()).catch((error: unknown) =>
+    await this.serialize(() => this.scan()).catch((error: unknown) =>
       trace.log('warn', 'failed to list images', { error: String(error) }),
     );
     while (!signal.aborted) {
       await clock.sleep(limits.imageCollectionMs, signal);
       if (signal.aborted) return;
-      await this.oneAtATime(() => this.collect()).then(
+      await this.serialize(() => this.collect()).then(
         () => this.succeeded(),
         (error: unknown) => this.failed(error),
       );
@@ -47,10 +47,10 @@ export class ImageCollector {
    * Frees space on a full disk. Above the high threshold, frees down to the low one; otherwise removes all unused
    * images. Returns true if any space was freed.
    */
-  async makeRoom(): Promise<boolean> {
+  async reclaimSpace(): Promise<boolean> {
     const { highPercent, lowPercent } = this.options.thresholds;
     if (highPercent === 100) return false;
-    const freed = this.oneAtATime(async () => {
+    const freed = this.serialize(async () => {
       const space = await this.space();
       const isAbove = usedPercent(space) >= highPercent;
       return this.free(isAbove ? bytesAbove(space, lowPercent) : Number.POSITIVE_INFINITY);
@@ -66,15 +66,15 @@ export class ImageCollector {
 
   private async collect(): Promise<void> {
     const { highPercent, lowPercent } = this.options.thresholds;
-    if (highPercent === 100) return this.look().then(() => {});
+    if (highPercent === 100) return this.scan().then(() => {});
     const space = await this.space();
-    if (usedPercent(space) < highPercent) return this.look().then(() => {});
+    if (usedPercent(space) < highPercent) return this.scan().then(() => {});
     const wanted = bytesAbove(space, lowPercent);
     const freed = await this.free(wanted);
     if (freed >= wanted) return;
     const attempted = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
     const message = `Failed to garbage collect required amount of images. ${attempted}`;
-    this.note('FreeDiskSpaceFailed', message);
+    this.recordWarning('FreeDiskSpaceFailed', message);
     throw new Error(message);
   }
 
@@ -85,23 +85,23 @@ export class ImageCollector {
     const space = await disk.space(filesystem.mountpoint);
     if (space.capacityBytes > 0) return space;
     const message = `invalid capacity ${space.capacityBytes} on image filesystem`;
-    this.note('InvalidDiskCapacity', message);
+    this.recordWarning('InvalidDiskCapacity', message);
     throw new Error(message);
   }
 
   /** Removes images until `wantedBytes` are freed. Returns the bytes freed. */
   private async free(wantedBytes: number): Promise<number> {
     const { node, uses } = this.options;
-    const unused = await this.look();
+    const unused = await this.scan();
     const now = node.clock.now();
     const candidates = unused
       .map((image) => ({ image, use: uses.of(image) }))
       .filter(({ use }) => now - use.seenAt >= node.limits.imageAgeMs)
-      .sort(byUse);
+      .sort(byLastUse);
     let freed = 0;
     for (const { image } of candidates) {
       if (freed >= wantedBytes) break;
-      if (this.isWanted(image)) continue;
+      if (this.isNeeded(image)) continue;
       try {
         await node.runtime.call((runtime) => runtime.removeImage(image.id));
         freed += image.sizeBytes;
@@ -115,7 +115,7 @@ export class ImageCollector {
   }
 
   /** Updates the usage records and returns the images that are neither in use nor pinned. */
-  private async look(): Promise<Image[]> {
+  private async scan(): Promise<Image[]> {
     const { node, uses } = this.options;
     const [images, containers] = await Promise.all([
       node.runtime.call((runtime) => runtime.listImages()),
@@ -123,13 +123,13 @@ export class ImageCollector {
     ]);
     const used = new Set(containers.flatMap(({ image, imageRef }) => [image, imageRef]));
     const isUsed = ({ id, tags, digests }: Image) => [id, ...tags, ...digests].some((name) => used.has(name));
-    await uses.look(images, isUsed);
+    await uses.update(images, isUsed);
     return images.filter((image) => !image.isPinned && !isUsed(image));
   }
 
-  private isWanted(image: Image): boolean {
+  private isNeeded(image: Image): boolean {
     const { node, uses, pulling } = this.options;
-    if (uses.wasHandedOutWithin(image, node.limits.imageAgeMs)) return true;
+    if (uses.wasRequestedWithin(image, node.limits.imageAgeMs)) return true;
     const names = new Set(pulling().map(fullName));
     return [...image.tags, ...image.digests].some((name) => names.has(name));
   }
@@ -144,16 +144,16 @@ export class ImageCollector {
     if (node.signal.aborted) return;
     const message = error instanceof Error ? error.message : String(error);
     node.trace.log('error', 'image garbage collection failed', { error: message });
-    if (this.hasFailed) this.note('ImageGCFailed', message);
+    if (this.hasFailed) this.recordWarning('ImageGCFailed', message);
     this.hasFailed = true;
   }
 
-  private note(reason: string, message: string): void {
+  private recordWarning(reason: string, message: string): void {
     const { node } = this.options;
     node.note(nodeReference(node.node), { type: 'Warning', reason, message });
   }
 
-  private oneAtATime<T>(work: () => Promise<T>): Promise<T> {
+  private serialize<T>(work: () => Promise<T>): Promise<T> {
     const done = this.work.then(work, work);
     this.work = done.catch(() => {});
     return done;

@@ -17,11 +17,11 @@ const DOCKER_HUB = 'index.docker.io';
  * entry but not its content.
  */
 export function readDockerConfig(text: string, form: 'dockercfg' | 'dockerconfigjson'): RegistryCredential[] {
-  const whole = objectOf(jsonOf(text), 'the docker config');
-  const entries = form === 'dockercfg' ? whole : objectOf(whole.auths ?? {}, 'auths');
+  const whole = expectObject(parseJson(text), 'the docker config');
+  const entries = form === 'dockercfg' ? whole : expectObject(whole.auths ?? {}, 'auths');
   return Object.entries(entries).flatMap(([location, entry]) => {
-    const where = placeOf(location);
-    return where === undefined ? [] : [{ where, auth: authOf(objectOf(entry, location), location) }];
+    const where = normalizeLocation(location);
+    return where === undefined ? [] : [{ where, auth: authOf(expectObject(entry, location), location) }];
   });
 }
 
@@ -30,13 +30,13 @@ export function credentialsFor(
   repository: string,
   credentials: readonly RegistryCredential[],
 ): RegistryAuth[] {
-  const places = [...new Set(credentials.map(({ where }) => where))].sort().reverse();
-  const at = (place: string) => credentials.filter(({ where }) => where === place).map(({ auth }) => auth);
-  const fitting = places.filter((place) => fits(place, repository)).flatMap(at);
-  return fitting.length === 0 && repository.startsWith('docker.io/') ? at(DOCKER_HUB) : fitting;
+  const patterns = [...new Set(credentials.map(({ where }) => where))].sort().reverse();
+  const at = (pattern: string) => credentials.filter(({ where }) => where === pattern).map(({ auth }) => auth);
+  const matching = patterns.filter((pattern) => matchesRepository(pattern, repository)).flatMap(at);
+  return matching.length === 0 && repository.startsWith('docker.io/') ? at(DOCKER_HUB) : matching;
 }
 
-function jsonOf(text: string): unknown {
+function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
@@ -45,7 +45,7 @@ function jsonOf(text: string): unknown {
   }
 }
 
-function objectOf(value: unknown, what: string): Record<string, unknown> {
+function expectObject(value: unknown, what: string): Record<string, unknown> {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
     return value as Record<string, unknown>;
   }
@@ -53,7 +53,7 @@ function objectOf(value: unknown, what: string): Record<string, unknown> {
 }
 
 /** `https://index.docker.io/v1/` → `index.docker.io`. Returns undefined for an invalid location. */
-function placeOf(location: string): string | undefined {
+function normalizeLocation(location: string): string | undefined {
   const [, host, path = ''] = /^(?:https?:\/\/)?([^/?#\s]+)(\/[^?#]*)?/.exec(location) ?? [];
   if (host === undefined) return undefined;
   const real = /^\/v[12]\//.test(path) ? path.slice(3) : path;
@@ -74,8 +74,8 @@ function authOf(entry: Record<string, unknown>, location: string): RegistryAuth 
   return { username: text(entry.username), password: text(entry.password) };
 }
 
-function fits(place: string, repository: string): boolean {
-  const [wanted, given] = [split(place), split(repository)];
+function matchesRepository(pattern: string, repository: string): boolean {
+  const [wanted, given] = [split(pattern), split(repository)];
   if (wanted.port !== given.port || !given.path.startsWith(wanted.path)) return false;
   if (wanted.labels.length !== given.labels.length) return false;
   return wanted.labels.every((label, index) => glob(label).test(given.labels[index]!));

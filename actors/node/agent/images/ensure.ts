@@ -5,7 +5,7 @@ import { type ImageName, parseImageName } from '../../../../schemas/pod/image-na
 import { type Image, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { ContainerScope } from '../container/effects.ts';
 import type { ContainerEvent } from '../container/run.ts';
-import { PullReport } from './progress.ts';
+import { PullProgressReporter } from './progress.ts';
 import { pullCredentials } from './pull-secrets.ts';
 
 /**
@@ -22,13 +22,13 @@ export async function ensureImage(scope: ContainerScope): Promise<ContainerEvent
   const { container, note } = scope;
   const image = container.image ?? '';
   const name = parseImageName(image);
-  if ('problem' in name) return misnamed(scope, image, name.problem);
+  if ('problem' in name) return invalidImageName(scope, image, name.problem);
   const policy = pullPolicyOf(name, container.imagePullPolicy);
   let present: Image | undefined;
   try {
-    present = await imageOf(scope);
+    present = await inspectImage(scope);
   } catch (error) {
-    return notInspected(scope, image, error);
+    return inspectFailed(scope, image, error);
   }
   if (present && policy !== 'Always') {
     note('Normal', 'Pulled', `Container image "${image}" already present on machine`);
@@ -39,14 +39,14 @@ export async function ensureImage(scope: ContainerScope): Promise<ContainerEvent
 }
 
 /** Returns undefined if the image is not present. */
-export function imageOf(scope: ContainerScope): Promise<Image | undefined> {
+export function inspectImage(scope: ContainerScope): Promise<Image | undefined> {
   return scope.node.runtime.call((runtime) => runtime.imageStatus(scope.container.image ?? ''));
 }
 
 async function pull(scope: ContainerScope, image: string, name: ImageName): Promise<ContainerEvent> {
   const { node, pod, note } = scope;
   note('Normal', 'Pulling', `Pulling image "${image}"`);
-  const report = new PullReport(node, pod, image);
+  const report = new PullProgressReporter(node, pod, image);
   try {
     const credentials = await pullCredentials(node, pod, name.repository);
     const onProgress = report.progress.bind(report);
@@ -65,12 +65,12 @@ async function pull(scope: ContainerScope, image: string, name: ImageName): Prom
     return ready(scope, imageRef);
   } catch (error) {
     report.failed();
-    return notPulled(scope, image, error);
+    return pullFailed(scope, image, error);
   }
 }
 
 function ready({ node }: ContainerScope, imageRef: string): ContainerEvent {
-  node.images.handedOut(imageRef);
+  node.images.markRequested(imageRef);
   return { type: 'image.ready', imageRef };
 }
 
@@ -79,13 +79,13 @@ function failed(scope: ContainerScope, reason: string, message: string): Contain
   return { type: 'image.failed', reason, message };
 }
 
-function misnamed(scope: ContainerScope, image: string, problem: string): ContainerEvent {
+function invalidImageName(scope: ContainerScope, image: string, problem: string): ContainerEvent {
   const message = `Failed to apply default image tag "${image}": couldn't parse image name "${image}": ${problem}`;
   scope.note('Warning', 'InspectFailed', message);
   return failed(scope, 'InvalidImageName', message);
 }
 
-function notInspected(scope: ContainerScope, image: string, error: unknown): ContainerEvent {
+function inspectFailed(scope: ContainerScope, image: string, error: unknown): ContainerEvent {
   const message = `Failed to inspect image "${image}": ${asTroupeError(error).message}`;
   scope.note('Warning', 'InspectFailed', message);
   return failed(scope, 'ImageInspectError', message);
@@ -97,17 +97,17 @@ function neverPulled(scope: ContainerScope, image: string): ContainerEvent {
   return failed(scope, 'ErrImageNeverPull', message);
 }
 
-function notPulled(scope: ContainerScope, image: string, error: unknown): ContainerEvent {
+function pullFailed(scope: ContainerScope, image: string, error: unknown): ContainerEvent {
   const text = asTroupeError(error).message;
   scope.note('Warning', 'Failed', `Failed to pull image "${image}": ${text}`);
   // CRI puts the error reason at the start of the message.
-  const [, why] = /^RegistryUnavailable(.*)$/s.exec(text) ?? [];
-  if (why !== undefined) {
-    const message = `image pull failed for ${image} because the registry is unavailable${why}`;
+  const [, detail] = /^RegistryUnavailable(.*)$/s.exec(text) ?? [];
+  if (detail !== undefined) {
+    const message = `image pull failed for ${image} because the registry is unavailable${detail}`;
     return failed(scope, 'RegistryUnavailable', message);
   }
-  const unsaid = runtimeErrorKind(error) === 'diskFull' && !/no space/i.test(text);
-  return failed(scope, 'ErrImagePull', unsaid ? `no space left on device: ${text}` : text);
+  const needsDiskFullHint = runtimeErrorKind(error) === 'diskFull' && !/no space/i.test(text);
+  return failed(scope, 'ErrImagePull', needsDiskFullHint ? `no space left on device: ${text}` : text);
 }
 
 /** Formats whole milliseconds as Go does: `0s`, `796ms`, `1.594s`, `1m2.5s`. */

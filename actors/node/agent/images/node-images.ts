@@ -1,32 +1,32 @@
 // A node's image manager: pulls images, tracks their use, garbage-collects them and reports them.
 import type { DiskUsage } from '../../ports/machine.ts';
-import type { Images, NodeScope } from '../scope.ts';
+import type { ImageManager, NodeScope } from '../scope.ts';
 import { ImageCollector } from './collector.ts';
-import { ImagePuller, type Pulled, type PullOrder } from './puller.ts';
-import { ImageReport, type ReportedImages } from './report.ts';
+import { ImagePuller, type ImagePullResult, type ImagePullRequest } from './puller.ts';
+import { ImageReporter, type ReportedImages } from './report.ts';
 import { IMAGE_THRESHOLDS, type ImageThresholds } from './thresholds.ts';
-import { ImageUses } from './uses.ts';
+import { ImageUsageTracker } from './uses.ts';
 
-export class NodeImages implements Images {
+export class NodeImages implements ImageManager {
   private readonly puller: ImagePuller;
-  private readonly uses: ImageUses;
+  private readonly uses: ImageUsageTracker;
   private readonly collector: ImageCollector | undefined;
-  private readonly report: ImageReport;
+  private readonly report: ImageReporter;
 
   /** Without `disk`, images are never removed. `tell` is called with the node's images whenever they change. */
   constructor(
     node: Omit<NodeScope, 'images'>,
     disk: DiskUsage | undefined,
     thresholds: ImageThresholds = IMAGE_THRESHOLDS,
-    tell: (images: ReportedImages) => void = () => {},
+    onChange: (images: ReportedImages) => void = () => {},
   ) {
     const { runtime, clock, limits } = node;
-    this.uses = new ImageUses(node.files, clock);
-    const onDiskFull = () => this.collector?.makeRoom() ?? Promise.resolve(false);
+    this.uses = new ImageUsageTracker(node.files, clock);
+    const onDiskFull = () => this.collector?.reclaimSpace() ?? Promise.resolve(false);
     this.puller = new ImagePuller({ runtime, clock, limits, onDiskFull });
     const pulling = () => this.puller.pulling;
-    this.report = new ImageReport(node, tell);
-    const onRemoved = () => this.report.soon();
+    this.report = new ImageReporter(node, onChange);
+    const onRemoved = () => this.report.scheduleRefresh();
     this.collector =
       disk && new ImageCollector({ node, disk, thresholds, uses: this.uses, pulling, onRemoved });
   }
@@ -38,17 +38,17 @@ export class NodeImages implements Images {
   }
 
   /** Removes unused images. Returns true if any space was freed. */
-  makeRoom(): Promise<boolean> {
-    return this.collector?.makeRoom() ?? Promise.resolve(false);
+  reclaimSpace(): Promise<boolean> {
+    return this.collector?.reclaimSpace() ?? Promise.resolve(false);
   }
 
-  async pull(order: PullOrder): Promise<Pulled> {
-    const pulled = await this.puller.pull(order);
-    this.report.soon();
+  async pull(request: ImagePullRequest): Promise<ImagePullResult> {
+    const pulled = await this.puller.pull(request);
+    this.report.scheduleRefresh();
     return pulled;
   }
 
-  handedOut(imageRef: string): void {
-    this.uses.handedOut(imageRef);
+  markRequested(imageRef: string): void {
+    this.uses.markRequested(imageRef);
   }
 }

@@ -4,21 +4,21 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PullProgress } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 
-export class PullReport {
+export class PullProgressReporter {
   private readonly node: NodeScope;
   private readonly pod: Pod;
   private readonly image: string;
   private newest: PullProgress = { bytes: 0 };
-  private told: PullProgress = { bytes: 0 };
-  private toldAt: number;
+  private published: PullProgress = { bytes: 0 };
+  private publishedAt: number;
 
   /** Publishes the first fact immediately. */
   constructor(node: NodeScope, pod: Pod, image: string) {
     this.node = node;
     this.pod = pod;
     this.image = image;
-    this.toldAt = node.clock.monotonic();
-    this.tell();
+    this.publishedAt = node.clock.monotonic();
+    this.publish();
   }
 
   progress(newest: PullProgress): void {
@@ -26,23 +26,23 @@ export class PullReport {
     // A second attempt counts from zero, but the reported progress must not decrease.
     if (newest.bytes < this.newest.bytes) return;
     this.newest = newest;
-    const isNews = newest.bytes > this.told.bytes || newest.totalBytes !== this.told.totalBytes;
-    if (!isNews || now - this.toldAt < this.node.limits.pullProgressMs) return;
-    this.toldAt = now;
-    this.tell();
+    const hasChanged = newest.bytes > this.published.bytes || newest.totalBytes !== this.published.totalBytes;
+    if (!hasChanged || now - this.publishedAt < this.node.limits.pullProgressMs) return;
+    this.publishedAt = now;
+    this.publish();
   }
 
   pulled(sizeBytes: number): void {
     this.newest = { bytes: sizeBytes, totalBytes: sizeBytes };
-    this.tell('pulled');
+    this.publish('pulled');
   }
 
   failed(): void {
-    this.tell('failed');
+    this.publish('failed');
   }
 
-  private tell(outcome?: 'pulled' | 'failed'): void {
-    this.told = this.newest;
+  private publish(outcome?: 'pulled' | 'failed'): void {
+    this.published = this.newest;
     const last = outcome === undefined ? {} : { outcome };
     this.node.announce(this.pod, 'pulling', { state: 'pulling', image: this.image, ...this.newest, ...last });
   }

@@ -8,7 +8,7 @@ import type { RegistryAuth } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import { credentialsFor, type RegistryCredential, readDockerConfig } from './docker-config.ts';
 
-const FORMS = {
+const SECRET_FORMATS = {
   'kubernetes.io/dockerconfigjson': { key: '.dockerconfigjson', form: 'dockerconfigjson' },
   'kubernetes.io/dockercfg': { key: '.dockercfg', form: 'dockercfg' },
 } as const;
@@ -28,7 +28,7 @@ export async function pullCredentials(
     if (secret) found.push(...credentialsOf(secret));
     else missing.push(name);
   }
-  if (missing.length > 0) tellMissing(node, pod, missing);
+  if (missing.length > 0) recordMissingSecrets(node, pod, missing);
   return credentialsFor(repository, found);
 }
 
@@ -43,7 +43,7 @@ async function read(node: NodeScope, namespace: string, name: string): Promise<K
 
 /** A Secret of another type, or without the expected key, has no credentials. */
 function credentialsOf(secret: KubeObject): RegistryCredential[] {
-  const known = FORMS[secret.type as keyof typeof FORMS];
+  const known = SECRET_FORMATS[secret.type as keyof typeof SECRET_FORMATS];
   const encoded = known && (secret.data as Record<string, unknown> | undefined)?.[known.key];
   if (typeof encoded !== 'string' || encoded === '') return [];
   const text = Buffer.from(encoded, 'base64').toString('utf8');
@@ -56,7 +56,7 @@ function credentialsOf(secret: KubeObject): RegistryCredential[] {
   }
 }
 
-function tellMissing(node: NodeScope, pod: Pod, missing: readonly string[]): void {
+function recordMissingSecrets(node: NodeScope, pod: Pod, missing: readonly string[]): void {
   const { name, namespace = 'default', uid = '' } = pod.metadata;
   const list = missing.join(', ');
   node.note(

@@ -8,14 +8,14 @@ import { type PullProgress, type RegistryAuth, runtimeErrorKind } from '../../po
 import type { AgentLimits } from '../limits.ts';
 import type { RuntimeLink } from '../runtime/runtime-link.ts';
 
-export interface PullOrder {
+export interface ImagePullRequest {
   readonly image: string;
   /** Tried in order. If empty, the pull is anonymous. */
   readonly credentials: readonly RegistryAuth[];
   readonly onProgress: (progress: PullProgress) => void;
 }
 
-export interface Pulled {
+export interface ImagePullResult {
   readonly imageRef: string;
   readonly sizeBytes: number;
   /** The duration of the pull itself, and of this request including its time in the queue. */
@@ -34,14 +34,14 @@ export interface PullerOptions {
 interface Pull {
   readonly image: string;
   readonly listeners: Set<(progress: PullProgress) => void>;
-  readonly done: Promise<Omit<Pulled, 'waitedMs'>>;
+  readonly done: Promise<Omit<ImagePullResult, 'waitedMs'>>;
 }
 
 export class ImagePuller {
   private readonly options: PullerOptions;
   private readonly pulls = new Map<string, Pull>();
   private readonly waiting: (() => void)[] = [];
-  private underWay = 0;
+  private activePulls = 0;
 
   constructor(options: PullerOptions) {
     this.options = options;
@@ -53,21 +53,21 @@ export class ImagePuller {
   }
 
   /** Errors: the runtime's errors; TOO_MANY_REQUESTS if the queue is full. */
-  async pull(order: PullOrder): Promise<Pulled> {
+  async pull(request: ImagePullRequest): Promise<ImagePullResult> {
     const since = this.options.clock.monotonic();
-    const key = JSON.stringify([order.image, order.credentials]);
-    const pull = this.pulls.get(key) ?? this.begin(key, order);
-    pull.listeners.add(order.onProgress);
+    const key = JSON.stringify([request.image, request.credentials]);
+    const pull = this.pulls.get(key) ?? this.begin(key, request);
+    pull.listeners.add(request.onProgress);
     try {
       const pulled = await pull.done;
       const waitedMs = this.options.clock.monotonic() - since;
       return { ...pulled, pullMs: Math.min(pulled.pullMs, waitedMs), waitedMs };
     } finally {
-      pull.listeners.delete(order.onProgress);
+      pull.listeners.delete(request.onProgress);
     }
   }
 
-  private begin(key: string, { image, credentials }: PullOrder): Pull {
+  private begin(key: string, { image, credentials }: ImagePullRequest): Pull {
     const { pullsWaiting } = this.options.limits;
     if (this.waiting.length >= pullsWaiting) {
       throw new TroupeError(
@@ -76,14 +76,14 @@ export class ImagePuller {
       );
     }
     const listeners = new Set<(progress: PullProgress) => void>();
-    const tell = (progress: PullProgress) => {
+    const notify = (progress: PullProgress) => {
       for (const listener of listeners) listener(progress);
     };
-    const done = this.turn()
-      .then(() => this.timed(image, credentials, tell))
+    const done = this.acquireSlot()
+      .then(() => this.timedPull(image, credentials, notify))
       .finally(() => {
         this.pulls.delete(key);
-        this.next();
+        this.releaseSlot();
       });
     const pull = { image, listeners, done };
     this.pulls.set(key, pull);
@@ -91,29 +91,29 @@ export class ImagePuller {
   }
 
   /** Resolves when another pull may start. */
-  private async turn(): Promise<void> {
-    if (this.underWay < this.options.limits.pullsAtOnce) {
-      this.underWay += 1;
+  private async acquireSlot(): Promise<void> {
+    if (this.activePulls < this.options.limits.pullsAtOnce) {
+      this.activePulls += 1;
       return;
     }
     await new Promise<void>((resolve) => this.waiting.push(resolve));
   }
 
   /** Passes a finished pull's slot to the oldest queued pull. */
-  private next(): void {
+  private releaseSlot(): void {
     const first = this.waiting.shift();
     if (first) first();
-    else this.underWay -= 1;
+    else this.activePulls -= 1;
   }
 
-  private async timed(
+  private async timedPull(
     image: string,
     credentials: readonly RegistryAuth[],
-    tell: (progress: PullProgress) => void,
-  ): Promise<Omit<Pulled, 'waitedMs'>> {
+    notify: (progress: PullProgress) => void,
+  ): Promise<Omit<ImagePullResult, 'waitedMs'>> {
     const { clock, runtime, onDiskFull } = this.options;
     const since = clock.monotonic();
-    const attempt = () => this.attempt(image, credentials, tell);
+    const attempt = () => this.attempt(image, credentials, notify);
     const imageRef = await attempt().catch(async (error: unknown) => {
       if (runtimeErrorKind(error) !== 'diskFull' || !(await onDiskFull())) throw error;
       return attempt();
@@ -126,12 +126,12 @@ export class ImagePuller {
   private async attempt(
     image: string,
     credentials: readonly RegistryAuth[],
-    tell: (progress: PullProgress) => void,
+    notify: (progress: PullProgress) => void,
   ): Promise<string> {
     const failures: TroupeError[] = [];
     for (const auth of credentials.length > 0 ? credentials : [undefined]) {
       try {
-        return await this.options.runtime.call((port) => port.pullImage(image, auth, tell));
+        return await this.options.runtime.call((port) => port.pullImage(image, auth, notify));
       } catch (error) {
         if (runtimeErrorKind(error) === undefined) throw error;
         failures.push(error as TroupeError);
@@ -139,12 +139,12 @@ export class ImagePuller {
         if (runtimeErrorKind(error) === 'diskFull') break;
       }
     }
-    throw together(failures);
+    throw combineErrors(failures);
   }
 }
 
 /** Combines the errors of all credentials into one, without duplicate messages. */
-function together(failures: readonly TroupeError[]): TroupeError {
+function combineErrors(failures: readonly TroupeError[]): TroupeError {
   const texts = [...new Set(failures.map(({ message }) => message))];
   const last = failures.at(-1)!;
   if (texts.length === 1) return last;

@@ -8,32 +8,32 @@ import type { NodeScope } from '../scope.ts';
 export type ReportedImages = NonNullable<NodeStatus['images']>;
 
 /** kubelet's nodeStatusMaxImages, and its maximum number of names per image. */
-const MOST_IMAGES = 50;
-const MOST_NAMES = 5;
+const MAX_IMAGES = 50;
+const MAX_NAMES = 5;
 
 /**
  * The largest images with their names, digests before tags. Unnamed images are omitted, since no pod can reference
  * them.
  */
-export function imagesReported(images: readonly Image[]): ReportedImages {
+export function imagesToReport(images: readonly Image[]): ReportedImages {
   return images
-    .map(({ digests, tags, sizeBytes }) => ({ names: [...digests, ...tags].slice(0, MOST_NAMES), sizeBytes }))
+    .map(({ digests, tags, sizeBytes }) => ({ names: [...digests, ...tags].slice(0, MAX_NAMES), sizeBytes }))
     .filter(({ names }) => names.length > 0)
     .sort((left, right) => right.sizeBytes - left.sizeBytes || (left.names[0]! < right.names[0]! ? -1 : 1))
-    .slice(0, MOST_IMAGES);
+    .slice(0, MAX_IMAGES);
 }
 
-export class ImageReport {
+export class ImageReporter {
   private readonly node: Omit<NodeScope, 'images'>;
-  private readonly tell: (images: ReportedImages) => void;
-  private told: ReportedImages = [];
+  private readonly onChange: (images: ReportedImages) => void;
+  private reported: ReportedImages = [];
   /** Aborts the wait before the next refresh. */
   private wake: AbortController | undefined;
   private isDue = false;
 
-  constructor(node: Omit<NodeScope, 'images'>, tell: (images: ReportedImages) => void) {
+  constructor(node: Omit<NodeScope, 'images'>, onChange: (images: ReportedImages) => void) {
     this.node = node;
-    this.tell = tell;
+    this.onChange = onChange;
   }
 
   /** Refreshes periodically until the agent stops. */
@@ -41,7 +41,7 @@ export class ImageReport {
     const { clock, signal, limits, trace } = this.node;
     while (!signal.aborted) {
       this.isDue = false;
-      await this.look().catch((error: unknown) =>
+      await this.refresh().catch((error: unknown) =>
         trace.log('debug', 'failed to list images', { error: String(error) }),
       );
       await this.pause(limits.imagesReportMs);
@@ -51,7 +51,7 @@ export class ImageReport {
   }
 
   /** Schedules a refresh after an image was pulled or removed. */
-  soon(): void {
+  scheduleRefresh(): void {
     this.isDue = true;
     this.wake?.abort();
   }
@@ -68,10 +68,10 @@ export class ImageReport {
     this.wake = undefined;
   }
 
-  private async look(): Promise<void> {
-    const images = imagesReported(await this.node.runtime.call((runtime) => runtime.listImages()));
-    if (sameJson(images, this.told)) return;
-    this.told = images;
-    this.tell(images);
+  private async refresh(): Promise<void> {
+    const images = imagesToReport(await this.node.runtime.call((runtime) => runtime.listImages()));
+    if (sameJson(images, this.reported)) return;
+    this.reported = images;
+    this.onChange(images);
   }
 }

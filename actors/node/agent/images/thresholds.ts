@@ -39,6 +39,6 @@ export interface Candidate {
 }
 
 /** Least recently used first. Images that were never used are sorted oldest first. */
-export function byUse(left: Candidate, right: Candidate): number {
+export function byLastUse(left: Candidate, right: Candidate): number {
   return left.use.usedAt - right.use.usedAt || left.use.seenAt - right.use.seenAt;
 }

@@ -12,15 +12,15 @@ export interface ImageUse {
 }
 
 /** Older entries of `handed` are dropped, because the file includes them by then. */
-const FORGOTTEN_MS = 3_600_000;
+const REQUEST_RETENTION_MS = 3_600_000;
 const FILE = 'images.json';
 
-export class ImageUses {
+export class ImageUsageTracker {
   private readonly files: Files;
   private readonly clock: Clock;
   private uses: Map<string, ImageUse> | undefined;
   /** When each image reference was last resolved for a new container. */
-  private readonly handed = new Map<string, number>();
+  private readonly requestTimes = new Map<string, number>();
   private written = '';
 
   constructor(files: Files, clock: Clock) {
@@ -29,12 +29,12 @@ export class ImageUses {
   }
 
   /** Records that a container is about to be created from the image. */
-  handedOut(imageRef: string): void {
-    this.handed.set(imageRef, this.clock.now());
+  markRequested(imageRef: string): void {
+    this.requestTimes.set(imageRef, this.clock.now());
   }
 
-  wasHandedOutWithin(image: Image, ms: number): boolean {
-    return this.handedAt(image) > this.clock.now() - ms;
+  wasRequestedWithin(image: Image, ms: number): boolean {
+    return this.lastRequestedAt(image) > this.clock.now() - ms;
   }
 
   of(image: Image): ImageUse {
@@ -42,35 +42,35 @@ export class ImageUses {
   }
 
   /** Updates the records from the current image list, and drops those of removed images. */
-  async look(images: readonly Image[], isUsed: (image: Image) => boolean): Promise<void> {
+  async update(images: readonly Image[], isUsed: (image: Image) => boolean): Promise<void> {
     const known = this.uses ?? (await this.read());
     const now = this.clock.now();
     // Images that were present before the first scan count as old.
     const firstSeenAt = known === undefined ? 0 : now;
     const uses = new Map<string, ImageUse>();
     for (const image of images) {
-      const handedAt = this.handedAt(image);
-      const before = known?.get(image.id) ?? { seenAt: Math.min(firstSeenAt, handedAt || now), usedAt: 0 };
-      uses.set(image.id, { ...before, usedAt: isUsed(image) ? now : Math.max(before.usedAt, handedAt) });
+      const requestedAt = this.lastRequestedAt(image);
+      const before = known?.get(image.id) ?? { seenAt: Math.min(firstSeenAt, requestedAt || now), usedAt: 0 };
+      uses.set(image.id, { ...before, usedAt: isUsed(image) ? now : Math.max(before.usedAt, requestedAt) });
     }
     this.uses = uses;
-    for (const [name, at] of this.handed) if (at < now - FORGOTTEN_MS) this.handed.delete(name);
+    for (const [name, at] of this.requestTimes) if (at < now - REQUEST_RETENTION_MS) this.requestTimes.delete(name);
     await this.write();
   }
 
   /** Returns 0 if the image was never requested. */
-  private handedAt({ id, tags, digests }: Image): number {
-    return Math.max(0, ...[id, ...tags, ...digests].map((name) => this.handed.get(name) ?? 0));
+  private lastRequestedAt({ id, tags, digests }: Image): number {
+    return Math.max(0, ...[id, ...tags, ...digests].map((name) => this.requestTimes.get(name) ?? 0));
   }
 
   private async read(): Promise<Map<string, ImageUse> | undefined> {
     try {
-      const kept = JSON.parse(new TextDecoder().decode(await this.files.read(FILE))) as Record<
+      const stored = JSON.parse(new TextDecoder().decode(await this.files.read(FILE))) as Record<
         string,
         ImageUse
       >;
-      const sound = ({ seenAt, usedAt }: ImageUse) => Number.isFinite(seenAt) && Number.isFinite(usedAt);
-      return new Map(Object.entries(kept).filter(([, use]) => sound(use)));
+      const isValid = ({ seenAt, usedAt }: ImageUse) => Number.isFinite(seenAt) && Number.isFinite(usedAt);
+      return new Map(Object.entries(stored).filter(([, use]) => isValid(use)));
     } catch {
       return undefined;
     }

@@ -20,12 +20,12 @@ const decoder = new TextDecoder();
 export class LogLines {
   private rest: Uint8Array = new Uint8Array(0);
 
-  take(piece: Uint8Array): LogLine[] {
-    const bytes = this.rest.length === 0 ? piece : joined([this.rest, piece]);
+  take(chunk: Uint8Array): LogLine[] {
+    const bytes = this.rest.length === 0 ? chunk : concatBytes([this.rest, chunk]);
     const lines: LogLine[] = [];
     let from = 0;
     for (let end = bytes.indexOf(NEWLINE); end >= 0; end = bytes.indexOf(NEWLINE, from)) {
-      const line = lineOf(bytes.subarray(from, end));
+      const line = parseLine(bytes.subarray(from, end));
       if (line) lines.push(line);
       from = end + 1;
     }
@@ -34,7 +34,7 @@ export class LogLines {
   }
 }
 
-function lineOf(bytes: Uint8Array): LogLine | undefined {
+function parseLine(bytes: Uint8Array): LogLine | undefined {
   const afterTime = bytes.indexOf(SPACE);
   const afterStream = bytes.indexOf(SPACE, afterTime + 1);
   const tag = bytes[afterStream + 1];
@@ -53,26 +53,26 @@ export interface LogFormat {
 }
 
 /** Formats log lines for the client, and stops at `limitBytes`. */
-export class LogView {
+export class LogFormatter {
   private readonly format: LogFormat;
   private readonly lines = new LogLines();
   private isWithin: boolean;
   private isInLine = false;
-  private leftBytes: number;
+  private remainingBytes: number;
 
   constructor(format: LogFormat) {
     this.format = format;
     this.isWithin = format.sinceMs === undefined;
-    this.leftBytes = format.limitBytes ?? Number.POSITIVE_INFINITY;
+    this.remainingBytes = format.limitBytes ?? Number.POSITIVE_INFINITY;
   }
 
   get isFull(): boolean {
-    return this.leftBytes <= 0;
+    return this.remainingBytes <= 0;
   }
 
-  show(piece: Uint8Array): Uint8Array {
+  render(chunk: Uint8Array): Uint8Array {
     const shown: Uint8Array[] = [];
-    for (const line of this.lines.take(piece)) {
+    for (const line of this.lines.take(chunk)) {
       // Timestamps in a log only increase, so they are only parsed until the first line that is recent enough.
       if (!this.isWithin && !(Date.parse(line.time) >= this.format.sinceMs!)) continue;
       this.isWithin = true;
@@ -81,21 +81,21 @@ export class LogView {
       if (!line.isPartial) shown.push(Uint8Array.of(NEWLINE));
       this.isInLine = line.isPartial;
     }
-    const all = joined(shown);
-    const within = all.length > this.leftBytes ? all.subarray(0, this.leftBytes) : all;
-    this.leftBytes -= within.length;
+    const all = concatBytes(shown);
+    const within = all.length > this.remainingBytes ? all.subarray(0, this.remainingBytes) : all;
+    this.remainingBytes -= within.length;
     return within;
   }
 }
 
-export function joined(pieces: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(chunks: readonly Uint8Array[]): Uint8Array {
   let size = 0;
-  for (const piece of pieces) size += piece.length;
+  for (const chunk of chunks) size += chunk.length;
   const whole = new Uint8Array(size);
   let at = 0;
-  for (const piece of pieces) {
-    whole.set(piece, at);
-    at += piece.length;
+  for (const chunk of chunks) {
+    whole.set(chunk, at);
+    at += chunk.length;
   }
   return whole;
 }

@@ -11,18 +11,18 @@ export interface LogParts {
   readonly hasNewest: boolean;
 }
 
-export async function logPartsOf(files: Files, path: string): Promise<LogParts> {
+export async function listLogParts(files: Files, path: string): Promise<LogParts> {
   const slash = path.lastIndexOf('/');
   const name = path.slice(slash + 1);
   const names = await files.list(path.slice(0, slash));
-  const aside = names
+  const rotated = names
     .filter((one) => one.startsWith(`${name}.`))
     .map((one) => Number(one.slice(name.length + 1)))
     .filter((number) => Number.isSafeInteger(number) && number > 0)
     .sort((left, right) => left - right);
-  const newest = (aside.at(-1) ?? 0) + 1;
+  const newest = (rotated.at(-1) ?? 0) + 1;
   const hasNewest = names.includes(name);
-  return { numbers: hasNewest ? [...aside, newest] : aside, newest, hasNewest };
+  return { numbers: hasNewest ? [...rotated, newest] : rotated, newest, hasNewest };
 }
 
 /** The file path of a part. */
@@ -31,7 +31,7 @@ export function partPath(path: string, { newest }: LogParts, number: number): st
 }
 
 /** The attempt number in a log file's name, or undefined for other files. */
-export function runOfLog(name: string): number | undefined {
+export function attemptOfLogFile(name: string): number | undefined {
   const found = /^(\d+)\.log(\.\d+)?$/.exec(name);
   return found ? Number(found[1]) : undefined;
 }

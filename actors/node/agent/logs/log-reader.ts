@@ -5,45 +5,45 @@
 import type { Files } from '../../ports/machine.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { PodWorker } from '../pod/worker.ts';
-import { type LogFormat, LogView, tailStart } from './log-lines.ts';
-import { type LogParts, logPartsOf, partPath } from './log-parts.ts';
-import type { LogNames } from './log-rotation.ts';
+import { type LogFormat, LogFormatter, tailStart } from './log-lines.ts';
+import { type LogParts, listLogParts, partPath } from './log-parts.ts';
+import type { LogRotationState } from './log-rotation.ts';
 import type { LogSource } from './log-source.ts';
 
 /** `send` resolves when the client can accept more data. */
-export interface Sender {
+export interface LogSink {
   send(bytes: Uint8Array): Promise<void>;
 }
 
 export interface LogReaderOptions {
   readonly files: Files;
   readonly limits: AgentLimits;
-  readonly names: LogNames;
+  readonly names: LogRotationState;
   readonly source: LogSource;
   readonly format: LogFormat;
-  readonly sender: Sender;
+  readonly sender: LogSink;
 }
 
-const NOTHING: LogParts = { numbers: [], newest: 1, hasNewest: false };
+const NO_PARTS: LogParts = { numbers: [], newest: 1, hasNewest: false };
 
 export class LogReader {
   private readonly options: LogReaderOptions;
-  private readonly view: LogView;
-  private parts = NOTHING;
+  private readonly view: LogFormatter;
+  private parts = NO_PARTS;
   private generation = -1;
   private part = 0;
   private offset = 0;
 
   constructor(options: LogReaderOptions) {
     this.options = options;
-    this.view = new LogView(options.format);
+    this.view = new LogFormatter(options.format);
   }
 
   /** Seeks to the last `tailLines` lines. */
-  async begin(tailLines: number | undefined): Promise<void> {
+  async seekTail(tailLines: number | undefined): Promise<void> {
     if (tailLines === undefined) return;
     for (;;) {
-      await this.lookUp();
+      await this.refreshParts();
       const { generation } = this;
       const start = await this.tailStart(tailLines);
       if (this.generationNow() !== generation) continue;
@@ -57,23 +57,23 @@ export class LogReader {
   async read(signal: AbortSignal): Promise<void> {
     const { names, source, sender } = this.options;
     while (!signal.aborted && !this.view.isFull) {
-      const piece = await this.piece();
-      if (piece.length > 0) {
-        this.offset += piece.length;
-        await sender.send(this.view.show(piece));
+      const chunk = await this.readChunk();
+      if (chunk.length > 0) {
+        this.offset += chunk.length;
+        await sender.send(this.view.render(chunk));
         continue;
       }
-      if (this.next() === undefined) await this.lookUp();
-      if (this.next() === undefined) return;
+      if (this.nextPart() === undefined) await this.refreshParts();
+      if (this.nextPart() === undefined) return;
       await names.settled(source.path);
       // Lines written to this part during its rotation come before the next part.
-      const rest = await this.piece();
+      const rest = await this.readChunk();
       if (rest.length > 0) {
         this.offset += rest.length;
-        await sender.send(this.view.show(rest));
+        await sender.send(this.view.render(rest));
         continue;
       }
-      this.part = this.next() ?? this.part;
+      this.part = this.nextPart() ?? this.part;
       this.offset = 0;
     }
   }
@@ -82,12 +82,12 @@ export class LogReader {
   async follow(worker: PodWorker, signal: AbortSignal): Promise<void> {
     const { files, source } = this.options;
     const watching = new AbortController();
-    const look = () => {
+    const abortIfDone = () => {
       if (signal.aborted || !source.isLive()) watching.abort();
     };
-    worker.listeners.add(look);
-    signal.addEventListener('abort', look);
-    look();
+    worker.listeners.add(abortIfDone);
+    signal.addEventListener('abort', abortIfDone);
+    abortIfDone();
     try {
       for await (const _ of files.changes(source.path, watching.signal)) {
         await this.read(signal);
@@ -95,8 +95,8 @@ export class LogReader {
       }
       await this.read(signal);
     } finally {
-      worker.listeners.delete(look);
-      signal.removeEventListener('abort', look);
+      worker.listeners.delete(abortIfDone);
+      signal.removeEventListener('abort', abortIfDone);
     }
   }
 
@@ -104,41 +104,41 @@ export class LogReader {
     return this.options.names.generation(this.options.source.path);
   }
 
-  private async lookUp(): Promise<void> {
+  private async refreshParts(): Promise<void> {
     const { files, source } = this.options;
     do {
       this.generation = this.generationNow();
-      this.parts = await logPartsOf(files, source.path);
+      this.parts = await listLogParts(files, source.path);
     } while (this.generation !== this.generationNow());
     this.part ||= this.parts.numbers[0] ?? this.parts.newest;
   }
 
   /** Reads the next chunk of the current part. Retries if a rotation renamed files during the read. */
-  private async piece(): Promise<Uint8Array> {
+  private async readChunk(): Promise<Uint8Array> {
     const { files, limits, source } = this.options;
     for (;;) {
-      if (this.generation !== this.generationNow()) await this.lookUp();
+      if (this.generation !== this.generationNow()) await this.refreshParts();
       const { generation } = this;
       const path = partPath(source.path, this.parts, this.part);
-      const piece = await files.readRange(path, this.offset, limits.logChunkBytes);
-      if (generation === this.generationNow()) return piece;
+      const chunk = await files.readRange(path, this.offset, limits.logChunkBytes);
+      if (generation === this.generationNow()) return chunk;
     }
   }
 
-  private next(): number | undefined {
+  private nextPart(): number | undefined {
     return this.parts.numbers.find((number) => number > this.part);
   }
 
   private async tailStart(lines: number): Promise<{ part: number; offset: number }> {
     const { files, source } = this.options;
     const { numbers, newest } = this.parts;
-    let left = lines;
+    let remaining = lines;
     for (const part of numbers.toReversed()) {
       const path = partPath(source.path, this.parts, part);
       const sizeBytes = (await files.sizeBytes(path)) ?? 0;
-      const start = await tailStart(sizeBytes, left, (offset, most) => files.readRange(path, offset, most));
-      if (start.lines >= left) return { part, offset: start.offset };
-      left -= start.lines;
+      const start = await tailStart(sizeBytes, remaining, (offset, maxBytes) => files.readRange(path, offset, maxBytes));
+      if (start.lines >= remaining) return { part, offset: start.offset };
+      remaining -= start.lines;
     }
     return { part: numbers[0] ?? newest, offset: 0 };
   }

@@ -5,21 +5,21 @@
 import { runtimeErrorKind } from '../../ports/runtime.ts';
 import { logPathOf } from '../container/config.ts';
 import type { ContainerUnit } from '../container/unit.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
-import { logPartsOf, partPath, runOfLog } from './log-parts.ts';
+import { listLogParts, partPath, attemptOfLogFile } from './log-parts.ts';
 
 /** The rotation state that a log reader needs. */
-export interface LogNames {
+export interface LogRotationState {
   /** Changes whenever the log's files are renamed. Compare it before and after a read. */
   generation(path: string): number;
   /** Resolves when the runtime has stopped writing to the most recently rotated file. */
   settled(path: string): Promise<void>;
 }
 
-export class LogRotations implements LogNames {
+export class LogRotationTracker implements LogRotationState {
   private readonly generations = new Map<string, number>();
   private readonly settling = new Map<string, Promise<void>>();
 
@@ -54,7 +54,7 @@ export class LogRotations implements LogNames {
   }
 
   /** Drops the state of logs outside these pod folders. */
-  keepBelow(folders: ReadonlySet<string>): void {
+  retainOnly(folders: ReadonlySet<string>): void {
     for (const path of this.generations.keys()) {
       const folder = path.split('/').slice(0, -2).join('/');
       if (!folders.has(folder)) this.generations.delete(path);
@@ -66,16 +66,16 @@ export class LogRotations implements LogNames {
   }
 }
 
-export class LogRotation {
+export class LogRotator {
   private readonly node: NodeScope;
-  private readonly roster: Roster;
-  private readonly names: LogRotations;
+  private readonly podWorkers: PodWorkers;
+  private readonly names: LogRotationTracker;
   /** By container log folder, the attempt below which logs have already been removed. */
   private readonly cleaned = new Map<string, number>();
 
-  constructor(node: NodeScope, roster: Roster, names: LogRotations) {
+  constructor(node: NodeScope, podWorkers: PodWorkers, names: LogRotationTracker) {
     this.node = node;
-    this.roster = roster;
+    this.podWorkers = podWorkers;
     this.names = names;
   }
 
@@ -84,16 +84,16 @@ export class LogRotation {
     const { clock, limits, signal } = this.node;
     while (!signal.aborted) {
       await clock.sleep(limits.logLookMs, signal);
-      if (!signal.aborted) await this.look();
+      if (!signal.aborted) await this.checkAll();
     }
   }
 
   /** Checks every log once. A log that fails is retried at the next check. */
-  async look(): Promise<void> {
-    for (const worker of this.roster.workers()) {
+  async checkAll(): Promise<void> {
+    for (const worker of this.podWorkers.workers()) {
       for (const unit of worker.containers) {
         try {
-          await this.lookAt(worker, unit);
+          await this.checkContainer(worker, unit);
         } catch (error) {
           const fields = { pod: worker.uid, container: unit.name, error: String(error) };
           if (!this.node.signal.aborted)
@@ -102,10 +102,10 @@ export class LogRotation {
         if (this.node.signal.aborted) return;
       }
     }
-    this.forgetGone();
+    this.forgetRemovedPods();
   }
 
-  private async lookAt(worker: PodWorker, unit: ContainerUnit): Promise<void> {
+  private async checkContainer(worker: PodWorker, unit: ContainerUnit): Promise<void> {
     const { current, last } = unit.state.context;
     if (!current) return;
     const folder = `${logFolderOf(worker.pod)}/${unit.name}`;
@@ -115,7 +115,7 @@ export class LogRotation {
     const { files, limits } = this.node;
     const sizeBytes = await files.sizeBytes(path);
     if (sizeBytes !== undefined && sizeBytes <= limits.logFileBytes) return;
-    const { numbers, newest, hasNewest } = await logPartsOf(files, path);
+    const { numbers, newest, hasNewest } = await listLogParts(files, path);
     // With no files, the container has not logged yet. With only rotated files, the runtime still writes to the newest
     // of them.
     if (numbers.length === 0) return;
@@ -141,17 +141,17 @@ export class LogRotation {
 
   private async removeOldest(path: string): Promise<void> {
     const { files, limits } = this.node;
-    const parts = await logPartsOf(files, path);
-    const aside = parts.numbers.filter((number) => number !== parts.newest);
-    const most = Math.max(1, limits.logFiles - 1);
-    for (const number of aside.slice(0, -most)) await files.remove(partPath(path, parts, number));
+    const parts = await listLogParts(files, path);
+    const rotated = parts.numbers.filter((number) => number !== parts.newest);
+    const maxRotated = Math.max(1, limits.logFiles - 1);
+    for (const number of rotated.slice(0, -maxRotated)) await files.remove(partPath(path, parts, number));
   }
 
   /** Removes the logs of runs before the previous one, whose containers the runtime has already removed. */
   private async clean(folder: string, oldestKept: number): Promise<void> {
     if ((this.cleaned.get(folder) ?? 0) >= oldestKept) return;
     for (const name of await this.node.files.list(folder)) {
-      const run = runOfLog(name);
+      const run = attemptOfLogFile(name);
       if (run === undefined || run >= oldestKept) continue;
       await this.node.files.remove(`${folder}/${name}`);
       this.names.forget(`${folder}/${run}.log`);
@@ -159,11 +159,11 @@ export class LogRotation {
     this.cleaned.set(folder, oldestKept);
   }
 
-  private forgetGone(): void {
-    const here = new Set([...this.roster.workers()].map(({ pod }) => logFolderOf(pod)));
+  private forgetRemovedPods(): void {
+    const podFolders = new Set([...this.podWorkers.workers()].map(({ pod }) => logFolderOf(pod)));
     for (const folder of this.cleaned.keys()) {
-      if (!here.has(folder.slice(0, folder.lastIndexOf('/')))) this.cleaned.delete(folder);
+      if (!podFolders.has(folder.slice(0, folder.lastIndexOf('/')))) this.cleaned.delete(folder);
     }
-    this.names.keepBelow(here);
+    this.names.retainOnly(podFolders);
   }
 }

@@ -15,27 +15,27 @@ export interface LogSource {
 }
 
 /** Throws BAD_REQUEST. The container name may be empty if the pod has only one container. */
-export function logSource(worker: PodWorker, request: LogsRequest): LogSource {
+export function resolveLogSource(worker: PodWorker, request: LogsRequest): LogSource {
   const { pod } = worker;
   const spec = pod.spec!;
   const container = request.container || (spec.containers.length === 1 ? spec.containers[0]!.name : '');
   const podName = pod.metadata.name;
   if (!container) {
     const names = spec.containers.map(({ name }) => name).join(' ');
-    throw bad(`a container name must be specified for pod ${podName}, choose one of: [${names}]`);
+    throw badRequest(`a container name must be specified for pod ${podName}, choose one of: [${names}]`);
   }
   if (!allContainersOf(spec).some(({ name }) => name === container)) {
-    throw bad(`container ${container} is not valid for pod ${podName}`);
+    throw badRequest(`container ${container} is not valid for pod ${podName}`);
   }
   if (worker.hasRemovedContainers) {
-    throw bad(
+    throw badRequest(
       `container "${container}" in pod "${podName}" is terminated, and was removed to free disk space`,
     );
   }
   const run = request.previous ? previousRun(worker, container) : currentRun(worker, container);
   const isLive = () => {
     const current = worker.unit(container)?.state.context.current;
-    return current?.id === run.id && current.state === 'running' && !worker.isGone && !worker.hasLeft;
+    return current?.id === run.id && current.state === 'running' && !worker.isGone && !worker.isDetached;
   };
   return { path: `${logFolderOf(pod)}/${logPathOf(container, run.attempt)}`, isLive };
 }
@@ -48,11 +48,11 @@ function currentRun(worker: PodWorker, container: string): Observation {
   const hasInit = (worker.pod.spec?.initContainers ?? []).length > 0;
   const reason = context?.waiting?.reason ?? (context || !hasInit ? 'ContainerCreating' : 'PodInitializing');
   const { name } = worker.pod.metadata;
-  throw bad(`container "${container}" in pod "${name}" is waiting to start: ${PULLING[reason] ?? reason}`);
+  throw badRequest(`container "${container}" in pod "${name}" is waiting to start: ${PULL_FAILURE_TEXT[reason] ?? reason}`);
 }
 
 /** kubelet's descriptions of image pull failures. */
-const PULLING: Readonly<Record<string, string>> = {
+const PULL_FAILURE_TEXT: Readonly<Record<string, string>> = {
   ErrImagePull: "image can't be pulled",
   ImagePullBackOff: 'trying and failing to pull image',
 };
@@ -64,9 +64,9 @@ function previousRun(worker: PodWorker, container: string): Observation {
   const run = state?.value === 'crashBackOff' ? current : last;
   if (run) return run;
   const { name } = worker.pod.metadata;
-  throw bad(`previous terminated container "${container}" in pod "${name}" not found`);
+  throw badRequest(`previous terminated container "${container}" in pod "${name}" not found`);
 }
 
-function bad(message: string): TroupeError {
+function badRequest(message: string): TroupeError {
   return new TroupeError('BAD_REQUEST', message);
 }

@@ -7,58 +7,58 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 import type { LogsRequest } from '../../../../schemas/protocols/node.ts';
 import { parseTimestamp } from '../../../../schemas/time.ts';
 import { readLogs } from '../api/events.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import type { NodeScope } from '../scope.ts';
-import type { StreamDesk } from '../streams/desk.ts';
+import type { StreamAcceptor } from '../streams/desk.ts';
 import { findPod } from '../streams/targets.ts';
 import type { LogFormat } from './log-lines.ts';
 import { LogReader } from './log-reader.ts';
-import type { LogNames } from './log-rotation.ts';
-import { logSource } from './log-source.ts';
+import type { LogRotationState } from './log-rotation.ts';
+import { resolveLogSource } from './log-source.ts';
 
 export class LogStreams {
   private readonly node: NodeScope;
-  private readonly roster: Roster;
-  private readonly desk: StreamDesk;
-  private readonly names: LogNames;
+  private readonly podWorkers: PodWorkers;
+  private readonly acceptor: StreamAcceptor;
+  private readonly names: LogRotationState;
 
-  constructor(node: NodeScope, roster: Roster, desk: StreamDesk, names: LogNames) {
+  constructor(node: NodeScope, podWorkers: PodWorkers, acceptor: StreamAcceptor, names: LogRotationState) {
     this.node = node;
-    this.roster = roster;
-    this.desk = desk;
+    this.podWorkers = podWorkers;
+    this.acceptor = acceptor;
     this.names = names;
   }
 
   /** Serves a request with a stream. Never throws. */
-  answer(message: Message): void {
-    const counter = { verb: 'logs' as const, what: 'log streams', most: this.node.limits.logStreams };
-    this.desk.serve(message, counter, (stream) => this.stream(message, stream));
+  handle(message: Message): void {
+    const quota = { verb: 'logs' as const, what: 'log streams', maxOpen: this.node.limits.logStreams };
+    this.acceptor.serve(message, quota, (stream) => this.stream(message, stream));
   }
 
   private async stream(message: Message, stream: ByteStream): Promise<void> {
     const request = readLogs(decode(message.data));
-    const worker = findPod(this.roster, request);
-    const source = logSource(worker, request);
-    const format = formatOf(request, this.node.clock.now());
+    const worker = findPod(this.podWorkers, request);
+    const source = resolveLogSource(worker, request);
+    const format = parseLogFormat(request, this.node.clock.now());
     const sender = { send: (bytes: Uint8Array) => stream.write('log', bytes) };
     const { files, limits } = this.node;
     const reader = new LogReader({ files, limits, names: this.names, source, format, sender });
     stream.accept();
-    await reader.begin(request.tailLines);
+    await reader.seekTail(request.tailLines);
     if (request.follow) await reader.follow(worker, stream.signal);
     else await reader.read(stream.signal);
   }
 }
 
 /** Minimum values, as in Kubernetes. */
-const LEAST = { tailLines: 0, limitBytes: 1, sinceSeconds: 0 } as const;
+const MINIMUMS = { tailLines: 0, limitBytes: 1, sinceSeconds: 0 } as const;
 
-function formatOf(request: LogsRequest, now: number): LogFormat {
+function parseLogFormat(request: LogsRequest, now: number): LogFormat {
   const { timestamps = false, limitBytes, sinceTime, sinceSeconds } = request;
-  for (const [field, least] of Object.entries(LEAST)) {
-    const value = request[field as keyof typeof LEAST];
-    if (value === undefined || value >= least) continue;
-    throw new TroupeError('INVALID', `${field}: Invalid value: ${value}: must be at least ${least}`);
+  for (const [field, minimum] of Object.entries(MINIMUMS)) {
+    const value = request[field as keyof typeof MINIMUMS];
+    if (value === undefined || value >= minimum) continue;
+    throw new TroupeError('INVALID', `${field}: Invalid value: ${value}: must be at least ${minimum}`);
   }
   const sinceMs = sinceTime ? parseTimestamp(sinceTime) : undefined;
   if (sinceTime && sinceMs === undefined) {

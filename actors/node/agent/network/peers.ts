@@ -8,10 +8,10 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { findCondition } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
-import { doubles, type PodRoutes, routesWanted } from '../../drivers/network/routes.ts';
+import { nodesWithSameAddress, type PodRoutes, desiredPodRoutes } from '../../drivers/network/routes.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';
-import type { Note } from '../scope.ts';
+import type { RecordEvent } from '../scope.ts';
 import { nodeReference } from '../scope.ts';
 
 export interface PeersOptions {
@@ -26,7 +26,7 @@ export interface PeersOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly trace: Trace;
-  readonly note: Note;
+  readonly note: RecordEvent;
   readonly limits: Pick<
     AgentLimits,
     'referenceMs' | 'reconnectSpreadMs' | 'routesSoonMs' | 'repeatFirstMs' | 'repeatMostMs'
@@ -34,7 +34,7 @@ export interface PeersOptions {
 }
 
 /** If more Nodes than this changed at once, list them all instead of fetching each. */
-const MOST_ASKED = 16;
+const MAX_INDIVIDUAL_GETS = 16;
 const ZONE = 'topology.kubernetes.io/zone';
 
 export class Peers {
@@ -42,12 +42,12 @@ export class Peers {
   private subscription: Subscription | undefined;
   private timer: Timer | undefined;
   private dueAt = Number.POSITIVE_INFINITY;
-  private own = '';
-  private isLooking = false;
+  private podCIDR = '';
+  private isReconciling = false;
   private failures = 0;
-  private told = '';
+  private lastWarning = '';
   /** The last seen Nodes, by name. */
-  private known = new Map<string, Node>();
+  private nodesByName = new Map<string, Node>();
   /** Nodes with a fact since they were last fetched. */
   private stale = new Set<string>();
   /** When the next full list is due. 0 means immediately. */
@@ -59,22 +59,22 @@ export class Peers {
 
   /** Starts maintaining routes. `podCIDR` is this node's pod CIDR. */
   start(podCIDR: string): void {
-    this.own = podCIDR;
+    this.podCIDR = podCIDR;
     const { bus, wire } = this.options;
     this.subscription ??= bus.subscribe(wire.subjects.facts('nodes._.*'), ({ subject }) => {
       this.stale.add(parseFact(subject).name);
-      this.arm(this.options.limits.routesSoonMs);
+      this.schedule(this.options.limits.routesSoonMs);
     });
     this.listAt = 0;
-    this.arm(0);
+    this.schedule(0);
   }
 
   /** Schedules a full list after a reconnect, with jitter. */
-  hurry(): void {
+  onReconnect(): void {
     const { random, limits } = this.options;
     if (!this.subscription) return;
     this.listAt = 0;
-    this.arm(random.below(limits.reconnectSpreadMs));
+    this.schedule(random.below(limits.reconnectSpreadMs));
   }
 
   /** Stops watching Nodes and leaves the routes installed. */
@@ -85,116 +85,116 @@ export class Peers {
   }
 
   /** Returns the other nodes that were not unreachable when last seen. */
-  present(): string[] {
-    const others = [...this.known.values()].filter(({ metadata }) => metadata.name !== this.options.node);
-    return others.filter((node) => !isLost(node)).map(({ metadata }) => metadata.name);
+  reachableNodes(): string[] {
+    const others = [...this.nodesByName.values()].filter(({ metadata }) => metadata.name !== this.options.node);
+    return others.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
   }
 
-  private async look(): Promise<void> {
+  private async reconcile(): Promise<void> {
     this.dueAt = Number.POSITIVE_INFINITY;
-    if (this.isLooking || !this.subscription) return;
+    if (this.isReconciling || !this.subscription) return;
     const { trace, limits } = this.options;
-    this.isLooking = true;
+    this.isReconciling = true;
     try {
-      await this.learn();
+      await this.refreshNodes();
       const { node, onZone } = this.options;
-      onZone(this.known.get(node)?.metadata.labels?.[ZONE]);
-      await this.keep();
+      onZone(this.nodesByName.get(node)?.metadata.labels?.[ZONE]);
+      await this.syncRoutes();
       this.failures = 0;
     } catch (error) {
       this.failures += 1;
       this.listAt = 0;
       trace.log('debug', 'routes to the pods of other nodes: tried again', { error: String(error) });
     }
-    this.isLooking = false;
+    this.isReconciling = false;
     if (!this.subscription) return;
     const { failures } = this;
-    if (failures > 0) this.arm(backOff(failures - 1, limits.repeatFirstMs, limits.repeatMostMs));
-    else if (this.stale.size > 0) this.arm(limits.routesSoonMs);
-    else this.arm(this.listAt - this.options.clock.monotonic());
+    if (failures > 0) this.schedule(backOff(failures - 1, limits.repeatFirstMs, limits.repeatMostMs));
+    else if (this.stale.size > 0) this.schedule(limits.routesSoonMs);
+    else this.schedule(this.listAt - this.options.clock.monotonic());
   }
 
-  private async learn(): Promise<void> {
+  private async refreshNodes(): Promise<void> {
     const { clock, random, limits } = this.options;
     const { stale } = this;
     this.stale = new Set();
-    if (clock.monotonic() < this.listAt && stale.size <= MOST_ASKED) {
-      for (const name of stale) await this.ask(name);
+    if (clock.monotonic() < this.listAt && stale.size <= MAX_INDIVIDUAL_GETS) {
+      for (const name of stale) await this.fetchNode(name);
       return;
     }
-    this.known = new Map((await this.nodes()).map((node) => [node.metadata.name, node]));
+    this.nodesByName = new Map((await this.listNodes()).map((node) => [node.metadata.name, node]));
     // Jitter between 0.5 and 1.5 times the interval, so that nodes do not list at the same time.
     this.listAt = clock.monotonic() + limits.referenceMs / 2 + random.below(limits.referenceMs);
   }
 
-  private async ask(name: string): Promise<void> {
+  private async fetchNode(name: string): Promise<void> {
     try {
       const id = { plural: 'nodes', namespace: '', name };
-      this.known.set(name, (await this.options.wire.ask('get', id)) as Node);
+      this.nodesByName.set(name, (await this.options.wire.callApi('get', id)) as Node);
     } catch (error) {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
-      this.known.delete(name);
+      this.nodesByName.delete(name);
     }
   }
 
   /** Lists all pages or fails, because a Node on a missing page would lose its route. */
-  private async nodes(): Promise<Node[]> {
+  private async listNodes(): Promise<Node[]> {
     const id = { plural: 'nodes', namespace: '', name: '' };
     const nodes: Node[] = [];
-    for (let mark: string | undefined; ; ) {
-      const page = (await this.options.wire.ask('list', id, undefined, { continue: mark })) as NodeList;
+    for (let continueToken: string | undefined; ; ) {
+      const page = (await this.options.wire.callApi('list', id, undefined, { continue: continueToken })) as NodeList;
       if (!Array.isArray(page.items)) throw new Error('the response is not a list');
       nodes.push(...page.items);
-      mark = page.metadata?.continue;
-      if (mark === undefined) return nodes;
+      continueToken = page.metadata?.continue;
+      if (continueToken === undefined) return nodes;
     }
   }
 
-  private async keep(): Promise<void> {
+  private async syncRoutes(): Promise<void> {
     const { node, address, routes } = this.options;
-    const nodes = [...this.known.values()];
+    const nodes = [...this.nodesByName.values()];
     const problems: string[] = [];
     try {
       const segments = await routes.segments();
-      const wanted = routesWanted(nodes, { node, address, segments, podNetwork: routes.podNetwork });
-      await routes.keep(this.own, wanted);
-      const foreign = await routes.foreign(wanted.map(({ podCIDR }) => podCIDR));
+      const desired = desiredPodRoutes(nodes, { node, address, segments, podNetwork: routes.podNetwork });
+      await routes.keep(this.podCIDR, desired);
+      const foreign = await routes.foreign(desired.map(({ podCIDR }) => podCIDR));
       if (foreign.length > 0) problems.push(`conflicting routes take precedence: ${foreign.join(', ')}`);
     } catch (error) {
-      this.tell([(error as Error).message]);
+      this.reportProblems([(error as Error).message]);
       throw error;
     }
-    const present = nodes.filter((one) => !isLost(one));
-    const same = doubles(present, { node, address }).sort().join(', ');
-    const how = 'give each machine a unique address with --node-ip';
-    if (same) problems.push(`this node's address, ${address}, is also used by ${same}: ${how}`);
-    this.tell(problems);
+    const present = nodes.filter((one) => !isUnreachable(one));
+    const duplicates = nodesWithSameAddress(present, { node, address }).sort().join(', ');
+    const fix = 'give each machine a unique address with --node-ip';
+    if (duplicates) problems.push(`this node's address, ${address}, is also used by ${duplicates}: ${fix}`);
+    this.reportProblems(problems);
   }
 
   /** Records an Event for the problems, unless they are the same as last time. */
-  private tell(problems: readonly string[]): void {
+  private reportProblems(problems: readonly string[]): void {
     const { node, trace, note } = this.options;
     const message = `Could not create routes to the pods of other nodes: ${problems.join('; ')}`;
-    if (problems.length > 0 && this.told !== message) {
+    if (problems.length > 0 && this.lastWarning !== message) {
       note(nodeReference(node), { type: 'Warning', reason: 'FailedToCreateRoute', message });
       trace.log('warn', message, { node });
     }
-    this.told = problems.length > 0 ? message : '';
+    this.lastWarning = problems.length > 0 ? message : '';
   }
 
   /** Schedules a reconcile, unless an earlier one is already scheduled. */
-  private arm(delayMs: number): void {
+  private schedule(delayMs: number): void {
     const { clock } = this.options;
     const dueAt = clock.monotonic() + Math.max(0, delayMs);
     if (dueAt >= this.dueAt) return;
     this.timer?.cancel();
     this.dueAt = dueAt;
-    this.timer = clock.after(Math.max(0, delayMs), () => void this.look());
+    this.timer = clock.after(Math.max(0, delayMs), () => void this.reconcile());
   }
 }
 
 /** Checks only for Ready=Unknown, which a fact announces. The rest of the cached status may be stale. */
-function isLost({ status }: Node): boolean {
+function isUnreachable({ status }: Node): boolean {
   return findCondition(status?.conditions, 'Ready', 'Unknown') !== undefined;
 }
 

@@ -6,26 +6,26 @@ import { gatewayAddress } from '../../drivers/network/gateway.ts';
 import type { Arrivals } from '../../ports/arrivals.ts';
 import type { AgentOptions } from '../agent-options.ts';
 import type { Wire } from '../api/wire.ts';
-import type { SandboxFound } from '../pod/events.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { SandboxInfo } from '../pod/events.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import type { PodWorker } from '../pod/worker.ts';
-import type { ServingCondition } from '../registration/registration.ts';
+import type { NetworkConditionType } from '../registration/registration.ts';
 import type { NodeScope } from '../scope.ts';
 import { NameServer } from './dns/name-server.ts';
 import { HealthChecks } from './health/checks.ts';
 import { ServiceSubjects } from './nats-proxy/subjects.ts';
 import { Peers } from './peers.ts';
 import { PolicyEnforcer } from './policy/enforcer.ts';
-import { Announcer } from './proxy/announcer.ts';
-import { untilTaken } from './proxy/arrivals.ts';
-import { Drain } from './proxy/drain.ts';
-import { OwnZone } from './proxy/own-zone.ts';
+import { LoadBalancerAnnouncer } from './proxy/announcer.ts';
+import { waitUntilAccepted } from './proxy/arrivals.ts';
+import { ServiceDrainer } from './proxy/drain.ts';
+import { NodeZone } from './proxy/own-zone.ts';
 import { ServiceProxy } from './proxy/proxy.ts';
 
-export interface TrafficOptions {
+export interface NodeNetworkingOptions {
   readonly scope: NodeScope;
   readonly wire: Wire;
-  readonly given: Pick<
+  readonly drivers: Pick<
     AgentOptions,
     | 'world'
     | 'routes'
@@ -38,74 +38,74 @@ export interface TrafficOptions {
     | 'health'
     | 'apiRelay'
   >;
-  readonly roster: Roster;
+  readonly podWorkers: PodWorkers;
   /** Called with the reason why a networking component fails, or with undefined when it recovers. */
-  readonly onTrouble: (type: ServingCondition, trouble: string | undefined) => void;
+  readonly onFailure: (type: NetworkConditionType, failure: string | undefined) => void;
 }
 
-export class Traffic {
+export class NodeNetworking {
   private readonly scope: NodeScope;
   private readonly arrivals: Arrivals | undefined;
   private readonly apiRelay: AgentOptions['apiRelay'];
   private readonly peers: Peers | undefined;
   private readonly proxy: ServiceProxy | undefined;
   private readonly policies: PolicyEnforcer | undefined;
-  private readonly zone: OwnZone;
-  private readonly drain: Drain | undefined;
-  private readonly announcer: Announcer | undefined;
+  private readonly zone: NodeZone;
+  private readonly drain: ServiceDrainer | undefined;
+  private readonly announcer: LoadBalancerAnnouncer | undefined;
   private readonly names: NameServer | undefined;
   private readonly subjects: ServiceSubjects | undefined;
   private readonly health: HealthChecks | undefined;
 
-  constructor({ scope, wire, given, roster, onTrouble }: TrafficOptions) {
-    const { world, routes, packets, addressesHeld, names, requests, health } = given;
+  constructor({ scope, wire, drivers, podWorkers, onFailure }: NodeNetworkingOptions) {
+    const { world, routes, packets, addressesHeld, names, requests, health } = drivers;
     this.scope = scope;
-    this.arrivals = given.arrivals;
-    this.apiRelay = given.apiRelay;
+    this.arrivals = drivers.arrivals;
+    this.apiRelay = drivers.apiRelay;
     const { node, hostIP: address, services, files, limits, trace, note } = scope;
     const { bus, clock, random } = world;
     const shared = { node, address, wire, bus, clock, random, trace, note, limits };
-    this.zone = new OwnZone({ files, trace, onChange: (zone) => this.proxy?.place(zone) });
-    this.peers = routes && new Peers({ ...shared, routes, onZone: (zone) => this.zone.learn(zone) });
+    this.zone = new NodeZone({ files, trace, onChange: (zone) => this.proxy?.setZone(zone) });
+    this.peers = routes && new Peers({ ...shared, routes, onZone: (zone) => this.zone.update(zone) });
     this.proxy =
       packets &&
       new ServiceProxy({
         scope,
         rules: packets,
-        onTrouble: (trouble) => onTrouble('ServicesUnavailable', trouble),
+        onFailure: (failure) => onFailure('ServicesUnavailable', failure),
       });
     const { peers, proxy } = this;
     this.drain =
       peers &&
-      new Drain({
+      new ServiceDrainer({
         ...shared,
         subjects: wire.subjects,
         services,
-        others: () => peers.present(),
+        others: () => peers.reachableNodes(),
         // A node without a Service proxy has no rules to wait for.
         settled: async () => proxy?.settled(),
       });
     this.announcer =
       addressesHeld &&
-      new Announcer({
+      new LoadBalancerAnnouncer({
         scope,
         bus,
         addresses: addressesHeld,
-        onTrouble: (trouble) => onTrouble(NO_BALANCING, trouble),
+        onFailure: (failure) => onFailure(NO_BALANCING, failure),
       });
     this.names = names && new NameServer(scope, random, names);
-    const { firewall } = given;
+    const { firewall } = drivers;
     this.policies =
       firewall &&
       new PolicyEnforcer({
         scope,
         wire,
         bus,
-        roster,
+        podWorkers,
         firewall,
-        onTrouble: (trouble) => onTrouble('NetworkPolicyUnavailable', trouble),
+        onFailure: (failure) => onFailure('NetworkPolicyUnavailable', failure),
       });
-    const addressOf = (uid: string) => roster.worker(uid)?.status().podIP;
+    const addressOf = (uid: string) => podWorkers.worker(uid)?.status().podIP;
     const serving = { world, subjects: wire.subjects, node, services, addressOf, limits };
     this.subjects = requests && new ServiceSubjects({ ...serving, requests });
     this.health = health && new HealthChecks(scope, health);
@@ -130,7 +130,7 @@ export class Traffic {
 
   /** Called when the pod network for this CIDR exists, before any pod is accepted. */
   async open(podCIDR: string): Promise<void> {
-    await this.zone.recall();
+    await this.zone.load();
     const relay = await this.apiRelay?.open(podCIDR).catch((error: unknown) => {
       this.scope.trace.log('warn', 'cannot relay the Kubernetes API to pods', { error: String(error) });
       return undefined;
@@ -141,30 +141,30 @@ export class Traffic {
   }
 
   /** Starts routing to other nodes' pods, once local pods can get addresses. */
-  route(podCIDR: string): void {
+  startRouting(podCIDR: string): void {
     this.peers?.start(podCIDR);
   }
 
-  hurry(): void {
-    this.peers?.hurry();
+  retryNow(): void {
+    this.peers?.onReconnect();
   }
 
   /**
-   * Resolves when no node routes new connections to the pod and it has accepted the pending ones, or after `mostMs`.
+   * Resolves when no node routes new connections to the pod and it has accepted the pending ones, or after `maxMs`.
    */
-  async leave({ metadata, spec }: Pod, sandbox: SandboxFound | undefined, mostMs: number): Promise<void> {
+  async drainPod({ metadata, spec }: Pod, sandbox: SandboxInfo | undefined, maxMs: number): Promise<void> {
     const { clock, limits, signal } = this.scope;
-    const until = clock.monotonic() + mostMs;
-    const isServing = await this.drain?.leave(metadata.namespace ?? 'default', metadata.uid!, mostMs);
+    const until = clock.monotonic() + maxMs;
+    const isServing = await this.drain?.leave(metadata.namespace ?? 'default', metadata.uid!, maxMs);
     const { ips: [ip] = [], pid } = sandbox ?? {};
     // On the host network, pending connections may belong to other processes.
     if (!isServing || !this.arrivals || !ip || !pid || spec?.hostNetwork) return;
-    const leftMs = Math.min(until - clock.monotonic(), limits.takeMs);
-    await untilTaken(this.arrivals, { ip, pid }, { clock, mostMs: leftMs, signal });
+    const remainingMs = Math.min(until - clock.monotonic(), limits.takeMs);
+    await waitUntilAccepted(this.arrivals, { ip, pid }, { clock, maxMs: remainingMs, signal });
   }
 
   /** Disables the drain handshake, because the cluster is not notified of pods that terminate during shutdown. */
-  hush(): void {
+  disableDrain(): void {
     this.drain?.stop();
   }
 

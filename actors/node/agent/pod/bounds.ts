@@ -4,21 +4,21 @@
 import { limitOf, podLimit, podRequest, requestOf } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
-import type { CgroupBounds } from '../../ports/machine.ts';
+import type { CgroupLimits } from '../../ports/machine.ts';
 import type { ContainerResources } from '../../ports/runtime.ts';
 
 export const CPU_PERIOD_MICROS = 100_000;
 /** The minimum that Linux accepts. */
-const LEAST_SHARES = 2;
-const LEAST_QUOTA_MICROS = 1_000;
-const MOST_SHARES = 262_144;
+const MIN_SHARES = 2;
+const MIN_QUOTA_MICROS = 1_000;
+const MAX_SHARES = 262_144;
 
 /** See `qos.ts` for `oomScoreAdj`. */
-export function containerBounds(container: Container, oomScoreAdj: number): ContainerResources {
+export function containerCgroupLimits(container: Container, oomScoreAdj: number): ContainerResources {
   const limitMillis = limitOf(container, 'cpu');
   const memoryLimitBytes = limitOf(container, 'memory');
   return {
-    cpuShares: sharesOf(requestOf(container, 'cpu')),
+    cpuShares: cpuSharesOf(requestOf(container, 'cpu')),
     ...(limitMillis > 0 ? { cpuPeriodMicros: CPU_PERIOD_MICROS, cpuQuotaMicros: quotaOf(limitMillis) } : {}),
     ...(memoryLimitBytes > 0 ? { memoryLimitBytes } : {}),
     oomScoreAdj,
@@ -26,21 +26,21 @@ export function containerBounds(container: Container, oomScoreAdj: number): Cont
 }
 
 /** A pod gets a limit for a resource only if each of its containers has one. */
-export function podBounds(spec: PodSpec, mostProcesses: number | undefined): CgroupBounds {
+export function podCgroupLimits(spec: PodSpec, maxProcesses: number | undefined): CgroupLimits {
   const limitMillis = podLimit(spec, 'cpu');
   const memoryBytes = podLimit(spec, 'memory');
   return {
-    cpuShares: sharesOf(podRequest(spec, 'cpu')),
+    cpuShares: cpuSharesOf(podRequest(spec, 'cpu')),
     cpuQuotaMicros: limitMillis === undefined ? undefined : quotaOf(limitMillis),
     memoryBytes,
-    processes: mostProcesses,
+    processes: maxProcesses,
   };
 }
 
-export function sharesOf(millis: number): number {
-  return Math.min(MOST_SHARES, Math.max(LEAST_SHARES, Math.floor((millis * 1_024) / 1_000)));
+export function cpuSharesOf(millis: number): number {
+  return Math.min(MAX_SHARES, Math.max(MIN_SHARES, Math.floor((millis * 1_024) / 1_000)));
 }
 
 function quotaOf(millis: number): number {
-  return Math.max(Math.floor((millis * CPU_PERIOD_MICROS) / 1_000), LEAST_QUOTA_MICROS);
+  return Math.max(Math.floor((millis * CPU_PERIOD_MICROS) / 1_000), MIN_QUOTA_MICROS);
 }

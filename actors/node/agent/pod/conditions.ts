@@ -7,60 +7,60 @@ import { timestamp } from '../../../../schemas/time.ts';
 export type Phase = NonNullable<PodStatus['phase']>;
 
 /** The container statuses of a pod, with sidecars separated from the other init containers. */
-export interface Statuses {
+export interface PodContainerStatuses {
   readonly init: readonly ContainerStatus[];
   readonly sidecars: readonly ContainerStatus[];
   readonly main: readonly ContainerStatus[];
 }
 
-interface Verdict {
+interface ConditionValue {
   readonly status: 'True' | 'False';
   readonly reason?: string;
   readonly message?: string;
 }
 
-const YES: Verdict = { status: 'True' };
-const NO: Verdict = { status: 'False' };
+const YES: ConditionValue = { status: 'True' };
+const NO: ConditionValue = { status: 'False' };
 
-export const endOf = ({ state, lastState }: ContainerStatus) => state?.terminated ?? lastState?.terminated;
+export const lastTermination = ({ state, lastState }: ContainerStatus) => state?.terminated ?? lastState?.terminated;
 
 export const hasRun = (status: ContainerStatus) =>
-  status.state?.running !== undefined || endOf(status)?.startedAt !== undefined;
+  status.state?.running !== undefined || lastTermination(status)?.startedAt !== undefined;
 
-export function conditionsOf(
+export function podConditionsOf(
   { before, now }: { before: PodStatus | undefined; now: number },
   phase: Phase,
-  statuses: Statuses,
+  statuses: PodContainerStatuses,
   hasSandbox: boolean,
 ): PodCondition[] {
-  const condition = (type: string, verdict: Verdict): PodCondition => {
+  const condition = (type: string, value: ConditionValue): PodCondition => {
     const known = findCondition(before?.conditions, type);
-    const since = known?.status === verdict.status ? known.lastTransitionTime : undefined;
-    return { type, ...verdict, lastTransitionTime: since ?? timestamp(now) };
+    const since = known?.status === value.status ? known.lastTransitionTime : undefined;
+    return { type, ...value, lastTransitionTime: since ?? timestamp(now) };
   };
-  const ready = readiness(phase, statuses);
+  const ready = readyCondition(phase, statuses);
   return [
     condition('PodReadyToStartContainers', hasSandbox ? YES : NO),
-    condition('Initialized', initialisation(phase, statuses)),
+    condition('Initialized', initializedCondition(phase, statuses)),
     condition('Ready', ready),
     condition('ContainersReady', ready),
   ];
 }
 
-function initialisation(phase: Phase, { init, sidecars, main }: Statuses): Verdict {
+function initializedCondition(phase: Phase, { init, sidecars, main }: PodContainerStatuses): ConditionValue {
   if (phase === 'Succeeded') return { status: 'True', reason: 'PodCompleted' };
   // The pod stays initialized when a sidecar restarts.
   if (main.some(hasRun)) return YES;
-  const open = [
-    ...init.filter((status) => endOf(status)?.exitCode !== 0),
+  const incomplete = [
+    ...init.filter((status) => lastTermination(status)?.exitCode !== 0),
     ...sidecars.filter(({ started }) => !started),
   ];
-  if (open.length === 0) return YES;
-  const message = `containers with incomplete status: [${open.map(({ name }) => name).join(' ')}]`;
+  if (incomplete.length === 0) return YES;
+  const message = `containers with incomplete status: [${incomplete.map(({ name }) => name).join(' ')}]`;
   return { status: 'False', reason: 'ContainersNotInitialized', message };
 }
 
-function readiness(phase: Phase, { sidecars, main }: Statuses): Verdict {
+function readyCondition(phase: Phase, { sidecars, main }: PodContainerStatuses): ConditionValue {
   if (phase === 'Succeeded') return { status: 'False', reason: 'PodCompleted' };
   if (phase === 'Failed') return { status: 'False', reason: 'PodFailed' };
   const unready = [...sidecars, ...main].filter(({ ready }) => !ready).map(({ name }) => name);
@@ -70,7 +70,7 @@ function readiness(phase: Phase, { sidecars, main }: Statuses): Verdict {
 }
 
 /** The DisruptionTarget condition of a pod that was evicted under node pressure. */
-export function disruption(
+export function disruptionCondition(
   { before, now }: { before: PodStatus | undefined; now: number },
   message: string,
 ): PodCondition {

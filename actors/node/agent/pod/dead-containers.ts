@@ -21,12 +21,12 @@ export async function removeDeadContainers(worker: PodWorker): Promise<void> {
 }
 
 export async function saveRemovedRuns(worker: PodWorker): Promise<void> {
-  if (worker.kept.removedRuns) return;
+  if (worker.checkpoint.removedRuns) return;
   const removedRuns: Record<string, Observation[]> = {};
   for (const { name, state } of worker.containers) {
     const { last, current } = state.context;
     const runs = [last, current].filter((run): run is Observation => run?.state === 'exited');
     if (runs.length > 0) removedRuns[name] = runs;
   }
-  await worker.keep({ ended: { failure: worker.state.context.failure }, removedRuns });
+  await worker.updateCheckpoint({ ended: { failure: worker.state.context.failure }, removedRuns });
 }

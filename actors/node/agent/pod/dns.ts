@@ -19,7 +19,7 @@ export interface Resolver {
 }
 
 export const NO_RESOLVER: Resolver = {
-  machine: () => NOTHING,
+  machine: () => EMPTY_DNS,
   clusterServers: [],
   clusterDomain: 'cluster.local',
 };
@@ -35,27 +35,27 @@ export function resolverWith(given: Partial<Resolver>, servers: () => readonly s
   };
 }
 
-const NOTHING: PodDns = { servers: [], searches: [], options: [] };
+const EMPTY_DNS: PodDns = { servers: [], searches: [], options: [] };
 /** The limits of libc. */
-const MOST_SERVERS = 3;
-const MOST_SEARCHES = 32;
-const MOST_SEARCH_LENGTH = 2_048;
-const MOST_PATH_LENGTH = 253;
+const MAX_SERVERS = 3;
+const MAX_SEARCHES = 32;
+const MAX_SEARCH_LENGTH = 2_048;
+const MAX_PATH_LENGTH = 253;
 
 /** A pod's settings, and warnings about entries that had to be omitted. */
-export function dnsOf(resolver: Resolver, pod: Pod): { dns: PodDns; omitted: readonly string[] } {
+export function podDnsOf(resolver: Resolver, pod: Pod): { dns: PodDns; omitted: readonly string[] } {
   const { dnsConfig } = pod.spec!;
-  const base = baseOf(resolver, pod);
-  return cut({
-    servers: once([...base.servers, ...(dnsConfig?.nameservers ?? [])]),
-    searches: once([...base.searches, ...(dnsConfig?.searches ?? [])]),
-    options: merged(base.options, dnsConfig?.options ?? []),
+  const base = dnsForPolicy(resolver, pod);
+  return truncate({
+    servers: unique([...base.servers, ...(dnsConfig?.nameservers ?? [])]),
+    searches: unique([...base.searches, ...(dnsConfig?.searches ?? [])]),
+    options: mergeOptions(base.options, dnsConfig?.options ?? []),
   });
 }
 
-function baseOf({ machine, clusterServers, clusterDomain }: Resolver, { spec, metadata }: Pod): PodDns {
+function dnsForPolicy({ machine, clusterServers, clusterDomain }: Resolver, { spec, metadata }: Pod): PodDns {
   const { dnsPolicy = 'ClusterFirst', hostNetwork } = spec!;
-  if (dnsPolicy === 'None') return NOTHING;
+  if (dnsPolicy === 'None') return EMPTY_DNS;
   const own = dnsPolicy === 'Default' || (dnsPolicy === 'ClusterFirst' && hostNetwork);
   if (own || clusterServers.length === 0) return machine();
   const services = `svc.${clusterDomain}`;
@@ -63,20 +63,20 @@ function baseOf({ machine, clusterServers, clusterDomain }: Resolver, { spec, me
   return { servers: clusterServers, searches: [...searches, ...machine().searches], options: ['ndots:5'] };
 }
 
-const once = (values: readonly string[]) => [...new Set(values)];
+const unique = (values: readonly string[]) => [...new Set(values)];
 
 /** The pod's options override base options with the same name. */
-function merged(base: readonly string[], own: readonly { name?: string; value?: string }[]): string[] {
+function mergeOptions(base: readonly string[], own: readonly { name?: string; value?: string }[]): string[] {
   const options = new Map<string, string>();
   for (const option of base) options.set(option.split(':')[0]!, option);
   for (const { name = '', value } of own) options.set(name, value ? `${name}:${value}` : name);
   return [...options.values()];
 }
 
-function cut(whole: PodDns): { dns: PodDns; omitted: readonly string[] } {
-  const servers = whole.servers.slice(0, MOST_SERVERS);
-  const searches = whole.searches.filter(({ length }) => length <= MOST_PATH_LENGTH).slice(0, MOST_SEARCHES);
-  while (searches.join(' ').length > MOST_SEARCH_LENGTH) searches.pop();
+function truncate(whole: PodDns): { dns: PodDns; omitted: readonly string[] } {
+  const servers = whole.servers.slice(0, MAX_SERVERS);
+  const searches = whole.searches.filter(({ length }) => length <= MAX_PATH_LENGTH).slice(0, MAX_SEARCHES);
+  while (searches.join(' ').length > MAX_SEARCH_LENGTH) searches.pop();
   const omitted: string[] = [];
   if (servers.length < whole.servers.length) {
     const line = `the applied nameserver line is: ${servers.join(' ')}`;

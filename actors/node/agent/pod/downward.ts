@@ -6,7 +6,7 @@ import { formatBytes, nanosOf } from '../../../../schemas/quantity.ts';
 import type { NodeCapacity } from '../resources/promises.ts';
 
 /** Downward API values that come from the node rather than the pod object. */
-export interface PodPlace {
+export interface DownwardContext {
   readonly node: string;
   readonly hostIP: string;
   readonly podIPs: readonly string[];
@@ -14,11 +14,11 @@ export interface PodPlace {
 }
 
 /** A pod on the host network has the node's address. */
-export function placeOf(
-  { node, hostIP, capacity }: Omit<PodPlace, 'podIPs'>,
+export function downwardContextOf(
+  { node, hostIP, capacity }: Omit<DownwardContext, 'podIPs'>,
   pod: Pod,
   ips: readonly string[],
-): PodPlace {
+): DownwardContext {
   return { node, hostIP, capacity, podIPs: pod.spec?.hostNetwork ? [hostIP] : ips };
 }
 
@@ -31,7 +31,7 @@ export interface ResourceSelector {
 const SUBSCRIPT = /^metadata\.(labels|annotations)\['([^']+)'\]$/;
 
 /** The value of a field: empty if it is not set, and undefined for an unsupported path. */
-export function fieldText(path: string, pod: Pod, place: PodPlace): string | undefined {
+export function fieldText(path: string, pod: Pod, context: DownwardContext): string | undefined {
   const { metadata, spec } = pod;
   const [, list, key] = SUBSCRIPT.exec(path) ?? [];
   if (list !== undefined) return metadata[list as 'labels' | 'annotations']?.[key!] ?? '';
@@ -43,26 +43,26 @@ export function fieldText(path: string, pod: Pod, place: PodPlace): string | und
     case 'metadata.uid':
       return metadata.uid ?? '';
     case 'metadata.labels':
-      return pairs(metadata.labels);
+      return formatPairs(metadata.labels);
     case 'metadata.annotations':
-      return pairs(metadata.annotations);
+      return formatPairs(metadata.annotations);
     case 'spec.nodeName':
-      return place.node;
+      return context.node;
     case 'spec.serviceAccountName':
       return spec?.serviceAccountName ?? '';
     case 'status.hostIP':
     case 'status.hostIPs':
-      return place.hostIP;
+      return context.hostIP;
     case 'status.podIP':
-      return place.podIPs[0] ?? '';
+      return context.podIPs[0] ?? '';
     case 'status.podIPs':
-      return place.podIPs.join(',');
+      return context.podIPs.join(',');
     default:
       return undefined;
   }
 }
 
-function pairs(map: Readonly<Record<string, string>> = {}): string {
+function formatPairs(map: Readonly<Record<string, string>> = {}): string {
   const sorted = Object.entries(map).sort(([left], [right]) => (left < right ? -1 : 1));
   return sorted.map(([key, value]) => `${key}=${JSON.stringify(value)}`).join('\n');
 }
@@ -87,12 +87,12 @@ export function resourceText(
     throw new RangeError(`unsupported container resource : ${resource}`);
   const given = container.resources?.[list]?.[name];
   const isSet = given !== undefined && nanosOf(given) > 0n;
-  const amount = isSet || list === 'requests' ? (given ?? '0') : (limitOf(name, capacity) ?? '0');
+  const amount = isSet || list === 'requests' ? (given ?? '0') : (nodeCapacityOf(name, capacity) ?? '0');
   const unit = divisor !== undefined && nanosOf(divisor) > 0n ? nanosOf(divisor) : nanosOf('1');
   return String((nanosOf(amount) + unit - 1n) / unit);
 }
 
-function limitOf(name: string, { cpuMillis, memoryBytes }: NodeCapacity): string | undefined {
+function nodeCapacityOf(name: string, { cpuMillis, memoryBytes }: NodeCapacity): string | undefined {
   if (name === 'cpu') return `${cpuMillis}m`;
   return name === 'memory' ? formatBytes(memoryBytes) : undefined;
 }

@@ -8,11 +8,11 @@ import type { Effect } from '../../../kernel/activation/step.ts';
 import type { ActionOf } from '../../../kernel/registry/machine-types.ts';
 import { runtimeErrorKind, type SandboxConfig } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
-import { leftOf } from '../time-left.ts';
-import { podBounds } from './bounds.ts';
+import { timeLeftMs } from '../time-left.ts';
+import { podCgroupLimits } from './bounds.ts';
 import { removeDeadContainers, saveRemovedRuns } from './dead-containers.ts';
-import { dnsOf } from './dns.ts';
-import type { PodEvent, SandboxFound } from './events.ts';
+import { podDnsOf } from './dns.ts';
+import type { PodEvent, SandboxInfo } from './events.ts';
 import { isEvicted } from './eviction.ts';
 import type { podMachine } from './machine.ts';
 import { cgroupOf, logFolderOf } from './sandbox.ts';
@@ -35,7 +35,7 @@ export async function performPod(effect: Effect, worker: PodWorker): Promise<Any
       worker.stopContainers(params.names, params.by, params.later);
       return undefined;
     case 'watchDeadline':
-      return deadline(worker);
+      return watchDeadline(worker);
     case 'release':
       return release(worker, params.sandboxId);
     case 'remove':
@@ -61,16 +61,16 @@ async function createSandbox(worker: PodWorker, attempt: number): Promise<PodEve
     return { type: 'pod.refused', failure };
   }
   try {
-    if (attempt > 0) await leaveSandboxes(worker);
+    if (attempt > 0) await stopOldSandboxes(worker);
     await node.files.makeDirectory(logFolderOf(pod));
-    await node.cgroups.bound(cgroupOf(node, worker.uid), podBounds(pod.spec!, node.limits.podProcesses));
+    await node.cgroups.bound(cgroupOf(node, worker.uid), podCgroupLimits(pod.spec!, node.limits.podProcesses));
     const config = worker.sandboxConfig(attempt);
-    for (const text of dnsOf(node.resolver, pod).omitted) worker.note('Warning', 'DNSConfigForming', text);
+    for (const text of podDnsOf(node.resolver, pod).omitted) worker.note('Warning', 'DNSConfigForming', text);
     const id = await node.runtime.call((runtime) =>
-      runtime.runPodSandbox(config).catch((error) => taken(node, config, error)),
+      runtime.runPodSandbox(config).catch((error) => existingSandboxId(node, config, error)),
     );
-    worker.madeSandbox(id);
-    return { type: 'sandbox.ready', sandbox: await sandboxFound(node, id) };
+    worker.addSandbox(id);
+    return { type: 'sandbox.ready', sandbox: await inspectSandbox(node, id) };
   } catch (error) {
     const { message } = asTroupeError(error);
     worker.note('Warning', 'FailedCreatePodSandBox', `Failed to create pod sandbox: ${message}`);
@@ -82,7 +82,7 @@ async function createSandbox(worker: PodWorker, attempt: number): Promise<PodEve
  * Cleans up before a dead sandbox is replaced. The newest sandbox is stopped but kept until the next replacement, so
  * that a restarted agent can recover the restart counts from its containers.
  */
-async function leaveSandboxes(worker: PodWorker): Promise<void> {
+async function stopOldSandboxes(worker: PodWorker): Promise<void> {
   await worker.forgetContainers();
   worker.note('Normal', 'SandboxChanged', 'Pod sandbox changed, it will be killed and re-created.');
   const newest = [...worker.sandboxes].at(-1);
@@ -90,7 +90,7 @@ async function leaveSandboxes(worker: PodWorker): Promise<void> {
     await worker.node.runtime.call((runtime) => runtime.stopPodSandbox(id));
     if (id === newest) continue;
     await worker.node.runtime.call((runtime) => runtime.removePodSandbox(id));
-    worker.lostSandbox(id);
+    worker.removeSandbox(id);
   }
 }
 
@@ -98,7 +98,7 @@ async function leaveSandboxes(worker: PodWorker): Promise<void> {
  * Handles "already exists" by returning the sandbox that an earlier call created before its reply was lost. A sandbox
  * that is not ready is removed.
  */
-async function taken(node: NodeScope, config: SandboxConfig, error: unknown): Promise<string> {
+async function existingSandboxId(node: NodeScope, config: SandboxConfig, error: unknown): Promise<string> {
   if (runtimeErrorKind(error) !== 'alreadyExists' || !hasCode(error, 'RUNTIME')) throw error;
   const all = await node.runtime.call((runtime) => runtime.listPodSandbox());
   const same = all.find(({ uid, attempt }) => uid === config.uid && attempt === config.attempt);
@@ -108,7 +108,7 @@ async function taken(node: NodeScope, config: SandboxConfig, error: unknown): Pr
   throw error;
 }
 
-export async function sandboxFound(node: NodeScope, id: string): Promise<SandboxFound> {
+export async function inspectSandbox(node: NodeScope, id: string): Promise<SandboxInfo> {
   const status = await node.runtime.call((runtime) => runtime.podSandboxStatus(id));
   const ips = status.ip ? [status.ip, ...status.additionalIPs] : [];
   const { attempt, pid, createdAt } = status;
@@ -118,17 +118,17 @@ export async function sandboxFound(node: NodeScope, id: string): Promise<Sandbox
 /** Draining gets at most half of the grace period. The rest is left to the containers. */
 async function leaveServices(
   { node, pod }: PodWorker,
-  { sandbox, by }: { readonly sandbox: SandboxFound | undefined; readonly by: number },
+  { sandbox, by }: { readonly sandbox: SandboxInfo | undefined; readonly by: number },
 ): Promise<PodEvent> {
   await node.leaveServices(pod, sandbox, (by - node.clock.now()) / 2);
   return { type: 'services.left', at: node.clock.now() };
 }
 
-async function deadline(worker: PodWorker): Promise<PodEvent | undefined> {
+async function watchDeadline(worker: PodWorker): Promise<PodEvent | undefined> {
   const seconds = worker.pod.spec?.activeDeadlineSeconds;
   if (seconds === undefined) return undefined;
-  const leftMs = leftOf(seconds * 1_000, worker.kept.startedAt, worker.node.clock.now());
-  await worker.node.clock.sleep(leftMs, worker.signal);
+  const remainingMs = timeLeftMs(seconds * 1_000, worker.checkpoint.startedAt, worker.node.clock.now());
+  await worker.node.clock.sleep(remainingMs, worker.signal);
   if (worker.signal.aborted || seconds !== worker.pod.spec?.activeDeadlineSeconds) return undefined;
   const message = 'Pod was active on the node longer than the specified deadline';
   worker.note('Normal', 'DeadlineExceeded', message);
@@ -139,11 +139,11 @@ async function deadline(worker: PodWorker): Promise<PodEvent | undefined> {
 /** Frees a terminated pod's resources, address and volumes. Its containers are kept unless the pod was evicted. */
 async function release(worker: PodWorker, sandboxId: string | undefined): Promise<undefined> {
   const { clock, limits, runtime, trace } = worker.node;
-  const mustRemoveContainers = isEvicted(worker) || worker.kept.removedRuns !== undefined;
+  const mustRemoveContainers = isEvicted(worker) || worker.checkpoint.removedRuns !== undefined;
   worker.released();
-  for (let attempt = 0; !worker.hasLeft; attempt += 1) {
+  for (let attempt = 0; !worker.isDetached; attempt += 1) {
     try {
-      await (mustRemoveContainers ? removeDeadContainers(worker) : worker.keepEnd());
+      await (mustRemoveContainers ? removeDeadContainers(worker) : worker.checkpointTermination());
       if (sandboxId) await runtime.call((one) => one.stopPodSandbox(sandboxId));
       await worker.volumes.release();
       if (mustRemoveContainers) await saveRemovedRuns(worker);

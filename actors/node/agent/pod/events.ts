@@ -1,5 +1,5 @@
 // The context and events of the agent's pod machine.
-export interface SandboxFound {
+export interface SandboxInfo {
   readonly id: string;
   readonly attempt: number;
   readonly ips: readonly string[];
@@ -30,7 +30,7 @@ export interface PodContext {
   /** The attempt number of the sandbox. */
   readonly attempt: number;
   readonly tries: number;
-  readonly sandbox?: SandboxFound;
+  readonly sandbox?: SandboxInfo;
   /** The number of init containers that have succeeded or, for sidecars, started. */
   readonly initDone: number;
   /** Containers that were started and have not terminated permanently. */
@@ -49,7 +49,7 @@ export type PodEvent =
   | { type: 'pod.run' }
   | {
       type: 'pod.adopted';
-      sandbox: SandboxFound;
+      sandbox: SandboxInfo;
       ready: boolean;
       mustReplace: boolean;
       isInitialized: boolean;
@@ -59,7 +59,7 @@ export type PodEvent =
   | { type: 'volumes.ready' }
   | { type: 'volumes.failed' }
   | { type: 'volumes.changed' }
-  | { type: 'sandbox.ready'; sandbox: SandboxFound }
+  | { type: 'sandbox.ready'; sandbox: SandboxInfo }
   | { type: 'sandbox.failed'; message: string }
   | { type: 'pod.refused'; failure: PodFailure }
   /** `isUnused` is true if no container was created in the sandbox. */

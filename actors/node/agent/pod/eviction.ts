@@ -11,13 +11,13 @@ export function isEvicted({ state }: PodWorker): boolean {
 }
 
 /** Whether the pod is terminating or has terminated. */
-export function isEnding({ state: { value, context } }: PodWorker): boolean {
+export function isPodTerminating({ state: { value, context } }: PodWorker): boolean {
   return value === 'ended' || context.failure !== undefined || context.graceSeconds !== undefined;
 }
 
 /** `isDisruption` marks an eviction under node pressure. Does nothing if the pod is already terminating. */
 export function evict(worker: PodWorker, message: string, isDisruption = false): void {
-  if (isEnding(worker)) return;
+  if (isPodTerminating(worker)) return;
   worker.note('Warning', EVICTED, message);
   const failure = { reason: EVICTED, message, ...(isDisruption && { isDisruption }) };
   const at = worker.node.clock.now();

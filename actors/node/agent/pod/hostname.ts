@@ -20,11 +20,11 @@ export function qualifiedNameOf(pod: Pod, clusterDomain: string): string | undef
 
 /** The hostname to set in the kernel. Throws a RangeError if `setHostnameAsFQDN` is set and the name is too long. */
 export function kernelHostname(pod: Pod, clusterDomain: string): string {
-  const whole = pod.spec!.setHostnameAsFQDN ? qualifiedNameOf(pod, clusterDomain) : undefined;
-  if (whole === undefined) return hostnameOf(pod);
-  if (whole.length <= HOSTNAME_LENGTH) return whole;
+  const fqdn = pod.spec!.setHostnameAsFQDN ? qualifiedNameOf(pod, clusterDomain) : undefined;
+  if (fqdn === undefined) return hostnameOf(pod);
+  if (fqdn.length <= HOSTNAME_LENGTH) return fqdn;
   throw new RangeError(
     'Failed to construct FQDN from pod hostname and cluster domain, FQDN ' +
-      `${whole} is too long (${HOSTNAME_LENGTH} characters is the max, ${whole.length} characters requested)`,
+      `${fqdn} is too long (${HOSTNAME_LENGTH} characters is the max, ${fqdn.length} characters requested)`,
   );
 }

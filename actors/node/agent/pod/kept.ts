@@ -4,10 +4,10 @@ import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Files } from '../../ports/machine.ts';
-import type { Health, Observation } from '../container/run.ts';
+import type { ProbeResults, Observation } from '../container/run.ts';
 import type { PodFailure } from './events.ts';
 
-export interface KeptPod {
+export interface PodCheckpoint {
   readonly pod: Pod;
   /** The highest fence seen for this pod. */
   readonly fence: number;
@@ -20,7 +20,7 @@ export interface KeptPod {
   /** The end of the grace period, in epoch milliseconds. */
   readonly stopBy?: number;
   /** The last probe and hook results by container name, so that a restarted agent need not wait for new ones. */
-  readonly health?: Readonly<Record<string, Health>>;
+  readonly health?: Readonly<Record<string, ProbeResults>>;
   /** Set when all containers have terminated permanently. */
   readonly ended?: { readonly failure?: PodFailure };
   /** The last runs of each container, oldest first. Set when the containers are removed before the pod is deleted. */
@@ -38,57 +38,57 @@ export function isUid(text: unknown): text is string {
 const fileOf = (uid: string) => `${FOLDER}/${uid}.json`;
 
 /** The checkpoint file of one pod. Updates are serialized. */
-export class KeptFile {
+export class PodCheckpointFile {
   private readonly files: Files;
   private writing: Promise<void> = Promise.resolve();
   private isRemoved = false;
-  current: KeptPod;
+  current: PodCheckpoint;
 
-  constructor(files: Files, first: KeptPod) {
+  constructor(files: Files, first: PodCheckpoint) {
     this.files = files;
     this.current = first;
   }
 
   /** Applies a change. `current` is updated after the file is written. */
-  change(changeOf: (now: KeptPod) => Partial<KeptPod> | undefined): Promise<void> {
-    return this.inOrder(async () => {
+  change(changeOf: (now: PodCheckpoint) => Partial<PodCheckpoint> | undefined): Promise<void> {
+    return this.serialize(async () => {
       const change = changeOf(this.current);
       if (!change) return;
       const next = { ...this.current, ...change };
-      if (!this.isRemoved) await writeKept(this.files, next);
+      if (!this.isRemoved) await writeCheckpoint(this.files, next);
       this.current = next;
     });
   }
 
   /** Removes the file after pending writes. Later changes are not written, because they would restore the pod. */
   remove(): Promise<void> {
-    return this.inOrder(async () => {
+    return this.serialize(async () => {
       await this.files.remove(fileOf(this.current.pod.metadata.uid!));
       this.isRemoved = true;
     });
   }
 
   /** Stores a container's probe results if they have changed. */
-  takeHealth(name: string, health: Health): Promise<void> {
+  saveHealth(name: string, health: ProbeResults): Promise<void> {
     return this.change(({ health: known, ended }) =>
       ended || sameJson(known?.[name], health) ? undefined : { health: { ...known, [name]: health } },
     );
   }
 
-  private inOrder(work: () => Promise<void>): Promise<void> {
+  private serialize(work: () => Promise<void>): Promise<void> {
     const done = this.writing.then(work);
     this.writing = done.catch(() => {});
     return done;
   }
 }
 
-export function writeKept(files: Files, kept: KeptPod): Promise<void> {
+export function writeCheckpoint(files: Files, kept: PodCheckpoint): Promise<void> {
   return files.write(fileOf(kept.pod.metadata.uid!), encode(kept));
 }
 
 /** Reads all checkpoints. Files that cannot be parsed are listed in `broken` and otherwise ignored. */
-export async function readAllKept(files: Files): Promise<{ kept: KeptPod[]; broken: string[] }> {
-  const kept: KeptPod[] = [];
+export async function readCheckpoints(files: Files): Promise<{ kept: PodCheckpoint[]; broken: string[] }> {
+  const kept: PodCheckpoint[] = [];
   const broken: string[] = [];
   for (const name of await files.list(FOLDER)) {
     if (!name.endsWith('.json')) continue;
@@ -100,11 +100,11 @@ export async function readAllKept(files: Files): Promise<{ kept: KeptPod[]; brok
   return { kept, broken };
 }
 
-function parse(content: Uint8Array): KeptPod | undefined {
+function parse(content: Uint8Array): PodCheckpoint | undefined {
   try {
-    const value = decode(content) as KeptPod | undefined;
-    const whole = isUid(value?.pod?.metadata?.uid) && Array.isArray(value?.pod?.spec?.containers);
-    return whole && typeof value?.fence === 'number' ? value : undefined;
+    const value = decode(content) as PodCheckpoint | undefined;
+    const isValid = isUid(value?.pod?.metadata?.uid) && Array.isArray(value?.pod?.spec?.containers);
+    return isValid && typeof value?.fence === 'number' ? value : undefined;
   } catch {
     return undefined;
   }

@@ -6,15 +6,15 @@
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
-import type { PodContext, PodEvent, PodSettings, SandboxFound } from './events.ts';
-import { turnBy, turnOf, waitingOf } from './turns.ts';
+import type { PodContext, PodEvent, PodSettings, SandboxInfo } from './events.ts';
+import { stopDeadlineOf, containersToStopNow, containersToStopLater } from './turns.ts';
 
 const MOUNT_RETRY_MS = 500;
-const MOST_MOUNT_RETRY_MS = 122_000;
+const MAX_MOUNT_RETRY_MS = 122_000;
 const SANDBOX_RETRY_MS = 1_000;
-const MOST_SANDBOX_RETRY_MS = 60_000;
+const MAX_SANDBOX_RETRY_MS = 60_000;
 
-const without = (context: PodContext, event: PodEvent) =>
+const liveWithout = (context: PodContext, event: PodEvent) =>
   context.live.filter((name) => name !== eventOf(event, 'container.ended').name);
 
 export const podMachine = setup({
@@ -24,16 +24,16 @@ export const podMachine = setup({
     createSandbox: (_, _params: { attempt: number }) => {},
     startContainers: (_, _params: { names: readonly string[] }) => {},
     watchDeadline: () => {},
-    leaveServices: (_, _params: { sandbox: SandboxFound | undefined; by: number }) => {},
+    leaveServices: (_, _params: { sandbox: SandboxInfo | undefined; by: number }) => {},
     stopContainers: (_, _params: { names: readonly string[]; by: number; later: readonly string[] }) => {},
     release: (_, _params: { sandboxId: string | undefined }) => {},
     remove: () => {},
-    keepSandbox: assign(({ event }) => {
+    setSandbox: assign(({ event }) => {
       const { sandbox } = eventOf(event, 'sandbox.ready', 'pod.adopted');
       return { sandbox, attempt: sandbox.attempt, tries: 0 };
     }),
     /** Once a regular container exists, the init containers count as done. */
-    keepAdopted: assign(({ context: { settings }, event }) => {
+    setAdopted: assign(({ context: { settings }, event }) => {
       const { isInitialized } = eventOf(event, 'pod.adopted');
       return isInitialized ? { initDone: settings.init.length, live: settings.sidecars } : {};
     }),
@@ -45,57 +45,57 @@ export const podMachine = setup({
       initDone: 0,
       live: [],
     }),
-    keepLive: assign(({ context }) => {
+    addNextContainers: assign(({ context }) => {
       const { init, main } = context.settings;
       const next = init[context.initDone];
       return { live: [...context.live, ...(next === undefined ? main : [next])] };
     }),
-    keepEnded: assign(({ context, event }) => ({
-      live: without(context, event),
+    removeTerminated: assign(({ context, event }) => ({
+      live: liveWithout(context, event),
       at: eventOf(event, 'container.ended').at,
     })),
-    keepLeft: assign({ at: ({ event }) => eventOf(event, 'services.left').at }),
-    keepInitStarted: assign(({ context }) => ({ initDone: context.initDone + 1 })),
-    keepInitDone: assign(({ context, event }) => ({
-      live: without(context, event),
+    setDrainedAt: assign({ at: ({ event }) => eventOf(event, 'services.left').at }),
+    setSidecarStarted: assign(({ context }) => ({ initDone: context.initDone + 1 })),
+    setInitDone: assign(({ context, event }) => ({
+      live: liveWithout(context, event),
       initDone: context.initDone + 1,
     })),
-    keepInitFailure: assign(({ context, event }) => ({ live: without(context, event), initFailed: true })),
-    keepStop: assign(({ context, event }) => {
+    setInitFailure: assign(({ context, event }) => ({ live: liveWithout(context, event), initFailed: true })),
+    setStop: assign(({ context, event }) => {
       const { graceSeconds, by, at } = eventOf(event, 'pod.stop');
       // A stop request never extends an existing deadline.
       return { graceSeconds, endBy: context.endBy > 0 ? Math.min(context.endBy, by) : by, at };
     }),
     /** The pod terminates without a stop request. The grace period is the spec's unless the event overrides it. */
-    keepEnd: assign(({ context, event }) => {
+    setTerminationDeadline: assign(({ context, event }) => {
       const { at, graceSeconds = context.settings.graceSeconds }: { at: number; graceSeconds?: number } =
         eventOf(event, 'pod.expired', 'container.ended', 'sandbox.lost');
       return { endBy: at + graceSeconds * 1_000, at };
     }),
-    keepFailure: assign(({ event }) => ({ failure: eventOf(event, 'pod.expired', 'pod.refused').failure })),
+    setFailure: assign(({ event }) => ({ failure: eventOf(event, 'pod.expired', 'pod.refused').failure })),
   },
   guards: {
     isStopping: ({ context }) => context.graceSeconds !== undefined,
-    isOver: ({ context }) => context.graceSeconds !== undefined || context.failure !== undefined,
+    isTerminating: ({ context }) => context.graceSeconds !== undefined || context.failure !== undefined,
     isStopped: ({ context }) => context.graceSeconds !== undefined && context.live.length === 0,
     isEmpty: ({ context }) => context.live.length === 0,
     isLast: ({ context, event }) =>
-      without(context, event).every((name) => context.settings.sidecars.includes(name)),
+      liveWithout(context, event).every((name) => context.settings.sidecars.includes(name)),
     isNextSidecar: ({ context: { settings, initDone }, event }) => {
       const { name } = eventOf(event, 'container.started');
       return settings.sidecars.includes(name) && settings.init[initDone] === name;
     },
     /** Whether this exit allows the next container in the stop order to be stopped. */
-    isTurnOver: ({ context, event }) => {
+    isNextStopDue: ({ context, event }) => {
       const { name, at } = eventOf(event, 'container.ended');
-      const left = { ...context, live: without(context, event), at };
-      const before = turnOf(context).filter((one) => one !== name);
-      return turnOf(left).some((one) => !before.includes(one));
+      const after = { ...context, live: liveWithout(context, event), at };
+      const before = containersToStopNow(context).filter((one) => one !== name);
+      return containersToStopNow(after).some((one) => !before.includes(one));
     },
     isReady: ({ event }) => eventOf(event, 'pod.adopted').ready,
     hasInit: ({ context }) => context.initDone < context.settings.init.length,
     /** A sidecar only terminates permanently with its pod, so its exit code is ignored. */
-    endedWell: ({ context, event }) => {
+    hasSucceeded: ({ context, event }) => {
       const { ok, name } = eventOf(event, 'container.ended');
       return ok || context.settings.sidecars.includes(name);
     },
@@ -108,8 +108,8 @@ export const podMachine = setup({
       context.settings.restartPolicy !== 'Never' || eventOf(event, 'sandbox.lost').isUnused === true,
   },
   delays: {
-    mountRetry: ({ context }) => backOff(context.tries - 1, MOUNT_RETRY_MS, MOST_MOUNT_RETRY_MS),
-    sandboxRetry: ({ context }) => backOff(context.tries - 1, SANDBOX_RETRY_MS, MOST_SANDBOX_RETRY_MS),
+    mountRetry: ({ context }) => backOff(context.tries - 1, MOUNT_RETRY_MS, MAX_MOUNT_RETRY_MS),
+    sandboxRetry: ({ context }) => backOff(context.tries - 1, SANDBOX_RETRY_MS, MAX_SANDBOX_RETRY_MS),
     removeRetry: ({ context }) => backOff(context.tries - 1, 200, 10_000),
   },
 }).createMachine({
@@ -131,15 +131,15 @@ export const podMachine = setup({
       on: {
         'pod.run': { target: 'mounting', actions: 'watchDeadline' },
         'pod.adopted': [
-          { guard: 'isReady', target: 'next', actions: ['keepSandbox', 'keepAdopted', 'watchDeadline'] },
+          { guard: 'isReady', target: 'next', actions: ['setSandbox', 'setAdopted', 'watchDeadline'] },
           {
             guard: 'mustReplaceSandbox',
             target: 'mounting',
-            actions: ['keepSandbox', 'nextSandbox', 'watchDeadline'],
+            actions: ['setSandbox', 'nextSandbox', 'watchDeadline'],
           },
-          { target: 'next', actions: ['keepSandbox', 'keepAdopted'] },
+          { target: 'next', actions: ['setSandbox', 'setAdopted'] },
         ],
-        'pod.stop': { target: 'removing', actions: 'keepStop' },
+        'pod.stop': { target: 'removing', actions: 'setStop' },
       },
     },
     mounting: {
@@ -147,16 +147,16 @@ export const podMachine = setup({
       on: {
         'volumes.ready': [
           { guard: 'isStopping', target: 'removing' },
-          { guard: 'isOver', target: 'ended' },
+          { guard: 'isTerminating', target: 'ended' },
           { target: 'creatingSandbox', actions: 'clearTries' },
         ],
         'volumes.failed': [
           { guard: 'isStopping', target: 'removing' },
-          { guard: 'isOver', target: 'ended' },
+          { guard: 'isTerminating', target: 'ended' },
           { target: 'mountBackOff', actions: 'countTry' },
         ],
-        'pod.stop': { actions: 'keepStop' },
-        'pod.expired': { actions: 'keepFailure' },
+        'pod.stop': { actions: 'setStop' },
+        'pod.expired': { actions: 'setFailure' },
       },
     },
     // Retries immediately when a missing volume source appears.
@@ -164,59 +164,59 @@ export const podMachine = setup({
       after: { mountRetry: 'mounting' },
       on: {
         'volumes.changed': 'mounting',
-        'pod.stop': { target: 'removing', actions: 'keepStop' },
-        'pod.expired': { target: 'ended', actions: 'keepFailure' },
+        'pod.stop': { target: 'removing', actions: 'setStop' },
+        'pod.expired': { target: 'ended', actions: 'setFailure' },
       },
     },
     creatingSandbox: {
       entry: { type: 'createSandbox', params: ({ context }) => ({ attempt: context.attempt }) },
       on: {
         'sandbox.ready': [
-          { guard: 'isStopping', target: 'removing', actions: 'keepSandbox' },
-          { target: 'next', actions: 'keepSandbox' },
+          { guard: 'isStopping', target: 'removing', actions: 'setSandbox' },
+          { target: 'next', actions: 'setSandbox' },
         ],
         'sandbox.failed': [
           { guard: 'isStopping', target: 'removing' },
-          { guard: 'isOver', target: 'ended' },
+          { guard: 'isTerminating', target: 'ended' },
           { target: 'sandboxBackOff', actions: 'countTry' },
         ],
-        'pod.stop': { actions: 'keepStop' },
+        'pod.stop': { actions: 'setStop' },
         'pod.refused': [
           { guard: 'isStopping', target: 'removing' },
-          { target: 'ended', actions: 'keepFailure' },
+          { target: 'ended', actions: 'setFailure' },
         ],
-        'pod.expired': { actions: ['keepFailure', 'keepEnd'] },
+        'pod.expired': { actions: ['setFailure', 'setTerminationDeadline'] },
       },
     },
     sandboxBackOff: {
       after: { sandboxRetry: 'creatingSandbox' },
       on: {
-        'pod.stop': { target: 'removing', actions: 'keepStop' },
-        'pod.expired': { target: 'ended', actions: 'keepFailure' },
+        'pod.stop': { target: 'removing', actions: 'setStop' },
+        'pod.expired': { target: 'ended', actions: 'setFailure' },
       },
     },
     next: {
       always: [
-        { guard: 'isOver', target: 'stopping' },
-        { guard: 'hasInit', target: 'initialising', actions: 'keepLive' },
-        { target: 'running', actions: 'keepLive' },
+        { guard: 'isTerminating', target: 'stopping' },
+        { guard: 'hasInit', target: 'initialising', actions: 'addNextContainers' },
+        { target: 'running', actions: 'addNextContainers' },
       ],
     },
     initialising: {
       entry: { type: 'startContainers', params: ({ context }) => ({ names: context.live }) },
       on: {
         'pod.updated': { target: 'initialising', reenter: true },
-        'container.started': { guard: 'isNextSidecar', target: 'next', actions: 'keepInitStarted' },
+        'container.started': { guard: 'isNextSidecar', target: 'next', actions: 'setSidecarStarted' },
         'container.ended': [
-          { guard: 'endedWell', target: 'next', actions: 'keepInitDone' },
-          { target: 'stopping', actions: ['keepInitFailure', 'keepEnd'] },
+          { guard: 'hasSucceeded', target: 'next', actions: 'setInitDone' },
+          { target: 'stopping', actions: ['setInitFailure', 'setTerminationDeadline'] },
         ],
         'sandbox.lost': [
           { guard: 'mayReplaceSandbox', target: 'creatingSandbox', actions: 'nextSandbox' },
-          { target: 'stopping', actions: 'keepEnd' },
+          { target: 'stopping', actions: 'setTerminationDeadline' },
         ],
-        'pod.expired': { target: 'stopping', actions: ['keepFailure', 'keepEnd'] },
-        'pod.stop': { target: 'stopping', actions: 'keepStop' },
+        'pod.expired': { target: 'stopping', actions: ['setFailure', 'setTerminationDeadline'] },
+        'pod.stop': { target: 'stopping', actions: 'setStop' },
       },
     },
     running: {
@@ -229,17 +229,17 @@ export const podMachine = setup({
       on: {
         'pod.updated': { target: 'running', reenter: true },
         'container.ended': [
-          { guard: 'isLast', target: 'stopping', actions: ['keepEnded', 'keepEnd'] },
-          { actions: 'keepEnded' },
+          { guard: 'isLast', target: 'stopping', actions: ['removeTerminated', 'setTerminationDeadline'] },
+          { actions: 'removeTerminated' },
         ],
         'sandbox.lost': [
           { guard: 'mayReplaceSandbox', target: 'creatingSandbox', actions: 'nextSandbox' },
-          { target: 'stopping', actions: 'keepEnd' },
+          { target: 'stopping', actions: 'setTerminationDeadline' },
         ],
-        'pod.expired': { target: 'leaving', actions: ['keepFailure', 'keepEnd'] },
+        'pod.expired': { target: 'leaving', actions: ['setFailure', 'setTerminationDeadline'] },
         'pod.stop': [
-          { guard: 'isForced', target: 'stopping', actions: 'keepStop' },
-          { target: 'leaving', actions: 'keepStop' },
+          { guard: 'isForced', target: 'stopping', actions: 'setStop' },
+          { target: 'leaving', actions: 'setStop' },
         ],
       },
     },
@@ -250,23 +250,23 @@ export const podMachine = setup({
         params: ({ context }) => ({ sandbox: context.sandbox, by: context.endBy }),
       },
       on: {
-        'services.left': { target: 'stopping', actions: 'keepLeft' },
+        'services.left': { target: 'stopping', actions: 'setDrainedAt' },
         'effect.failed': 'stopping',
         'sandbox.lost': 'stopping',
         'container.ended': [
-          { guard: 'isLast', target: 'stopping', actions: 'keepEnded' },
-          { actions: 'keepEnded' },
+          { guard: 'isLast', target: 'stopping', actions: 'removeTerminated' },
+          { actions: 'removeTerminated' },
         ],
         'pod.stop': [
-          { guard: 'isForced', target: 'stopping', actions: 'keepStop' },
-          { guard: 'isSooner', target: 'leaving', reenter: true, actions: 'keepStop' },
+          { guard: 'isForced', target: 'stopping', actions: 'setStop' },
+          { guard: 'isSooner', target: 'leaving', reenter: true, actions: 'setStop' },
         ],
       },
     },
     stopping: {
       entry: {
         type: 'stopContainers',
-        params: ({ context }) => ({ names: turnOf(context), by: turnBy(context), later: waitingOf(context) }),
+        params: ({ context }) => ({ names: containersToStopNow(context), by: stopDeadlineOf(context), later: containersToStopLater(context) }),
       },
       always: [
         { guard: 'isStopped', target: 'removing' },
@@ -274,17 +274,17 @@ export const podMachine = setup({
       ],
       on: {
         'container.ended': [
-          { guard: 'isTurnOver', target: 'stopping', reenter: true, actions: 'keepEnded' },
-          { actions: 'keepEnded' },
+          { guard: 'isNextStopDue', target: 'stopping', reenter: true, actions: 'removeTerminated' },
+          { actions: 'removeTerminated' },
         ],
-        'pod.stop': { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'keepStop' },
+        'pod.stop': { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'setStop' },
       },
     },
     // All containers have terminated and will not restart.
     ended: {
       tags: 'settled',
       entry: { type: 'release', params: ({ context }) => ({ sandboxId: context.sandbox?.id }) },
-      on: { 'pod.stop': { target: 'removing', actions: 'keepStop' } },
+      on: { 'pod.stop': { target: 'removing', actions: 'setStop' } },
     },
     removing: {
       entry: 'remove',

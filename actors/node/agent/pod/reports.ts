@@ -32,9 +32,9 @@ export class PodReporter {
   private readonly options: ReporterOptions;
   private readonly delivery: Delivery;
   private counter = 0;
-  private isNews = true;
+  private hasChanged = true;
   private isStopped = false;
-  private confirming: Timer | undefined;
+  private confirmTimer: Timer | undefined;
 
   constructor(options: ReporterOptions) {
     this.options = options;
@@ -44,39 +44,39 @@ export class PodReporter {
 
   /** `settled` is true if no further change is expected soon. */
   changed(settled: boolean): void {
-    this.isNews = true;
+    this.hasChanged = true;
     this.delivery.changed(settled ? 0 : this.options.limits.coalesceMs);
   }
 
-  hurry(): void {
-    this.delivery.hurry();
+  retryNow(): void {
+    this.delivery.retryNow();
   }
 
   /** Resends the status soon, since the pod may have been moved. Jitter spreads the reports of all nodes. */
   confirmSoon(): void {
     const { limits } = this.options;
-    this.confirmIn(limits.reconnectSpreadMs * this.share());
+    this.confirmIn(limits.reconnectSpreadMs * this.jitter());
   }
 
   stop(): void {
     this.isStopped = true;
-    this.confirming?.cancel();
+    this.confirmTimer?.cancel();
     this.delivery.stop();
   }
 
   /** Jitter based on the pod's UID spreads the reports of a node's pods. */
   private confirmLater(): void {
-    this.confirmIn(this.options.limits.confirmMs * (0.5 + this.share()));
+    this.confirmIn(this.options.limits.confirmMs * (0.5 + this.jitter()));
   }
 
   private confirmIn(ms: number): void {
-    this.confirming?.cancel();
+    this.confirmTimer?.cancel();
     if (this.isStopped) return;
-    this.confirming = this.options.clock.after(ms, () => this.delivery.changed(0));
+    this.confirmTimer = this.options.clock.after(ms, () => this.delivery.changed(0));
   }
 
   /** A fraction from 0 to 1 that is constant for each pod. */
-  private share(): number {
+  private jitter(): number {
     return (hashOf(this.options.pod.metadata.uid ?? '') % 1_000) / 1_000;
   }
 
@@ -86,8 +86,8 @@ export class PodReporter {
     const gone = this.options.isGone();
     const status = this.options.status();
     if (!status && !gone) return;
-    if (this.isNews) this.counter = Math.max(clock.now(), this.counter + 1);
-    this.isNews = false;
+    if (this.hasChanged) this.counter = Math.max(clock.now(), this.counter + 1);
+    this.hasChanged = false;
     const report: NodeReported = {
       type: 'node.reported',
       node,
@@ -98,7 +98,7 @@ export class PodReporter {
       ending: this.options.isEnding(),
     };
     try {
-      const answer = (await wire.tell({ plural: 'pods', namespace, name }, report)) as ReportAnswer;
+      const answer = (await wire.sendEvent({ plural: 'pods', namespace, name }, report)) as ReportAnswer;
       if (answer?.counter !== undefined && answer.counter > report.counter) {
         // The machine's clock was set back, so the actor treated the report as stale.
         this.counter = answer.counter;
@@ -112,7 +112,7 @@ export class PodReporter {
       this.confirmLater();
       if (answer?.unknown) this.options.onUnknown();
     } catch (error) {
-      this.isNews = true;
+      this.hasChanged = true;
       trace.log('debug', 'report not acknowledged', { pod: `${namespace}/${name}`, error: String(error) });
       throw error;
     }

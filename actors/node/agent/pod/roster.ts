@@ -4,13 +4,13 @@
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Accepted, Offer, OfferAnswer, Stop } from '../../../../schemas/protocols/node.ts';
-import { requestsOf } from '../../../pod/requests.ts';
-import { besideOf } from '../../../pod/scheduling/beside.ts';
+import { podRequestsOf } from '../../../pod/requests.ts';
+import { toColocatedPod } from '../../../pod/scheduling/beside.ts';
 import type { Wire } from '../api/wire.ts';
-import type { Promises } from '../resources/promises.ts';
+import type { Reservations } from '../resources/promises.ts';
 import type { NodeScope } from '../scope.ts';
-import type { FoundPod } from './found.ts';
-import { type KeptPod, writeKept } from './kept.ts';
+import type { RuntimePodState } from './found.ts';
+import { type PodCheckpoint, writeCheckpoint } from './kept.ts';
 import { PodReporter } from './reports.ts';
 import { PodWorker } from './worker.ts';
 
@@ -18,32 +18,32 @@ interface Entry {
   readonly worker: PodWorker;
   readonly reporter: PodReporter;
   /** Resolves when the request is checkpointed. */
-  kept: Promise<void>;
+  saved: Promise<void>;
 }
 
-interface Seen {
+interface FenceRecord {
   readonly fence: number;
   readonly isGone: boolean;
 }
 
-export class Roster {
+export class PodWorkers {
   private readonly node: NodeScope;
   private readonly wire: Wire;
   /** Pods that their actors no longer assign to this node. */
   private readonly unwanted = new WeakSet<PodWorker>();
-  private readonly promises: Promises;
+  private readonly reservations: Reservations;
   private readonly entries = new Map<string, Entry>();
-  private readonly seen = new Map<string, Seen>();
+  private readonly seen = new Map<string, FenceRecord>();
   /** Workers by container or sandbox ID. */
   private readonly owners = new Map<string, PodWorker>();
   /** Set while pods are removed without reporting to their actors. */
   private isQuiet = false;
   private onEmpty: (() => void) | undefined;
 
-  constructor(node: NodeScope, wire: Wire, promises: Promises) {
+  constructor(node: NodeScope, wire: Wire, reservations: Reservations) {
     this.node = node;
     this.wire = wire;
-    this.promises = promises;
+    this.reservations = reservations;
   }
 
   get size(): number {
@@ -64,8 +64,8 @@ export class Roster {
 
   offer({ uid, namespace, requests, labels = {}, repels = [], extended, fence }: Offer): OfferAnswer {
     this.checkFence(uid, fence);
-    if (extended) this.promises.advertise(extended);
-    const reasons = this.promises.offer(uid, requests, { namespace, labels, repels });
+    if (extended) this.reservations.advertise(extended);
+    const reasons = this.reservations.offer(uid, requests, { namespace, labels, repels });
     return reasons.length > 0
       ? { granted: false, reason: reasons[0], reasons: [...reasons] }
       : { granted: true };
@@ -78,12 +78,12 @@ export class Roster {
     if (known) await this.update(known, pod);
     if (known) return this.runAgain(known, fence);
     if (before?.isGone && fence <= before.fence) return { accepted: false, gone: true };
-    const reasons = this.promises.commit(uid, requestsOf(pod), besideOf(pod));
+    const reasons = this.reservations.commit(uid, podRequestsOf(pod), toColocatedPod(pod));
     if (reasons.length > 0) throw new TroupeError('REFUSED', reasons.join(', '));
     const entry = this.add({ pod, fence, policyRevision, startedAt: this.node.clock.now() });
-    entry.kept = entry.worker.keep({});
+    entry.saved = entry.worker.updateCheckpoint({});
     try {
-      await entry.kept;
+      await entry.saved;
     } catch (error) {
       this.forget(uid);
       throw error;
@@ -96,18 +96,18 @@ export class Roster {
     this.checkFence(uid, fence);
     const entry = this.entries.get(uid);
     if (!entry || entry.worker.isGone) {
-      this.promises.release(uid);
-      this.remember(uid, { fence, isGone: true });
+      this.reservations.release(uid);
+      this.recordFence(uid, { fence, isGone: true });
       return { accepted: true, gone: true };
     }
     const { worker } = entry;
-    await entry.kept;
+    await entry.saved;
     if (worker.isGone) return { accepted: true, gone: true };
-    const kept = worker.kept;
+    const checkpoint = worker.checkpoint;
     const stopBy = this.node.clock.now() + graceSeconds * 1_000;
-    if (kept.graceSeconds === undefined || stopBy < (kept.stopBy ?? Number.POSITIVE_INFINITY)) {
+    if (checkpoint.graceSeconds === undefined || stopBy < (checkpoint.stopBy ?? Number.POSITIVE_INFINITY)) {
       // The pod terminates even if the write fails, because deleting pods is how a full disk is freed.
-      await this.keep(entry, { graceSeconds, stopBy, fence }).finally(() =>
+      await this.save(entry, { graceSeconds, stopBy, fence }).finally(() =>
         worker.stop(graceSeconds, stopBy),
       );
     }
@@ -115,13 +115,13 @@ export class Roster {
   }
 
   /** Resumes a pod from its checkpoint and its state in the runtime. */
-  adopt(kept: KeptPod, found: FoundPod | undefined): void {
-    const uid = kept.pod.metadata.uid!;
+  adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): void {
+    const uid = checkpoint.pod.metadata.uid!;
     if (this.entries.has(uid)) return;
-    this.remember(uid, { fence: kept.fence, isGone: false });
-    if (!kept.ended) this.promises.adopt(uid, requestsOf(kept.pod), besideOf(kept.pod));
-    const isRemnant = !found && (kept.graceSeconds !== undefined || kept.ended !== undefined);
-    const { worker, reporter } = this.add(kept, isRemnant);
+    this.recordFence(uid, { fence: checkpoint.fence, isGone: false });
+    if (!checkpoint.ended) this.reservations.adopt(uid, podRequestsOf(checkpoint.pod), toColocatedPod(checkpoint.pod));
+    const isRemnant = !found && (checkpoint.graceSeconds !== undefined || checkpoint.ended !== undefined);
+    const { worker, reporter } = this.add(checkpoint, isRemnant);
     worker.volumes.isAdopted = true;
     if (found) worker.adopt(found);
     else if (isRemnant) worker.stop(0);
@@ -130,14 +130,14 @@ export class Roster {
   }
 
   /** Adopts a pod whose checkpoint was lost, and writes a new one. */
-  async takeOver(kept: KeptPod, found: FoundPod | undefined): Promise<void> {
-    await writeKept(this.node.files, kept);
-    this.adopt(kept, found);
+  async takeOver(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): Promise<void> {
+    await writeCheckpoint(this.node.files, checkpoint);
+    this.adopt(checkpoint, found);
   }
 
   /** Retries pending reports immediately, after a reconnect. */
-  hurry(): void {
-    for (const { reporter } of this.entries.values()) reporter.hurry();
+  retryNow(): void {
+    for (const { reporter } of this.entries.values()) reporter.retryNow();
   }
 
   /** Reconfirms all pods after a long outage, since any of them may have been moved. */
@@ -146,9 +146,9 @@ export class Roster {
   }
 
   /** Stops managing all pods and leaves them running. */
-  leave(): void {
+  detach(): void {
     for (const { worker, reporter } of this.entries.values()) {
-      worker.leave();
+      worker.detach();
       reporter.stop();
     }
   }
@@ -176,27 +176,27 @@ export class Roster {
 
   private runAgain(entry: Entry, fence: number): Accepted {
     const { worker, reporter } = entry;
-    if (fence > worker.kept.fence) void this.keep(entry, { fence }).catch(() => {});
+    if (fence > worker.checkpoint.fence) void this.save(entry, { fence }).catch(() => {});
     // The actor repeats the request because it has not received a report.
     reporter.changed(true);
     return { accepted: true, gone: worker.isGone };
   }
 
-  private keep(entry: Entry, change: Partial<KeptPod>): Promise<void> {
-    const written = entry.worker.keep(change);
+  private save(entry: Entry, change: Partial<PodCheckpoint>): Promise<void> {
+    const written = entry.worker.updateCheckpoint(change);
     // Later requests wait for this write, but must not inherit its failure.
-    entry.kept = written.catch(() => {});
+    entry.saved = written.catch(() => {});
     return written;
   }
 
   /** `isRemnant` marks a pod whose removal was interrupted after its containers were removed. */
-  private add(kept: KeptPod, isRemnant = false): Entry {
+  private add(checkpoint: PodCheckpoint, isRemnant = false): Entry {
     const { node, wire } = this;
-    const uid = kept.pod.metadata.uid!;
-    const worker: PodWorker = new PodWorker(node, kept, {
+    const uid = checkpoint.pod.metadata.uid!;
+    const worker: PodWorker = new PodWorker(node, checkpoint, {
       changed: (settled) => reporter.changed(settled),
-      released: () => this.promises.release(uid),
-      gone: () => this.gone(uid),
+      released: () => this.reservations.release(uid),
+      gone: () => this.onGone(uid),
       containerId: (id) => this.owners.set(id, worker),
       sandboxId: (id) => this.owners.set(id, worker),
     });
@@ -206,32 +206,32 @@ export class Roster {
       limits: node.limits,
       wire,
       node: node.node,
-      pod: kept.pod,
+      pod: checkpoint.pod,
       status: () => (isRemnant ? undefined : worker.status()),
       isGone: () => worker.isGone,
-      isEnding: () => worker.kept.graceSeconds !== undefined,
-      onUnknown: () => this.unknown(entry),
+      isEnding: () => worker.checkpoint.graceSeconds !== undefined,
+      onUnknown: () => this.terminateUnassigned(entry),
       onFinished: () => void this.finish(uid),
     });
-    const entry: Entry = { worker, reporter, kept: Promise.resolve() };
+    const entry: Entry = { worker, reporter, saved: Promise.resolve() };
     this.entries.set(uid, entry);
     return entry;
   }
 
   /** Terminates a pod that was deleted or is now bound to another node. */
-  private unknown(entry: Entry): void {
+  private terminateUnassigned(entry: Entry): void {
     const { worker } = entry;
     // Acts only once, although every later report of the terminating pod gets the same reply.
     if (this.unwanted.has(worker)) return;
     this.unwanted.add(worker);
     const graceSeconds = worker.pod.spec?.terminationGracePeriodSeconds ?? 30;
     // The checkpoint lets a restarted agent finish the termination. The pod terminates even if the write fails.
-    void this.keep(entry, { graceSeconds }).catch(() => {});
+    void this.save(entry, { graceSeconds }).catch(() => {});
     worker.stop(graceSeconds);
   }
 
-  private gone(uid: string): void {
-    this.promises.release(uid);
+  private onGone(uid: string): void {
+    this.reservations.release(uid);
     if (this.isQuiet) void this.finish(uid);
   }
 
@@ -243,7 +243,7 @@ export class Roster {
     const { trace } = this.node;
     await this.entries
       .get(uid)
-      ?.worker.forget()
+      ?.worker.removeCheckpoint()
       .catch((error: unknown) => {
         // A restarted agent will find the stop request in the file and report the removal again.
         trace.log('warn', 'failed to remove the file of a deleted pod', { pod: uid, error: String(error) });
@@ -255,11 +255,11 @@ export class Roster {
     const entry = this.entries.get(uid);
     if (!entry) return;
     this.entries.delete(uid);
-    entry.worker.leave();
+    entry.worker.detach();
     entry.reporter.stop();
-    this.promises.release(uid);
-    this.remember(uid, {
-      fence: Math.max(entry.worker.kept.fence, this.seen.get(uid)?.fence ?? 0),
+    this.reservations.release(uid);
+    this.recordFence(uid, {
+      fence: Math.max(entry.worker.checkpoint.fence, this.seen.get(uid)?.fence ?? 0),
       isGone: true,
     });
     for (const [id, owner] of this.owners) if (owner === entry.worker) this.owners.delete(id);
@@ -267,7 +267,7 @@ export class Roster {
   }
 
   /** Rejects a stale fence. Returns the previous record. */
-  private checkFence(uid: string, fence: number): Seen | undefined {
+  private checkFence(uid: string, fence: number): FenceRecord | undefined {
     const known = this.seen.get(uid);
     if (known && fence < known.fence) {
       throw new TroupeError(
@@ -275,14 +275,14 @@ export class Roster {
         `fence ${fence} is lower than ${known.fence}, which was seen for pod ${uid}`,
       );
     }
-    if (!known?.isGone) this.remember(uid, { fence, isGone: false });
+    if (!known?.isGone) this.recordFence(uid, { fence, isGone: false });
     return known;
   }
 
   /** Records a fence. Above the limit, the oldest record of a pod that is no longer on this node is dropped. */
-  private remember(uid: string, seen: Seen): void {
+  private recordFence(uid: string, record: FenceRecord): void {
     this.seen.delete(uid);
-    this.seen.set(uid, seen);
+    this.seen.set(uid, record);
     if (this.seen.size <= this.node.limits.tombstones) return;
     for (const old of this.seen.keys()) {
       if (this.entries.has(old)) continue;

@@ -5,7 +5,7 @@ import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { NamespaceModes, PortMapping, SandboxConfig, SeccompProfile } from '../../ports/runtime.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
-import { dnsOf } from './dns.ts';
+import { podDnsOf } from './dns.ts';
 import { kernelHostname } from './hostname.ts';
 import { sysctlsOf } from './sysctls.ts';
 
@@ -53,7 +53,7 @@ export function sandboxConfig(scope: NodeScope, pod: Pod, attempt: number, fence
     attempt,
     hostname: spec.hostNetwork ? '' : kernelHostname(pod, scope.resolver.clusterDomain),
     logDirectory: scope.files.absolute(logFolderOf(pod)),
-    dns: dnsOf(scope.resolver, pod).dns,
+    dns: podDnsOf(scope.resolver, pod).dns,
     portMappings: spec.hostNetwork ? [] : portMappings(pod),
     labels: { ...metadata.labels, ...podLabels(scope, pod) },
     annotations: { ...metadata.annotations, [ANNOTATION.fence]: String(fence) },

@@ -11,7 +11,7 @@ import { timestamp } from '../../../../schemas/time.ts';
 import type { State } from '../../../kernel/activation/step.ts';
 import type { ContainerContext } from '../container/run.ts';
 import { containerStatusOf } from '../container/status.ts';
-import { conditionsOf, disruption, endOf, hasRun, type Phase, type Statuses } from './conditions.ts';
+import { podConditionsOf, disruptionCondition, lastTermination, hasRun, type Phase, type PodContainerStatuses } from './conditions.ts';
 import type { PodContext, PodFailure } from './events.ts';
 
 export interface PodView {
@@ -37,7 +37,7 @@ export function podStatusOf(view: PodView): PodStatus {
     init: before.filter((_, index) => !isSidecar(initContainers[index]!)),
     sidecars: before.filter((_, index) => isSidecar(initContainers[index]!)),
   };
-  const phase = context.failure ? 'Failed' : phaseOf(spec, statuses, isOver(view));
+  const phase = context.failure ? 'Failed' : phaseOf(spec, statuses, isTerminating(view));
   const { generation } = view.pod.metadata;
   const { isDisruption = false, ...failure }: Partial<PodFailure> = context.failure ?? {};
   const ips = context.sandbox?.ips ?? [];
@@ -46,8 +46,8 @@ export function podStatusOf(view: PodView): PodStatus {
     phase,
     ...(generation ? { observedGeneration: generation } : {}),
     conditions: [
-      ...conditionsOf(view, phase, statuses, !isOver(view) && context.sandbox !== undefined),
-      ...(isDisruption ? [disruption(view, failure.message ?? '')] : []),
+      ...podConditionsOf(view, phase, statuses, !isTerminating(view) && context.sandbox !== undefined),
+      ...(isDisruption ? [disruptionCondition(view, failure.message ?? '')] : []),
     ],
     hostIP: view.hostIP,
     hostIPs: [{ ip: view.hostIP }],
@@ -66,7 +66,7 @@ export function podStatusOf(view: PodView): PodStatus {
 }
 
 /** True if no more containers will be started. */
-function isOver({ state }: PodView): boolean {
+function isTerminating({ state }: PodView): boolean {
   return state.context.graceSeconds !== undefined || state.value === 'ended';
 }
 
@@ -79,18 +79,18 @@ function statusesOf(view: PodView, containers: readonly Container[], placeholder
 /**
  * kubelet's rules, in the same order. A sidecar keeps a pod running but does not affect whether it succeeds or fails.
  */
-function phaseOf(spec: PodSpec, { init, sidecars, main }: Statuses, over: boolean): Phase {
+function phaseOf(spec: PodSpec, { init, sidecars, main }: PodContainerStatuses, terminating: boolean): Phase {
   const policy = spec.restartPolicy ?? 'Always';
-  const pendingInit = init.filter((status) => endOf(status)?.exitCode !== 0);
-  const failedInit = pendingInit.some((status) => (endOf(status)?.exitCode ?? 0) !== 0);
-  if (failedInit && (policy === 'Never' || over)) return 'Failed';
+  const pendingInit = init.filter((status) => lastTermination(status)?.exitCode !== 0);
+  const failedInit = pendingInit.some((status) => (lastTermination(status)?.exitCode ?? 0) !== 0);
+  if (failedInit && (policy === 'Never' || terminating)) return 'Failed';
   const isInitializing = pendingInit.length > 0 || sidecars.some(({ started }) => !started);
-  if (isInitializing && !over && !main.some(hasRun)) return 'Pending';
+  if (isInitializing && !terminating && !main.some(hasRun)) return 'Pending';
   const running = [...sidecars, ...main].some(({ state }) => state?.running !== undefined);
   const waiting = main.filter((status) => status.state?.waiting !== undefined);
-  if (waiting.some((status) => !endOf(status))) return 'Pending';
+  if (waiting.some((status) => !lastTermination(status))) return 'Pending';
   if (running) return 'Running';
-  if (!over && (policy === 'Always' || waiting.length > 0)) return 'Running';
-  if (main.every((status) => endOf(status)?.exitCode === 0)) return 'Succeeded';
-  return policy === 'Never' || over ? 'Failed' : 'Running';
+  if (!terminating && (policy === 'Always' || waiting.length > 0)) return 'Running';
+  if (main.every((status) => lastTermination(status)?.exitCode === 0)) return 'Succeeded';
+  return policy === 'Never' || terminating ? 'Failed' : 'Running';
 }

@@ -21,19 +21,19 @@ const SAFE = new Set([
 /** The pod's sysctls by name, with slash separators converted to dots. */
 export function sysctlsOf(spec: PodSpec): Record<string, string> {
   const entries = spec.securityContext?.sysctls ?? [];
-  return Object.fromEntries(entries.map(({ name, value }) => [dotted(name), value]));
+  return Object.fromEntries(entries.map(({ name, value }) => [toDotNotation(name), value]));
 }
 
 /** Returns kubelet's rejection if the pod sets a forbidden sysctl. */
 export function forbiddenSysctl(spec: PodSpec): PodFailure | undefined {
-  const why = Object.keys(sysctlsOf(spec))
-    .map((name) => problemOf(name, spec))
+  const rejection = Object.keys(sysctlsOf(spec))
+    .map((name) => sysctlError(name, spec))
     .find((problem) => problem !== undefined);
-  if (why === undefined) return undefined;
-  return { reason: 'SysctlForbidden', message: `Pod was rejected: forbidden sysctl: ${why}` };
+  if (rejection === undefined) return undefined;
+  return { reason: 'SysctlForbidden', message: `Pod was rejected: forbidden sysctl: ${rejection}` };
 }
 
-function problemOf(name: string, { hostNetwork, hostIPC }: PodSpec): string | undefined {
+function sysctlError(name: string, { hostNetwork, hostIPC }: PodSpec): string | undefined {
   if (!SAFE.has(name)) return `"${name}" not allowlisted`;
   if (hostNetwork && name.startsWith('net.')) return `"${name}" not allowed with host net enabled`;
   if (hostIPC && name.startsWith('kernel.shm')) return `"${name}" not allowed with host ipc enabled`;
@@ -41,7 +41,7 @@ function problemOf(name: string, { hostNetwork, hostIPC }: PodSpec): string | un
 }
 
 /** If the first separator is a slash, slashes are the separators and dots are part of the components. */
-function dotted(name: string): string {
+function toDotNotation(name: string): string {
   const slash = name.indexOf('/');
   const dot = name.indexOf('.');
   if (slash < 0 || (dot >= 0 && dot < slash)) return name;

@@ -5,7 +5,7 @@ import { PodVolumes } from '../volumes/pod-volumes.ts';
 import { evict } from './eviction.ts';
 import type { PodWorker } from './worker.ts';
 
-export function volumesOf(worker: PodWorker): PodVolumes {
+export function createPodVolumes(worker: PodWorker): PodVolumes {
   return new PodVolumes({
     node: worker.node,
     pod: () => worker.pod,

@@ -1,30 +1,30 @@
 // The worker of one pod on this node: runs the pod machine and its container machines, routes events between them, and
 // reports changes. The machines make all decisions.
 
-import { sharedEnding } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/ending.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodStatus } from '../../../../schemas/pod/pod-status.ts';
 import { Cell } from '../../../kernel/activation/cell.ts';
 import type { State } from '../../../kernel/activation/step.ts';
 import type { SandboxConfig } from '../../ports/runtime.ts';
-import type { Health } from '../container/run.ts';
+import type { ProbeResults } from '../container/run.ts';
 import type { ContainerUnit, UnitScope } from '../container/unit.ts';
-import { RememberedReferences } from '../references/remembered.ts';
+import { CachedReferences } from '../references/remembered.ts';
 import { type NodeScope, podStepper } from '../scope.ts';
-import { liveId } from '../streams/targets.ts';
+import { runningContainerId } from '../streams/targets.ts';
 import type { PodVolumes } from '../volumes/pod-volumes.ts';
 import { mountedVolumes } from '../volumes/sources.ts';
 import { containerOf, ephemeralOf, fieldPathOf, podSettings } from './containers.ts';
-import { placeOf } from './downward.ts';
+import { downwardContextOf } from './downward.ts';
 import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
-import type { FoundPod } from './found.ts';
-import { KeptFile, type KeptPod } from './kept.ts';
+import type { RuntimePodState } from './found.ts';
+import { PodCheckpointFile, type PodCheckpoint } from './kept.ts';
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import { podStatusOf } from './status.ts';
-import { PodUnits, type UnitsHome } from './units.ts';
-import { mountsFor, volumesOf } from './volumes.ts';
+import { PodUnits, type ContainerOwner } from './units.ts';
+import { mountsFor, createPodVolumes } from './volumes.ts';
 
 export interface WorkerEvents {
   /** `settled` is true if no transition is in progress, so the status can be reported immediately. */
@@ -37,37 +37,37 @@ export interface WorkerEvents {
   sandboxId(id: string): void;
 }
 
-export class PodWorker implements UnitsHome {
+export class PodWorker implements ContainerOwner {
   readonly node: NodeScope;
-  private readonly references: RememberedReferences;
+  private readonly references: CachedReferences;
   readonly sandboxes = new Set<string>();
   /** Called after every change. */
   readonly listeners = new Set<() => void>();
   private readonly events: WorkerEvents;
-  private ending: AbortController | undefined;
+  private abortController: AbortController | undefined;
   isOver: boolean;
-  hasLeft = false;
+  isDetached = false;
   /** The pod has terminated, and its containers and logs are removed. */
   hasRemovedContainers = false;
   /** The pod has terminated, and its sandbox and volumes are released. */
   isReleased = false;
   private readonly units = new PodUnits(this);
   private readonly cell: Cell<PodContext>;
-  private before: PodStatus | undefined;
+  private lastStatus: PodStatus | undefined;
   private config: SandboxConfig | undefined;
-  private readonly file: KeptFile;
+  private readonly file: PodCheckpointFile;
   readonly volumes: PodVolumes;
 
-  constructor(node: NodeScope, kept: KeptPod, events: WorkerEvents) {
+  constructor(node: NodeScope, checkpoint: PodCheckpoint, events: WorkerEvents) {
     this.node = node;
-    this.references = new RememberedReferences(node.references);
-    this.file = new KeptFile(node.files, kept);
+    this.references = new CachedReferences(node.references);
+    this.file = new PodCheckpointFile(node.files, checkpoint);
     this.events = events;
-    this.isOver = kept.ended !== undefined;
-    this.volumes = volumesOf(this);
+    this.isOver = checkpoint.ended !== undefined;
+    this.volumes = createPodVolumes(this);
     this.cell = new Cell<PodContext>({
       stepper: podStepper,
-      context: { settings: podSettings(kept.pod), failure: kept.ended?.failure },
+      context: { settings: podSettings(checkpoint.pod), failure: checkpoint.ended?.failure },
       clock: node.clock,
       trace: node.trace,
       perform: (effect) => performPod(effect, this),
@@ -78,12 +78,12 @@ export class PodWorker implements UnitsHome {
     });
   }
 
-  get kept(): KeptPod {
+  get checkpoint(): PodCheckpoint {
     return this.file.current;
   }
 
   get pod(): Pod {
-    return this.kept.pod;
+    return this.checkpoint.pod;
   }
 
   get uid(): string {
@@ -92,9 +92,9 @@ export class PodWorker implements UnitsHome {
 
   /** Aborted when the agent detaches from the pod. Created lazily, since few pods need it. */
   get signal(): AbortSignal {
-    this.ending ??= sharedEnding();
-    if (this.hasLeft) this.ending.abort();
-    return this.ending.signal;
+    this.abortController ??= sharedAbortController();
+    if (this.isDetached) this.abortController.abort();
+    return this.abortController.signal;
   }
 
   get state(): State<PodContext> {
@@ -102,7 +102,7 @@ export class PodWorker implements UnitsHome {
   }
 
   get reportedPhase(): string | undefined {
-    return this.before?.phase;
+    return this.lastStatus?.phase;
   }
 
   get isGone(): boolean {
@@ -116,8 +116,8 @@ export class PodWorker implements UnitsHome {
   /** Applies the fields that can change in a running pod: images, the deadline and ephemeral containers. */
   async update(pod: Pod): Promise<void> {
     const before = this.pod;
-    await this.keep({ pod });
-    if (this.hasLeft) return;
+    await this.updateCheckpoint({ pod });
+    if (this.isDetached) return;
     this.config = undefined;
     if (mountedVolumes(pod).length > mountedVolumes(before).length) this.volumes.invalidate();
     for (const unit of this.containers) unit.update(containerOf(pod, unit.name));
@@ -127,24 +127,24 @@ export class PodWorker implements UnitsHome {
   }
 
   /** Resumes the pod from its state in the runtime. */
-  adopt(found: FoundPod): void {
+  adopt(found: RuntimePodState): void {
     const containers = new Map(found.containers);
-    for (const [name, runs] of Object.entries(this.kept.removedRuns ?? {})) {
+    for (const [name, runs] of Object.entries(this.checkpoint.removedRuns ?? {})) {
       containers.set(name, { runs, strikes: 0 });
     }
-    this.units.remember(containers, found.earlier);
-    for (const id of found.sandboxes) this.madeSandbox(id);
-    const ready = found.ready || this.kept.ended !== undefined;
+    this.units.setAdoptable(containers, found.earlier);
+    for (const id of found.sandboxes) this.addSandbox(id);
+    const ready = found.ready || this.checkpoint.ended !== undefined;
     // With `restartPolicy: Never`, the sandbox is not replaced once a container has run in it.
     const mustReplace = !ready && (this.pod.spec?.restartPolicy !== 'Never' || found.containers.size === 0);
-    this.isOver = this.kept.ended !== undefined || (!ready && !mustReplace);
-    if (mustReplace) this.units.forgetFound();
+    this.isOver = this.checkpoint.ended !== undefined || (!ready && !mustReplace);
+    if (mustReplace) this.units.discardAdoptable();
     else if (!this.isOver) void this.volumes.resume();
     // The machine of a failed pod starts no containers, so it would not adopt their statuses.
-    if (this.kept.ended?.failure) for (const name of containers.keys()) this.units.start(name);
+    if (this.checkpoint.ended?.failure) for (const name of containers.keys()) this.units.start(name);
     const isInitialized = this.pod.spec!.containers.some(({ name }) => containers.has(name));
     this.cell.send({ type: 'pod.adopted', sandbox: found.sandbox, ready, mustReplace, isInitialized });
-    if (this.kept.graceSeconds !== undefined) this.stop(this.kept.graceSeconds, this.kept.stopBy);
+    if (this.checkpoint.graceSeconds !== undefined) this.stop(this.checkpoint.graceSeconds, this.checkpoint.stopBy);
   }
 
   /** `by` is the termination deadline from an earlier stop request, if any. */
@@ -159,12 +159,12 @@ export class PodWorker implements UnitsHome {
   }
 
   /** Stops managing the pod and leaves it running. Called when the agent stops. */
-  leave(): void {
-    this.hasLeft = true;
-    this.ending?.abort();
-    this.volumes.leave();
+  detach(): void {
+    this.isDetached = true;
+    this.abortController?.abort();
+    this.volumes.stopWatching();
     this.cell.stop();
-    this.units.leave();
+    this.units.detach();
   }
 
   unit(name: string): ContainerUnit | undefined {
@@ -197,21 +197,21 @@ export class PodWorker implements UnitsHome {
 
   /** Drops the containers before the sandbox is replaced. */
   forgetContainers(): Promise<void> {
-    return this.units.forget();
+    return this.units.resetForNewSandbox();
   }
 
-  madeSandbox(id: string): void {
+  addSandbox(id: string): void {
     this.sandboxes.add(id);
     this.events.sandboxId(id);
   }
 
-  lostSandbox(id: string): void {
+  removeSandbox(id: string): void {
     this.sandboxes.delete(id);
   }
 
   sandboxConfig(attempt: number): SandboxConfig {
     if (this.config?.attempt !== attempt) {
-      this.config = sandboxConfig(this.node, this.pod, attempt, this.kept.fence);
+      this.config = sandboxConfig(this.node, this.pod, attempt, this.checkpoint.fence);
     }
     return this.config;
   }
@@ -221,17 +221,17 @@ export class PodWorker implements UnitsHome {
   }
 
   /** Stores that the pod has terminated, so that a restarted agent does not run it again. */
-  async keepEnd(): Promise<void> {
-    if (this.kept.ended) return;
-    await this.keep({ ended: { failure: this.state.context.failure } });
+  async checkpointTermination(): Promise<void> {
+    if (this.checkpoint.ended) return;
+    await this.updateCheckpoint({ ended: { failure: this.state.context.failure } });
   }
 
-  keep(change: Partial<KeptPod>): Promise<void> {
+  updateCheckpoint(change: Partial<PodCheckpoint>): Promise<void> {
     return this.file.change(() => change);
   }
 
   /** Removes the pod's checkpoint, so that a restarted agent does not adopt it. */
-  forget(): Promise<void> {
+  removeCheckpoint(): Promise<void> {
     return this.file.remove();
   }
 
@@ -245,32 +245,32 @@ export class PodWorker implements UnitsHome {
   }
 
   status(): PodStatus {
-    const { kept, node, pod, state, before } = this;
+    const { checkpoint, node, pod, state, lastStatus: before } = this;
     const now = node.clock.now();
-    this.before = podStatusOf({
+    this.lastStatus = podStatusOf({
       pod,
       state,
       containers: this.units.states(),
-      startedAt: kept.startedAt,
+      startedAt: checkpoint.startedAt,
       hostIP: node.hostIP,
       now,
       before,
     });
-    return this.before;
+    return this.lastStatus;
   }
 
   /** Results are only stored for containers with a startup probe, readiness probe or postStart hook. */
-  takeHealth({ name, startupProbe, readinessProbe, lifecycle }: Container, health: Health): void {
+  onProbeResults({ name, startupProbe, readinessProbe, lifecycle }: Container, health: ProbeResults): void {
     if (health.started) this.cell.send({ type: 'container.started', name });
     if (!startupProbe && !readinessProbe && !lifecycle?.postStart) return;
     this.file
-      .takeHealth(name, health)
+      .saveHealth(name, health)
       .catch((error: unknown) =>
         this.node.trace.log('warn', 'failed to save probe results', { pod: this.uid, error: String(error) }),
       );
   }
 
-  ended(name: string, ok: boolean): void {
+  onContainerTerminated(name: string, ok: boolean): void {
     if (ephemeralOf(this.pod, name)) return;
     this.cell.send({ type: 'container.ended', name, ok, at: this.node.clock.now() });
   }
@@ -285,18 +285,18 @@ export class PodWorker implements UnitsHome {
     return {
       node,
       pod,
-      fence: this.kept.fence,
+      fence: this.checkpoint.fence,
       sandboxId: sandbox?.id ?? '',
       sandbox: this.sandboxConfig(attempt),
-      place: placeOf(this.node, this.pod, sandbox?.ips ?? []),
+      place: downwardContextOf(this.node, this.pod, sandbox?.ips ?? []),
       references: this.references,
-      runningId: (other: string) => liveId(this, other),
+      runningId: (other: string) => runningContainerId(this, other),
       address: (pod.spec?.hostNetwork ? undefined : sandbox?.ips[0]) ?? node.hostIP,
       note: (type: 'Normal' | 'Warning', reason: string, message: string) =>
         this.note(type, reason, message, name),
-      ended: (ok: boolean) => this.ended(name, ok),
-      protect: () => node.protect?.(this),
-      folder: () => node.files.makeDirectory(`${logFolderOf(pod)}/${name}`),
+      onTerminated: (ok: boolean) => this.onContainerTerminated(name, ok),
+      awaitNetworkPolicies: () => node.protect?.(this),
+      ensureFolder: () => node.files.makeDirectory(`${logFolderOf(pod)}/${name}`),
       mounts: mountsFor(this, containerOf(pod, name)),
     };
   }
@@ -307,7 +307,7 @@ export class PodWorker implements UnitsHome {
     for (const listener of this.listeners) listener();
     const { value } = state;
     this.events.changed(
-      value === 'gone' || ((value === 'running' || value === 'ended') && !this.units.isPassing),
+      value === 'gone' || ((value === 'running' || value === 'ended') && !this.units.isInTransition),
     );
   }
 }

@@ -35,20 +35,20 @@ export type ProbeEvent =
   | { type: 'probe.failed'; output: string }
   | { type: 'effect.failed'; message: string };
 
-interface Judgement {
+interface ThresholdResult {
   readonly row: number;
   readonly verdict: boolean | undefined;
 }
 
 /** Applies one more result to the thresholds. Pure. */
-export function judge({ settings, last, row, verdict }: ProbeContext, ok: boolean): Judgement {
+export function applyThresholds({ settings, last, row, verdict }: ProbeContext, ok: boolean): ThresholdResult {
   const next = ok === last ? row + 1 : 1;
   const enough = next >= (ok ? settings.successes : settings.failures);
   return { row: next, verdict: enough ? ok : verdict };
 }
 
 /** A startup probe is finished once it has an overall result, and a liveness probe once it has failed. */
-function endsWith({ settings }: ProbeContext, verdict: boolean | undefined): boolean {
+function isFinalResult({ settings }: ProbeContext, verdict: boolean | undefined): boolean {
   if (settings.name === 'startup') return verdict !== undefined;
   return settings.name === 'liveness' && verdict === false;
 }
@@ -69,19 +69,19 @@ export const probeMachine = setup({
     ask: effect(),
     noteFailure: effect() as (arg: unknown, params: { output: string; isUnknown: boolean }) => void,
     turn: effect() as (arg: unknown, params: { ok: boolean }) => void,
-    asks: assign({ isAsking: true, isLate: false }),
-    isHeard: assign({ isAsking: false }),
-    runLate: assign({ isLate: true }),
-    take: enqueueActions(({ context, event, enqueue }) => {
+    setInFlight: assign({ isAsking: true, isLate: false }),
+    clearInFlight: assign({ isAsking: false }),
+    setLate: assign({ isLate: true }),
+    applyResult: enqueueActions(({ context, event, enqueue }) => {
       const { ok, output } = eventOf(event, 'probe.answered');
-      const { row, verdict } = judge(context, ok);
+      const { row, verdict } = applyThresholds(context, ok);
       enqueue.assign({ last: ok, row, verdict, isAsking: false });
       if (!ok) enqueue(ownEffect({ type: 'noteFailure', params: { output, isUnknown: false } }));
       if (verdict !== undefined && verdict !== context.verdict) {
         enqueue(ownEffect({ type: 'turn', params: { ok: verdict } }));
       }
     }),
-    noteUnknown: enqueueActions(({ event, enqueue }) => {
+    recordUnknown: enqueueActions(({ event, enqueue }) => {
       const output = 'output' in event ? event.output : event.message;
       enqueue(ownEffect({ type: 'noteFailure', params: { output, isUnknown: true } }));
     }),
@@ -90,7 +90,7 @@ export const probeMachine = setup({
     isAsking: ({ context }) => context.isAsking,
     isLate: ({ context }) => context.isLate,
     isLast: ({ context, event }) =>
-      endsWith(context, judge(context, eventOf(event, 'probe.answered').ok).verdict),
+      isFinalResult(context, applyThresholds(context, eventOf(event, 'probe.answered').ok).verdict),
   },
   delays: {
     delay: ({ context }) => context.settings.delayMs,
@@ -104,24 +104,24 @@ export const probeMachine = setup({
     waiting: { tags: 'settled', after: { delay: 'probing' } },
     probing: {
       tags: 'settled',
-      entry: ['asks', 'ask'],
+      entry: ['setInFlight', 'ask'],
       after: {
         period: [
-          { guard: 'isAsking', actions: 'runLate' },
+          { guard: 'isAsking', actions: 'setLate' },
           { target: 'probing', reenter: true },
         ],
       },
       on: {
         'probe.answered': [
-          { guard: 'isLast', target: 'over', actions: 'take' },
-          { guard: 'isLate', target: 'probing', reenter: true, actions: 'take' },
-          { actions: 'take' },
+          { guard: 'isLast', target: 'over', actions: 'applyResult' },
+          { guard: 'isLate', target: 'probing', reenter: true, actions: 'applyResult' },
+          { actions: 'applyResult' },
         ],
         'probe.failed': [
-          { guard: 'isLate', target: 'probing', reenter: true, actions: 'noteUnknown' },
-          { actions: ['isHeard', 'noteUnknown'] },
+          { guard: 'isLate', target: 'probing', reenter: true, actions: 'recordUnknown' },
+          { actions: ['clearInFlight', 'recordUnknown'] },
         ],
-        'effect.failed': [{ guard: 'isLate', target: 'probing', reenter: true }, { actions: 'isHeard' }],
+        'effect.failed': [{ guard: 'isLate', target: 'probing', reenter: true }, { actions: 'clearInFlight' }],
       },
     },
     over: { type: 'final' },

@@ -6,12 +6,12 @@ import type { Probe } from '../../../../schemas/pod/probe.ts';
 import { Cell } from '../../../kernel/activation/cell.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
 import { probeStepper } from '../scope.ts';
-import { leftOf } from '../time-left.ts';
-import { askContainer, type Respondent } from './ask.ts';
+import { timeLeftMs } from '../time-left.ts';
+import { runProbe, type ProbeTarget } from './ask.ts';
 import type { ProbeContext, ProbeName } from './machine.ts';
 
 /** The run of a container to probe. */
-export interface Watched {
+export interface ProbedRun {
   readonly id: string;
   readonly startedAt: number;
   /** The startup probe has succeeded, or there is none. */
@@ -22,7 +22,7 @@ export interface Watched {
 }
 
 export interface ProbesOptions {
-  whom(id: string): Respondent;
+  targetOf(id: string): ProbeTarget;
   onVerdict(name: ProbeName, ok: boolean): void;
   note(type: 'Normal' | 'Warning', reason: string, message: string): void;
 }
@@ -39,17 +39,17 @@ export class Probes {
   }
 
   /** Starts probing this run. Idempotent. */
-  watch(run: Watched): void {
+  watch(run: ProbedRun): void {
     if (run.id !== this.id) this.stop();
     this.id = run.id;
-    const whom = this.options.whom(run.id);
-    const { startupProbe, livenessProbe, readinessProbe } = whom.container;
+    const target = this.options.targetOf(run.id);
+    const { startupProbe, livenessProbe, readinessProbe } = target.container;
     if (!run.started) {
-      if (startupProbe) this.add('startup', startupProbe, whom, run);
+      if (startupProbe) this.add('startup', startupProbe, target, run);
       return;
     }
-    if (livenessProbe) this.add('liveness', livenessProbe, whom, run);
-    if (readinessProbe) this.add('readiness', readinessProbe, whom, run);
+    if (livenessProbe) this.add('liveness', livenessProbe, target, run);
+    if (readinessProbe) this.add('readiness', readinessProbe, target, run);
   }
 
   stop(): void {
@@ -58,11 +58,11 @@ export class Probes {
     this.id = '';
   }
 
-  private add(name: ProbeName, probe: Probe, whom: Respondent, run: Watched): void {
+  private add(name: ProbeName, probe: Probe, target: ProbeTarget, run: ProbedRun): void {
     if (this.cells.has(name)) return;
-    const { clock, trace } = whom.node;
+    const { clock, trace } = target.node;
     const periodMs = (probe.periodSeconds || 10) * 1_000;
-    const initialMs = leftOf((probe.initialDelaySeconds ?? 0) * 1_000, run.startedAt, clock.now());
+    const initialMs = timeLeftMs((probe.initialDelaySeconds ?? 0) * 1_000, run.startedAt, clock.now());
     const spreadMs = run.isAdopted ? hashOf(`${run.id}/${name}`) % periodMs : 0;
     const settings = {
       name,
@@ -76,7 +76,7 @@ export class Probes {
       context: { settings, verdict: { startup: undefined, liveness: true, readiness: run.ready }[name] },
       clock,
       trace,
-      perform: (effect) => this.perform(effect, name, probe, whom),
+      perform: (effect) => this.perform(effect, name, probe, target),
     });
     this.cells.set(name, cell);
   }
@@ -85,14 +85,14 @@ export class Probes {
     { type, params }: Effect,
     name: ProbeName,
     probe: Probe,
-    whom: Respondent,
+    target: ProbeTarget,
   ): Promise<AnyEventObject | undefined> {
     const { note, onVerdict } = this.options;
     const title = `${TITLES[name]} probe`;
     if (type === 'ask') {
-      const { warning, ...answer } = await askContainer(whom, probe);
+      const { warning, ...result } = await runProbe(target, probe);
       if (warning) note('Warning', 'ProbeWarning', `${title} warning: ${warning}`);
-      return answer;
+      return result;
     }
     if (type === 'turn') onVerdict(name, (params as { ok: boolean }).ok);
     else {

@@ -8,9 +8,9 @@ import type { NodeCapacity } from '../resources/promises.ts';
 import type { MachineUse } from '../resources/usage.ts';
 
 /** The Kubernetes default for pods per node. */
-export const MOST_PODS = 110;
+export const MAX_PODS = 110;
 
-export interface MachineFacts {
+export interface MachineInfo {
   readonly hostname: string;
   readonly info: Partial<NodeInfo>;
   readonly capacity: NodeCapacity;
@@ -21,22 +21,22 @@ export interface MachineFacts {
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm' };
 
 /** `nodeIp` selects one of the machine's addresses. Errors: `SETUP` if the machine does not have it. */
-export async function machineFacts(nodeIp?: string): Promise<MachineFacts> {
+export async function readMachineInfo(nodeIp?: string): Promise<MachineInfo> {
   const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
   if (problem) throw new TroupeError('SETUP', `node IP: "${nodeIp}" ${problem}`);
-  const machineID = await textOf('/etc/machine-id');
+  const machineID = await readText('/etc/machine-id');
   return {
     hostname: hostname(),
     info: {
       architecture: ARCHITECTURES[arch()] ?? arch(),
-      bootID: await textOf('/proc/sys/kernel/random/boot_id'),
+      bootID: await readText('/proc/sys/kernel/random/boot_id'),
       kernelVersion: release(),
       machineID,
       osImage: await osImage(),
-      systemUUID: (await textOf('/sys/class/dmi/id/product_uuid')) || machineID,
+      systemUUID: (await readText('/sys/class/dmi/id/product_uuid')) || machineID,
     },
-    capacity: { cpuMillis: availableParallelism() * 1_000, memoryBytes: totalmem(), pods: MOST_PODS },
-    address: nodeIp ?? addressOf(await ipv4Routes()),
+    capacity: { cpuMillis: availableParallelism() * 1_000, memoryBytes: totalmem(), pods: MAX_PODS },
+    address: nodeIp ?? defaultAddress(await ipv4Routes()),
   };
 }
 
@@ -45,12 +45,12 @@ const TICKS = 100;
 
 /** The machine's CPU and memory usage, or undefined if /proc does not report it. */
 export async function machineUse(): Promise<MachineUse | undefined> {
-  const [stat, memory] = await Promise.all([textOf('/proc/stat'), textOf('/proc/meminfo')]);
-  return machineUseOf(stat, memory);
+  const [stat, memory] = await Promise.all([readText('/proc/stat'), readText('/proc/meminfo')]);
+  return parseMachineUse(stat, memory);
 }
 
 /** Parses the contents of /proc/stat and /proc/meminfo. */
-export function machineUseOf(stat: string, memory: string): MachineUse | undefined {
+export function parseMachineUse(stat: string, memory: string): MachineUse | undefined {
   const [user, nice, system, , , irq, softirq, steal] = (/^cpu +(.*)$/m.exec(stat)?.[1] ?? '')
     .split(' ')
     .map(Number);
@@ -114,7 +114,7 @@ export function nodeIpProblem(address: string): string | undefined {
 }
 
 /** The address of the interface with the default route, or else the first non-loopback address. */
-function addressOf(routes: readonly Route[]): string {
+function defaultAddress(routes: readonly Route[]): string {
   const all = networkInterfaces();
   const outward = routes.find(({ dst }) => dst === 'default');
   if (outward?.prefsrc) return outward.prefsrc;
@@ -127,10 +127,10 @@ function addressOf(routes: readonly Route[]): string {
 }
 
 async function osImage(): Promise<string> {
-  const text = await textOf('/etc/os-release');
+  const text = await readText('/etc/os-release');
   return /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(text)?.[1] ?? 'Linux';
 }
 
-async function textOf(path: string): Promise<string> {
+async function readText(path: string): Promise<string> {
   return (await readFile(path, 'utf8').catch(() => '')).trim();
 }

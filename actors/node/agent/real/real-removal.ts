@@ -11,20 +11,20 @@ import { containerdPaths } from '../../drivers/runtime/containerd-config.ts';
 import { removeContainerd } from '../../drivers/runtime/containerd-removal.ts';
 import { connectCri } from '../../drivers/runtime/cri.ts';
 import { systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
-import { madeVolumes, openStorage } from '../../drivers/storage/real.ts';
-import { freeDevices } from '../../drivers/storage/real-images.ts';
+import { provisionedVolumes, openStorage } from '../../drivers/storage/real.ts';
+import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import type { Container } from '../../ports/runtime-types.ts';
-import { type KeptPod, readAllKept } from '../pod/kept.ts';
+import { type PodCheckpoint, readCheckpoints } from '../pod/kept.ts';
 import { LABEL } from '../scope.ts';
-import { takeOffVolumes } from '../storage/take-off.ts';
+import { tearDownVolumes } from '../storage/take-off.ts';
 
 /** Maximum grace period of a container when its node is removed. */
-const MOST_GRACE_SECONDS = 5;
+const MAX_GRACE_SECONDS = 5;
 /** Timeout of each volume operation during removal. */
 const UNMOUNT_MS = 10_000;
 
-export interface RealNodePlace {
+export interface RealNodeLocation {
   /** The agent's directory. It contains those of containerd and the pod network. */
   readonly directory: string;
   readonly cluster: string;
@@ -35,7 +35,7 @@ export interface RealNodePlace {
   readonly criSocket?: string;
 }
 
-export interface RemovalOptions extends RealNodePlace {
+export interface RemovalOptions extends RealNodeLocation {
   readonly clock: Clock;
   readonly keepImages?: boolean;
   readonly log?: (line: string) => void;
@@ -57,14 +57,14 @@ export function realNodePaths(directory: string) {
 export async function removeRealNode(options: RemovalOptions): Promise<void> {
   const { directory, bridge, cgroupRoot, criSocket, clock, log } = options;
   const paths = realNodePaths(directory);
-  await endContainers(options);
+  await stopContainers(options);
   if (criSocket === undefined) {
     await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
     await removePodNetwork({ directory: paths.cni, bridge });
     await removeMounts(options);
     return;
   }
-  await removeForeignPods(criSocket, options);
+  await removePodsFromRuntime(criSocket, options);
   await removeCgroup(cgroupRoot);
   await systemdCgroups().remove(cgroupRoot);
   await removeMounts(options);
@@ -83,20 +83,20 @@ async function removeMounts({ directory, clock, log }: RemovalOptions): Promise<
       clock,
       trace: silentTrace,
     });
-    await takeOffVolumes({ files, machine, clock, withinMs: UNMOUNT_MS, log });
+    await tearDownVolumes({ files, machine, clock, withinMs: UNMOUNT_MS, log });
     machine.close();
   }
   await removeVolumes(paths.volumes);
-  await freeDevices(directory);
+  await detachLoopDevicesBelow(directory);
 }
 
 /** The non-empty volumes that were provisioned on this machine. */
 export function persistentVolumes(directory: string): string[] {
-  return madeVolumes(realNodePaths(directory).persistent);
+  return provisionedVolumes(realNodePaths(directory).persistent);
 }
 
 /** Stops running containers with a short grace period. If the runtime is unavailable, later steps kill them. */
-async function endContainers(options: RemovalOptions): Promise<void> {
+async function stopContainers(options: RemovalOptions): Promise<void> {
   const { directory, cluster, node, criSocket, clock } = options;
   const runtime = connectCri({
     socket: criSocket ?? containerdPaths(realNodePaths(directory).containerd).socket,
@@ -105,7 +105,7 @@ async function endContainers(options: RemovalOptions): Promise<void> {
   try {
     const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node };
     const containers = await runtime.listContainers({ state: 'running', labels });
-    const graceOf = gracesIn(await keptPods(realNodePaths(directory).files));
+    const graceOf = gracePeriodLookup(await loadCheckpoints(realNodePaths(directory).files));
     const stop = ({ id, labels }: Container) => runtime.stopContainer(id, graceOf(labels[LABEL.podUid]));
     await Promise.allSettled(containers.map(stop));
   } catch {
@@ -115,20 +115,20 @@ async function endContainers(options: RemovalOptions): Promise<void> {
   }
 }
 
-async function keptPods(files: string): Promise<KeptPod[]> {
-  return existsSync(files) ? (await readAllKept(await openFiles(files))).kept : [];
+async function loadCheckpoints(files: string): Promise<PodCheckpoint[]> {
+  return existsSync(files) ? (await readCheckpoints(await openFiles(files))).kept : [];
 }
 
 /** The grace period in seconds by pod UID, capped at the pod's own. Exported for its spec. */
-export function gracesIn(kept: readonly Pick<KeptPod, 'pod'>[]): (uid: string | undefined) => number {
-  const asked = new Map(
-    kept.map(({ pod }) => [pod.metadata.uid, pod.spec?.terminationGracePeriodSeconds] as const),
+export function gracePeriodLookup(checkpoints: readonly Pick<PodCheckpoint, 'pod'>[]): (uid: string | undefined) => number {
+  const requested = new Map(
+    checkpoints.map(({ pod }) => [pod.metadata.uid, pod.spec?.terminationGracePeriodSeconds] as const),
   );
-  return (uid) => Math.min(asked.get(uid) ?? MOST_GRACE_SECONDS, MOST_GRACE_SECONDS);
+  return (uid) => Math.min(requested.get(uid) ?? MAX_GRACE_SECONDS, MAX_GRACE_SECONDS);
 }
 
 /** Removes only the pods that have this cluster's and this node's labels. */
-async function removeForeignPods(
+async function removePodsFromRuntime(
   socket: string,
   { cluster, node, clock, log }: RemovalOptions,
 ): Promise<void> {

@@ -3,15 +3,15 @@
 import { readFileSync } from 'node:fs';
 import { type PodDns, parseResolvConf } from '../pod/dns.ts';
 
-const OWN = '/etc/resolv.conf';
+const RESOLV_CONF = '/etc/resolv.conf';
 /** The file in which systemd-resolved lists its upstream servers. */
-const BEHIND = '/run/systemd/resolve/resolv.conf';
+const UPSTREAM_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
 
 export function machineDns(): PodDns {
-  const own = read(OWN);
+  const own = read(RESOLV_CONF);
   const isLocal = own.servers.length > 0 && own.servers.every((server) => server.startsWith('127.'));
-  const behind = isLocal ? read(BEHIND) : own;
-  return behind.servers.length > 0 ? behind : own;
+  const upstream = isLocal ? read(UPSTREAM_RESOLV_CONF) : own;
+  return upstream.servers.length > 0 ? upstream : own;
 }
 
 function read(path: string): PodDns {

@@ -3,37 +3,37 @@
 // adopt, unless `drain` is set. real-removal.ts removes a node from the machine.
 
 import { realpathSync } from 'node:fs';
-import { sharedEnding } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/ending.ts';
 import type { Clock, World } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { realDisk } from '../../drivers/disk/real.ts';
 import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
-import { RealNameSockets } from '../../drivers/dns/real-sockets.ts';
+import { RealDnsSockets } from '../../drivers/dns/real-sockets.ts';
 import { openFiles } from '../../drivers/files/real.ts';
 import { RealFirewall } from '../../drivers/firewall/real.ts';
-import { realHealthDoors } from '../../drivers/health/real.ts';
+import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
 import { cniConfDir } from '../../drivers/network/cni.ts';
-import { NOT_REFUSED, refuseWhereLeft } from '../../drivers/network/left-addresses.ts';
+import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../../drivers/network/left-addresses.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
-import { type ProxyChoice, packetRules } from '../../drivers/network/packet-rules.ts';
+import { type ProxyChoice, selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { realArrivals } from '../../drivers/network/real-arrivals.ts';
 import { RealHeldAddresses } from '../../drivers/network/real-held-addresses.ts';
 import { RealPodNetwork } from '../../drivers/network/real-network.ts';
 import { routeMetric } from '../../drivers/network/real-routes.ts';
 import { NO_ROUTES } from '../../drivers/network/routes.ts';
-import { takeTurn } from '../../drivers/network/turn.ts';
+import { acquirePodCidrLock } from '../../drivers/network/turn.ts';
 import { vxlanDevice } from '../../drivers/network/vxlan.ts';
 import { realLevels } from '../../drivers/pressure/real.ts';
 import { realProber } from '../../drivers/probes/real.ts';
 import { type Containerd, startContainerd } from '../../drivers/runtime/containerd.ts';
 import { cgroupDriverOf, connectCri } from '../../drivers/runtime/cri.ts';
-import { endingLostSandboxes } from '../../drivers/runtime/lost-sandboxes.ts';
+import { withLostSandboxRecovery } from '../../drivers/runtime/lost-sandboxes.ts';
 import { podCgroups } from '../../drivers/runtime/pod-cgroups.ts';
-import { endStrayShims } from '../../drivers/runtime/stray-shims.ts';
+import { reapStrayShims } from '../../drivers/runtime/stray-shims.ts';
 import { inSlices, systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { openVolumes } from '../../drivers/volumes/real.ts';
@@ -46,19 +46,19 @@ import type { ImageThresholds } from '../images/thresholds.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { MachineIdentity } from '../registration/membership.ts';
 import type { NodeCapacity } from '../resources/promises.ts';
-import { boundPods, type Reserved, reservedProblem } from '../resources/reserved.ts';
-import type { Note } from '../scope.ts';
-import { ipv4Routes, type MachineFacts, machineFacts, machineUse, routedCidrs } from './real-machine.ts';
-import { type RealNodePlace, realNodePaths } from './real-removal.ts';
+import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
+import type { RecordEvent } from '../scope.ts';
+import { ipv4Routes, type MachineInfo, readMachineInfo, machineUse, routedCidrs } from './real-machine.ts';
+import { type RealNodeLocation, realNodePaths } from './real-removal.ts';
 import { machineDns } from './real-resolver.ts';
 
 const FIRST_RESTART_MS = 100;
-const MOST_RESTART_MS = 10_000;
+const MAX_RESTART_MS = 10_000;
 /** A generous timeout: containerd loads a new network configuration within milliseconds. */
-const NETWORK_MS = 10_000;
-const LOOK_MS = 20;
+const NETWORK_TIMEOUT_MS = 10_000;
+const POLL_MS = 20;
 
-export interface RealNodeOptions extends RealNodePlace {
+export interface RealNodeOptions extends RealNodeLocation {
   readonly world: World;
   /** The cluster's number of shards. */
   readonly shards: number;
@@ -76,10 +76,10 @@ export interface RealNodeOptions extends RealNodePlace {
   /** Hard eviction thresholds. */
   readonly evictionHard?: readonly Threshold[];
   /** Resources reserved for processes other than pods. */
-  readonly reserved?: Reserved;
+  readonly reserved?: ReservedResources;
   /** The Service proxy backend. Default: IPVS if the kernel supports it, otherwise nftables. */
   readonly proxy?: ProxyChoice;
-  readonly note?: Note;
+  readonly note?: RecordEvent;
   readonly limits?: Partial<AgentLimits>;
 }
 
@@ -91,45 +91,45 @@ export interface RealNode {
 
 /** Resolves when the runtime is available and the agent has started; see also {@link Agent.ready}. Errors: `SETUP`. */
 export async function startRealNode(options: RealNodeOptions): Promise<RealNode> {
-  const ending = sharedEnding();
+  const shutdown = sharedAbortController();
   try {
-    return await startUntil(ending, options);
+    return await startComponents(shutdown, options);
   } catch (error) {
     // Background tasks would keep the failed process alive, so its supervisor would never restart it.
-    ending.abort();
+    shutdown.abort();
     throw error;
   }
 }
 
-async function startUntil(ending: AbortController, options: RealNodeOptions): Promise<RealNode> {
+async function startComponents(shutdown: AbortController, options: RealNodeOptions): Promise<RealNode> {
   const { world, directory, bridge, cluster, node, shards, note, limits, cgroupRoot, criSocket } = options;
   const { clock } = world;
   const paths = realNodePaths(directory);
   // Must precede containerd, whose mount namespace is copied from the mounts that exist when it starts.
   const disk = await openDisk(options);
-  const { signal } = ending;
+  const { signal } = shutdown;
   signal.addEventListener('abort', () => disk.storage.close());
-  const containerd = criSocket === undefined ? await keptContainerd(options, signal) : undefined;
+  const containerd = criSocket === undefined ? await superviseContainerd(options, signal) : undefined;
   signal.addEventListener('abort', () => containerd?.release());
   const socket = containerd?.socket ?? criSocket!;
   const { runtime, cgroups } = await openRuntime(socket, options);
   signal.addEventListener('abort', () => runtime.close());
-  if (containerd) void endStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
-  const facts = await factsOf(options);
+  if (containerd) void reapStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
+  const facts = await machineInfoFor(options);
   const imagePath = async () => (await runtime.imageFsInfo())[0]?.mountpoint;
   const levels = realLevels({ nodePath: paths.files, imagePath });
-  const capacity = await roomOn({ facts, levels, cgroups, cgroupRoot, reserved: options.reserved });
+  const capacity = await applyCapacity({ facts, levels, cgroups, cgroupRoot, reserved: options.reserved });
   const network = networkOf(options, facts);
-  const led = network && (await leading(network, facts, options, signal));
+  const networking = network && (await openNetworkDrivers(network, facts, options, signal));
   // The lock is held until the bridge has its pod CIDR, which other nodes on this machine can then see.
-  const turn = network && (await takeTurn({ clock, trace: world.trace }));
+  const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
   const agent = await startAgent({
     world,
     cluster,
     node,
     runtime,
     ...disk,
-    ...askers(clock),
+    ...containerClients(clock),
     shards,
     note,
     limits,
@@ -147,22 +147,22 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
       { type: 'InternalIP', address: facts.address },
       { type: 'Hostname', address: facts.hostname },
     ],
-    info: { ...facts.info, kubeletVersion: options.version, kubeProxyVersion: led?.leader ?? '' },
+    info: { ...facts.info, kubeletVersion: options.version, kubeProxyVersion: networking?.leader ?? '' },
     identity: identityOf(facts, bridge),
     avoidCidrs: network ? await foreignCidrs(bridge) : [],
-    ...(led?.parts ?? { routes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
+    ...(networking?.parts ?? { routes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
     onPodCIDR: async (podCIDR) => {
       await network?.open(podCIDR);
-      turn?.end();
-      await networkReady(runtime, clock, signal);
+      lock?.release();
+      await waitForNetwork(runtime, clock, signal);
     },
   });
   return {
     agent,
     async stop({ drain }) {
-      turn?.end();
+      lock?.release();
       await agent.stop({ leavePods: !drain });
-      ending.abort();
+      shutdown.abort();
     },
   };
 }
@@ -176,7 +176,7 @@ async function openRuntime(
   const driver = isPrivate ? 'cgroupfs' : await cgroupDriverOf({ socket, clock });
   const cri = connectCri({ socket, clock });
   if (driver === 'systemd') return { runtime: inSlices(cri), cgroups: systemdCgroups() };
-  return { runtime: isPrivate ? endingLostSandboxes(cri, socket) : cri, cgroups: podCgroups() };
+  return { runtime: isPrivate ? withLostSandboxRecovery(cri, socket) : cri, cgroups: podCgroups() };
 }
 
 /** Opens the agent's files, volumes and persistent storage. */
@@ -194,7 +194,7 @@ async function openDisk({ directory, criSocket, world: { clock, trace } }: RealN
 /** Returns undefined for an existing containerd, which has its own network. */
 function networkOf(
   { criSocket, directory, bridge, cluster, podNetwork }: RealNodeOptions,
-  { address }: MachineFacts,
+  { address }: MachineInfo,
 ): RealPodNetwork | undefined {
   if (criSocket !== undefined) return undefined;
   return new RealPodNetwork({
@@ -209,17 +209,17 @@ function networkOf(
 /**
  * The network drivers of a node with a Troupe-managed pod network. With any other network, its provider routes packets.
  */
-async function leading(
+async function openNetworkDrivers(
   network: RealPodNetwork,
-  { address }: MachineFacts,
+  { address }: MachineInfo,
   { world, directory, bridge, cluster, node, proxy, podNetwork }: RealNodeOptions,
   signal: AbortSignal,
 ) {
-  const { rules, leader, isAsAsked } = await packetRules({ bridge, directory, podNetwork, ...proxy });
+  const { rules, leader, isAsAsked } = await selectPacketRules({ bridge, directory, podNetwork, ...proxy });
   const { clock, trace } = world;
   trace.log(isAsAsked ? 'info' : 'warn', `Services are proxied by ${leader}`);
-  refuseWhereLeft({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch((error) =>
-    trace.log('warn', NOT_REFUSED, { error: String(error) }),
+  rejectReleasedAddresses({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch((error) =>
+    trace.log('warn', REJECT_RULES_FAILED, { error: String(error) }),
   );
   const parts = {
     routes: network,
@@ -227,15 +227,15 @@ async function leading(
     firewall: new RealFirewall(bridge),
     arrivals: realArrivals(),
     addressesHeld: new RealHeldAddresses({ bridge, cluster, address }),
-    names: new RealNameSockets(clock, DNS_LIMITS),
+    names: new RealDnsSockets(clock, DNS_LIMITS),
     apiRelay: new RealApiRelay(world, subjectsOf(cluster).fromNode(node).tunnel),
-    health: realHealthDoors,
+    health: realHealthServers,
   };
   return { parts, leader };
 }
 
 /** The drivers that send probes and requests to containers. */
-function askers(clock: Clock) {
+function containerClients(clock: Clock) {
   return { prober: realProber(clock), requests: realRequests(clock) };
 }
 
@@ -244,8 +244,8 @@ function logOf({ trace }: World): (line: string) => void {
 }
 
 /** The machine's properties, with the capacity overrides applied. */
-async function factsOf({ capacity, nodeIp }: RealNodeOptions): Promise<MachineFacts> {
-  const facts = await machineFacts(nodeIp);
+async function machineInfoFor({ capacity, nodeIp }: RealNodeOptions): Promise<MachineInfo> {
+  const facts = await readMachineInfo(nodeIp);
   return { ...facts, capacity: { ...facts.capacity, ...capacity } };
 }
 
@@ -256,19 +256,19 @@ async function capacityOf(levels: MachineLevels, signal: Signal): Promise<number
 /**
  * Returns the machine's capacity, and limits pods to the unreserved part. Errors: `SETUP` if reservations exceed it.
  */
-async function roomOn(options: {
-  readonly facts: MachineFacts;
+async function applyCapacity(options: {
+  readonly facts: MachineInfo;
   readonly levels: MachineLevels;
   readonly cgroups: Cgroups;
   readonly cgroupRoot: string;
-  readonly reserved?: Reserved;
+  readonly reserved?: ReservedResources;
 }): Promise<NodeCapacity> {
   const { facts, levels, cgroups, cgroupRoot, reserved = {} } = options;
   const capacity = { ...facts.capacity, storageBytes: await capacityOf(levels, 'nodefs.available') };
   const all = { ...capacity, processes: await capacityOf(levels, 'pid.available') };
   const problem = reservedProblem(all, reserved);
   if (problem) throw new TroupeError('SETUP', problem);
-  await boundPods(cgroups, cgroupRoot, all, reserved);
+  await limitPodsCgroup(cgroups, cgroupRoot, all, reserved);
   return capacity;
 }
 
@@ -280,18 +280,18 @@ async function foreignCidrs(bridge: string): Promise<string[]> {
 /**
  * Includes the bridge, since a machine can run several nodes. Without a machine ID, the agent uses one from its files.
  */
-function identityOf({ info }: MachineFacts, bridge: string): MachineIdentity {
+function identityOf({ info }: MachineInfo, bridge: string): MachineIdentity {
   const { machineID, bootID } = info;
   return { ...(machineID && { id: `${machineID}/${bridge}` }), boot: bootID };
 }
 
-interface Kept {
+interface SupervisedContainerd {
   readonly socket: string;
   release(): void;
 }
 
 /** Starts containerd, and restarts it with back-off whenever it exits before `signal` is aborted. */
-async function keptContainerd(options: RealNodeOptions, signal: AbortSignal): Promise<Kept> {
+async function superviseContainerd(options: RealNodeOptions, signal: AbortSignal): Promise<SupervisedContainerd> {
   const { world, directory, registryMirrors } = options;
   const { clock, trace } = world;
   const paths = realNodePaths(directory);
@@ -306,14 +306,14 @@ async function keptContainerd(options: RealNodeOptions, signal: AbortSignal): Pr
       log,
     });
   let current: Containerd = await start();
-  const keep = async () => {
+  const supervise = async () => {
     for (let failures = 0; !signal.aborted; failures += 1) {
       const since = clock.monotonic();
       await current.exited;
       if (signal.aborted) return;
-      if (clock.monotonic() - since > MOST_RESTART_MS) failures = 0;
+      if (clock.monotonic() - since > MAX_RESTART_MS) failures = 0;
       trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
-      await clock.sleep(backOff(failures, FIRST_RESTART_MS, MOST_RESTART_MS), signal);
+      await clock.sleep(backOff(failures, FIRST_RESTART_MS, MAX_RESTART_MS), signal);
       if (signal.aborted) return;
       const started = await start().catch((error: Error) => {
         trace.log('error', 'containerd cannot be started', { error: error.message });
@@ -322,12 +322,12 @@ async function keptContainerd(options: RealNodeOptions, signal: AbortSignal): Pr
       if (started) current = started;
     }
   };
-  void keep();
+  void supervise();
   return { socket: current.socket, release: () => current.release() };
 }
 
-async function networkReady(runtime: Runtime, clock: Clock, signal: AbortSignal): Promise<void> {
-  const until = clock.monotonic() + NETWORK_MS;
+async function waitForNetwork(runtime: Runtime, clock: Clock, signal: AbortSignal): Promise<void> {
+  const until = clock.monotonic() + NETWORK_TIMEOUT_MS;
   let message = '';
   while (!signal.aborted && clock.monotonic() < until) {
     const status = await runtime.status().catch((error: Error) => {
@@ -336,7 +336,7 @@ async function networkReady(runtime: Runtime, clock: Clock, signal: AbortSignal)
     });
     if (status?.networkReady) return;
     message = status?.message ?? message;
-    await clock.sleep(LOOK_MS, signal);
+    await clock.sleep(POLL_MS, signal);
   }
   if (!signal.aborted) throw new TroupeError('SETUP', `the pod network is not ready: ${message}`);
 }

@@ -3,17 +3,17 @@
 // the API.
 
 import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
-import { observed } from '../container/effects.ts';
+import { observeStatus } from '../container/effects.ts';
 import type { Observation } from '../container/run.ts';
-import { sandboxFound } from '../pod/effects.ts';
-import type { FoundContainer, FoundPod } from '../pod/found.ts';
-import { isUid, readAllKept } from '../pod/kept.ts';
-import type { Roster } from '../pod/roster.ts';
+import { inspectSandbox } from '../pod/effects.ts';
+import type { RuntimeContainerState, RuntimePodState } from '../pod/found.ts';
+import { isUid, readCheckpoints } from '../pod/kept.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
 
 /** This node's sandboxes, containers and volumes, by pod UID. */
-export interface Remembered {
+export interface RuntimeInventory {
   readonly sandboxes: Map<string, Sandbox[]>;
   readonly containers: Map<string, Container[]>;
   /** Every container in these sandboxes, including those that the agent did not create. */
@@ -22,49 +22,49 @@ export interface Remembered {
   readonly volumes: ReadonlySet<string>;
 }
 
-export async function remembered(node: NodeScope): Promise<Remembered> {
+export async function listRuntimeInventory(node: NodeScope): Promise<RuntimeInventory> {
   const labels = { [LABEL.cluster]: node.cluster, [LABEL.node]: node.node };
-  const [sandboxes, everything, ...folders] = await Promise.all([
+  const [sandboxes, allContainers, ...folders] = await Promise.all([
     node.runtime.call((runtime) => runtime.listPodSandbox({ labels })),
     node.runtime.call((runtime) => runtime.listContainers()),
     ...POD_FOLDERS.map((folder) => node.volumes.list(folder)),
   ]);
   const ids = new Set(sandboxes.map(({ id }) => id));
-  const containers = everything.filter(
+  const containers = allContainers.filter(
     (one) => one.labels[LABEL.cluster] === node.cluster && one.labels[LABEL.node] === node.node,
   );
   const byAttempt = (a: { attempt: number }, b: { attempt: number }) => a.attempt - b.attempt;
   return {
-    sandboxes: grouped(sandboxes.sort(byAttempt), ({ uid }) => uid),
-    containers: grouped(containers.sort(byAttempt), ({ labels: own }) => own[LABEL.podUid] ?? ''),
-    inSandboxes: everything.filter(({ sandboxId }) => ids.has(sandboxId)),
+    sandboxes: groupBy(sandboxes.sort(byAttempt), ({ uid }) => uid),
+    containers: groupBy(containers.sort(byAttempt), ({ labels: own }) => own[LABEL.podUid] ?? ''),
+    inSandboxes: allContainers.filter(({ sandboxId }) => ids.has(sandboxId)),
     volumes: new Set([...folders.flat().filter(isUid), ...node.storage.pods]),
   };
 }
 
 /** Adopts every pod that has a stored pod file. Returns their number. */
-export async function adoptAll(node: NodeScope, roster: Roster): Promise<number> {
+export async function adoptStoredPods(node: NodeScope, podWorkers: PodWorkers): Promise<number> {
   await node.storage.open();
-  const { kept, broken } = await readAllKept(node.files);
+  const { kept, broken } = await readCheckpoints(node.files);
   for (const name of broken) node.trace.log('warn', 'skipping an unreadable pod file', { name });
-  const all = await remembered(node);
+  const all = await listRuntimeInventory(node);
   await Promise.all(
-    kept.map(async (one) => roster.adopt(one, await foundPod(node, all, one.pod.metadata.uid!))),
+    kept.map(async (one) => podWorkers.adopt(one, await inspectPod(node, all, one.pod.metadata.uid!))),
   );
   return kept.length;
 }
 
 /** The runtime state of one pod, or undefined if the pod has no sandbox. */
-export async function foundPod(node: NodeScope, all: Remembered, uid: string): Promise<FoundPod | undefined> {
+export async function inspectPod(node: NodeScope, all: RuntimeInventory, uid: string): Promise<RuntimePodState | undefined> {
   const sandboxes = all.sandboxes.get(uid) ?? [];
   const newest = sandboxes.at(-1);
   if (!newest) return undefined;
-  const containers = new Map<string, FoundContainer>();
+  const containers = new Map<string, RuntimeContainerState>();
   const own = (all.containers.get(uid) ?? []).filter(({ sandboxId }) => sandboxId === newest.id);
-  const byName = grouped(own, ({ name }) => name);
+  const byName = groupBy(own, ({ name }) => name);
   await Promise.all(
     [...byName].map(async ([name, runs]) => {
-      const seen = await Promise.all(runs.slice(-2).map((run) => runOf(node, run)));
+      const seen = await Promise.all(runs.slice(-2).map((run) => inspectRun(node, run)));
       const statuses = seen.filter((run) => run !== undefined);
       if (statuses.length === 0) return;
       const strikes = Number(runs.at(-1)!.annotations[ANNOTATION.strikes] ?? 0);
@@ -74,7 +74,7 @@ export async function foundPod(node: NodeScope, all: Remembered, uid: string): P
   );
   return {
     earlier: await earlierRuns(node, all, uid, newest.id),
-    sandbox: await sandboxFound(node, newest.id),
+    sandbox: await inspectSandbox(node, newest.id),
     ready: newest.state === 'ready',
     sandboxes: sandboxes.map(({ id }) => id),
     containers,
@@ -82,27 +82,27 @@ export async function foundPod(node: NodeScope, all: Remembered, uid: string): P
 }
 
 /** The last run of each container in the pod's older sandboxes. */
-async function earlierRuns(node: NodeScope, all: Remembered, uid: string, newestId: string) {
+async function earlierRuns(node: NodeScope, all: RuntimeInventory, uid: string, newestId: string) {
   const runs = new Map<string, Observation>();
   for (const container of all.containers.get(uid) ?? []) {
     if (container.sandboxId === newestId) continue;
-    const run = await runOf(node, container);
+    const run = await inspectRun(node, container);
     if (run) runs.set(container.name, run);
   }
   return runs;
 }
 
 /** Returns undefined if the container was removed after it was listed. */
-async function runOf(node: NodeScope, { id }: Container): Promise<Observation | undefined> {
+async function inspectRun(node: NodeScope, { id }: Container): Promise<Observation | undefined> {
   try {
-    return await observed(node, await node.runtime.call((runtime) => runtime.containerStatus(id)));
+    return await observeStatus(node, await node.runtime.call((runtime) => runtime.containerStatus(id)));
   } catch (error) {
     if (runtimeErrorKind(error) === 'notFound') return undefined;
     throw error;
   }
 }
 
-function grouped<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>();
   for (const item of items) {
     const group = groups.get(keyOf(item));

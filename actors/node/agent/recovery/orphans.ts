@@ -10,83 +10,83 @@ import { isTerminalPhase } from '../../../../schemas/pod/phase.ts';
 import type { ReportAnswer } from '../../../../schemas/protocols/node.ts';
 import type { Wire } from '../api/wire.ts';
 import { isUid } from '../pod/kept.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import type { NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
-import { foundPod, type Remembered } from './adoption.ts';
+import { inspectPod, type RuntimeInventory } from './adoption.ts';
 
 interface PodList {
   readonly metadata?: { readonly continue?: string };
   readonly items?: readonly Pod[];
 }
 
-export class Orphans {
+export class OrphanCollector {
   private readonly node: NodeScope;
   private readonly wire: Wire;
-  private readonly roster: Roster;
-  private isUnderWay = false;
-  private newest: Remembered | undefined;
+  private readonly podWorkers: PodWorkers;
+  private isRunning = false;
+  private newest: RuntimeInventory | undefined;
   /** Missing pods are only reported once after the agent starts or the machine acquires the node name. */
-  private hasMissed = false;
+  private hasReportedMissing = false;
 
   private readonly isNode: () => boolean;
 
   /** `isNode` returns false while another machine holds the node name. Nothing is reported or adopted then. */
-  constructor(node: NodeScope, wire: Wire, roster: Roster, isNode: () => boolean) {
+  constructor(node: NodeScope, wire: Wire, podWorkers: PodWorkers, isNode: () => boolean) {
     this.node = node;
     this.wire = wire;
-    this.roster = roster;
+    this.podWorkers = podWorkers;
     this.isNode = isNode;
   }
 
   /** Reconciles and reports missing pods again. Called when this machine acquires the node name. */
-  lookAnew(all: Remembered): void {
-    this.hasMissed = false;
-    this.look(all);
+  reconcileAfterJoin(inventory: RuntimeInventory): void {
+    this.hasReportedMissing = false;
+    this.reconcile(inventory);
   }
 
   /** Reconciles a runtime listing. If a pass is in progress, only the newest listing is processed after it. */
-  look(all: Remembered): void {
-    this.newest = all;
-    if (this.isUnderWay) return;
-    this.isUnderWay = true;
-    this.clear()
+  reconcile(inventory: RuntimeInventory): void {
+    this.newest = inventory;
+    if (this.isRunning) return;
+    this.isRunning = true;
+    this.processListings()
       .catch((error: unknown) => {
         if (!this.node.signal.aborted)
           this.node.trace.log('warn', 'failed to remove orphaned pods', { error: String(error) });
       })
       .finally(() => {
-        this.isUnderWay = false;
+        this.isRunning = false;
       });
   }
 
-  private async clear(): Promise<void> {
-    for (let all = this.take(); all && this.isNode(); all = this.take()) {
-      if (this.hasMissed && this.unexplained(all).length === 0) continue;
-      const mine = await this.pods();
-      if (!mine) return;
-      for (const uid of this.unexplained(all)) {
-        const pod = mine.get(uid);
-        if (pod) await this.takeOver(pod, all);
-        else await this.remove(uid, all);
+  private async processListings(): Promise<void> {
+    for (let inventory = this.take(); inventory && this.isNode(); inventory = this.take()) {
+      if (this.hasReportedMissing && this.orphanedUids(inventory).length === 0) continue;
+      const bound = await this.fetchBoundPods();
+      if (!bound) return;
+      for (const uid of this.orphanedUids(inventory)) {
+        const pod = bound.get(uid);
+        if (pod) await this.adopt(pod, inventory);
+        else await this.remove(uid, inventory);
       }
-      if (!this.hasMissed) await this.miss(mine.values());
-      this.hasMissed = true;
+      if (!this.hasReportedMissing) await this.reportMissing(bound.values());
+      this.hasReportedMissing = true;
     }
   }
 
-  private async miss(mine: Iterable<Pod>): Promise<void> {
-    for (const pod of mine) {
+  private async reportMissing(bound: Iterable<Pod>): Promise<void> {
+    for (const pod of bound) {
       const { uid = '', name, namespace = 'default' } = pod.metadata;
       const hasEnded = isTerminalPhase(pod.status?.phase);
-      if (hasEnded || this.roster.worker(uid)) continue;
+      if (hasEnded || this.podWorkers.worker(uid)) continue;
       this.node.trace.log('info', 'a pod bound to this node is missing', { uid });
-      await this.tellGone({ plural: 'pods', namespace, name }, uid);
+      await this.reportGone({ plural: 'pods', namespace, name }, uid);
     }
   }
 
   /** The actor may have a higher counter from the previous machine. The report is then resent with the next counter. */
-  private async tellGone(id: ActorId, uid: string): Promise<void> {
+  private async reportGone(id: ActorId, uid: string): Promise<void> {
     const { node, clock } = this.node;
     const report = {
       type: 'node.reported',
@@ -96,27 +96,27 @@ export class Orphans {
       status: {},
       gone: true,
     } as const;
-    const { counter = 0 } = ((await this.wire.tell(id, report)) ?? {}) as Partial<ReportAnswer>;
-    if (counter > report.counter) await this.wire.tell(id, { ...report, counter: counter + 1 });
+    const { counter = 0 } = ((await this.wire.sendEvent(id, report)) ?? {}) as Partial<ReportAnswer>;
+    if (counter > report.counter) await this.wire.sendEvent(id, { ...report, counter: counter + 1 });
   }
 
-  private take(): Remembered | undefined {
-    const all = this.newest;
+  private take(): RuntimeInventory | undefined {
+    const inventory = this.newest;
     this.newest = undefined;
-    return all;
+    return inventory;
   }
 
-  private unexplained(all: Remembered): string[] {
-    const uids = new Set([...all.sandboxes.keys(), ...all.containers.keys(), ...all.volumes]);
-    return [...uids].filter((uid) => !this.roster.worker(uid));
+  private orphanedUids(inventory: RuntimeInventory): string[] {
+    const uids = new Set([...inventory.sandboxes.keys(), ...inventory.containers.keys(), ...inventory.volumes]);
+    return [...uids].filter((uid) => !this.podWorkers.worker(uid));
   }
 
   /** The pods that are bound to this node, by UID. Retries until the API replies. */
-  private async pods(): Promise<ReadonlyMap<string, Pod> | undefined> {
+  private async fetchBoundPods(): Promise<ReadonlyMap<string, Pod> | undefined> {
     const { clock, limits, signal, node } = this.node;
     for (let attempt = 0; !signal.aborted; attempt += 1) {
       try {
-        return await this.listed(`spec.nodeName=${node}`);
+        return await this.listPods(`spec.nodeName=${node}`);
       } catch {
         await clock.sleep(backOff(attempt, limits.repeatFirstMs, limits.repeatMostMs), signal);
       }
@@ -125,33 +125,33 @@ export class Orphans {
   }
 
   /** Reads all pages or fails, because a pod on an unread page would be treated as an orphan. */
-  private async listed(fieldSelector: string): Promise<ReadonlyMap<string, Pod>> {
+  private async listPods(fieldSelector: string): Promise<ReadonlyMap<string, Pod>> {
     const id = { plural: 'pods', namespace: '', name: '' };
     const pods = new Map<string, Pod>();
-    for (let mark: string | undefined; ; ) {
-      const page = (await this.wire.ask('list', id, undefined, { fieldSelector, continue: mark })) as PodList;
+    for (let continueToken: string | undefined; ; ) {
+      const page = (await this.wire.callApi('list', id, undefined, { fieldSelector, continue: continueToken })) as PodList;
       if (!Array.isArray(page.items)) throw new Error('the response is not a list');
       for (const pod of page.items) pods.set(pod.metadata.uid ?? '', pod);
-      mark = page.metadata?.continue;
-      if (mark === undefined) return pods;
+      continueToken = page.metadata?.continue;
+      if (continueToken === undefined) return pods;
     }
   }
 
-  private async takeOver(pod: Pod, all: Remembered): Promise<void> {
+  private async adopt(pod: Pod, inventory: RuntimeInventory): Promise<void> {
     const uid = pod.metadata.uid;
-    if (!isUid(uid) || this.roster.worker(uid)) return;
+    if (!isUid(uid) || this.podWorkers.worker(uid)) return;
     const fence = Number(pod.metadata.resourceVersion ?? 0);
-    const found = await foundPod(this.node, all, uid);
+    const found = await inspectPod(this.node, inventory, uid);
     const startedAt = found?.sandbox.createdAt || this.node.clock.now();
-    await this.roster.takeOver({ pod, fence, startedAt }, found);
+    await this.podWorkers.takeOver({ pod, fence, startedAt }, found);
   }
 
-  private async remove(uid: string, all: Remembered): Promise<void> {
+  private async remove(uid: string, inventory: RuntimeInventory): Promise<void> {
     const { runtime, trace, cgroups, cgroupRoot, volumes, storage } = this.node;
-    if (this.roster.worker(uid)) return;
+    if (this.podWorkers.worker(uid)) return;
     trace.log('info', 'removing a pod that is not bound to this node', { uid });
-    for (const { id } of all.containers.get(uid) ?? []) await runtime.call((one) => one.removeContainer(id));
-    for (const { id } of all.sandboxes.get(uid) ?? []) {
+    for (const { id } of inventory.containers.get(uid) ?? []) await runtime.call((one) => one.removeContainer(id));
+    for (const { id } of inventory.sandboxes.get(uid) ?? []) {
       await runtime.call((one) => one.stopPodSandbox(id));
       await runtime.call((one) => one.removePodSandbox(id));
     }

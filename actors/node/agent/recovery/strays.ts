@@ -2,34 +2,34 @@
 // own. A container must stay unknown for a full relist interval, because a new one is also unknown until the create
 // call returns its ID. orphans.ts removes whole pods.
 
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import type { NodeScope } from '../scope.ts';
-import type { Remembered } from './adoption.ts';
+import type { RuntimeInventory } from './adoption.ts';
 
-export class Strays {
+export class StrayContainerCollector {
   private readonly node: NodeScope;
-  private readonly roster: Roster;
+  private readonly podWorkers: PodWorkers;
   /** Monotonic time since which each container has been continuously unknown, in milliseconds. */
   private suspected: ReadonlyMap<string, number> = new Map();
 
-  constructor(node: NodeScope, roster: Roster) {
+  constructor(node: NodeScope, podWorkers: PodWorkers) {
     this.node = node;
-    this.roster = roster;
+    this.podWorkers = podWorkers;
   }
 
   /** `all` is the runtime's current state. */
-  async look(all: Remembered): Promise<void> {
+  async collect(all: RuntimeInventory): Promise<void> {
     const { clock, limits, trace, runtime } = this.node;
     const now = clock.monotonic();
-    const unexplained = new Map<string, number>();
+    const unknownSince = new Map<string, number>();
     for (const { id, sandboxId } of all.inSandboxes) {
-      const owner = this.roster.owner(sandboxId);
+      const owner = this.podWorkers.owner(sandboxId);
       const isCurrent = owner?.state.context.sandbox?.id === sandboxId;
-      if (isCurrent && !this.roster.owner(id)) unexplained.set(id, this.suspected.get(id) ?? now);
+      if (isCurrent && !this.podWorkers.owner(id)) unknownSince.set(id, this.suspected.get(id) ?? now);
     }
-    this.suspected = unexplained;
-    const certain = [...unexplained].filter(([, since]) => now - since >= limits.relistMs);
-    for (const [id] of certain) {
+    this.suspected = unknownSince;
+    const expired = [...unknownSince].filter(([, since]) => now - since >= limits.relistMs);
+    for (const [id] of expired) {
       trace.log('info', 'removing an orphaned container', { id });
       await runtime.call((one) => one.removeContainer(id));
     }

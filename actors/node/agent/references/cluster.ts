@@ -12,7 +12,7 @@ import type { AgentLimits } from '../limits.ts';
 /** The version of a deleted or missing object. */
 const NONE = '';
 
-interface Followed {
+interface WatchedObject {
   readonly reference: Reference;
   readonly followers: Set<() => void>;
   readonly subscription: Subscription;
@@ -25,7 +25,7 @@ interface Followed {
   facts: number;
 }
 
-const tell = ({ followers }: Followed) => {
+const notifyWatchers = ({ followers }: WatchedObject) => {
   for (const changed of [...followers]) changed();
 };
 
@@ -39,114 +39,114 @@ export interface ClusterReferencesOptions {
 
 export class ClusterReferences implements References {
   private readonly options: ClusterReferencesOptions;
-  private readonly followed = new Map<string, Followed>();
+  private readonly watched = new Map<string, WatchedObject>();
 
   constructor(options: ClusterReferencesOptions) {
     this.options = options;
   }
 
   async get(reference: Reference): Promise<KubeObject | undefined> {
-    const followed = this.followed.get(keyOf(reference));
-    if (followed?.immutable) return followed.immutable;
-    const facts = followed?.facts;
-    const object = await this.ask(reference);
-    if (followed && this.followed.get(keyOf(reference)) === followed) this.saw(followed, object, facts!);
+    const watched = this.watched.get(keyOf(reference));
+    if (watched?.immutable) return watched.immutable;
+    const facts = watched?.facts;
+    const object = await this.fetch(reference);
+    if (watched && this.watched.get(keyOf(reference)) === watched) this.onFetched(watched, object, facts!);
     return object;
   }
 
   follow(reference: Reference, changed: () => void): () => void {
-    const followed = this.followed.get(keyOf(reference)) ?? this.begin(reference);
+    const watched = this.watched.get(keyOf(reference)) ?? this.startWatch(reference);
     // Wraps the callback, so that registering it twice gives two independent watches.
-    const follower = () => changed();
-    followed.followers.add(follower);
+    const watcher = () => changed();
+    watched.followers.add(watcher);
     return () => {
-      if (followed.followers.delete(follower) && followed.followers.size === 0) this.end(followed);
+      if (watched.followers.delete(watcher) && watched.followers.size === 0) this.stopWatch(watched);
     };
   }
 
   /** Refreshes all watched objects after a reconnect, with random delays. */
-  hurry(): void {
+  refreshAll(): void {
     const { random, limits } = this.options;
-    for (const followed of this.followed.values()) this.arm(followed, random.below(limits.reconnectSpreadMs));
+    for (const watched of this.watched.values()) this.schedule(watched, random.below(limits.reconnectSpreadMs));
   }
 
   stop(): void {
-    for (const followed of [...this.followed.values()]) this.end(followed);
+    for (const watched of [...this.watched.values()]) this.stopWatch(watched);
   }
 
-  private async ask({ plural, namespace, name }: Reference): Promise<KubeObject | undefined> {
+  private async fetch({ plural, namespace, name }: Reference): Promise<KubeObject | undefined> {
     try {
-      return (await this.options.wire.ask('get', { plural, namespace, name })) as KubeObject;
+      return (await this.options.wire.callApi('get', { plural, namespace, name })) as KubeObject;
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) return undefined;
       throw error;
     }
   }
 
-  private begin(reference: Reference): Followed {
+  private startWatch(reference: Reference): WatchedObject {
     const { wire, bus } = this.options;
-    const followed: Followed = {
+    const watched: WatchedObject = {
       reference,
       followers: new Set(),
-      subscription: bus.subscribe(wire.subjects.facts(keyOf(reference)), () => this.heard(followed)),
+      subscription: bus.subscribe(wire.subjects.facts(keyOf(reference)), () => this.onFact(watched)),
       timer: undefined,
       version: undefined,
       immutable: undefined,
       facts: 0,
     };
-    this.followed.set(keyOf(reference), followed);
-    this.armUsual(followed);
-    return followed;
+    this.watched.set(keyOf(reference), watched);
+    this.schedulePeriodic(watched);
+    return watched;
   }
 
-  private end(followed: Followed): void {
-    followed.subscription.unsubscribe();
-    followed.timer?.cancel();
-    followed.timer = undefined;
-    followed.followers.clear();
-    if (this.followed.get(keyOf(followed.reference)) === followed) {
-      this.followed.delete(keyOf(followed.reference));
+  private stopWatch(watched: WatchedObject): void {
+    watched.subscription.unsubscribe();
+    watched.timer?.cancel();
+    watched.timer = undefined;
+    watched.followers.clear();
+    if (this.watched.get(keyOf(watched.reference)) === watched) {
+      this.watched.delete(keyOf(watched.reference));
     }
   }
 
-  private heard(followed: Followed): void {
-    followed.facts += 1;
-    followed.version = undefined;
-    followed.immutable = undefined;
-    if (!followed.timer) this.armUsual(followed);
-    tell(followed);
+  private onFact(watched: WatchedObject): void {
+    watched.facts += 1;
+    watched.version = undefined;
+    watched.immutable = undefined;
+    if (!watched.timer) this.schedulePeriodic(watched);
+    notifyWatchers(watched);
   }
 
   /** Records a fetched object, and notifies the watchers if its version has changed. */
-  private saw(followed: Followed, object: KubeObject | undefined, facts: number): void {
+  private onFetched(watched: WatchedObject, object: KubeObject | undefined, facts: number): void {
     const version = object?.metadata.resourceVersion ?? NONE;
-    const before = followed.version;
-    followed.version = version;
-    if (object?.immutable === true && followed.facts === facts) followed.immutable = object;
-    if (before !== undefined && before !== version) tell(followed);
+    const before = watched.version;
+    watched.version = version;
+    if (object?.immutable === true && watched.facts === facts) watched.immutable = object;
+    if (before !== undefined && before !== version) notifyWatchers(watched);
   }
 
-  private async look(followed: Followed): Promise<void> {
-    followed.timer = undefined;
-    if (followed.immutable) return;
-    const { facts } = followed;
+  private async refresh(watched: WatchedObject): Promise<void> {
+    watched.timer = undefined;
+    if (watched.immutable) return;
+    const { facts } = watched;
     try {
-      const object = await this.ask(followed.reference);
-      if (followed.followers.size > 0) this.saw(followed, object, facts);
+      const object = await this.fetch(watched.reference);
+      if (watched.followers.size > 0) this.onFetched(watched, object, facts);
     } catch {
       // The cluster is unreachable. The last known version stays valid.
     }
-    if (followed.followers.size > 0 && !followed.timer) this.armUsual(followed);
+    if (watched.followers.size > 0 && !watched.timer) this.schedulePeriodic(watched);
   }
 
   /** Adds 50% jitter, so that nodes do not refresh at the same time. */
-  private armUsual(followed: Followed): void {
+  private schedulePeriodic(watched: WatchedObject): void {
     const { random, limits } = this.options;
-    this.arm(followed, limits.referenceMs / 2 + random.below(limits.referenceMs));
+    this.schedule(watched, limits.referenceMs / 2 + random.below(limits.referenceMs));
   }
 
-  private arm(followed: Followed, delayMs: number): void {
-    followed.timer?.cancel();
-    followed.timer = this.options.clock.after(delayMs, () => void this.look(followed));
+  private schedule(watched: WatchedObject, delayMs: number): void {
+    watched.timer?.cancel();
+    watched.timer = this.options.clock.after(delayMs, () => void this.refresh(watched));
   }
 }

@@ -5,9 +5,9 @@ import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Reference, References } from '../../ports/references.ts';
 
-export class RememberedReferences {
+export class CachedReferences {
   private readonly references: References;
-  private readonly read = new Map<string, KubeObject | undefined>();
+  private readonly cache = new Map<string, KubeObject | undefined>();
 
   constructor(references: References) {
     this.references = references;
@@ -21,11 +21,11 @@ export class RememberedReferences {
     const key = keyOf(reference);
     try {
       const object = await this.references.get(reference);
-      this.read.set(key, object);
+      this.cache.set(key, object);
       return object;
     } catch (error) {
-      if (!this.read.has(key) || !hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      return this.read.get(key);
+      if (!this.cache.has(key) || !hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
+      return this.cache.get(key);
     }
   }
 
@@ -35,26 +35,26 @@ export class RememberedReferences {
    */
   async changed(wanted: readonly Reference[], until: AbortSignal): Promise<boolean> {
     const before = wanted.map((reference) => this.versionOf(reference));
-    const ends: (() => void)[] = [];
+    const unwatchers: (() => void)[] = [];
     try {
       return await new Promise<boolean>((resolve) => {
         until.addEventListener('abort', () => resolve(false), { once: true });
         for (const [index, reference] of wanted.entries()) {
-          const look = () =>
+          const check = () =>
             this.get(reference).then(
               () => this.versionOf(reference) !== before[index] && resolve(true),
               () => {},
             );
-          ends.push(this.references.follow(reference, () => void look()));
-          void look();
+          unwatchers.push(this.references.follow(reference, () => void check()));
+          void check();
         }
       });
     } finally {
-      for (const end of ends) end();
+      for (const unwatch of unwatchers) unwatch();
     }
   }
 
   private versionOf(reference: Reference): string | undefined {
-    return this.read.get(keyOf(reference))?.metadata.resourceVersion;
+    return this.cache.get(keyOf(reference))?.metadata.resourceVersion;
   }
 }

@@ -1,8 +1,8 @@
 // Fetches the cluster settings that an agent needs before it starts. Retries until a host replies.
 
 import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
-import { question } from '../../../../messaging/client/question.ts';
-import { answerOf } from '../../../../messaging/envelope.ts';
+import { hedgedRequest } from '../../../../messaging/client/question.ts';
+import { decodeReply } from '../../../../messaging/envelope.ts';
 import type { World } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
@@ -10,15 +10,15 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
 
 const FIRST_WAIT_MS = 50;
-const MOST_WAIT_MS = 1_000;
-const ANSWER_MS = 2_000;
+const MAX_WAIT_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
 /**
  * Returns undefined if `signal` is aborted before a host replies. Errors: `FORBIDDEN` if the credentials belong to
  * another node.
  */
-export async function clusterShape(
+export async function fetchClusterShape(
   { bus, clock }: Pick<World, 'bus' | 'clock'>,
   cluster: string,
   node: string,
@@ -26,17 +26,17 @@ export async function clusterShape(
 ): Promise<ClusterShape | undefined> {
   const subject = subjectsOf(cluster).fromNode(node).cluster('shape');
   // Resends the request early, because the host that received it may be stalled.
-  const asked = { clock, timeoutMs: ANSWER_MS, againMs: CLIENT_LIMITS.readAgainMs };
+  const requestOptions = { clock, timeoutMs: REQUEST_TIMEOUT_MS, hedgeMs: CLIENT_LIMITS.readAgainMs };
   const send = (timeoutMs: number) => bus.request(subject, EMPTY, { timeoutMs });
   for (let attempt = 0; !signal.aborted; attempt += 1) {
     try {
-      const answer = answerOf(await question(send, asked)) as ClusterShape;
+      const answer = decodeReply(await hedgedRequest(send, requestOptions)) as ClusterShape;
       if (Number.isSafeInteger(answer?.shards) && answer.shards > 0) return answer;
       throw new TroupeError('INTERNAL', `cluster "${cluster}" did not report its shard count`);
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
     }
-    await clock.sleep(backOff(attempt, FIRST_WAIT_MS, MOST_WAIT_MS), signal);
+    await clock.sleep(backOff(attempt, FIRST_WAIT_MS, MAX_WAIT_MS), signal);
   }
   return undefined;
 }

@@ -4,7 +4,7 @@ import type { Bus, Clock, Timer } from '../../../../messaging/ports.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';
 
-export interface HeartOptions {
+export interface HeartbeatOptions {
   readonly clock: Clock;
   readonly bus: Bus;
   readonly wire: Wire;
@@ -21,18 +21,18 @@ export interface HeartOptions {
   readonly isNode: () => boolean;
 }
 
-export class Heart {
-  private readonly options: HeartOptions;
+export class Heartbeat {
+  private readonly options: HeartbeatOptions;
   private readonly stopListening: () => void;
   private timer: Timer | undefined;
   /** Monotonic time of the last heartbeat sent while connected. */
-  private heardAt: number;
+  private lastConnectedAt: number;
 
   /** Starts sending heartbeats. */
-  constructor(options: HeartOptions) {
+  constructor(options: HeartbeatOptions) {
     this.options = options;
     const { bus, clock, wire, node, onReturn, onDeleted } = options;
-    this.heardAt = clock.monotonic();
+    this.lastConnectedAt = clock.monotonic();
     // The `ready` fact also signals a return, in case the agent did not notice the outage.
     const self = { plural: 'nodes', namespace: '', name: node };
     const facts = [
@@ -46,7 +46,7 @@ export class Heart {
   }
 
   /** Sends a heartbeat immediately. Called when this machine acquires the node name. */
-  hurry(): void {
+  beatNow(): void {
     this.timer?.cancel();
     this.beat();
   }
@@ -63,8 +63,8 @@ export class Heart {
       wire.publish(wire.subjects.beat(node), { node, at: clock.now(), pods: pods(), incarnation, epoch });
     const now = clock.monotonic();
     if (bus.status === 'connected') {
-      if (now - this.heardAt > limits.awayMs) onReturn();
-      this.heardAt = now;
+      if (now - this.lastConnectedAt > limits.awayMs) onReturn();
+      this.lastConnectedAt = now;
     }
     this.timer = clock.after(limits.heartbeatMs, () => this.beat());
   }

@@ -7,10 +7,10 @@ import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
 import type { Files } from '../../ports/machine.ts';
-import { clusterShape } from './cluster-shape.ts';
+import { fetchClusterShape } from './cluster-shape.ts';
 
 /** Longer than an available host needs to reply. */
-const SOON_MS = 3_000;
+const FALLBACK_TIMEOUT_MS = 3_000;
 export const SHAPE_FILE = 'cluster.json';
 
 export interface JoiningOptions extends Pick<World, 'clock' | 'random' | 'trace'> {
@@ -35,7 +35,7 @@ export interface JoinedWorld {
  * Returns undefined if `signal` is aborted first. Errors: connection errors; `FORBIDDEN` if the credentials belong to
  * another node.
  */
-export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld | undefined> {
+export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | undefined> {
   const { connecting, cluster, node, files, signal, clock, random, trace } = options;
   const bus = new AwaitedBus(
     connecting.then((one) => one.bus),
@@ -43,18 +43,18 @@ export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld 
   );
   const stored = parseShape(new TextDecoder().decode(await files.read(SHAPE_FILE)));
   const known = stored?.cluster === cluster ? stored : undefined;
-  const asking = connecting.then(async (one) => {
-    const answer = await clusterShape({ bus: one.bus, clock }, cluster, node, signal);
+  const fetching = connecting.then(async (one) => {
+    const answer = await fetchClusterShape({ bus: one.bus, clock }, cluster, node, signal);
     const text = JSON.stringify({ ...answer, cluster });
     if (answer && text !== JSON.stringify(known))
       await files.write(SHAPE_FILE, new TextEncoder().encode(text));
     return answer;
   });
-  const shape = known === undefined ? await asking : await soon(clock, asking, known);
+  const shape = known === undefined ? await fetching : await withFallback(clock, fetching, known);
   if (shape === undefined || signal.aborted) return undefined;
   const { shards } = shape;
   const podNetwork = podNetworkOf(shape);
-  const refused = asking.then(async (answer = shape) => {
+  const refused = fetching.then(async (answer = shape) => {
     const changed = (what: string) => new TroupeError('CONFLICT', `cluster "${cluster}" has ${what}`);
     if (answer.shards !== shards) throw changed(`${answer.shards} shards now, not ${shards}`);
     if (podNetworkOf(answer) !== podNetwork)
@@ -62,23 +62,23 @@ export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld 
     return new Promise<never>(() => {});
   });
   refused.catch(() => {});
-  return { world: { clock, random, trace, bus, store: awaited(connecting) }, shards, podNetwork, refused };
+  return { world: { clock, random, trace, bus, store: deferredStore(connecting) }, shards, podNetwork, refused };
 }
 
 /** Resolves to the fetched value, or to the stored one after a timeout. */
-async function soon<T>(clock: Clock, asking: Promise<T>, known: T): Promise<T> {
-  let late = { cancel() {} };
-  const over = new Promise<T>((resolve) => {
-    late = clock.after(SOON_MS, () => resolve(known));
+async function withFallback<T>(clock: Clock, fetching: Promise<T>, known: T): Promise<T> {
+  let timer = { cancel() {} };
+  const fallback = new Promise<T>((resolve) => {
+    timer = clock.after(FALLBACK_TIMEOUT_MS, () => resolve(known));
   });
-  return Promise.race([asking, over]).finally(() => late.cancel());
+  return Promise.race([fetching, fallback]).finally(() => timer.cancel());
 }
 
-function awaited(connecting: JoiningOptions['connecting']): Store {
+function deferredStore(connecting: JoiningOptions['connecting']): Store {
   const store = connecting.then((one) => one.store);
   store.catch(() => {});
   return {
-    bucket: async (...asked) => (await store).bucket(...asked),
+    bucket: async (...args) => (await store).bucket(...args),
     destroy: async (name) => (await store).destroy(name),
     durability: async (buckets) => (await store).durability(buckets),
     close: async () => (await store).close(),

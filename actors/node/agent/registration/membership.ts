@@ -10,10 +10,10 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
 import type { NodeClaimAnswer } from '../../../../schemas/protocols/node-holder.ts';
 import type { Wire } from '../api/wire.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import type { NodeScope } from '../scope.ts';
 import type { Registration } from './registration.ts';
-import { type RememberedNode, rememberedNode, rememberNode } from './remembered-node.ts';
+import { type NodeCheckpoint, readNodeCheckpoint, writeNodeCheckpoint } from './remembered-node.ts';
 
 /** Identifies the machine. Default: the ID in its stored files, and a boot ID that never changes. */
 export interface MachineIdentity {
@@ -27,7 +27,7 @@ export interface MembershipOptions {
   readonly random: Random;
   readonly wire: Wire;
   readonly registration: Registration;
-  readonly roster: Roster;
+  readonly podWorkers: PodWorkers;
   readonly identity: MachineIdentity;
   /** Resolves when existing pods have been adopted. */
   readonly adopted: () => Promise<void>;
@@ -37,15 +37,15 @@ export interface MembershipOptions {
   readonly onChange: (isNew: boolean) => void;
 }
 
-type Verdict = 'held' | 'taken' | 'absent' | 'unknown';
+type NameStatus = 'held' | 'taken' | 'absent' | 'unknown';
 
-const VERSION_WITHIN_MS = 200;
+const VERSION_TIMEOUT_MS = 200;
 /** Interval for checking whether the cluster has removed the pods of a deleted node. */
-const REMOVAL_LOOK_MS = 2_000;
+const REMOVAL_POLL_MS = 2_000;
 
 export class Membership {
   private readonly options: MembershipOptions;
-  private known: RememberedNode = {};
+  private stored: NodeCheckpoint = {};
   private machine = '';
   private readonly boot: string;
   private isHeld = false;
@@ -57,7 +57,7 @@ export class Membership {
   private registered: Node | undefined;
   private isJoined = false;
   private wake: (() => void) | undefined;
-  private isAskedFor = false;
+  private isCheckRequested = false;
   private onJoined!: () => void;
   private onFailed!: (error: unknown) => void;
   /** Resolves when the node first accepts pods, and rejects if it cannot. */
@@ -86,23 +86,23 @@ export class Membership {
   /** Uses a stored pod CIDR immediately, and assumes that a name granted during this boot is still held. */
   async run(): Promise<void> {
     const { scope, registration, identity, random, wire } = this.options;
-    this.known = await rememberedNode(scope.files);
-    this.machine = identity.id ?? this.known.machine ?? random.uuid();
-    const { podCIDR, epoch, boot, machine } = this.known;
+    this.stored = await readNodeCheckpoint(scope.files);
+    this.machine = identity.id ?? this.stored.machine ?? random.uuid();
+    const { podCIDR, epoch, boot, machine } = this.stored;
     const isSame = boot === this.boot && machine === this.machine;
     if (epoch !== undefined && isSame) {
       wire.epoch = epoch;
       this.isHeld = true;
     } else {
       // An epoch from another boot or machine is invalid, even if this write fails.
-      await this.rememberEpoch(undefined);
+      await this.saveEpoch(undefined);
     }
-    if (podCIDR === undefined) registration.trouble('KubeletNotReady', 'the node has no pod CIDR yet');
+    if (podCIDR === undefined) registration.setNotReady('KubeletNotReady', 'the node has no pod CIDR yet');
     // If it fails, `join` tries again and reports the error.
     else this.opening = this.open(podCIDR).catch(() => {});
     this.described = this.describeRuntime();
     if (this.isHeld) this.options.onChange(false);
-    await this.keep();
+    await this.reconcileLoop();
   }
 
   /** Call after the agent's signal is aborted. */
@@ -113,15 +113,15 @@ export class Membership {
 
   /** Reconfirms the node name immediately, because this machine may have lost it. */
   check(): void {
-    this.isAskedFor = true;
+    this.isCheckRequested = true;
     this.wake?.();
   }
 
-  private async keep(): Promise<void> {
+  private async reconcileLoop(): Promise<void> {
     const { clock, limits, signal, trace, node } = this.options.scope;
     for (let attempt = 0; !signal.aborted; ) {
       try {
-        if (await this.look()) {
+        if (await this.reconcile()) {
           attempt = 0;
           continue;
         }
@@ -135,31 +135,31 @@ export class Membership {
   }
 
   /** Requests the node name and acts on the result. Returns false if the caller should retry after a back-off. */
-  private async look(): Promise<boolean> {
+  private async reconcile(): Promise<boolean> {
     const { scope, random, registration } = this.options;
-    this.isAskedFor = false;
-    const verdict = await this.claim();
-    if (verdict === 'absent') {
+    this.isCheckRequested = false;
+    const status = await this.claim();
+    if (status === 'absent') {
       await this.leave();
       this.registered = await registration.register();
-    } else if (verdict === 'held') await this.rest(scope.limits.confirmMs * (0.5 + random.next()));
-    else if (verdict === 'taken') await this.giveUp();
-    return verdict === 'absent' || verdict === 'held';
+    } else if (status === 'held') await this.waitForNextCheck(scope.limits.confirmMs * (0.5 + random.next()));
+    else if (status === 'taken') await this.onNameLost();
+    return status === 'absent' || status === 'held';
   }
 
-  private async claim(): Promise<Verdict> {
+  private async claim(): Promise<NameStatus> {
     const { wire, scope } = this.options;
     const { machine, boot } = this;
     const id = { plural: 'nodes', namespace: '', name: scope.node };
     const claim = { type: 'node.claim', machine, boot, address: scope.hostIP };
     try {
-      const { granted, epoch, holder } = ((await wire.tell(id, claim)) ?? {}) as Partial<NodeClaimAnswer>;
+      const { granted, epoch, holder } = ((await wire.sendEvent(id, claim)) ?? {}) as Partial<NodeClaimAnswer>;
       if (granted === false) {
         const fields = { node: scope.node, holder };
         scope.trace.log('error', 'another machine is registered under this node name', fields);
         return 'taken';
       }
-      await this.hold(epoch);
+      await this.onNameGranted(epoch);
       return 'held';
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) return 'absent';
@@ -168,20 +168,20 @@ export class Membership {
     }
   }
 
-  private async hold(epoch: number | undefined): Promise<void> {
+  private async onNameGranted(epoch: number | undefined): Promise<void> {
     const { wire, onChange, registration } = this.options;
     const isNew = !this.isHeld || wire.epoch !== epoch;
     wire.epoch = epoch;
     this.isHeld = true;
     this.isLeaving = false;
     if (isNew) {
-      await this.rememberEpoch(epoch);
+      await this.saveEpoch(epoch);
       onChange(true);
     }
     if (!this.isJoined) {
       this.isJoined = true;
       void this.join();
-    } else if (isNew) registration.announce();
+    } else if (isNew) registration.startReporting();
   }
 
   private async join(): Promise<void> {
@@ -191,12 +191,12 @@ export class Membership {
       const object = this.registered ?? (await registration.register());
       this.registered = undefined;
       // An unavailable runtime must not delay the status that reports it.
-      await Promise.race([this.described, clock.sleep(VERSION_WITHIN_MS, signal)]);
-      registration.announce();
+      await Promise.race([this.described, clock.sleep(VERSION_TIMEOUT_MS, signal)]);
+      registration.startReporting();
       const podCIDR = await registration.podCIDR(object);
       await this.opening;
       if (podCIDR !== this.openCIDR) {
-        await this.remember({ podCIDR });
+        await this.save({ podCIDR });
         await this.open(podCIDR);
       }
       this.onJoined();
@@ -213,25 +213,25 @@ export class Membership {
   private async open(podCIDR: string): Promise<void> {
     await this.options.open(podCIDR);
     this.openCIDR = podCIDR;
-    this.options.registration.trouble('KubeletNotReady', undefined);
+    this.options.registration.setNotReady('KubeletNotReady', undefined);
   }
 
   /** Terminates the local pods, because another machine now holds the node name. */
-  private async giveUp(): Promise<void> {
-    const { scope, roster, adopted } = this.options;
+  private async onNameLost(): Promise<void> {
+    const { scope, podWorkers, adopted } = this.options;
     await this.retire();
     this.options.onChange(false);
     await adopted();
-    if (roster.size === 0) return;
+    if (podWorkers.size === 0) return;
     scope.trace.log('error', 'terminating local pods: another machine has replaced this node', {
-      pods: roster.size,
+      pods: podWorkers.size,
     });
-    await roster.removeAll();
+    await podWorkers.removeAll();
   }
 
   /** After the Node was deleted, waits until the cluster has removed its pods before registering again. */
   private async leave(): Promise<void> {
-    const { scope, roster, adopted } = this.options;
+    const { scope, podWorkers, adopted } = this.options;
     const { clock, signal, trace, node } = scope;
     if (!this.isHeld) return;
     trace.log('warn', 'the Node object was deleted: it will be re-created after its pods terminate', {
@@ -240,50 +240,50 @@ export class Membership {
     this.isLeaving = true;
     await this.retire();
     await adopted();
-    while (roster.size > 0 && !signal.aborted && !(await this.isThere())) {
-      roster.confirm();
-      await clock.sleep(REMOVAL_LOOK_MS, signal);
+    while (podWorkers.size > 0 && !signal.aborted && !(await this.nodeExists())) {
+      podWorkers.confirm();
+      await clock.sleep(REMOVAL_POLL_MS, signal);
     }
   }
 
   private async retire(): Promise<void> {
-    this.options.registration.retire();
+    this.options.registration.stopReporting();
     this.options.wire.epoch = undefined;
     this.isHeld = false;
     this.isJoined = false;
-    await this.remember({ epoch: undefined });
+    await this.save({ epoch: undefined });
   }
 
   /** Whether the Node object has been recreated in the meantime. */
-  private async isThere(): Promise<boolean> {
+  private async nodeExists(): Promise<boolean> {
     const { wire, scope } = this.options;
     const id = { plural: 'nodes', namespace: '', name: scope.node };
-    return wire.ask('get', id).then(
+    return wire.callApi('get', id).then(
       () => true,
       () => false,
     );
   }
 
   /** A full disk must not stop the node from handling requests. Without a saved epoch, the next start requests one. */
-  private async rememberEpoch(epoch: number | undefined): Promise<void> {
-    await this.remember({ epoch }).catch((error) =>
+  private async saveEpoch(epoch: number | undefined): Promise<void> {
+    await this.save({ epoch }).catch((error) =>
       this.options.scope.trace.log('warn', "failed to save the node's registration", {
         error: String(error),
       }),
     );
   }
 
-  private async remember(change: RememberedNode): Promise<void> {
+  private async save(change: NodeCheckpoint): Promise<void> {
     const { files } = this.options.scope;
-    this.known = { ...this.known, machine: this.machine, boot: this.boot, ...change };
-    await rememberNode(files, this.known);
+    this.stored = { ...this.stored, machine: this.machine, boot: this.boot, ...change };
+    await writeNodeCheckpoint(files, this.stored);
   }
 
   private async describeRuntime(): Promise<void> {
     const { scope, registration } = this.options;
     try {
       const version = await scope.runtime.call((runtime) => runtime.version());
-      registration.describe({
+      registration.updateInfo({
         containerRuntimeVersion: `${version.runtimeName}://${version.runtimeVersion}`,
       });
     } catch (error) {
@@ -291,9 +291,9 @@ export class Membership {
     }
   }
 
-  private async rest(ms: number): Promise<void> {
+  private async waitForNextCheck(ms: number): Promise<void> {
     const { clock, signal } = this.options.scope;
-    if (this.isAskedFor || signal.aborted) return;
+    if (this.isCheckRequested || signal.aborted) return;
     await new Promise<void>((resolve) => {
       const timer = clock.after(ms, () => this.wake?.());
       this.wake = () => {

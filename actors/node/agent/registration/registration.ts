@@ -58,42 +58,42 @@ const UNKNOWN_MACHINE: NodeInfo = {
 };
 
 /** The node's networking conditions: the reason on failure, the reason on success, and the message on success. */
-const SERVING = {
+const NETWORK_CONDITIONS = {
   ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
   NetworkPolicyUnavailable: ['NotEnforced', 'Enforced', 'the node enforces NetworkPolicies'],
   [NO_BALANCING]: ['AddressesRefused', 'AddressesKept', 'the node can announce load balancer IPs'],
 } as const;
-export type ServingCondition = keyof typeof SERVING;
+export type NetworkConditionType = keyof typeof NETWORK_CONDITIONS;
 
-const FIRST_LOOK_MS = 10;
-const MOST_LOOK_MS = 5_000;
+const FIRST_POLL_MS = 10;
+const MAX_POLL_MS = 5_000;
 
 export class Registration {
   private readonly options: RegistrationOptions;
   private readonly delivery: Delivery;
   private info: NodeInfo;
   /** Messages by reason for not being ready. The first one is reported. */
-  private readonly troubles = new Map<string, string>();
+  private readonly notReadyReasons = new Map<string, string>();
   private pressures: ReadonlySet<Pressure> = new Set();
-  private present: ReportedImages = [];
-  private readonly serving = new Map<ServingCondition, NodeCondition>();
+  private reportedImages: ReportedImages = [];
+  private readonly networkConditions = new Map<NetworkConditionType, NodeCondition>();
   private conditions: NodeCondition[] = [];
-  private isAnnounced = false;
+  private isReporting = false;
   private readonly unfollow: () => void;
 
   constructor(options: RegistrationOptions) {
     this.options = options;
     this.info = { ...UNKNOWN_MACHINE, ...options.info };
     const { clock, limits } = options;
-    this.delivery = new Delivery({ clock, limits, send: () => this.tell() });
+    this.delivery = new Delivery({ clock, limits, send: () => this.sendStatus() });
     this.unfollow = options.storage.follow(() => {
-      if (this.isAnnounced) this.delivery.changed(0);
+      if (this.isReporting) this.delivery.changed(0);
     });
   }
 
   /** Applies the Node object, and resolves when it is stored. */
   async register(): Promise<Node> {
-    return this.repeat('failed to register the node', () => this.apply());
+    return this.withRetry('failed to register the node', () => this.apply());
   }
 
   /** Waits until the cluster has allocated this node's pod CIDR. */
@@ -101,9 +101,9 @@ export class Registration {
     const { clock, signal, wire, node } = this.options;
     let object = registered;
     for (let attempt = 0; !object.spec?.podCIDR; attempt += 1) {
-      await clock.sleep(backOff(attempt, FIRST_LOOK_MS, MOST_LOOK_MS), signal);
-      object = await this.repeat('failed to read the Node object', async () => {
-        const answer = await wire.ask('get', { plural: 'nodes', namespace: '', name: node });
+      await clock.sleep(backOff(attempt, FIRST_POLL_MS, MAX_POLL_MS), signal);
+      object = await this.withRetry('failed to read the Node object', async () => {
+        const answer = await wire.callApi('get', { plural: 'nodes', namespace: '', name: node });
         return answer as Node;
       });
     }
@@ -111,54 +111,54 @@ export class Registration {
   }
 
   /** Starts reporting every status change to the Node actor. */
-  announce(): void {
-    this.isAnnounced = true;
+  startReporting(): void {
+    this.isReporting = true;
     this.delivery.changed(0);
   }
 
   /** Stops reporting until `announce` is called again. */
-  retire(): void {
-    this.isAnnounced = false;
+  stopReporting(): void {
+    this.isReporting = false;
   }
 
   /** Updates the reported node info. */
-  describe(info: Partial<NodeInfo>): void {
+  updateInfo(info: Partial<NodeInfo>): void {
     this.info = { ...this.info, ...info };
-    if (this.isAnnounced) this.delivery.changed(0);
+    if (this.isReporting) this.delivery.changed(0);
   }
 
   /** Sets or clears one reason for not being ready. */
-  trouble(reason: string, message: string | undefined): void {
-    if (this.troubles.get(reason) === message) return;
-    if (message === undefined) this.troubles.delete(reason);
-    else this.troubles.set(reason, message);
-    if (this.isAnnounced) this.delivery.changed(0);
+  setNotReady(reason: string, message: string | undefined): void {
+    if (this.notReadyReasons.get(reason) === message) return;
+    if (message === undefined) this.notReadyReasons.delete(reason);
+    else this.notReadyReasons.set(reason, message);
+    if (this.isReporting) this.delivery.changed(0);
   }
 
   /** Sets the node's pressure conditions. */
-  pressed(pressures: ReadonlySet<Pressure>): void {
+  setPressures(pressures: ReadonlySet<Pressure>): void {
     this.pressures = pressures;
-    if (this.isAnnounced) this.delivery.changed(0);
+    if (this.isReporting) this.delivery.changed(0);
   }
 
   /** Sets a networking condition to a failure message, or clears it with undefined. The node stays ready either way. */
-  servicesTrouble(type: ServingCondition, trouble: string | undefined): void {
-    const [refused, kept, fine] = SERVING[type];
-    if (trouble !== undefined)
-      this.serving.set(type, { type, status: 'True', reason: refused, message: trouble });
-    else if (!this.serving.has(type)) return;
-    else this.serving.set(type, { type, status: 'False', reason: kept, message: fine });
-    if (this.isAnnounced) this.delivery.changed(0);
+  setNetworkCondition(type: NetworkConditionType, failure: string | undefined): void {
+    const [failedReason, okReason, healthy] = NETWORK_CONDITIONS[type];
+    if (failure !== undefined)
+      this.networkConditions.set(type, { type, status: 'True', reason: failedReason, message: failure });
+    else if (!this.networkConditions.has(type)) return;
+    else this.networkConditions.set(type, { type, status: 'False', reason: okReason, message: healthy });
+    if (this.isReporting) this.delivery.changed(0);
   }
 
   /** Sets the reported images. */
-  images(images: ReportedImages): void {
-    this.present = images;
-    if (this.isAnnounced) this.delivery.changed(0);
+  setImages(images: ReportedImages): void {
+    this.reportedImages = images;
+    if (this.isReporting) this.delivery.changed(0);
   }
 
-  hurry(): void {
-    this.delivery.hurry();
+  retryNow(): void {
+    this.delivery.retryNow();
   }
 
   stop(): void {
@@ -180,17 +180,17 @@ export class Registration {
       metadata: { name: node, labels: { ...known, ...labels } },
       spec: {},
     };
-    return (await wire.ask('apply', { plural: 'nodes', namespace: '', name: node }, object)) as Node;
+    return (await wire.callApi('apply', { plural: 'nodes', namespace: '', name: node }, object)) as Node;
   }
 
-  private async tell(): Promise<void> {
+  private async sendStatus(): Promise<void> {
     const { node, wire, trace, avoidCidrs, storage, onAbsent } = this.options;
-    if (!this.isAnnounced) return;
+    if (!this.isReporting) return;
     try {
       const id = { plural: 'nodes', namespace: '', name: node };
       const { provisioners, topology, topologyKeys } = storage;
-      const about = { status: this.status(), avoidCidrs, provisioners, topology, topologyKeys };
-      await wire.tell(id, { type: 'node.described', ...about });
+      const description = { status: this.status(), avoidCidrs, provisioners, topology, topologyKeys };
+      await wire.sendEvent(id, { type: 'node.described', ...description });
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) onAbsent();
       trace.log('debug', 'node status not acknowledged', { node, error: String(error) });
@@ -213,21 +213,21 @@ export class Registration {
       addresses: addresses.map((address) => ({ ...address })),
       nodeInfo: this.info,
       conditions: this.conditions,
-      ...(this.present.length > 0 && { images: this.present }),
+      ...(this.reportedImages.length > 0 && { images: this.reportedImages }),
     };
   }
 
   private conditionsNow(): NodeCondition[] {
     const now = timestamp(this.options.clock.now());
-    const [trouble] = this.troubles;
-    const ready: NodeCondition = trouble
-      ? { type: 'Ready', status: 'False', reason: trouble[0], message: trouble[1] }
+    const [failure] = this.notReadyReasons;
+    const ready: NodeCondition = failure
+      ? { type: 'Ready', status: 'False', reason: failure[0], message: failure[1] }
       : { type: 'Ready', status: 'True', reason: 'KubeletReady', message: 'kubelet is posting ready status' };
     const all = [
-      ...PRESSURES.map(([type, fine, short]) =>
-        pressureCondition(type, this.pressures.has(type), fine, short),
+      ...PRESSURES.map(([type, healthy, pressured]) =>
+        pressureCondition(type, this.pressures.has(type), healthy, pressured),
       ),
-      ...this.serving.values(),
+      ...this.networkConditions.values(),
       ready,
     ];
     return all.map((condition) => {
@@ -237,15 +237,15 @@ export class Registration {
     });
   }
 
-  private async repeat<T>(what: string, ask: () => Promise<T>): Promise<T> {
+  private async withRetry<T>(failureMessage: string, request: () => Promise<T>): Promise<T> {
     const { clock, limits, signal, trace, node } = this.options;
     for (let attempt = 0; ; attempt += 1) {
       try {
-        return await ask();
+        return await request();
       } catch (error) {
         if (signal.aborted) throw error;
         const level = attempt === 0 || asTroupeError(error).retry ? 'debug' : 'warn';
-        trace.log(level, what, { node, error: String(error) });
+        trace.log(level, failureMessage, { node, error: String(error) });
         await clock.sleep(backOff(attempt, limits.repeatFirstMs, limits.repeatMostMs), signal);
         if (signal.aborted) throw error;
       }
@@ -253,10 +253,10 @@ export class Registration {
   }
 }
 
-type Words = readonly [reason: string, words: string];
+type ReasonText = readonly [reason: string, words: string];
 
 /** kubelet's reasons and messages, without and with pressure. */
-const PRESSURES: readonly (readonly [Pressure, Words, Words])[] = [
+const PRESSURES: readonly (readonly [Pressure, ReasonText, ReasonText])[] = [
   [
     'MemoryPressure',
     ['SufficientMemory', 'sufficient memory available'],
@@ -270,13 +270,13 @@ const PRESSURES: readonly (readonly [Pressure, Words, Words])[] = [
   ],
 ];
 
-function pressureCondition(type: Pressure, isShort: boolean, fine: Words, short: Words): NodeCondition {
-  const [reason, words] = isShort ? short : fine;
+function pressureCondition(type: Pressure, hasPressure: boolean, healthy: ReasonText, pressured: ReasonText): NodeCondition {
+  const [reason, text] = hasPressure ? pressured : healthy;
   return {
     type,
-    status: isShort ? 'True' : 'False',
+    status: hasPressure ? 'True' : 'False',
     reason: `KubeletHas${reason}`,
-    message: `kubelet has ${words}`,
+    message: `kubelet has ${text}`,
   };
 }
 

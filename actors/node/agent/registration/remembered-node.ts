@@ -4,7 +4,7 @@ import type { Files } from '../../ports/machine.ts';
 
 export const NODE_FILE = 'node.json';
 
-export interface RememberedNode {
+export interface NodeCheckpoint {
   readonly podCIDR?: string;
   /** A machine ID, generated at the first start. */
   readonly machine?: string;
@@ -14,7 +14,7 @@ export interface RememberedNode {
 }
 
 /** Returns an empty checkpoint if the file is missing or invalid. */
-export async function rememberedNode(files: Files): Promise<RememberedNode> {
+export async function readNodeCheckpoint(files: Files): Promise<NodeCheckpoint> {
   const content = await files.read(NODE_FILE);
   try {
     const { podCIDR, machine, boot, epoch } = JSON.parse(new TextDecoder().decode(content)) as Record<
@@ -32,6 +32,6 @@ export async function rememberedNode(files: Files): Promise<RememberedNode> {
   }
 }
 
-export async function rememberNode(files: Files, known: RememberedNode): Promise<void> {
-  await files.write(NODE_FILE, new TextEncoder().encode(JSON.stringify(known)));
+export async function writeNodeCheckpoint(files: Files, checkpoint: NodeCheckpoint): Promise<void> {
+  await files.write(NODE_FILE, new TextEncoder().encode(JSON.stringify(checkpoint)));
 }

@@ -1,27 +1,27 @@
 // Computes a node's allocatable resources: capacity minus reserved resources and hard eviction thresholds. Without the
 // thresholds, pods could be evicted before they used what they requested. Pure.
-import { keptFree, type Threshold } from '../eviction/thresholds.ts';
+import { evictionReserve, type Threshold } from '../eviction/thresholds.ts';
 import type { NodeCapacity } from './promises.ts';
-import type { Reserved } from './reserved.ts';
+import type { ReservedResources } from './reserved.ts';
 
 export function allocatableOf(
   capacity: NodeCapacity,
   thresholds: readonly Threshold[],
-  reserved: Reserved = {},
+  reserved: ReservedResources = {},
 ): NodeCapacity {
   const { cpuMillis, memoryBytes, storageBytes } = capacity;
-  const left = (has: number, ...taken: (number | undefined)[]) =>
+  const subtract = (total: number, ...amounts: (number | undefined)[]) =>
     Math.max(
       0,
-      taken.reduce<number>((rest, amount = 0) => rest - amount, has),
+      amounts.reduce<number>((rest, amount = 0) => rest - amount, total),
     );
-  const memory = keptFree('memory.available', memoryBytes, thresholds);
+  const memory = evictionReserve('memory.available', memoryBytes, thresholds);
   const rest = {
     ...capacity,
-    cpuMillis: left(cpuMillis, reserved.cpuMillis),
-    memoryBytes: left(memoryBytes, memory, reserved.memoryBytes),
+    cpuMillis: subtract(cpuMillis, reserved.cpuMillis),
+    memoryBytes: subtract(memoryBytes, memory, reserved.memoryBytes),
   };
   if (storageBytes === undefined) return rest;
-  const storage = keptFree('nodefs.available', storageBytes, thresholds);
-  return { ...rest, storageBytes: left(storageBytes, storage, reserved.storageBytes) };
+  const storage = evictionReserve('nodefs.available', storageBytes, thresholds);
+  return { ...rest, storageBytes: subtract(storageBytes, storage, reserved.storageBytes) };
 }

@@ -1,12 +1,12 @@
 // Resources reserved for processes other than pods, with the syntax and error messages of kubelet's --system-reserved
 // and --kube-reserved. All pods together are limited to the rest, as in kubelet's `kubepods` cgroup.
 import { bytesOf, cpuMillis, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
-import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
-import { sharesOf } from '../pod/bounds.ts';
+import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
+import { cpuSharesOf } from '../pod/bounds.ts';
 import type { NodeCapacity } from './promises.ts';
 
 /** An absent field reserves nothing. */
-export interface Reserved {
+export interface ReservedResources {
   readonly cpuMillis?: number;
   readonly memoryBytes?: number;
   readonly storageBytes?: number;
@@ -14,7 +14,7 @@ export interface Reserved {
   readonly processes?: number;
 }
 
-const RESOURCES: Readonly<Record<string, readonly [keyof Reserved, (text: string) => number]>> = {
+const RESOURCES: Readonly<Record<string, readonly [keyof ReservedResources, (text: string) => number]>> = {
   cpu: ['cpuMillis', cpuMillis],
   memory: ['memoryBytes', bytesOf],
   'ephemeral-storage': ['storageBytes', bytesOf],
@@ -22,8 +22,8 @@ const RESOURCES: Readonly<Record<string, readonly [keyof Reserved, (text: string
 };
 
 /** Parses `cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000`. Throws an Error that describes invalid input. */
-export function reservedOf(text: string): Reserved {
-  const reserved: { -readonly [Key in keyof Reserved]: Reserved[Key] } = {};
+export function parseReserved(text: string): ReservedResources {
+  const reserved: { -readonly [Key in keyof ReservedResources]: ReservedResources[Key] } = {};
   for (const pair of text.split(',').filter((part) => part.trim() !== '')) {
     const at = pair.indexOf('=');
     if (at < 0) throw new Error('malformed pair, expect string=string');
@@ -42,35 +42,35 @@ export function reservedOf(text: string): Reserved {
   return reserved;
 }
 
-export function bothReserved(left: Reserved, right: Reserved): Reserved {
+export function sumReserved(left: ReservedResources, right: ReservedResources): ReservedResources {
   const sums = Object.values(RESOURCES).map(([key]) => [key, (left[key] ?? 0) + (right[key] ?? 0)] as const);
   return Object.fromEntries(sums.filter(([, amount]) => amount > 0));
 }
 
 /** Returns kubelet's message if a reservation exceeds the capacity, and otherwise undefined. */
 export function reservedProblem(
-  capacity: NodeCapacity & Pick<Reserved, 'processes'>,
-  reserved: Reserved,
+  capacity: NodeCapacity & Pick<ReservedResources, 'processes'>,
+  reserved: ReservedResources,
 ): string | undefined {
-  const words = Object.entries(RESOURCES).flatMap(([name, [key]]) => {
-    const has = capacity[key];
-    const kept = reserved[key] ?? 0;
-    if (has === undefined || kept <= has) return [];
-    const [amount, most] = [kept, has].map((number) => amountText(key, number));
+  const messages = Object.entries(RESOURCES).flatMap(([name, [key]]) => {
+    const total = capacity[key];
+    const reservation = reserved[key] ?? 0;
+    if (total === undefined || reservation <= total) return [];
+    const [amount, available] = [reservation, total].map((number) => amountText(key, number));
     return [
-      `Resource "${name}" has a reservation of ${amount} but capacity of ${most}. ` +
+      `Resource "${name}" has a reservation of ${amount} but capacity of ${available}. ` +
         'Expected capacity >= reservation.',
     ];
   });
-  return words.length === 0 ? undefined : `invalid Node Allocatable configuration. ${words.join(' ')}`;
+  return messages.length === 0 ? undefined : `invalid Node Allocatable configuration. ${messages.join(' ')}`;
 }
 
-function amountText(key: keyof Reserved, amount: number): string {
+function amountText(key: keyof ReservedResources, amount: number): string {
   if (key === 'processes') return String(amount);
   return key === 'cpuMillis' ? `${amount}m` : formatBytes(amount);
 }
 
-const FREE: CgroupBounds = {
+const UNLIMITED: CgroupLimits = {
   cpuShares: 1_024,
   cpuQuotaMicros: undefined,
   memoryBytes: undefined,
@@ -78,18 +78,18 @@ const FREE: CgroupBounds = {
 };
 
 /** Limits all pods together to the unreserved resources, and clears limits from an earlier configuration. */
-export async function boundPods(
+export async function limitPodsCgroup(
   cgroups: Cgroups,
   cgroupRoot: string,
-  capacity: NodeCapacity & Pick<Reserved, 'processes'>,
-  reserved: Reserved,
+  capacity: NodeCapacity & Pick<ReservedResources, 'processes'>,
+  reserved: ReservedResources,
 ): Promise<void> {
   const { cpuMillis: cpu = 0, memoryBytes = 0, processes = 0 } = reserved;
-  const isFree = cpu + memoryBytes + processes === 0;
-  if (isFree && (await cgroups.boundsOf(cgroupRoot)) === undefined) return;
+  const isUnlimited = cpu + memoryBytes + processes === 0;
+  if (isUnlimited && (await cgroups.boundsOf(cgroupRoot)) === undefined) return;
   await cgroups.bound(cgroupRoot, {
-    ...FREE,
-    ...(cpu > 0 && { cpuShares: sharesOf(capacity.cpuMillis - cpu) }),
+    ...UNLIMITED,
+    ...(cpu > 0 && { cpuShares: cpuSharesOf(capacity.cpuMillis - cpu) }),
     ...(memoryBytes > 0 && { memoryBytes: capacity.memoryBytes - memoryBytes }),
     ...(processes > 0 && capacity.processes !== undefined && { processes: capacity.processes - processes }),
   });

@@ -7,21 +7,21 @@ import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { addQuantities } from '../../../../schemas/quantity.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
-import { evict, isEnding } from '../pod/eviction.ts';
-import type { Roster } from '../pod/roster.ts';
+import { evict, isPodTerminating } from '../pod/eviction.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import { LABEL, type NodeScope } from '../scope.ts';
 
 const STORAGE = 'ephemeral-storage';
 
-export class StorageWatch {
+export class EphemeralStorageMonitor {
   private readonly node: NodeScope;
-  private readonly roster: Roster;
+  private readonly podWorkers: PodWorkers;
 
-  constructor(node: NodeScope, roster: Roster) {
+  constructor(node: NodeScope, podWorkers: PodWorkers) {
     this.node = node;
-    this.roster = roster;
+    this.podWorkers = podWorkers;
   }
 
   /** Checks periodically until the agent stops. */
@@ -30,27 +30,27 @@ export class StorageWatch {
     while (!signal.aborted) {
       await clock.sleep(limits.storageLookMs, signal);
       if (signal.aborted) return;
-      await this.look().catch((error: unknown) => this.failed(error));
+      await this.check().catch((error: unknown) => this.failed(error));
     }
   }
 
-  async look(): Promise<void> {
-    const limited = [...this.roster.workers()].filter(isWatched);
+  async check(): Promise<void> {
+    const limited = [...this.podWorkers.workers()].filter(isWatched);
     if (limited.length === 0) return;
     const { runtime, cluster, node } = this.node;
     const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node };
     const stats = await runtime.call((one) => one.listContainerStats({ labels }));
     for (const worker of limited) {
       // A pod that cannot be measured must not prevent checking the others.
-      await this.lookAt(worker, stats).catch((error: unknown) => this.failed(error, worker.uid));
+      await this.checkPod(worker, stats).catch((error: unknown) => this.failed(error, worker.uid));
     }
   }
 
-  private async lookAt(worker: PodWorker, stats: readonly ContainerStats[]): Promise<void> {
-    const used = await storageOf(this.node.files, worker, stats);
+  private async checkPod(worker: PodWorker, stats: readonly ContainerStats[]): Promise<void> {
+    const used = await containerDiskUsage(this.node.files, worker, stats);
     const volumes = await worker.volumes.usage();
     const volumeBytes = volumes.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-    const problem = problemOf(worker.pod.spec!, used, volumeBytes);
+    const problem = storageLimitViolation(worker.pod.spec!, used, volumeBytes);
     if (problem !== undefined) evict(worker, problem);
   }
 
@@ -62,7 +62,7 @@ export class StorageWatch {
 }
 
 /** The bytes in each container's writable layer and logs, by container name. */
-export async function storageOf(
+export async function containerDiskUsage(
   files: Files,
   worker: PodWorker,
   stats: readonly ContainerStats[],
@@ -84,7 +84,7 @@ export async function storageOf(
 }
 
 /** The eviction message if the pod exceeds a limit, and otherwise undefined. */
-export function problemOf(
+export function storageLimitViolation(
   spec: PodSpec,
   used: ReadonlyMap<string, number>,
   volumeBytes: number,
@@ -92,8 +92,8 @@ export function problemOf(
   const total = [...used.values()].reduce((sum, bytes) => sum + bytes, volumeBytes);
   const limits = spec.containers.map(({ resources }) => resources?.limits?.[STORAGE]);
   const all = limits.filter((one) => one !== undefined);
-  const most = spec.containers.reduce((sum, container) => sum + limitOf(container, STORAGE), 0);
-  if (all.length > 0 && most > 0 && total > most) {
+  const totalLimit = spec.containers.reduce((sum, container) => sum + limitOf(container, STORAGE), 0);
+  if (all.length > 0 && totalLimit > 0 && total > totalLimit) {
     return `Pod ephemeral local storage usage exceeds the total limit of containers ${addQuantities(...all)}.`;
   }
   for (const container of containersOf(spec)) {
@@ -107,5 +107,5 @@ export function problemOf(
 
 /** Whether the pod has storage limits and is not terminating. */
 function isWatched(worker: PodWorker): boolean {
-  return !isEnding(worker) && containersOf(worker.pod.spec).some((one) => limitOf(one, STORAGE) > 0);
+  return !isPodTerminating(worker) && containersOf(worker.pod.spec).some((one) => limitOf(one, STORAGE) > 0);
 }

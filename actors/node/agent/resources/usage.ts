@@ -2,9 +2,9 @@
 // samples. Results are cached briefly, and concurrent requests share one measurement.
 import type { NodeUse } from '../../../../schemas/usage.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import { LABEL, type NodeScope } from '../scope.ts';
-import { storageOf } from './storage.ts';
+import { containerDiskUsage } from './storage.ts';
 
 /** Usage counters of the whole machine. */
 export interface MachineUse {
@@ -26,26 +26,26 @@ const NANOS_PER_MS = 1_000_000;
 
 export class UsageSampler {
   private readonly node: NodeScope;
-  private readonly roster: Roster;
+  private readonly podWorkers: PodWorkers;
   private readonly machineUse: () => Promise<MachineUse | undefined>;
   private newest: Sample | undefined;
-  private answer: { readonly use: NodeUse; readonly until: number } | undefined;
-  private underWay: Promise<NodeUse> | undefined;
+  private cached: { readonly use: NodeUse; readonly until: number } | undefined;
+  private inFlight: Promise<NodeUse> | undefined;
 
-  constructor(node: NodeScope, roster: Roster, machineUse: () => Promise<MachineUse | undefined>) {
+  constructor(node: NodeScope, podWorkers: PodWorkers, machineUse: () => Promise<MachineUse | undefined>) {
     this.node = node;
-    this.roster = roster;
+    this.podWorkers = podWorkers;
     this.machineUse = machineUse;
   }
 
   /** The current usage, which may be cached for a few seconds. */
   async now(): Promise<NodeUse> {
     const { clock } = this.node;
-    if (this.answer && this.answer.until > clock.monotonic()) return this.answer.use;
-    this.underWay ??= this.measure().finally(() => {
-      this.underWay = undefined;
+    if (this.cached && this.cached.until > clock.monotonic()) return this.cached.use;
+    this.inFlight ??= this.measure().finally(() => {
+      this.inFlight = undefined;
     });
-    return this.underWay;
+    return this.inFlight;
   }
 
   private async measure(): Promise<NodeUse> {
@@ -57,8 +57,8 @@ export class UsageSampler {
     if (waitMs > 0) await clock.sleep(waitMs, signal);
     const second = await this.sample();
     this.newest = second;
-    const use = useBetween(first, second, await this.storage(second));
-    this.answer = { use, until: clock.monotonic() + limits.usageCacheMs };
+    const use = usageBetween(first, second, await this.storage(second));
+    this.cached = { use, until: clock.monotonic() + limits.usageCacheMs };
     return use;
   }
 
@@ -66,8 +66,8 @@ export class UsageSampler {
   private async storage({ containers }: Sample): Promise<Storage> {
     const stats = [...containers.values()];
     const storage = new Map<string, ReadonlyMap<string, number>>();
-    for (const worker of this.roster.workers()) {
-      storage.set(worker.uid, await storageOf(this.node.files, worker, stats));
+    for (const worker of this.podWorkers.workers()) {
+      storage.set(worker.uid, await containerDiskUsage(this.node.files, worker, stats));
     }
     return storage;
   }
@@ -83,7 +83,7 @@ export class UsageSampler {
   }
 }
 
-function useBetween(first: Sample, second: Sample, storage: Storage): NodeUse {
+function usageBetween(first: Sample, second: Sample, storage: Storage): NodeUse {
   const windowMs = Math.max(1, second.at - first.at);
   const pods = new Map<string, NodeUse['pods'][number]['containers']>();
   let cpuNanoCores = 0;
@@ -93,7 +93,7 @@ function useBetween(first: Sample, second: Sample, storage: Storage): NodeUse {
     const name = stats.labels[LABEL.container];
     // For an exited container, a runtime may report only its disk usage.
     if (uid === undefined || name === undefined || stats.at === 0) continue;
-    const cpu = rate(first.containers.get(id), stats);
+    const cpu = cpuRate(first.containers.get(id), stats);
     const storageBytes = storage.get(uid)?.get(name) ?? stats.writableBytes;
     const use = { name, cpuNanoCores: cpu, memoryBytes: stats.memoryWorkingSetBytes, storageBytes };
     pods.set(uid, [...(pods.get(uid) ?? []), use]);
@@ -115,7 +115,7 @@ function useBetween(first: Sample, second: Sample, storage: Storage): NodeUse {
 }
 
 /** Uses the runtime's own estimate for a container that is missing from the first sample. */
-function rate(before: ContainerStats | undefined, now: ContainerStats): number {
+function cpuRate(before: ContainerStats | undefined, now: ContainerStats): number {
   if (!before || now.at <= before.at) return now.cpuNanoCores;
   const nanos = Math.max(0, now.cpuNanos - before.cpuNanos);
   return Math.round((nanos / ((now.at - before.at) * NANOS_PER_MS)) * 1e9);

@@ -3,28 +3,28 @@
 // the agent has resubscribed and still list the container as running for a moment.
 import type { Timer } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
-import type { Roster } from '../pod/roster.ts';
-import { type Remembered, remembered } from '../recovery/adoption.ts';
+import type { PodWorkers } from '../pod/roster.ts';
+import { type RuntimeInventory, listRuntimeInventory } from '../recovery/adoption.ts';
 import type { NodeScope } from '../scope.ts';
 
-export interface ListenOptions {
+export interface RuntimeWatchOptions {
   readonly node: NodeScope;
   readonly runtime: Runtime;
-  readonly roster: Roster;
+  readonly podWorkers: PodWorkers;
   /** Called with the result of each relist. */
-  readonly onListed: (all: Remembered) => void;
+  readonly onListed: (inventory: RuntimeInventory) => void;
 }
 
 /** Runs until the agent stops. */
-export async function listen(options: ListenOptions): Promise<void> {
-  const { node, runtime, roster } = options;
-  const lists = new Lists(options);
+export async function watchRuntimeEvents(options: RuntimeWatchOptions): Promise<void> {
+  const { node, runtime, podWorkers } = options;
+  const relister = new Relister(options);
   while (!node.signal.aborted) {
     try {
       for await (const event of runtime.events(node.signal)) {
-        if (event.type === 'resync') lists.begin();
+        if (event.type === 'resync') relister.start();
         if (event.type !== 'exited') continue;
-        const owner = roster.owner(event.id);
+        const owner = podWorkers.owner(event.id);
         owner?.containerExited(event.id);
         owner?.sandboxExited(event.id);
       }
@@ -33,35 +33,35 @@ export async function listen(options: ListenOptions): Promise<void> {
     }
     await node.clock.sleep(node.limits.runtimeFirstMs, node.signal);
   }
-  lists.end();
+  relister.stop();
 }
 
 /** Relists immediately, then at increasing intervals. */
-class Lists {
-  private readonly options: ListenOptions;
+class Relister {
+  private readonly options: RuntimeWatchOptions;
   private next: Timer | undefined;
 
-  constructor(options: ListenOptions) {
+  constructor(options: RuntimeWatchOptions) {
     this.options = options;
   }
 
-  begin(): void {
-    this.end();
-    this.look(this.options.node.limits.runtimeFirstMs);
+  start(): void {
+    this.stop();
+    this.run(this.options.node.limits.runtimeFirstMs);
   }
 
-  end(): void {
+  stop(): void {
     this.next?.cancel();
   }
 
-  private look(waitMs: number): void {
+  private run(waitMs: number): void {
     const { clock, limits, signal, trace } = this.options.node;
     if (signal.aborted) return;
-    compare(this.options).catch((error: unknown) => {
+    relist(this.options).catch((error: unknown) => {
       if (!signal.aborted)
         trace.log('warn', "failed to list the runtime's containers", { error: String(error) });
     });
-    this.next = clock.after(waitMs, () => this.look(Math.min(2 * waitMs, limits.relistMs)));
+    this.next = clock.after(waitMs, () => this.run(Math.min(2 * waitMs, limits.relistMs)));
   }
 }
 
@@ -69,21 +69,21 @@ class Lists {
  * Detects containers and sandboxes that exited without an event. Those that start while the list call is in flight may
  * be missing from it, so only the ones known beforehand are checked.
  */
-async function compare({ node, roster, onListed }: ListenOptions): Promise<void> {
-  const before = [...roster.workers()].map((worker) => ({
+async function relist({ node, podWorkers, onListed }: RuntimeWatchOptions): Promise<void> {
+  const before = [...podWorkers.workers()].map((worker) => ({
     worker,
     sandboxId: worker.state.context.sandbox?.id,
     ids: [...worker.containers].filter(({ state }) => state.value === 'running').map(({ id }) => id!),
   }));
-  const all = await remembered(node);
+  const inventory = await listRuntimeInventory(node);
   for (const { worker, sandboxId, ids } of before) {
-    const containers = all.containers.get(worker.uid) ?? [];
+    const containers = inventory.containers.get(worker.uid) ?? [];
     const running = new Set(containers.filter(({ state }) => state !== 'exited').map(({ id }) => id));
     for (const id of ids) if (!running.has(id)) worker.containerExited(id);
     if (sandboxId === undefined) continue;
-    const sandboxes = all.sandboxes.get(worker.uid) ?? [];
+    const sandboxes = inventory.sandboxes.get(worker.uid) ?? [];
     const isReady = sandboxes.some(({ id, state }) => id === sandboxId && state === 'ready');
     if (!isReady) worker.sandboxExited(sandboxId);
   }
-  onListed(all);
+  onListed(inventory);
 }

@@ -9,45 +9,45 @@ import { type Runtime, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { AgentLimits } from '../limits.ts';
 
 /** Why the runtime is unavailable, or undefined if it is available. */
-export type RuntimeTrouble = string | undefined;
+export type RuntimeFailure = string | undefined;
 
 export interface RuntimeLinkOptions {
   readonly runtime: Runtime;
   readonly clock: Clock;
   readonly limits: AgentLimits;
   readonly signal: AbortSignal;
-  readonly onTrouble: (trouble: RuntimeTrouble) => void;
+  readonly onFailure: (failure: RuntimeFailure) => void;
 }
 
 export class RuntimeLink {
   private readonly options: RuntimeLinkOptions;
-  private back: Promise<void> | undefined;
+  private recovery: Promise<void> | undefined;
 
   constructor(options: RuntimeLinkOptions) {
     this.options = options;
   }
 
   /** Retries while the runtime is unavailable, then returns its result or error. Rejects when the agent stops. */
-  async call<T>(ask: (runtime: Runtime) => Promise<T>): Promise<T> {
+  async call<T>(operation: (runtime: Runtime) => Promise<T>): Promise<T> {
     const { runtime, signal } = this.options;
     for (;;) {
-      while (this.back && !signal.aborted) await this.back;
+      while (this.recovery && !signal.aborted) await this.recovery;
       if (signal.aborted) throw new TroupeError('UNAVAILABLE', 'the agent is stopping');
       try {
-        return await ask(runtime);
+        return await operation(runtime);
       } catch (error) {
         if (runtimeErrorKind(error) !== 'unavailable') throw error;
-        this.lost(error);
+        this.onUnavailable(error);
       }
     }
   }
 
-  private lost(error: unknown): void {
-    if (this.back) return;
-    this.options.onTrouble(asTroupeError(error).message);
-    this.back = this.probe().finally(() => {
-      this.back = undefined;
-      if (!this.options.signal.aborted) this.options.onTrouble(undefined);
+  private onUnavailable(error: unknown): void {
+    if (this.recovery) return;
+    this.options.onFailure(asTroupeError(error).message);
+    this.recovery = this.probe().finally(() => {
+      this.recovery = undefined;
+      if (!this.options.signal.aborted) this.options.onFailure(undefined);
     });
   }
 

@@ -14,8 +14,8 @@ import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import type { Wire } from '../api/wire.ts';
 import type { NodeScope } from '../scope.ts';
-import { type KeptUse, type KeptVolume, readKeptVolumes, writeKeptVolume } from './kept.ts';
-import { Steps } from './steps.ts';
+import { type VolumeUseRecord, type VolumeCheckpoint, readVolumeCheckpoints, writeVolumeCheckpoint } from './kept.ts';
+import { VolumeOperations } from './steps.ts';
 
 export interface Attachment {
   readonly pod: { readonly uid: string; readonly namespace: string; readonly name: string };
@@ -30,7 +30,7 @@ export type AttachmentsOptions = Pick<
   'node' | 'files' | 'clock' | 'trace' | 'limits' | 'signal'
 > & {
   readonly machine: Storage;
-  readonly wire: Pick<Wire, 'tell'>;
+  readonly wire: Pick<Wire, 'sendEvent'>;
 };
 
 /** The PersistentVolume currently refuses to attach to the pod. */
@@ -38,14 +38,14 @@ export class AttachRefused extends VolumeProblem {}
 
 export class Attachments {
   private readonly options: AttachmentsOptions;
-  private readonly volumes = new Map<string, KeptVolume>();
-  private readonly steps: Steps;
+  private readonly volumes = new Map<string, VolumeCheckpoint>();
+  private readonly steps: VolumeOperations;
   /** Attach operations in flight, with the UID of their pod. */
   private readonly attaching = new Map<Promise<void>, string>();
 
   constructor(options: AttachmentsOptions) {
     this.options = options;
-    this.steps = new Steps(options.clock, options.limits.volumeStepMs);
+    this.steps = new VolumeOperations(options.clock, options.limits.volumeStepMs);
   }
 
   /** The machine's storage driver. */
@@ -56,12 +56,12 @@ export class Attachments {
   /** Loads the previous agent's checkpoints. */
   async open(): Promise<void> {
     const { files, trace } = this.options;
-    const { kept, broken } = await readKeptVolumes(files);
+    const { kept: checkpoint, broken } = await readVolumeCheckpoints(files);
     for (const name of broken) trace.log('warn', 'skipping an unreadable volume file', { name });
-    for (const one of kept) {
+    for (const one of checkpoint) {
       this.volumes.set(one.volume.name, one);
-      const over = one.uses.filter(({ isOver }) => isOver).map(({ uid }) => uid);
-      for (const uid of new Set(over)) void this.giveBack(one.volume.name, uid);
+      const detached = one.uses.filter(({ isOver }) => isOver).map(({ uid }) => uid);
+      for (const uid of new Set(detached)) void this.notifyDetach(one.volume.name, uid);
     }
   }
 
@@ -73,7 +73,7 @@ export class Attachments {
   }
 
   /** Pods that use the volume. */
-  usersOf(name: string): readonly KeptUse[] {
+  usersOf(name: string): readonly VolumeUseRecord[] {
     return (this.volumes.get(name)?.uses ?? []).filter(({ isOver }) => !isOver);
   }
 
@@ -85,13 +85,13 @@ export class Attachments {
     return usedBytes === undefined ? {} : { usedBytes };
   }
 
-  async expand(order: Expand): Promise<ExpandAnswer> {
-    const use = this.usersOf(order.name).find(({ isGranted, isReadOnly }) => isGranted && !isReadOnly);
-    return this.machine.expand(order, use?.path);
+  async expand(request: Expand): Promise<ExpandAnswer> {
+    const use = this.usersOf(request.name).find(({ isGranted, isReadOnly }) => isGranted && !isReadOnly);
+    return this.machine.expand(request, use?.path);
   }
 
   /** The volume that was granted at this path, for use while the cluster is unreachable. */
-  knownAt(path: string): MachineVolume | undefined {
+  grantedAt(path: string): MachineVolume | undefined {
     return [...this.volumes.values()].find(({ uses }) =>
       uses.some((use) => use.path === path && use.isGranted),
     )?.volume;
@@ -101,10 +101,10 @@ export class Attachments {
   async attach(attachment: Attachment): Promise<void> {
     const { volume, path, use } = attachment;
     const { machine } = this.options;
-    const done = this.steps.inOrder(volume.name, async () => {
-      await this.claim(attachment);
-      await this.steps.take(volume.name, 'staging', () => machine.stage(volume));
-      await this.steps.take(volume.name, 'publishing', () => machine.publish(volume, path, use));
+    const done = this.steps.serialize(volume.name, async () => {
+      await this.acquire(attachment);
+      await this.steps.runStep(volume.name, 'staging', () => machine.stage(volume));
+      await this.steps.runStep(volume.name, 'publishing', () => machine.publish(volume, path, use));
     });
     this.attaching.set(done, attachment.pod.uid);
     await done.finally(() => this.attaching.delete(done));
@@ -113,55 +113,55 @@ export class Attachments {
   /** Detaches all volumes of a pod. */
   async release(uid: string): Promise<void> {
     // Waits for attach operations in flight, so that their volumes are detached too.
-    const coming = [...this.attaching].filter(([, whose]) => whose === uid).map(([done]) => done);
-    await Promise.allSettled(coming);
-    const mine = [...this.volumes.values()].flatMap(({ volume, uses }) =>
+    const inFlight = [...this.attaching].filter(([, podUid]) => podUid === uid).map(([done]) => done);
+    await Promise.allSettled(inFlight);
+    const podUses = [...this.volumes.values()].flatMap(({ volume, uses }) =>
       uses.filter((use) => use.uid === uid && !use.isOver).map((use) => ({ volume, use })),
     );
-    const outcomes = await Promise.allSettled(mine.map(({ volume, use }) => this.detach(volume, use)));
+    const outcomes = await Promise.allSettled(podUses.map(({ volume, use }) => this.detach(volume, use)));
     const failed = outcomes.find((outcome) => outcome.status === 'rejected');
     if (failed) throw failed.reason;
   }
 
-  private async detach(volume: MachineVolume, use: KeptUse): Promise<void> {
+  private async detach(volume: MachineVolume, use: VolumeUseRecord): Promise<void> {
     const { machine } = this.options;
     const { name } = volume;
-    const over = { ...use, isOver: true };
-    await this.steps.inOrder(name, async () => {
-      await this.steps.take(name, 'unpublishing', () => machine.unpublish(volume, use.path));
+    const detached = { ...use, isOver: true };
+    await this.steps.serialize(name, async () => {
+      await this.steps.runStep(name, 'unpublishing', () => machine.unpublish(volume, use.path));
       // Ungranted uses do not count: a refusal would leave the volume staged with no user, and a grant stages it again.
       const others = this.usersOf(name).filter(({ path, isGranted }) => isGranted && path !== use.path);
-      if (others.length === 0) await this.steps.take(name, 'unstaging', () => machine.unstage(volume));
-      await this.keep(volume, use.path, volume.isOfPod ? undefined : over);
+      if (others.length === 0) await this.steps.runStep(name, 'unstaging', () => machine.unstage(volume));
+      await this.saveUse(volume, use.path, volume.isOfPod ? undefined : detached);
     });
     // A pod can use the volume at several paths.
     const hasMore = this.usersOf(name).some(({ uid }) => uid === use.uid);
-    if (!volume.isOfPod && !hasMore) await this.giveBack(name, use.uid);
+    if (!volume.isOfPod && !hasMore) await this.notifyDetach(name, use.uid);
   }
 
   /** Checkpoints the use, then requests permission from the PersistentVolume. */
-  private async claim({ volume, pod, path, use: { isReadOnly } }: Attachment): Promise<void> {
+  private async acquire({ volume, pod, path, use: { isReadOnly } }: Attachment): Promise<void> {
     const before = this.usersOf(volume.name).find((use) => use.path === path);
     const use = { ...pod, path, isReadOnly, isGranted: before?.isGranted ?? false, isOver: false };
-    if (!before) await this.keep(volume, path, use);
-    const refusal = volume.isOfPod ? undefined : await this.ask(volume, use);
+    if (!before) await this.saveUse(volume, path, use);
+    const refusal = volume.isOfPod ? undefined : await this.requestAttach(volume, use);
     if (refusal !== undefined) {
       // A use that was granted earlier is mounted, and is removed with the pod.
-      if (!use.isGranted) await this.keep(volume, path, undefined);
+      if (!use.isGranted) await this.saveUse(volume, path, undefined);
       throw new AttachRefused(refusal);
     }
-    if (!use.isGranted) await this.keep(volume, path, { ...use, isGranted: true });
+    if (!use.isGranted) await this.saveUse(volume, path, { ...use, isGranted: true });
   }
 
   /** Returns the reason for a refusal, or undefined. An earlier grant stays valid while the cluster is unreachable. */
-  private async ask(volume: MachineVolume, { uid, namespace, name, isReadOnly, isGranted }: KeptUse) {
+  private async requestAttach(volume: MachineVolume, { uid, namespace, name, isReadOnly, isGranted }: VolumeUseRecord) {
     const { node, wire, machine } = this.options;
     const own = machine.nameFor(volume);
     const pod = { uid, namespace, name };
-    const asked = { type: 'volume.attach', node, pod, isReadOnly, ...(own && { machine: own }) };
+    const attachRequest = { type: 'volume.attach', node, pod, isReadOnly, ...(own && { machine: own }) };
     let answer: AttachAnswer;
     try {
-      answer = (await wire.tell(idOf(volume.name), asked)) as AttachAnswer;
+      answer = (await wire.sendEvent(idOf(volume.name), attachRequest)) as AttachAnswer;
     } catch (error) {
       if (isGranted && hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
       throw error;
@@ -170,33 +170,33 @@ export class Attachments {
     const { lostMachines: takenFrom = [] } = answer;
     if (takenFrom.length === 0) return undefined;
     const take = () => machine.takeFrom(takenFrom, volume);
-    await this.steps.take(volume.name, 'force-detaching', take);
-    await wire.tell(idOf(volume.name), { ...asked, takenFrom });
+    await this.steps.runStep(volume.name, 'force-detaching', take);
+    await wire.sendEvent(idOf(volume.name), { ...attachRequest, takenFrom });
     return undefined;
   }
 
   /**
    * Notifies the PersistentVolume of the detach. Resolves after the first attempt; retries continue in the background.
    */
-  private async giveBack(name: string, uid: string): Promise<void> {
-    if (!(await this.tellOver(name, uid))) void this.repeatOver(name, uid);
+  private async notifyDetach(name: string, uid: string): Promise<void> {
+    if (!(await this.sendDetach(name, uid))) void this.retryDetach(name, uid);
   }
 
-  private async repeatOver(name: string, uid: string): Promise<void> {
+  private async retryDetach(name: string, uid: string): Promise<void> {
     const { clock, limits, signal } = this.options;
     for (let attempt = 0; !signal.aborted; attempt += 1) {
       await clock.sleep(backOff(attempt, limits.repeatFirstMs, limits.repeatMostMs), signal);
-      if (signal.aborted || (await this.tellOver(name, uid))) return;
+      if (signal.aborted || (await this.sendDetach(name, uid))) return;
     }
   }
 
-  private async tellOver(name: string, uid: string): Promise<boolean> {
+  private async sendDetach(name: string, uid: string): Promise<boolean> {
     const { node, wire, trace } = this.options;
     try {
-      await wire.tell(idOf(name), { type: 'volume.detach', node, uid }).catch((error: unknown) => {
+      await wire.sendEvent(idOf(name), { type: 'volume.detach', node, uid }).catch((error: unknown) => {
         if (!hasCode(error, 'NOT_FOUND')) throw error;
       });
-      await this.steps.inOrder(name, async () => {
+      await this.steps.serialize(name, async () => {
         const { volume, uses = [] } = this.volumes.get(name) ?? {};
         if (volume) await this.store({ volume, uses: uses.filter((use) => use.uid !== uid || !use.isOver) });
       });
@@ -208,15 +208,15 @@ export class Attachments {
   }
 
   /** Replaces the use at `path`. */
-  private async keep(volume: MachineVolume, path: string, use: KeptUse | undefined): Promise<void> {
+  private async saveUse(volume: MachineVolume, path: string, use: VolumeUseRecord | undefined): Promise<void> {
     const others = (this.volumes.get(volume.name)?.uses ?? []).filter((one) => one.path !== path);
     await this.store({ volume, uses: use ? [...others, use] : others });
   }
 
-  private async store(kept: KeptVolume): Promise<void> {
-    await writeKeptVolume(this.options.files, kept);
-    if (kept.uses.length === 0) this.volumes.delete(kept.volume.name);
-    else this.volumes.set(kept.volume.name, kept);
+  private async store(checkpoint: VolumeCheckpoint): Promise<void> {
+    await writeVolumeCheckpoint(this.options.files, checkpoint);
+    if (checkpoint.uses.length === 0) this.volumes.delete(checkpoint.volume.name);
+    else this.volumes.set(checkpoint.volume.name, checkpoint);
   }
 }
 

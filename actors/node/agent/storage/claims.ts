@@ -53,34 +53,34 @@ export function machineVolumeOf(name: string, object: PersistentVolume | undefin
 }
 
 /** Converts an inline NFS or CSI volume. Returns undefined for other volumes. */
-export function ownVolumeOf(pod: Pod, { name, nfs, csi }: Volume): MachineVolume | undefined {
+export function inlineVolumeOf(pod: Pod, { name, nfs, csi }: Volume): MachineVolume | undefined {
   if (!nfs && !csi) return undefined;
   const { metadata, spec } = pod;
   const own = { isBlock: false, mountOptions: [], isOfPod: true, name: `${metadata.uid}-${name}` };
   if (!csi) return { ...own, accessModes: ['ReadWriteMany'], source: { nfs: { ...nfs } } };
   const { namespace = 'default' } = metadata;
   const { nodePublishSecretRef: secret, volumeAttributes, ...source } = csi;
-  const about = {
+  const podAttributes = {
     'csi.storage.k8s.io/ephemeral': 'true',
     'csi.storage.k8s.io/pod.name': metadata.name,
     'csi.storage.k8s.io/pod.namespace': namespace,
     'csi.storage.k8s.io/pod.uid': metadata.uid!,
     'csi.storage.k8s.io/serviceAccount.name': spec?.serviceAccountName ?? 'default',
   };
-  const made = {
+  const csiSource = {
     ...source,
     volumeHandle: own.name,
-    volumeAttributes: { ...volumeAttributes, ...about },
+    volumeAttributes: { ...volumeAttributes, ...podAttributes },
     ...(secret && { nodePublishSecretRef: { ...secret, namespace } }),
   };
-  return { ...own, accessModes: ['ReadWriteOnce'], source: { csi: made } };
+  return { ...own, accessModes: ['ReadWriteOnce'], source: { csi: csiSource } };
 }
 
 /**
  * Checks that a block volume is used in `volumeDevices` and a filesystem volume in `volumeMounts`. Errors:
  * VolumeProblem.
  */
-export function checkMode({ spec }: Pod, { name }: Volume, { isBlock }: MachineVolume): void {
+export function checkVolumeMode({ spec }: Pod, { name }: Volume, { isBlock }: MachineVolume): void {
   const containers = allContainersOf(spec);
   const isMounted = containers.some(({ volumeMounts = [] }) => volumeMounts.some((one) => one.name === name));
   const isDevice = containers.some(({ volumeDevices = [] }) =>
@@ -94,7 +94,7 @@ export function checkMode({ spec }: Pod, { name }: Volume, { isBlock }: MachineV
   }
 }
 
-export function useOf({ spec }: Pod, { persistentVolumeClaim, nfs, csi }: Volume): VolumeUse {
+export function volumeUseOf({ spec }: Pod, { persistentVolumeClaim, nfs, csi }: Volume): VolumeUse {
   const { fsGroup, fsGroupChangePolicy } = spec?.securityContext ?? {};
   return {
     isReadOnly: [persistentVolumeClaim, nfs, csi].some((source) => source?.readOnly === true),

@@ -15,20 +15,20 @@ import {
 import type { AgentLimits } from '../limits.ts';
 import type { Attachments } from './attachments.ts';
 
-export interface StorageDeskOptions {
+export interface StorageHandlerOptions {
   readonly storage: Attachments;
   readonly clock: Clock;
   readonly limits: Pick<AgentLimits, 'storageAnswerMs' | 'storageOrders'>;
 }
 
-const UNDER_WAY = { done: false };
+const IN_PROGRESS = { done: false };
 
-export class StorageDesk {
-  private readonly options: StorageDeskOptions;
+export class StorageRequestHandler {
+  private readonly options: StorageHandlerOptions;
   /** Operations whose result has not been returned yet, by verb and name. */
-  private readonly begun = new Map<string, Promise<object>>();
+  private readonly operations = new Map<string, Promise<object>>();
 
-  constructor(options: StorageDeskOptions) {
+  constructor(options: StorageHandlerOptions) {
     this.options = options;
   }
 
@@ -36,35 +36,35 @@ export class StorageDesk {
    * Returns undefined if the verb is not a storage verb. Errors: REFUSED with a message for users, INVALID, UNSERVED,
    * and the storage driver's errors.
    */
-  answer(verb: string, body: unknown): Promise<object> | undefined {
+  handle(verb: string, body: unknown): Promise<object> | undefined {
     const { storage } = this.options;
     const { machine } = storage;
     switch (verb) {
       case 'provision': {
-        const order = readProvision(body);
-        return this.within(`provision ${order.name}`, () => machine.provision(order));
+        const request = readProvision(body);
+        return this.runOperation(`provision ${request.name}`, () => machine.provision(request));
       }
       case 'unprovision': {
-        const order = readUnprovision(body);
-        return this.within(`unprovision ${order.name}`, async () => {
-          const [user] = storage.usersOf(order.name);
+        const request = readUnprovision(body);
+        return this.runOperation(`unprovision ${request.name}`, async () => {
+          const [user] = storage.usersOf(request.name);
           if (user) throw new VolumeProblem(`volume is still in use by pod ${user.namespace}/${user.name}`);
-          await machine.unprovision(order);
+          await machine.unprovision(request);
           return { done: true };
         });
       }
       case 'expand': {
-        const order = readExpand(body);
-        return this.within(`expand ${order.name} ${order.sizeBytes}`, () => storage.expand(order));
+        const request = readExpand(body);
+        return this.runOperation(`expand ${request.name} ${request.sizeBytes}`, () => storage.expand(request));
       }
       case 'snapshot': {
-        const order = readSnapshot(body);
-        return this.within(`snapshot ${order.name}`, () => machine.snapshot(order));
+        const request = readSnapshot(body);
+        return this.runOperation(`snapshot ${request.name}`, () => machine.snapshot(request));
       }
       case 'unsnapshot': {
-        const order = readUnsnapshot(body);
-        return this.within(`unsnapshot ${order.name}`, async () => {
-          await machine.unsnapshot(order);
+        const request = readUnsnapshot(body);
+        return this.runOperation(`unsnapshot ${request.name}`, async () => {
+          await machine.unsnapshot(request);
           return { done: true };
         });
       }
@@ -75,34 +75,34 @@ export class StorageDesk {
     }
   }
 
-  private async within(what: string, work: () => Promise<object>): Promise<object> {
+  private async runOperation(key: string, work: () => Promise<object>): Promise<object> {
     const { clock, limits } = this.options;
-    const before = this.begun.get(what);
-    if (!before && this.begun.size >= limits.storageOrders) {
+    const before = this.operations.get(key);
+    if (!before && this.operations.size >= limits.storageOrders) {
       throw new TroupeError(
         'TOO_MANY_REQUESTS',
-        `${this.begun.size} volume operations are already in progress on this node`,
+        `${this.operations.size} volume operations are already in progress on this node`,
       );
     }
-    const done = before ?? work().catch(refused);
-    this.begun.set(what, done);
+    const done = before ?? work().catch(rethrowAsRefused);
+    this.operations.set(key, done);
     let timer: Timer | undefined;
-    const late = new Promise<object>((resolve) => {
-      timer = clock.after(limits.storageAnswerMs, () => resolve(UNDER_WAY));
+    const timeout = new Promise<object>((resolve) => {
+      timer = clock.after(limits.storageAnswerMs, () => resolve(IN_PROGRESS));
     });
-    let isHeard = true;
+    let isFinished = true;
     try {
-      const answer = await Promise.race([done, late]);
-      isHeard = answer !== UNDER_WAY;
-      return answer;
+      const result = await Promise.race([done, timeout]);
+      isFinished = result !== IN_PROGRESS;
+      return result;
     } finally {
       timer?.cancel();
-      if (isHeard) this.begun.delete(what);
+      if (isFinished) this.operations.delete(key);
     }
   }
 }
 
-function refused(error: unknown): never {
+function rethrowAsRefused(error: unknown): never {
   if (error instanceof VolumeProblem) throw new TroupeError('REFUSED', error.message, { cause: error });
   throw error;
 }

@@ -4,7 +4,7 @@ import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { MachineVolume } from '../../ports/storage.ts';
 
-export interface KeptUse {
+export interface VolumeUseRecord {
   readonly uid: string;
   readonly namespace: string;
   readonly name: string;
@@ -17,23 +17,23 @@ export interface KeptUse {
   readonly isOver: boolean;
 }
 
-export interface KeptVolume {
+export interface VolumeCheckpoint {
   readonly volume: MachineVolume;
-  readonly uses: readonly KeptUse[];
+  readonly uses: readonly VolumeUseRecord[];
 }
 
 const FOLDER = 'storage';
 const fileOf = (name: string) => `${FOLDER}/${name}`;
 
-export async function writeKeptVolume(files: Files, kept: KeptVolume): Promise<void> {
+export async function writeVolumeCheckpoint(files: Files, kept: VolumeCheckpoint): Promise<void> {
   const file = fileOf(kept.volume.name);
   if (kept.uses.length === 0) await files.remove(file);
   else await files.write(file, encode(kept));
 }
 
 /** Reads all checkpoints. Files that cannot be parsed are listed in `broken` and left in place. */
-export async function readKeptVolumes(files: Files): Promise<{ kept: KeptVolume[]; broken: string[] }> {
-  const kept: KeptVolume[] = [];
+export async function readVolumeCheckpoints(files: Files): Promise<{ kept: VolumeCheckpoint[]; broken: string[] }> {
+  const kept: VolumeCheckpoint[] = [];
   const broken: string[] = [];
   for (const name of await files.list(FOLDER)) {
     const content = await files.read(fileOf(name));
@@ -44,11 +44,11 @@ export async function readKeptVolumes(files: Files): Promise<{ kept: KeptVolume[
   return { kept, broken };
 }
 
-function parse(content: Uint8Array): KeptVolume | undefined {
+function parse(content: Uint8Array): VolumeCheckpoint | undefined {
   try {
-    const value = decode(content) as KeptVolume | undefined;
-    const isWhole = typeof value?.volume?.source === 'object' && Array.isArray(value.uses);
-    return isWhole ? value : undefined;
+    const value = decode(content) as VolumeCheckpoint | undefined;
+    const isValid = typeof value?.volume?.source === 'object' && Array.isArray(value.uses);
+    return isValid ? value : undefined;
   } catch {
     return undefined;
   }

@@ -3,17 +3,17 @@
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { durationText } from '../container/run.ts';
 
-interface UnderWay {
+interface PendingStep {
   readonly what: string;
   readonly since: number;
   readonly done: Promise<void>;
 }
 
-export class Steps {
+export class VolumeOperations {
   private readonly clock: Clock;
   private readonly withinMs: number;
   private readonly queues = new Map<string, Promise<void>>();
-  private readonly hanging = new Map<string, UnderWay>();
+  private readonly pending = new Map<string, PendingStep>();
 
   constructor(clock: Clock, withinMs: number) {
     this.clock = clock;
@@ -21,7 +21,7 @@ export class Steps {
   }
 
   /** Runs `work` after all earlier work on this volume. */
-  inOrder(volume: string, work: () => Promise<void>): Promise<void> {
+  serialize(volume: string, work: () => Promise<void>): Promise<void> {
     const done = (this.queues.get(volume) ?? Promise.resolve()).then(work);
     const settled = done.catch(() => {});
     this.queues.set(volume, settled);
@@ -32,29 +32,29 @@ export class Steps {
   }
 
   /** Runs one step. Rejects on timeout, and also while an earlier step still hangs. */
-  async take(volume: string, what: string, work: () => Promise<void>): Promise<void> {
-    const before = this.hanging.get(volume);
+  async runStep(volume: string, what: string, work: () => Promise<void>): Promise<void> {
+    const before = this.pending.get(volume);
     // The earlier step's outcome is ignored, because steps are retried.
-    if (before) await this.bounded(volume, { ...before, done: before.done.catch(() => {}) });
+    if (before) await this.withTimeout(volume, { ...before, done: before.done.catch(() => {}) });
     const step = { what, since: this.clock.monotonic(), done: work() };
-    this.hanging.set(volume, step);
+    this.pending.set(volume, step);
     const clear = () => {
-      if (this.hanging.get(volume) === step) this.hanging.delete(volume);
+      if (this.pending.get(volume) === step) this.pending.delete(volume);
     };
     step.done.then(clear, clear);
-    await this.bounded(volume, step);
+    await this.withTimeout(volume, step);
   }
 
-  private async bounded(volume: string, { what, since, done }: UnderWay): Promise<void> {
+  private async withTimeout(volume: string, { what, since, done }: PendingStep): Promise<void> {
     let timer: Timer | undefined;
-    const late = new Promise<never>((_, reject) => {
+    const timeout = new Promise<never>((_, reject) => {
       timer = this.clock.after(this.withinMs, () => {
         const duration = durationText(this.clock.monotonic() - since);
         reject(new Error(`${what} volume "${volume}" timed out after ${duration}`));
       });
     });
     try {
-      await Promise.race([done, late]);
+      await Promise.race([done, timeout]);
     } finally {
       timer?.cancel();
     }

@@ -3,10 +3,10 @@
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { Storage } from '../../ports/storage.ts';
-import { readKeptVolumes, writeKeptVolume } from './kept.ts';
-import { Steps } from './steps.ts';
+import { readVolumeCheckpoints, writeVolumeCheckpoint } from './kept.ts';
+import { VolumeOperations } from './steps.ts';
 
-export interface TakeOffOptions {
+export interface VolumeTeardownOptions {
   readonly files: Files;
   readonly machine: Storage;
   readonly clock: Clock;
@@ -14,24 +14,24 @@ export interface TakeOffOptions {
   readonly log?: (line: string) => void;
 }
 
-export async function takeOffVolumes({
+export async function tearDownVolumes({
   files,
   machine,
   clock,
   withinMs,
   log,
-}: TakeOffOptions): Promise<void> {
-  const { kept } = await readKeptVolumes(files);
-  const steps = new Steps(clock, withinMs);
-  const takeOff = async ({ volume, uses }: (typeof kept)[number]) => {
+}: VolumeTeardownOptions): Promise<void> {
+  const { kept } = await readVolumeCheckpoints(files);
+  const steps = new VolumeOperations(clock, withinMs);
+  const tearDown = async ({ volume, uses }: (typeof kept)[number]) => {
     const { name } = volume;
     for (const { path } of uses) {
-      await steps.take(name, 'unpublishing', () => machine.unpublish(volume, path));
+      await steps.runStep(name, 'unpublishing', () => machine.unpublish(volume, path));
     }
-    await steps.take(name, 'unstaging', () => machine.unstage(volume));
-    await writeKeptVolume(files, { volume, uses: [] });
+    await steps.runStep(name, 'unstaging', () => machine.unstage(volume));
+    await writeVolumeCheckpoint(files, { volume, uses: [] });
   };
-  const outcomes = await Promise.allSettled(kept.map(takeOff));
+  const outcomes = await Promise.allSettled(kept.map(tearDown));
   for (const outcome of outcomes) {
     if (outcome.status === 'rejected') log?.(`failed to unmount a volume cleanly: ${outcome.reason}`);
   }

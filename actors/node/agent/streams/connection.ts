@@ -17,14 +17,14 @@ export async function pumpConnection(
   if (stream.signal.aborted) close();
   try {
     pumpUp(stream, connection).catch((error: unknown) => stream.fail(error));
-    let hasSpoken = false;
+    let hasOutput = false;
     for await (const bytes of connection.output) {
-      hasSpoken = true;
+      hasOutput = true;
       await stream.write('data', bytes);
     }
     const waiting = new AbortController();
-    const within = clock.sleep(hasSpoken ? 0 : REFUSAL_MS, waiting.signal);
-    await Promise.race([connection.failed, within]).finally(() => waiting.abort());
+    const timeout = clock.sleep(hasOutput ? 0 : REFUSAL_MS, waiting.signal);
+    await Promise.race([connection.failed, timeout]).finally(() => waiting.abort());
     await stream.closeChannel('data');
   } finally {
     stream.signal.removeEventListener('abort', close);

@@ -10,7 +10,7 @@ import {
 } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 
-export interface DeskOptions {
+export interface StreamAcceptorOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly random: Random;
@@ -20,32 +20,32 @@ export interface DeskOptions {
   readonly limits: { readonly stream: Partial<StreamLimits> };
 }
 
-export interface Counter {
+export interface StreamQuota {
   /** Names the kind of stream in errors, such as `log streams`. */
   readonly what: string;
   /** Maximum open streams of this kind. */
-  readonly most: number;
+  readonly maxOpen: number;
   readonly verb: StreamVerb;
 }
 
 /** Number of recent requests that are kept to detect duplicates. */
-const REMEMBERED = 4_096;
+const MAX_RECENT_REQUESTS = 4_096;
 
-export class StreamDesk {
-  private readonly options: DeskOptions;
+export class StreamAcceptor {
+  private readonly options: StreamAcceptorOptions;
   private readonly open = new Map<string, number>();
-  private readonly known = new Set<string>();
+  private readonly recent = new Set<string>();
 
-  constructor(options: DeskOptions) {
+  constructor(options: StreamAcceptorOptions) {
     this.options = options;
   }
 
   /** Serves a request. `serve` must call `accept`, and its result becomes the stream's result. Never throws. */
-  serve(message: Message, counter: Counter, serve: (stream: ByteStream) => Promise<unknown>): void {
+  serve(message: Message, quota: StreamQuota, serve: (stream: ByteStream) => Promise<unknown>): void {
     const { bus, clock, random, node, signal, limits } = this.options;
-    const { what, most, verb } = counter;
+    const { what, maxOpen, verb } = quota;
     const { up: incoming, down: outgoing } = STREAM_CHANNELS[verb];
-    if (!message.reply || this.isKnown(message.reply)) return;
+    if (!message.reply || this.isDuplicate(message.reply)) return;
     const meeting = { node, token: random.token(22) };
     const settings = {
       bus,
@@ -60,7 +60,7 @@ export class StreamDesk {
     const stream = acceptStream(message, settings);
     if (!stream) return;
     const open = this.open.get(what) ?? 0;
-    if (open >= most) {
+    if (open >= maxOpen) {
       stream.fail(new TroupeError('TOO_MANY_REQUESTS', `node "${node}" has too many ${what} open`));
       return;
     }
@@ -71,12 +71,12 @@ export class StreamDesk {
       .finally(() => this.open.set(what, this.open.get(what)! - 1));
   }
 
-  private isKnown(reply: string): boolean {
-    if (this.known.has(reply)) return true;
-    this.known.add(reply);
-    if (this.known.size > REMEMBERED) {
-      const [oldest] = this.known;
-      this.known.delete(oldest!);
+  private isDuplicate(reply: string): boolean {
+    if (this.recent.has(reply)) return true;
+    this.recent.add(reply);
+    if (this.recent.size > MAX_RECENT_REQUESTS) {
+      const [oldest] = this.recent;
+      this.recent.delete(oldest!);
     }
     return false;
   }

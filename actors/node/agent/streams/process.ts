@@ -4,7 +4,7 @@ import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Process, TerminalSize } from '../../ports/runtime.ts';
 
-const LARGEST_SIZE = 65_535;
+const MAX_TERMINAL_SIZE = 65_535;
 
 /** Resolves to the stream's result. The process is closed as soon as the stream ends. */
 export async function pumpProcess(stream: ByteStream, running: Process): Promise<{ exitCode: number }> {
@@ -32,7 +32,7 @@ async function pumpInput(stream: ByteStream, running: Process): Promise<void> {
 }
 
 async function pumpSizes(stream: ByteStream, running: Process): Promise<void> {
-  for await (const bytes of stream.read('resize')) running.resize(sizeOf(bytes));
+  for await (const bytes of stream.read('resize')) running.resize(parseTerminalSize(bytes));
 }
 
 async function pumpOutput(
@@ -44,7 +44,7 @@ async function pumpOutput(
   await stream.closeChannel(channel);
 }
 
-function sizeOf(bytes: Uint8Array): TerminalSize {
+function parseTerminalSize(bytes: Uint8Array): TerminalSize {
   let value: Partial<TerminalSize> | null = null;
   try {
     value = JSON.parse(new TextDecoder().decode(bytes)) as Partial<TerminalSize> | null;
@@ -60,5 +60,5 @@ function sizeOf(bytes: Uint8Array): TerminalSize {
 }
 
 function isSize(value: unknown): value is number {
-  return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= LARGEST_SIZE;
+  return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= MAX_TERMINAL_SIZE;
 }

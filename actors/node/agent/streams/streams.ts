@@ -8,21 +8,21 @@ import type { AttachRequest, ExecRequest } from '../../../../schemas/protocols/n
 import type { Process } from '../../ports/runtime.ts';
 import { readAttach, readExec, readPortForward } from '../api/events.ts';
 import type { LogStreams } from '../logs/logs.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
 import { pumpConnection } from './connection.ts';
-import type { StreamDesk } from './desk.ts';
+import type { StreamAcceptor } from './desk.ts';
 import { pumpProcess } from './process.ts';
-import { endOfContainer, endOfSandbox, findPod, runningId, sandboxId } from './targets.ts';
+import { containerEndReason, sandboxEndReason, findPod, requireContainerId, sandboxId } from './targets.ts';
 
 /** After a container exits, the time that the runtime gets to end the stream with its own result. */
-const OWN_END_MS = 2_000;
+const EXIT_WAIT_MS = 2_000;
 
 export interface NodeStreamsOptions {
   readonly node: NodeScope;
-  readonly roster: Roster;
-  readonly desk: StreamDesk;
+  readonly podWorkers: PodWorkers;
+  readonly acceptor: StreamAcceptor;
   readonly logs: LogStreams;
 }
 
@@ -34,26 +34,26 @@ export class NodeStreams {
   }
 
   /** Returns true for a streaming verb, and replies asynchronously. Never throws. */
-  answer(verb: string, message: Message): boolean {
-    const { desk, logs, node } = this.options;
+  handle(verb: string, message: Message): boolean {
+    const { acceptor, logs, node } = this.options;
     const { execStreams, attachStreams, portForwardStreams } = node.limits;
     switch (verb) {
       case 'logs':
-        logs.answer(message);
+        logs.handle(message);
         return true;
       case 'exec':
-        desk.serve(message, { verb, what: 'commands', most: execStreams }, (stream) =>
+        acceptor.serve(message, { verb, what: 'commands', maxOpen: execStreams }, (stream) =>
           this.exec(message, stream),
         );
         return true;
       case 'attach': {
-        const counter = { verb, what: 'attached readers', most: attachStreams } as const;
-        desk.serve(message, counter, (stream) => this.attach(message, stream));
+        const quota = { verb, what: 'attached readers', maxOpen: attachStreams } as const;
+        acceptor.serve(message, quota, (stream) => this.attach(message, stream));
         return true;
       }
       case 'portforward': {
-        const counter = { verb, what: 'forwarded connections', most: portForwardStreams } as const;
-        desk.serve(message, counter, (stream) => this.portForward(message, stream));
+        const quota = { verb, what: 'forwarded connections', maxOpen: portForwardStreams } as const;
+        acceptor.serve(message, quota, (stream) => this.portForward(message, stream));
         return true;
       }
       default:
@@ -69,7 +69,7 @@ export class NodeStreams {
     const { command } = request;
     return this.process(request, stream, (containerId) =>
       this.options.node.runtime.call((runtime) =>
-        runtime.exec({ ...wantedOf(request), containerId, command }),
+        runtime.exec({ ...stdioOf(request), containerId, command }),
       ),
     );
   }
@@ -77,7 +77,7 @@ export class NodeStreams {
   private async attach(message: Message, stream: ByteStream): Promise<unknown> {
     const request = readAttach(decode(message.data));
     return this.process(request, stream, (containerId) =>
-      this.options.node.runtime.call((runtime) => runtime.attach({ ...wantedOf(request), containerId })),
+      this.options.node.runtime.call((runtime) => runtime.attach({ ...stdioOf(request), containerId })),
     );
   }
 
@@ -86,10 +86,10 @@ export class NodeStreams {
     stream: ByteStream,
     start: (containerId: string) => Promise<Process>,
   ): Promise<unknown> {
-    const worker = findPod(this.options.roster, request);
-    const id = runningId(worker, request.container);
+    const worker = findPod(this.options.podWorkers, request);
+    const id = requireContainerId(worker, request.container);
     const process = await start(id);
-    const stop = this.endsWith(worker, stream, () => endOfContainer(worker, request.container, id));
+    const stop = this.failWhenGone(worker, stream, () => containerEndReason(worker, request.container, id));
     try {
       stream.accept();
       return await pumpProcess(stream, process);
@@ -101,11 +101,11 @@ export class NodeStreams {
 
   private async portForward(message: Message, stream: ByteStream): Promise<unknown> {
     const request = readPortForward(decode(message.data));
-    const worker = findPod(this.options.roster, request);
+    const worker = findPod(this.options.podWorkers, request);
     const id = sandboxId(worker);
     const { node } = this.options;
     const connection = await node.runtime.call((runtime) => runtime.portForward(id, request.port));
-    const stop = this.endsWith(worker, stream, () => endOfSandbox(worker, id));
+    const stop = this.failWhenGone(worker, stream, () => sandboxEndReason(worker, id));
     try {
       stream.accept();
       return await pumpConnection(stream, connection, node.clock);
@@ -119,26 +119,26 @@ export class NodeStreams {
    * Fails the stream once `why` returns a reason, unless the stream ends by itself shortly after. Returns a function
    * that stops watching.
    */
-  private endsWith(worker: PodWorker, stream: ByteStream, why: () => string | undefined): () => void {
+  private failWhenGone(worker: PodWorker, stream: ByteStream, endReason: () => string | undefined): () => void {
     const { clock } = this.options.node;
-    const over = new AbortController();
-    const look = () => {
-      const reason = why();
+    const done = new AbortController();
+    const check = () => {
+      const reason = endReason();
       if (reason === undefined) return;
-      worker.listeners.delete(look);
-      void clock.sleep(OWN_END_MS, over.signal).then(() => {
-        if (!over.signal.aborted) stream.fail(new TroupeError('NOT_FOUND', reason));
+      worker.listeners.delete(check);
+      void clock.sleep(EXIT_WAIT_MS, done.signal).then(() => {
+        if (!done.signal.aborted) stream.fail(new TroupeError('NOT_FOUND', reason));
       });
     };
-    worker.listeners.add(look);
-    look();
+    worker.listeners.add(check);
+    check();
     return () => {
-      worker.listeners.delete(look);
-      over.abort();
+      worker.listeners.delete(check);
+      done.abort();
     };
   }
 }
 
-function wantedOf({ stdin = false, tty = false }: AttachRequest | ExecRequest) {
+function stdioOf({ stdin = false, tty = false }: AttachRequest | ExecRequest) {
   return { stdin, tty, stdout: true, stderr: !tty };
 }

@@ -1,7 +1,7 @@
 // Finds the target of a stream (pod, running container or sandbox) with kubelet's error messages, and detects when the
 // target is gone.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Roster } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/roster.ts';
 import type { PodWorker } from '../pod/worker.ts';
 
 export interface PodTarget {
@@ -12,8 +12,8 @@ export interface PodTarget {
 }
 
 /** Errors: `NOT_FOUND`. */
-export function findPod(roster: Roster, { uid, namespace, name }: PodTarget): PodWorker {
-  for (const worker of roster.workers()) {
+export function findPod(podWorkers: PodWorkers, { uid, namespace, name }: PodTarget): PodWorker {
+  for (const worker of podWorkers.workers()) {
     const { metadata } = worker.pod;
     const isNamed = metadata.name === name && (metadata.namespace ?? 'default') === namespace;
     if (uid ? worker.uid === uid : isNamed) return worker;
@@ -22,44 +22,44 @@ export function findPod(roster: Roster, { uid, namespace, name }: PodTarget): Po
 }
 
 /** The ID of the running container. Errors: `NOT_FOUND`. */
-export function runningId(worker: PodWorker, container: string): string {
-  const id = liveId(worker, container);
+export function requireContainerId(worker: PodWorker, container: string): string {
+  const id = runningContainerId(worker, container);
   if (id === undefined) throw new TroupeError('NOT_FOUND', `container not found ("${container}")`);
   return id;
 }
 
-export function liveId(worker: PodWorker, container: string): string | undefined {
+export function runningContainerId(worker: PodWorker, container: string): string | undefined {
   const current = worker.unit(container)?.state.context.current;
-  return current?.state === 'running' && isHere(worker) ? current.id : undefined;
+  return current?.state === 'running' && isActive(worker) ? current.id : undefined;
 }
 
 /** The ID of the pod's sandbox. Errors: `BAD_REQUEST` if it has none. */
 export function sandboxId(worker: PodWorker): string {
   const id = worker.state.context.sandbox?.id;
-  if (id !== undefined && isHere(worker)) return id;
+  if (id !== undefined && isActive(worker)) return id;
   throw new TroupeError(
     'BAD_REQUEST',
     `unable to forward port because pod is not running. Current status=${worker.status().phase ?? 'Pending'}`,
   );
 }
 
-function isHere(worker: PodWorker): boolean {
-  return !worker.isGone && !worker.hasLeft;
+function isActive(worker: PodWorker): boolean {
+  return !worker.isGone && !worker.isDetached;
 }
 
 /** Why the container is no longer running, or undefined if it still is. */
-export function endOfContainer(worker: PodWorker, container: string, id: string): string | undefined {
-  if (liveId(worker, container) === id) return undefined;
-  return endOfPod(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has terminated`;
+export function containerEndReason(worker: PodWorker, container: string, id: string): string | undefined {
+  if (runningContainerId(worker, container) === id) return undefined;
+  return podEndReason(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has terminated`;
 }
 
 /** Why the sandbox is gone, or undefined if it still exists. */
-export function endOfSandbox(worker: PodWorker, id: string): string | undefined {
-  if (isHere(worker) && worker.state.context.sandbox?.id === id) return undefined;
-  return endOfPod(worker) ?? `the network of pod "${worker.pod.metadata.name}" was torn down`;
+export function sandboxEndReason(worker: PodWorker, id: string): string | undefined {
+  if (isActive(worker) && worker.state.context.sandbox?.id === id) return undefined;
+  return podEndReason(worker) ?? `the network of pod "${worker.pod.metadata.name}" was torn down`;
 }
 
-function endOfPod(worker: PodWorker): string | undefined {
-  const isDeleted = worker.kept.graceSeconds !== undefined || worker.isGone;
+function podEndReason(worker: PodWorker): string | undefined {
+  const isDeleted = worker.checkpoint.graceSeconds !== undefined || worker.isGone;
   return isDeleted ? `pod "${worker.pod.metadata.name}" was deleted` : undefined;
 }

@@ -4,13 +4,13 @@ import { keyOf } from '../../../../messaging/identity.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Reference, ReferencedPlural, References } from '../../ports/references.ts';
 
-export class FollowedObjects {
+export class VolumeSourceWatcher {
   private readonly references: References;
   private readonly onChange: () => void;
-  private readonly ends = new Map<string, () => void>();
+  private readonly unwatchers = new Map<string, () => void>();
   private pod: KubeObject | undefined;
   private running: Promise<void> | undefined;
-  private isWanted = false;
+  private isRunPending = false;
 
   constructor(references: References, onChange: () => void) {
     this.references = references;
@@ -20,8 +20,8 @@ export class FollowedObjects {
   follow(references: readonly Reference[]): void {
     for (const reference of references) {
       const key = keyOf(reference);
-      if (!this.ends.has(key))
-        this.ends.set(
+      if (!this.unwatchers.has(key))
+        this.unwatchers.set(
           key,
           this.references.follow(reference, () => this.onChange()),
         );
@@ -50,8 +50,8 @@ export class FollowedObjects {
   }
 
   /** Runs `work`. Calls made while it is running are coalesced into one more run. */
-  async oneAtATime(work: () => Promise<void>): Promise<void> {
-    this.isWanted = true;
+  async coalesce(work: () => Promise<void>): Promise<void> {
+    this.isRunPending = true;
     this.running ??= this.run(work).finally(() => {
       this.running = undefined;
     });
@@ -59,13 +59,13 @@ export class FollowedObjects {
   }
 
   stop(): void {
-    for (const end of this.ends.values()) end();
-    this.ends.clear();
+    for (const unwatch of this.unwatchers.values()) unwatch();
+    this.unwatchers.clear();
   }
 
   private async run(work: () => Promise<void>): Promise<void> {
-    while (this.isWanted) {
-      this.isWanted = false;
+    while (this.isRunPending) {
+      this.isRunPending = false;
       await work();
     }
   }

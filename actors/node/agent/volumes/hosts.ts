@@ -2,7 +2,7 @@
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { hostnameOf, qualifiedNameOf } from '../pod/hostname.ts';
 
-const OWN = [
+const DEFAULT_ENTRIES = [
   '# Kubernetes-managed hosts file.',
   '127.0.0.1\tlocalhost',
   '::1\tlocalhost ip6-localhost ip6-loopback',
@@ -23,15 +23,15 @@ export function hostsText(pod: Pod, { clusterDomain, ips, machine }: PodNetwork)
   const { hostNetwork, hostAliases = [] } = pod.spec!;
   const base = hostNetwork
     ? `# Kubernetes-managed hosts file (host network).\n${machine}`
-    : own(pod, clusterDomain, ips);
+    : podEntries(pod, clusterDomain, ips);
   if (hostAliases.length === 0) return base;
   const aliases = hostAliases.map(({ ip, hostnames = [] }) => [ip, ...hostnames].join('\t'));
   return [`${base}\n# Entries added by HostAliases.`, ...aliases, ''].join('\n');
 }
 
-function own(pod: Pod, clusterDomain: string, ips: readonly string[]): string {
+function podEntries(pod: Pod, clusterDomain: string, ips: readonly string[]): string {
   const hostname = hostnameOf(pod);
   const qualified = qualifiedNameOf(pod, clusterDomain);
   const names = qualified === undefined ? hostname : `${qualified}\t${hostname}`;
-  return [...OWN, ...ips.map((ip) => `${ip}\t${names}`), ''].join('\n');
+  return [...DEFAULT_ENTRIES, ...ips.map((ip) => `${ip}\t${names}`), ''].join('\n');
 }

@@ -7,8 +7,8 @@ import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { bytesOf } from '../../../../schemas/quantity.ts';
 
 export function memorySizeBytes(pod: Pod, { emptyDir }: Volume, nodeBytes: number): number {
-  const asked = emptyDir?.sizeLimit === undefined ? 0 : bytesOf(emptyDir.sizeLimit);
-  return Math.min(nodeBytes, podLimitBytes(pod), asked > 0 ? asked : Number.POSITIVE_INFINITY);
+  const sizeLimit = emptyDir?.sizeLimit === undefined ? 0 : bytesOf(emptyDir.sizeLimit);
+  return Math.min(nodeBytes, podLimitBytes(pod), sizeLimit > 0 ? sizeLimit : Number.POSITIVE_INFINITY);
 }
 
 /** Unlimited if any container has no limit. */

@@ -6,12 +6,12 @@ import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import type { Device, Mount } from '../../ports/runtime.ts';
-import { partsOf } from '../../ports/volume-paths.ts';
+import { subPathComponents } from '../../ports/volume-paths.ts';
 import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { expandVariables } from '../container/environment.ts';
 import { ConfigProblem } from '../container/security.ts';
-import { useOf } from '../storage/claims.ts';
-import { folderOf, isOfFiles, podFolder } from './sources.ts';
+import { volumeUseOf } from '../storage/claims.ts';
+import { volumeFolderOf, isProjectedVolume, podFolder } from './sources.ts';
 
 const PROPAGATION = {
   None: 'private',
@@ -19,22 +19,22 @@ const PROPAGATION = {
   Bidirectional: 'bidirectional',
 } as const;
 
-export interface MountedFor {
+export interface MountContext {
   readonly pod: Pod;
   readonly container: Container;
   readonly env: ReadonlyMap<string, string>;
 }
 
-export async function volumeMounts(volumes: Volumes, mounted: MountedFor): Promise<Mount[]> {
-  const { pod, container } = mounted;
+export async function volumeMounts(volumes: Volumes, context: MountContext): Promise<Mount[]> {
+  const { pod, container } = context;
   const mounts: Mount[] = [];
   for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
     const volume = volumeNamed(pod, container, mount.name);
-    const source = volume.hostPath?.path ?? volumes.absolute(folderOf(pod.metadata.uid!, volume));
+    const source = volume.hostPath?.path ?? volumes.absolute(volumeFolderOf(pod.metadata.uid!, volume));
     mounts.push({
       containerPath: absolutePath(mount.mountPath),
-      hostPath: await placeOf(volumes, mounted, { mount, volume, source, index }),
-      readonly: mount.readOnly === true || isOfFiles(volume) || useOf(pod, volume).isReadOnly,
+      hostPath: await resolveHostPath(volumes, context, { mount, volume, source, index }),
+      readonly: mount.readOnly === true || isProjectedVolume(volume) || volumeUseOf(pod, volume).isReadOnly,
       propagation: PROPAGATION[mount.mountPropagation ?? 'None'],
     });
   }
@@ -44,7 +44,7 @@ export async function volumeMounts(volumes: Volumes, mounted: MountedFor): Promi
 
 /** Projected volumes are read-only, so runc cannot create the mount points of nested volumes in them. */
 async function createMountPoints(volumes: Volumes, pod: Pod, mounts: readonly Mount[]): Promise<void> {
-  const folders = (pod.spec?.volumes ?? []).filter(isOfFiles).map((one) => folderOf(pod.metadata.uid!, one));
+  const folders = (pod.spec?.volumes ?? []).filter(isProjectedVolume).map((one) => volumeFolderOf(pod.metadata.uid!, one));
   for (const inner of mounts) {
     const [nearest] = mounts
       .map((outer) => ({ outer, path: posix.relative(outer.containerPath, inner.containerPath) }))
@@ -75,7 +75,7 @@ export function volumeDevices(volumes: Volumes, pod: Pod, container: Container):
     const volume = volumeNamed(pod, container, name);
     return {
       containerPath: devicePath,
-      hostPath: volumes.absolute(folderOf(pod.metadata.uid!, volume)),
+      hostPath: volumes.absolute(volumeFolderOf(pod.metadata.uid!, volume)),
       permissions: volume.persistentVolumeClaim?.readOnly ? 'r' : 'mrw',
     };
   });
@@ -90,25 +90,25 @@ function volumeNamed(pod: Pod, container: Container, wanted: string): Volume {
 /** As in Kubernetes, a relative path is resolved from the root. */
 const absolutePath = (path: string) => (path.startsWith('/') ? path : `/${path}`);
 
-interface Placed {
+interface MountSource {
   readonly mount: VolumeMount;
   readonly volume: Volume;
   readonly source: string;
   readonly index: number;
 }
 
-async function placeOf(volumes: Volumes, mounted: MountedFor, placed: Placed): Promise<string> {
-  const { mount, source, index } = placed;
-  const { pod, container } = mounted;
-  const subPath = subPathOf(mount, mounted.env);
+async function resolveHostPath(volumes: Volumes, context: MountContext, mountSource: MountSource): Promise<string> {
+  const { mount, source, index } = mountSource;
+  const { pod, container } = context;
+  const subPath = subPathOf(mount, context.env);
   if (subPath === '') return source;
   const target = `${podFolder(pod.metadata.uid!)}/parts/${container.name}/${index}`;
   try {
     // A subPath such as `.` refers to the volume itself.
-    return partsOf(subPath).length === 0 ? source : await volumes.bind(source, subPath, target);
+    return subPathComponents(subPath).length === 0 ? source : await volumes.bind(source, subPath, target);
   } catch (error) {
-    const what = `failed to prepare subPath for volumeMount "${mount.name}" of container "${container.name}"`;
-    throw new ConfigProblem(error instanceof VolumeProblem ? `${what}: ${error.message}` : what, {
+    const message = `failed to prepare subPath for volumeMount "${mount.name}" of container "${container.name}"`;
+    throw new ConfigProblem(error instanceof VolumeProblem ? `${message}: ${error.message}` : message, {
       cause: error,
     });
   }

@@ -5,14 +5,14 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import type { ReferencedPlural } from '../../ports/references.ts';
 import { type Payload, type VolumeFile, VolumeProblem } from '../../ports/volumes.ts';
-import { fieldText, type PodPlace, resourceText } from '../pod/downward.ts';
+import { fieldText, type DownwardContext, resourceText } from '../pod/downward.ts';
 import { projectionsOf } from './sources.ts';
 
 const DEFAULT_MODE = 0o644;
 
 export interface PayloadView {
   readonly pod: Pod;
-  readonly place: PodPlace;
+  readonly place: DownwardContext;
   /** The volume's ServiceAccount tokens by path. */
   readonly tokens?: ReadonlyMap<string, string>;
   /** Returns the object, or undefined if it does not exist. */
@@ -35,11 +35,11 @@ function filesOf(projection: VolumeProjection, defaultMode: number, view: Payloa
   const { configMap, secret, downwardAPI, serviceAccountToken } = projection;
   if (configMap) {
     const object = view.object('configmaps', configMap.name ?? '');
-    return keyed(configMap, { object, kind: 'configmap', keys: 'configmap', key: 'config key' }, defaultMode);
+    return projectKeys(configMap, { object, kind: 'configmap', keys: 'configmap', key: 'config key' }, defaultMode);
   }
   if (secret) {
     const object = view.object('secrets', secret.name ?? '');
-    return keyed(secret, { object, kind: 'secret', keys: '', key: 'secret key' }, defaultMode);
+    return projectKeys(secret, { object, kind: 'secret', keys: '', key: 'secret key' }, defaultMode);
   }
   const files = new Map<string, VolumeFile>();
   const token = serviceAccountToken && view.tokens?.get(serviceAccountToken.path);
@@ -63,24 +63,24 @@ function downwardText({ fieldRef, resourceFieldRef }: DownwardFile, view: Payloa
     }
   }
   const path = fieldRef?.fieldPath ?? '';
-  const text = fieldText(path, newest(view), place);
+  const text = fieldText(path, withLatestMetadata(view), place);
   if (text === undefined) throw new VolumeProblem(`unsupported fieldPath: ${path}`);
   return text;
 }
 
 /** The pod that the node accepted, with its latest metadata from the cluster. */
-function newest({ pod, object }: PayloadView): Pod {
+function withLatestMetadata({ pod, object }: PayloadView): Pod {
   const metadata = object('pods', pod.metadata.name)?.metadata;
   return metadata?.uid === pod.metadata.uid ? { ...pod, metadata: metadata! } : pod;
 }
 
-interface Keyed {
+interface KeySelection {
   readonly name?: string;
   readonly items?: readonly { readonly key: string; readonly path: string; readonly mode?: number }[];
   readonly optional?: boolean;
 }
 
-interface Given {
+interface KeySource {
   readonly object: KubeObject | undefined;
   /** Terms for the error messages. */
   readonly kind: string;
@@ -88,13 +88,13 @@ interface Given {
   readonly key: string;
 }
 
-function keyed({ name, items, optional }: Keyed, given: Given, defaultMode: number): Payload {
+function projectKeys({ name, items, optional }: KeySelection, keySource: KeySource, defaultMode: number): Payload {
   const files = new Map<string, VolumeFile>();
-  if (!given.object) {
+  if (!keySource.object) {
     if (optional) return files;
-    throw new VolumeProblem(`${given.kind} "${name}" not found`);
+    throw new VolumeProblem(`${keySource.kind} "${name}" not found`);
   }
-  const contents = contentsOf(given.object);
+  const contents = contentsOf(keySource.object);
   if (!items?.length) {
     for (const [key, content] of contents) files.set(key, { content, mode: defaultMode });
     return files;
@@ -103,7 +103,7 @@ function keyed({ name, items, optional }: Keyed, given: Given, defaultMode: numb
     const content = contents.get(key);
     if (content) files.set(path, { content, mode: mode ?? defaultMode });
     else if (!optional) {
-      throw new VolumeProblem(`${given.keys} references non-existent ${given.key}: ${key}`.trimStart());
+      throw new VolumeProblem(`${keySource.keys} references non-existent ${keySource.key}: ${key}`.trimStart());
     }
   }
   return files;

@@ -10,36 +10,36 @@ import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { isAutomounted } from '../../../access/service-account/automount.ts';
 import type { Mount } from '../../ports/runtime.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
-import { placeOf } from '../pod/downward.ts';
+import { downwardContextOf } from '../pod/downward.ts';
 import type { NodeScope } from '../scope.ts';
 import { AttachRefused } from '../storage/attachments.ts';
-import { boundVolume, checkMode, claimPath, machineVolumeOf, ownVolumeOf, useOf } from '../storage/claims.ts';
-import { FollowedObjects } from './followed.ts';
+import { boundVolume, checkVolumeMode, claimPath, machineVolumeOf, inlineVolumeOf, volumeUseOf } from '../storage/claims.ts';
+import { VolumeSourceWatcher } from './followed.ts';
 import { hostsText } from './hosts.ts';
 import { memorySizeBytes } from './memory-size.ts';
 import { nestedMountPoints, volumeMounts } from './mounts.ts';
 import { payloadOf } from './payload.ts';
 import { type VolumeUsage, watchSizes } from './size-watch.ts';
 import {
-  folderOf,
+  volumeFolderOf,
   isAttached,
-  isOfFiles,
+  isProjectedVolume,
   memoryFolder,
   mountedVolumes,
   podFolder,
-  referencesOf,
-  unprovided,
+  volumeReferences,
+  unsupportedVolumeField,
 } from './sources.ts';
-import { mountMessage } from './termination.ts';
+import { mountTerminationLog } from './termination.ts';
 import { PodTokens, withSimulatedRootCa } from './tokens.ts';
 
 const DIRECTORY_MODE = 0o777;
 const HOSTS = '/etc/hosts';
 const HOSTS_MODE = 0o644;
 /** Immediate setup attempts if referenced objects change during setup. */
-const MOST_ATTEMPTS = 3;
+const MAX_ATTEMPTS = 3;
 const RETRY_FIRST_MS = 500;
-const RETRY_MOST_MS = 60_000;
+const RETRY_MAX_MS = 60_000;
 
 export interface PodVolumesOptions {
   readonly node: NodeScope;
@@ -53,7 +53,7 @@ export interface PodVolumesOptions {
 }
 
 /** The container run to provide mounts for. */
-export interface MountPlace {
+export interface MountRequest {
   readonly container: Container;
   readonly attempt: number;
   readonly env: ReadonlyMap<string, string>;
@@ -64,19 +64,19 @@ export class PodVolumes {
   /** An adopted pod can restart while no host is reachable, and gets a new token later. */
   isAdopted = false;
   private readonly options: PodVolumesOptions;
-  private readonly objects: FollowedObjects;
+  private readonly objects: VolumeSourceWatcher;
   private readonly tokens: PodTokens;
   private isPrepared = false;
   private preparing: Promise<void> | undefined;
   private isWatching = false;
   /** A referenced object changed during setup. */
-  private hasNews = false;
-  private isOver = false;
+  private hasChanges = false;
+  private isStopped = false;
 
   constructor(options: PodVolumesOptions) {
     this.options = options;
-    this.objects = new FollowedObjects(options.node.references, () => this.heard());
-    this.tokens = new PodTokens(options, () => this.heard());
+    this.objects = new VolumeSourceWatcher(options.node.references, () => this.onSourceChange());
+    this.tokens = new PodTokens(options, () => this.onSourceChange());
   }
 
   /**
@@ -85,7 +85,7 @@ export class PodVolumes {
    */
   prepare(): Promise<void> {
     if (this.isPrepared) return Promise.resolve();
-    this.preparing ??= this.makeAll().finally(() => {
+    this.preparing ??= this.setUpAll().finally(() => {
       this.preparing = undefined;
     });
     return this.preparing;
@@ -99,29 +99,29 @@ export class PodVolumes {
   /** Resumes the volumes that a previous agent set up, retrying with back-off. */
   async resume(): Promise<void> {
     const { node, signal } = this.options;
-    for (let attempt = 0; !this.isOver && !signal().aborted; attempt += 1) {
+    for (let attempt = 0; !this.isStopped && !signal().aborted; attempt += 1) {
       try {
         return await this.prepare();
       } catch {
-        await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MOST_MS), signal());
+        await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MAX_MS), signal());
       }
     }
   }
 
   /** Throws a `ConfigProblem` if a volume cannot be mounted. */
-  async mountsOf(place: MountPlace): Promise<Mount[]> {
+  async mountsOf(request: MountRequest): Promise<Mount[]> {
     const { node } = this.options;
     // A volume may have been unmounted since the last container started.
     for (const volume of mountedVolumes(this.pod).filter(isAttached)) {
       if (!(await node.storage.machine.isPublished(claimPath(this.uid, volume)))) this.invalidate();
     }
     await this.prepare();
-    const { container, attempt, env } = place;
+    const { container, attempt, env } = request;
     const mounts = await volumeMounts(node.volumes, { pod: this.pod, container, env });
     const run = { uid: this.uid, container: container.name, attempt };
-    mounts.push(await mountMessage(node.volumes, container, run));
+    mounts.push(await mountTerminationLog(node.volumes, container, run));
     const isCovered = mounts.some(({ containerPath }) => containerPath === HOSTS);
-    return isCovered ? mounts : [...mounts, await this.hosts(place)];
+    return isCovered ? mounts : [...mounts, await this.hosts(request)];
   }
 
   /** The usage of each disk-backed emptyDir. */
@@ -132,14 +132,14 @@ export class PodVolumes {
     return Promise.all(
       onDisk.map(async (volume) => ({
         name: volume.name,
-        usedBytes: await this.options.node.volumes.usageBytes(folderOf(this.uid, volume)),
+        usedBytes: await this.options.node.volumes.usageBytes(volumeFolderOf(this.uid, volume)),
       })),
     );
   }
 
   /** Removes the volumes of a terminated pod, but keeps its termination messages. */
   async release(): Promise<void> {
-    this.end();
+    this.stop();
     const { volumes } = this.options.node;
     await volumes.remove(`${podFolder(this.uid)}/parts`);
     await this.detach();
@@ -163,28 +163,28 @@ export class PodVolumes {
   }
 
   /** Stops watching and leaves the volumes in place. */
-  leave(): void {
-    this.end();
+  stopWatching(): void {
+    this.stop();
   }
 
-  private async makeAll(): Promise<void> {
+  private async setUpAll(): Promise<void> {
     const volumes = mountedVolumes(this.pod);
     // Watches before reading, so that no change is missed.
-    this.objects.follow(volumes.flatMap((volume) => referencesOf(this.pod, volume)));
+    this.objects.follow(volumes.flatMap((volume) => volumeReferences(this.pod, volume)));
     for (let attempt = 1; !this.isPrepared; attempt += 1) {
-      this.hasNews = false;
+      this.hasChanges = false;
       const outcomes = await Promise.allSettled(volumes.map((volume) => this.setUp(volume)));
       const failed = outcomes.find((outcome) => outcome.status === 'rejected');
       if (!failed) this.isPrepared = true;
-      else if (!this.hasNews || attempt === MOST_ATTEMPTS) throw failed.reason;
+      else if (!this.hasChanges || attempt === MAX_ATTEMPTS) throw failed.reason;
     }
     // An object may have changed after it was read, while another volume was still being set up.
-    if (this.hasNews) void this.refresh();
+    if (this.hasChanges) void this.refresh();
     this.watchLimits();
   }
 
-  private end(): void {
-    this.isOver = true;
+  private stop(): void {
+    this.isStopped = true;
     this.objects.stop();
     this.tokens.stop();
   }
@@ -199,30 +199,30 @@ export class PodVolumes {
 
   private async setUp(volume: Volume): Promise<void> {
     try {
-      await this.make(volume);
+      await this.create(volume);
     } catch (error) {
       if (this.isAdopted && isAutomounted(volume) && hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) {
-        this.hasNews = true;
+        this.hasChanges = true;
         return;
       }
-      const why = error instanceof Error ? error.message : String(error);
+      const detail = error instanceof Error ? error.message : String(error);
       const isRefused = error instanceof AttachRefused;
-      const what = isRefused ? 'AttachVolume.Attach' : 'MountVolume.SetUp';
-      const message = `${what} failed for volume "${volume.name}" : ${why}`;
+      const operation = isRefused ? 'AttachVolume.Attach' : 'MountVolume.SetUp';
+      const message = `${operation} failed for volume "${volume.name}" : ${detail}`;
       this.options.note('Warning', isRefused ? 'FailedAttachVolume' : 'FailedMount', message);
       throw new VolumeProblem(message, { cause: error });
     }
   }
 
-  private async make(volume: Volume): Promise<void> {
+  private async create(volume: Volume): Promise<void> {
     const { node } = this.options;
     const { emptyDir, hostPath } = volume;
     // The pod's containers fail later with the reason.
-    if (unprovided(volume) !== undefined) return;
+    if (unsupportedVolumeField(volume) !== undefined) return;
     if (hostPath) return node.volumes.checkHostPath(hostPath.path, hostPath.type ?? '');
     if (isAttached(volume)) return this.attach(volume);
     const owner = { mode: DIRECTORY_MODE, group: this.pod.spec?.securityContext?.fsGroup };
-    const folder = folderOf(this.uid, volume);
+    const folder = volumeFolderOf(this.uid, volume);
     if (emptyDir?.medium === 'Memory') {
       await node.volumes.mountMemory(
         folder,
@@ -232,7 +232,7 @@ export class PodVolumes {
       return;
     }
     await node.volumes.makeDirectory(folder, owner);
-    if (isOfFiles(volume)) await this.publish(volume);
+    if (isProjectedVolume(volume)) await this.publish(volume);
   }
 
   /** While the cluster is unreachable, the pod keeps the volume that it was granted before. */
@@ -242,42 +242,42 @@ export class PodVolumes {
     const { name, namespace = 'default' } = pod.metadata;
     const path = claimPath(uid, volume);
     const read = async () => {
-      const own = ownVolumeOf(pod, volume);
-      if (own) return own;
-      const [claim] = referencesOf(pod, volume);
+      const inline = inlineVolumeOf(pod, volume);
+      if (inline) return inline;
+      const [claim] = volumeReferences(pod, volume);
       const bound = boundVolume(pod, volume, await references.get(claim!));
       const reference = { plural: 'persistentvolumes', namespace: '', name: bound } as const;
       return machineVolumeOf(bound, await references.get(reference));
     };
     const found = await read().catch((error: unknown) => {
-      const known = hasCode(error, 'UNAVAILABLE', 'TIMEOUT') ? storage.knownAt(path) : undefined;
+      const known = hasCode(error, 'UNAVAILABLE', 'TIMEOUT') ? storage.grantedAt(path) : undefined;
       if (!known) throw error;
       return known;
     });
-    checkMode(pod, volume, found);
-    if (this.isOver) return;
-    await storage.attach({ pod: { uid, namespace, name }, volume: found, path, use: useOf(pod, volume) });
+    checkVolumeMode(pod, volume, found);
+    if (this.isStopped) return;
+    await storage.attach({ pod: { uid, namespace, name }, volume: found, path, use: volumeUseOf(pod, volume) });
   }
 
   private async publish(volume: Volume): Promise<void> {
     const { node } = this.options;
     const [stored, tokens] = await Promise.all([
-      this.objects.read(referencesOf(this.pod, volume)),
+      this.objects.read(volumeReferences(this.pod, volume)),
       this.tokens.read(volume),
     ]);
     const object = node.requestToken ? stored : withSimulatedRootCa(stored);
-    const payload = payloadOf(volume, { pod: this.pod, place: placeOf(node, this.pod, []), object, tokens });
-    if (this.isOver) return;
+    const payload = payloadOf(volume, { pod: this.pod, place: downwardContextOf(node, this.pod, []), object, tokens });
+    if (this.isStopped) return;
     await node.volumes.publish(
-      folderOf(this.uid, volume),
+      volumeFolderOf(this.uid, volume),
       payload,
       this.pod.spec?.securityContext?.fsGroup,
       nestedMountPoints(this.pod, volume),
     );
   }
 
-  private heard(): void {
-    this.hasNews = true;
+  private onSourceChange(): void {
+    this.hasChanges = true;
     if (this.isPrepared) void this.refresh();
     else this.options.onChange();
   }
@@ -285,30 +285,30 @@ export class PodVolumes {
   /** Updates projected files from their objects. If an object cannot be read, the files stay unchanged. */
   async refresh(): Promise<void> {
     const { node, signal } = this.options;
-    await this.objects.oneAtATime(async () => {
-      for (let attempt = 0; !this.isOver && !signal().aborted; attempt += 1) {
-        const volumes = mountedVolumes(this.pod).filter(isOfFiles);
+    await this.objects.coalesce(async () => {
+      for (let attempt = 0; !this.isStopped && !signal().aborted; attempt += 1) {
+        const volumes = mountedVolumes(this.pod).filter(isProjectedVolume);
         const outcomes = await Promise.allSettled(volumes.map((volume) => this.publish(volume)));
         const reasons = outcomes.flatMap((outcome) =>
           outcome.status === 'rejected' ? [outcome.reason] : [],
         );
         for (const [index, outcome] of outcomes.entries()) {
-          if (outcome.status === 'rejected') this.tellStale(volumes[index]!, outcome.reason);
+          if (outcome.status === 'rejected') this.recordRefreshFailure(volumes[index]!, outcome.reason);
         }
         // A missing object needs no retry, because the watch reports when it reappears.
         if (reasons.every((reason) => reason instanceof VolumeProblem)) return;
-        await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MOST_MS), signal());
+        await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MAX_MS), signal());
       }
     });
   }
 
-  private tellStale({ name }: Volume, reason: unknown): void {
-    if (!(reason instanceof VolumeProblem) || this.isOver) return;
+  private recordRefreshFailure({ name }: Volume, reason: unknown): void {
+    if (!(reason instanceof VolumeProblem) || this.isStopped) return;
     const message = `MountVolume.SetUp failed for volume "${name}" : ${reason.message}`;
     this.options.note('Warning', 'FailedMount', message);
   }
 
-  private async hosts({ ips }: MountPlace): Promise<Mount> {
+  private async hosts({ ips }: MountRequest): Promise<Mount> {
     const { volumes, resolver } = this.options.node;
     const file = `${podFolder(this.uid)}/hosts`;
     const machine = this.pod.spec?.hostNetwork ? await volumes.readMachine(HOSTS) : undefined;
@@ -325,7 +325,7 @@ export class PodVolumes {
     const watched = {
       node,
       signal: signal(),
-      isOver: () => this.isOver,
+      isOver: () => this.isStopped,
       usage: () => this.usage(),
       onExceeded,
     };

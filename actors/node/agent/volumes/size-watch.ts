@@ -28,7 +28,7 @@ export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
     await node.clock.sleep(node.limits.volumeLookMs, signal);
     if (isOver() || signal.aborted) return;
     try {
-      const exceeded = problemOf(limited, await usage());
+      const exceeded = exceededLimitMessage(limited, await usage());
       if (exceeded === undefined || isOver()) continue;
       onExceeded(exceeded);
       return;
@@ -39,7 +39,7 @@ export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
   }
 }
 
-function problemOf(limited: readonly Volume[], usage: readonly VolumeUsage[]): string | undefined {
+function exceededLimitMessage(limited: readonly Volume[], usage: readonly VolumeUsage[]): string | undefined {
   const full = limited.find(({ name, emptyDir }) => {
     const used = usage.find((one) => one.name === name)?.usedBytes ?? 0;
     return used > bytesOf(emptyDir!.sizeLimit!);

@@ -12,7 +12,7 @@ import { claimPath } from '../storage/claims.ts';
 const FOLDER = 'pods';
 
 /** The volume sources that the agent supports. Others are rejected with their field name. */
-const PROVIDED = [
+const SUPPORTED_SOURCES = [
   'emptyDir',
   'hostPath',
   'configMap',
@@ -43,9 +43,9 @@ export function mountedVolumes(pod: Pod): readonly Volume[] {
 }
 
 /** The field that requests an unsupported volume source, or undefined. */
-export function unprovided(volume: Volume): string | undefined {
+export function unsupportedVolumeField(volume: Volume): string | undefined {
   const source = Object.keys(volume).find((key) => key !== 'name');
-  if (source !== undefined && !(PROVIDED as readonly string[]).includes(source)) return source;
+  if (source !== undefined && !(SUPPORTED_SOURCES as readonly string[]).includes(source)) return source;
   const { emptyDir, projected } = volume;
   if (emptyDir && !['', 'Memory', undefined].includes(emptyDir.medium)) {
     return `emptyDir.medium: ${emptyDir.medium}`;
@@ -58,7 +58,7 @@ export function unprovided(volume: Volume): string | undefined {
 }
 
 /** True for volumes whose files are projected from objects. They are mounted read-only. */
-export function isOfFiles({ configMap, secret, downwardAPI, projected }: Volume): boolean {
+export function isProjectedVolume({ configMap, secret, downwardAPI, projected }: Volume): boolean {
   return [configMap, secret, downwardAPI, projected].some((source) => source !== undefined);
 }
 
@@ -68,7 +68,7 @@ export function isAttached({ persistentVolumeClaim, ephemeral, nfs, csi }: Volum
 }
 
 /** The volume's folder. Volumes with Secrets or tokens are kept in memory. */
-export function folderOf(uid: string, volume: Volume): string {
+export function volumeFolderOf(uid: string, volume: Volume): string {
   if (isAttached(volume)) return claimPath(uid, volume);
   const isSecret =
     volume.secret ?? volume.projected?.sources?.some((one) => one.secret ?? one.serviceAccountToken);
@@ -84,7 +84,7 @@ export function projectionsOf(volume: Volume): readonly VolumeProjection[] {
   return downwardAPI ? [{ downwardAPI }] : [];
 }
 
-export function referencesOf(pod: Pod, volume: Volume): Reference[] {
+export function volumeReferences(pod: Pod, volume: Volume): Reference[] {
   const { name: podName, namespace = 'default' } = pod.metadata;
   const claim = claimNameOf(pod, volume);
   if (claim !== undefined) return [{ plural: 'persistentvolumeclaims', namespace, name: claim }];

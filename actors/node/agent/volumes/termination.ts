@@ -5,15 +5,15 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ContainerStatus, Mount } from '../../ports/runtime.ts';
 import type { Volumes } from '../../ports/volumes.ts';
 import { logPathOf } from '../container/config.ts';
-import { LogView } from '../logs/log-lines.ts';
+import { LogFormatter } from '../logs/log-lines.ts';
 import { isUid } from '../pod/kept.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { podFolder } from './sources.ts';
 
-const MOST_BYTES = 4_096;
-const MOST_LOG_BYTES = 2_048;
-const MOST_LOG_LINES = 80;
+const MAX_BYTES = 4_096;
+const MAX_LOG_BYTES = 2_048;
+const MAX_LOG_LINES = 80;
 /** Leaves room for each log line's prefix. */
 const LOG_WINDOW_BYTES = 16 * 1_024;
 const DEFAULT_PATH = '/dev/termination-log';
@@ -31,7 +31,7 @@ const folderOf = ({ uid, container }: Omit<Run, 'attempt'>) => `${podFolder(uid)
 const fileOf = (run: Run) => `${folderOf(run)}/${run.attempt}`;
 
 /** Creates the message file of a run, and removes the one from two runs earlier. */
-export async function mountMessage(volumes: Volumes, container: Container, run: Run): Promise<Mount> {
+export async function mountTerminationLog(volumes: Volumes, container: Container, run: Run): Promise<Mount> {
   await volumes.writeFile(fileOf(run), new Uint8Array(0), FILE_MODE);
   if (run.attempt > 1) await volumes.remove(fileOf({ ...run, attempt: run.attempt - 2 }));
   return {
@@ -41,7 +41,7 @@ export async function mountMessage(volumes: Volumes, container: Container, run: 
 }
 
 /** The runtime's message followed by the container's. Only the runtime's while the container is running. */
-export async function messageOf(
+export async function readTerminationMessage(
   node: Pick<NodeScope, 'files' | 'volumes' | 'trace'>,
   status: ContainerStatus,
 ): Promise<string> {
@@ -49,9 +49,9 @@ export async function messageOf(
   const uid = labels[LABEL.podUid];
   if (status.state !== 'exited' || !isUid(uid)) return message;
   try {
-    const left = await node.volumes.readTail(fileOf({ uid, container: name, attempt }), MOST_BYTES);
+    const written = await node.volumes.readTail(fileOf({ uid, container: name, attempt }), MAX_BYTES);
     const mayFallBack = status.annotations[ANNOTATION.messagePolicy] === FALL_BACK && status.exitCode !== 0;
-    const text = decode(left) || (mayFallBack ? await endOfLog(node, status) : '');
+    const text = decode(written) || (mayFallBack ? await readLogTail(node, status) : '');
     return [message, text].filter(Boolean).join(': ');
   } catch (error) {
     node.trace.log('warn', 'a termination message cannot be read', { uid, name, error: String(error) });
@@ -59,7 +59,7 @@ export async function messageOf(
   }
 }
 
-async function endOfLog({ files }: Pick<NodeScope, 'files'>, status: ContainerStatus): Promise<string> {
+async function readLogTail({ files }: Pick<NodeScope, 'files'>, status: ContainerStatus): Promise<string> {
   const { labels, name, attempt } = status;
   const metadata = {
     name: labels[LABEL.podName],
@@ -70,13 +70,13 @@ async function endOfLog({ files }: Pick<NodeScope, 'files'>, status: ContainerSt
   const sizeBytes = (await files.sizeBytes(path)) ?? 0;
   const offset = Math.max(0, sizeBytes - LOG_WINDOW_BYTES);
   // The first line may be cut off. It is then malformed and skipped.
-  const shown = new LogView({ timestamps: false }).show(
+  const shown = new LogFormatter({ timestamps: false }).render(
     await files.readRange(path, offset, LOG_WINDOW_BYTES),
   );
-  const text = decode(shown.subarray(Math.max(0, shown.length - MOST_LOG_BYTES)));
+  const text = decode(shown.subarray(Math.max(0, shown.length - MAX_LOG_BYTES)));
   return text
     .split('\n')
-    .slice(-MOST_LOG_LINES - 1)
+    .slice(-MAX_LOG_LINES - 1)
     .join('\n');
 }
 

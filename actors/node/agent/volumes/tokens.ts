@@ -5,7 +5,7 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import { DEFAULT_ACCOUNT, ROOT_CA, type TokenRequest } from '../../../../schemas/service-account.ts';
-import { accountOf, PROVISIONAL_VOLUME } from '../../../access/service-account/automount.ts';
+import { serviceAccountNameOf, PROVISIONAL_VOLUME } from '../../../access/service-account/automount.ts';
 import type { PayloadView } from './payload.ts';
 import type { PodVolumesOptions } from './pod-volumes.ts';
 
@@ -81,7 +81,7 @@ export class PodTokens {
   ): Promise<TokenRequest | undefined> {
     const { metadata, spec } = this.options.pod();
     const { namespace = 'default', name, uid } = metadata;
-    const account = { plural: 'serviceaccounts', namespace, name: accountOf(spec) };
+    const account = { plural: 'serviceaccounts', namespace, name: serviceAccountNameOf(spec) };
     const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name, uid };
     try {
       const audiences = audience ? [audience] : [];

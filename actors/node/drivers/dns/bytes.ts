@@ -13,12 +13,12 @@ export const OPT = 41;
 export const SOA = 6;
 const POINTER = 0xc0;
 const QUESTION_POINTER = 0xc000 | HEADER_BYTES;
-const COUNTS_AT = 4;
+const COUNTS_OFFSET = 4;
 
 export type Section = 0 | 1 | 2;
 
 /** The offsets of one record in a message. `section` is 0 for answers, 1 for authorities and 2 for additionals. */
-export interface Place {
+export interface RecordOffsets {
   readonly section: Section;
   readonly type: number;
   readonly start: number;
@@ -29,10 +29,10 @@ export interface Place {
   readonly end: number;
 }
 
-export const viewOf = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+export const dataViewOf = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 /** Whether the TC flag is set, which means that the client must use TCP to get the full response. */
-export const isTruncated = (message: Uint8Array) => (viewOf(message).getUint16(2) & FLAG.truncated) !== 0;
+export const isTruncated = (message: Uint8Array) => (dataViewOf(message).getUint16(2) & FLAG.truncated) !== 0;
 
 /** Returns the offset after the name that begins at `start`. */
 export function nameEnd(bytes: Uint8Array, start: number): number {
@@ -48,22 +48,22 @@ export function nameEnd(bytes: Uint8Array, start: number): number {
 
 /** Returns the offset after the question section. Throws unless the message has exactly one question. */
 export function questionEnd(bytes: Uint8Array): number {
-  if (viewOf(bytes).getUint16(COUNTS_AT) !== 1) throw new Error('expected exactly one DNS question');
+  if (dataViewOf(bytes).getUint16(COUNTS_OFFSET) !== 1) throw new Error('expected exactly one DNS question');
   const end = nameEnd(bytes, HEADER_BYTES) + 4;
   if (end > bytes.length) throw new Error('truncated DNS question');
   return end;
 }
 
-export function* placesOf(bytes: Uint8Array): Generator<Place> {
-  const view = viewOf(bytes);
-  let start = view.getUint16(COUNTS_AT) === 0 ? HEADER_BYTES : questionEnd(bytes);
+export function* scanRecords(bytes: Uint8Array): Generator<RecordOffsets> {
+  const view = dataViewOf(bytes);
+  let start = view.getUint16(COUNTS_OFFSET) === 0 ? HEADER_BYTES : questionEnd(bytes);
   for (const section of [0, 1, 2] as const) {
-    for (let left = view.getUint16(COUNTS_AT + 2 + 2 * section); left > 0; left -= 1) {
-      const behind = nameEnd(bytes, start);
-      const end = behind + 10 + view.getUint16(behind + 8);
+    for (let left = view.getUint16(COUNTS_OFFSET + 2 + 2 * section); left > 0; left -= 1) {
+      const afterName = nameEnd(bytes, start);
+      const end = afterName + 10 + view.getUint16(afterName + 8);
       if (end > bytes.length) throw new Error('truncated DNS record');
-      const type = view.getUint16(behind);
-      yield { section, type, start, nameEnd: behind, ttlAt: behind + 4, dataAt: behind + 10, end };
+      const type = view.getUint16(afterName);
+      yield { section, type, start, nameEnd: afterName, ttlAt: afterName + 4, dataAt: afterName + 10, end };
       start = end;
     }
   }
@@ -78,14 +78,14 @@ export function withQuestion(records: Uint8Array, question: Uint8Array): Uint8Ar
   out.set(records.subarray(0, HEADER_BYTES));
   out.set(question, HEADER_BYTES);
   const name = question.subarray(0, question.length - 4);
-  const view = viewOf(out);
-  view.setUint16(COUNTS_AT, 1);
+  const view = dataViewOf(out);
+  view.setUint16(COUNTS_OFFSET, 1);
   let at = HEADER_BYTES + question.length;
-  for (const place of placesOf(records)) {
-    const isAsked = same(records.subarray(place.start, place.nameEnd), name);
-    if (isAsked) view.setUint16(at, QUESTION_POINTER);
-    const rest = records.subarray(isAsked ? place.nameEnd : place.start, place.end);
-    at += isAsked ? 2 : 0;
+  for (const record of scanRecords(records)) {
+    const isQueryName = bytesEqual(records.subarray(record.start, record.nameEnd), name);
+    if (isQueryName) view.setUint16(at, QUESTION_POINTER);
+    const rest = records.subarray(isQueryName ? record.nameEnd : record.start, record.end);
+    at += isQueryName ? 2 : 0;
     out.set(rest, at);
     at += rest.length;
   }
@@ -96,25 +96,25 @@ export function withQuestion(records: Uint8Array, question: Uint8Array): Uint8Ar
  * Returns a copy of the message without its OPT record and with as many records as fit in `maxBytes`. Sets the TC flag
  * if an answer or authority record is dropped.
  */
-export function fitted(message: Uint8Array, most: number): Uint8Array {
+export function truncateMessage(message: Uint8Array, maxBytes: number): Uint8Array {
   const counts = [0, 0, 0];
-  let end = viewOf(message).getUint16(COUNTS_AT) === 0 ? HEADER_BYTES : questionEnd(message);
-  let isCut = false;
-  for (const place of placesOf(message)) {
-    if (place.type === OPT) break;
-    if (place.end > most) {
-      isCut = place.section < 2;
+  let end = dataViewOf(message).getUint16(COUNTS_OFFSET) === 0 ? HEADER_BYTES : questionEnd(message);
+  let needsTcFlag = false;
+  for (const record of scanRecords(message)) {
+    if (record.type === OPT) break;
+    if (record.end > maxBytes) {
+      needsTcFlag = record.section < 2;
       break;
     }
-    end = place.end;
-    counts[place.section]! += 1;
+    end = record.end;
+    counts[record.section]! += 1;
   }
   const out = message.slice(0, end);
-  const view = viewOf(out);
+  const view = dataViewOf(out);
   counts.forEach((count, section) => {
-    view.setUint16(COUNTS_AT + 2 + 2 * section, count);
+    view.setUint16(COUNTS_OFFSET + 2 + 2 * section, count);
   });
-  if (isCut) view.setUint16(2, view.getUint16(2) | FLAG.truncated);
+  if (needsTcFlag) view.setUint16(2, view.getUint16(2) | FLAG.truncated);
   return out;
 }
 
@@ -122,27 +122,27 @@ export function fitted(message: Uint8Array, most: number): Uint8Array {
  * Returns how long a response may be cached: the lowest TTL of its records, for a negative response capped by the SOA
  * minimum. Returns undefined if it must not be cached.
  */
-export function lifetimeOf(message: Uint8Array): { seconds: number; isDenial: boolean } | undefined {
-  const view = viewOf(message);
-  const places = [...placesOf(message)].filter(({ type }) => type !== OPT);
-  const answers = places.filter(({ section }) => section === 0);
-  const ttl = ({ ttlAt }: Place) => view.getUint32(ttlAt);
+export function cacheLifetimeOf(message: Uint8Array): { seconds: number; isDenial: boolean } | undefined {
+  const view = dataViewOf(message);
+  const allRecords = [...scanRecords(message)].filter(({ type }) => type !== OPT);
+  const answers = allRecords.filter(({ section }) => section === 0);
+  const ttl = ({ ttlAt }: RecordOffsets) => view.getUint32(ttlAt);
   const rcode = view.getUint16(2) & 0xf;
-  if (rcode === 0 && answers.length > 0) return { seconds: Math.min(...places.map(ttl)), isDenial: false };
-  const authority = places.find(({ section, type }) => section === 1 && type === SOA);
+  if (rcode === 0 && answers.length > 0) return { seconds: Math.min(...allRecords.map(ttl)), isDenial: false };
+  const authority = allRecords.find(({ section, type }) => section === 1 && type === SOA);
   if ((rcode !== 0 && rcode !== 3) || !authority) return undefined;
   const minimum = view.getUint32(authority.end - 4);
-  return { seconds: Math.min(minimum, ...places.map(ttl)), isDenial: true };
+  return { seconds: Math.min(minimum, ...allRecords.map(ttl)), isDenial: true };
 }
 
 /** Subtracts the elapsed seconds from the TTL of every record, in place. */
-export function age(message: Uint8Array, seconds: number): void {
-  const view = viewOf(message);
-  for (const { type, ttlAt } of placesOf(message)) {
+export function reduceTtls(message: Uint8Array, seconds: number): void {
+  const view = dataViewOf(message);
+  for (const { type, ttlAt } of scanRecords(message)) {
     if (type !== OPT) view.setUint32(ttlAt, Math.max(0, view.getUint32(ttlAt) - seconds));
   }
 }
 
-export function same(left: Uint8Array, right: Uint8Array): boolean {
+export function bytesEqual(left: Uint8Array, right: Uint8Array): boolean {
   return left.length === right.length && left.every((byte, index) => byte === right[index]);
 }

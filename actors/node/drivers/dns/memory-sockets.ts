@@ -1,19 +1,19 @@
 // In-memory adapter for the DNS sockets port. It does not limit the size of datagrams.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Answering, Exchange, NameListener, NameSockets, Place } from '../../ports/dns-sockets.ts';
+import type { DnsResponder, DnsExchange, DnsListener, DnsSockets, DnsEndpoint } from '../../ports/dns-sockets.ts';
 
 /** One instance is one network, shared by its servers and clients. */
-export class MemoryNameSockets implements NameSockets {
+export class MemoryDnsSockets implements DnsSockets {
   private readonly clock: Clock;
-  private readonly listening = new Map<string, Answering>();
+  private readonly listening = new Map<string, DnsResponder>();
   private nextPort = 49_152;
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
-  async listen({ address, port }: Place, answer: Answering): Promise<NameListener> {
+  async listen({ address, port }: DnsEndpoint, answer: DnsResponder): Promise<DnsListener> {
     const place = { address, port: port || this.nextPort++ };
     const key = keyOf(place);
     if (this.listening.has(key)) {
@@ -26,23 +26,23 @@ export class MemoryNameSockets implements NameSockets {
     return { place, close };
   }
 
-  async exchange({ server, bytes, way, timeoutMs, isAnswer }: Exchange): Promise<Uint8Array> {
+  async exchange({ server, bytes, way, timeoutMs, isAnswer }: DnsExchange): Promise<Uint8Array> {
     const key = keyOf(server);
     const answer = this.listening.get(key);
     if (!answer) throw new TroupeError('UNAVAILABLE', `the name server ${key} is unreachable: refused`);
-    const over = new AbortController();
-    const late = this.clock.sleep(timeoutMs, over.signal).then(() => undefined);
+    const finished = new AbortController();
+    const timeout = this.clock.sleep(timeoutMs, finished.signal).then(() => undefined);
     try {
-      const message = await Promise.race([answer(bytes.slice(), way), late]);
+      const message = await Promise.race([answer(bytes.slice(), way), timeout]);
       if (message && isAnswer(message)) return message.slice();
-      await late;
+      await timeout;
       throw new TroupeError('TIMEOUT', `the name server ${key} is not responding`);
     } finally {
-      over.abort();
+      finished.abort();
     }
   }
 }
 
-function keyOf({ address, port }: Place): string {
+function keyOf({ address, port }: DnsEndpoint): string {
   return `${address}:${port}`;
 }

@@ -3,19 +3,19 @@
 
 import { decode, encode, type Packet, type Answer as PacketRecord } from 'dns-packet';
 import type { Way } from '../../ports/dns-sockets.ts';
-import { FLAG, fitted, HEADER_BYTES, OPT, questionEnd, viewOf, withQuestion } from './bytes.ts';
+import { FLAG, truncateMessage, HEADER_BYTES, OPT, questionEnd, dataViewOf, withQuestion } from './bytes.ts';
 import { type Answer, type Question, RCODE, type Record, TTL_SECONDS } from './records.ts';
 
 /** Maximum message sizes: over UDP without EDNS, over UDP with EDNS, and over TCP with its two-byte length prefix. */
-export const PLAIN_BYTES = 512;
+export const PLAIN_UDP_BYTES = 512;
 export const EDNS_BYTES = 1_232;
-export const MOST_BYTES = 65_535;
+export const MAX_TCP_BYTES = 65_535;
 const OPT_BYTES = 11;
 const AUTHORITATIVE = 0x0400;
 const OPCODE = 0x7800;
 const IN = 1;
 const DNSSEC_OK = 0x8000;
-const ALIASED: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'TXT']);
+const CNAME_TARGET_TYPES: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'TXT']);
 
 export interface Query {
   readonly id: number;
@@ -27,11 +27,11 @@ export interface Query {
 }
 
 /** A valid query, an error response for an invalid one, or undefined for a message that is dropped. */
-export type Read = { readonly query: Query } | { readonly refusal: Uint8Array } | undefined;
+export type ParsedQuery = { readonly query: Query } | { readonly refusal: Uint8Array } | undefined;
 
-export function readQuery(bytes: Uint8Array): Read {
+export function readQuery(bytes: Uint8Array): ParsedQuery {
   if (bytes.length < HEADER_BYTES) return undefined;
-  const view = viewOf(bytes);
+  const view = dataViewOf(bytes);
   const id = view.getUint16(0);
   const flags = view.getUint16(2);
   if ((flags & FLAG.response) !== 0) return undefined;
@@ -46,7 +46,7 @@ export function readQuery(bytes: Uint8Array): Read {
     const option = options[0] as { udpPayloadSize: number; flags: number; ednsVersion: number } | undefined;
     version = option?.ednsVersion;
     const edns = option && {
-      bytes: Math.min(Math.max(option.udpPayloadSize, PLAIN_BYTES), EDNS_BYTES),
+      bytes: Math.min(Math.max(option.udpPayloadSize, PLAIN_UDP_BYTES), EDNS_BYTES),
       isDnssec: (option.flags & DNSSEC_OK) !== 0,
     };
     const { name, type } = questions[0]!;
@@ -56,12 +56,12 @@ export function readQuery(bytes: Uint8Array): Read {
   }
   if (version) return { refusal: writeAnswer(query, { rcode: RCODE.BADVERS }, 'udp') };
   const { rawQuestion } = query;
-  const isInternet = viewOf(rawQuestion).getUint16(rawQuestion.length - 2) === IN;
+  const isInternet = dataViewOf(rawQuestion).getUint16(rawQuestion.length - 2) === IN;
   return isInternet ? { query } : { refusal: writeAnswer(query, { rcode: RCODE.REFUSED }, 'udp') };
 }
 
 /** Encodes a locally produced answer within the client's size limit. */
-export function writeAnswer(query: Query, answer: Answer, way: Way): Uint8Array {
+export function writeAnswer(query: Query, answer: Answer, transport: Way): Uint8Array {
   const { answers = [], authorities = [], additionals = [] } = answer;
   const records = (list: typeof answers) => list.map((one) => ({ ...one, ttl: TTL_SECONDS }) as PacketRecord);
   const packet: Packet = {
@@ -71,49 +71,49 @@ export function writeAnswer(query: Query, answer: Answer, way: Way): Uint8Array 
     additionals: records(additionals),
   };
   const message = withQuestion(encode(packet), query.rawQuestion);
-  const said = (answer.isOurs ? AUTHORITATIVE : 0) | (answer.isCut ? FLAG.truncated : 0);
-  viewOf(message).setUint16(2, FLAG.response | said | (answer.rcode & 0xf));
-  return finished(query, message, way, answer.rcode >> 4);
+  const answerFlags = (answer.isOurs ? AUTHORITATIVE : 0) | (answer.isCut ? FLAG.truncated : 0);
+  dataViewOf(message).setUint16(2, FLAG.response | answerFlags | (answer.rcode & 0xf));
+  return finalizeResponse(query, message, transport, answer.rcode >> 4);
 }
 
 /**
  * Adapts a response to the client's query: sets its ID, flags and EDNS record, and truncates it to the client's size
  * limit.
  */
-export function finished(query: Query, message: Uint8Array, way: Way, upperCode = 0): Uint8Array {
+export function finalizeResponse(query: Query, message: Uint8Array, transport: Way, upperCode = 0): Uint8Array {
   const { id, flags, rawQuestion, edns } = query;
-  const size = way === 'tcp' ? MOST_BYTES : (edns?.bytes ?? PLAIN_BYTES);
-  const body = fitted(message, size - (edns ? OPT_BYTES : 0));
-  const view = viewOf(body);
+  const size = transport === 'tcp' ? MAX_TCP_BYTES : (edns?.bytes ?? PLAIN_UDP_BYTES);
+  const body = truncateMessage(message, size - (edns ? OPT_BYTES : 0));
+  const view = dataViewOf(body);
   view.setUint16(0, id);
-  const kept = FLAG.desired | FLAG.checkingOff;
-  view.setUint16(2, (view.getUint16(2) & ~kept) | (flags & kept) | FLAG.available);
+  const echoedFlags = FLAG.desired | FLAG.checkingOff;
+  view.setUint16(2, (view.getUint16(2) & ~echoedFlags) | (flags & echoedFlags) | FLAG.available);
   // Some clients randomize the case of the name and expect it back unchanged.
   body.set(rawQuestion, HEADER_BYTES);
   if (!edns) return body;
   view.setUint16(10, view.getUint16(10) + 1);
   const out = new Uint8Array(body.length + OPT_BYTES);
   out.set(body);
-  writeOption(out, body.length, edns.isDnssec, upperCode);
+  writeOptRecord(out, body.length, edns.isDnssec, upperCode);
   return out;
 }
 
 /** Encodes the query for an upstream server, with a new ID. */
-export function asked(query: Query, id: number): Uint8Array {
+export function encodeUpstreamQuery(query: Query, id: number): Uint8Array {
   const { rawQuestion, flags, edns } = query;
   const out = new Uint8Array(HEADER_BYTES + rawQuestion.length + OPT_BYTES);
-  const view = viewOf(out);
+  const view = dataViewOf(out);
   view.setUint16(0, id);
   view.setUint16(2, FLAG.desired | (flags & FLAG.checkingOff));
   view.setUint16(4, 1);
   view.setUint16(10, 1);
   out.set(rawQuestion, HEADER_BYTES);
-  writeOption(out, HEADER_BYTES + rawQuestion.length, edns?.isDnssec === true, 0);
+  writeOptRecord(out, HEADER_BYTES + rawQuestion.length, edns?.isDnssec === true, 0);
   return out;
 }
 
 /** Returns the same query for another name, such as a CNAME target. */
-export function redirected(query: Query, name: string): Query {
+export function withQueryName(query: Query, name: string): Query {
   const { type } = query.question;
   const message = encode({ type: 'query', questions: [{ name, type: 'A' }] });
   const rawQuestion = message.slice(HEADER_BYTES);
@@ -122,23 +122,23 @@ export function redirected(query: Query, name: string): Query {
 }
 
 /** Extracts the records of an upstream response that can follow a CNAME. */
-export function answersIn(message: Uint8Array): Record[] {
+export function cnameTargetRecords(message: Uint8Array): Record[] {
   const { answers = [] } = decode(Buffer.from(message));
   return answers.flatMap((one) =>
-    ALIASED.has(one.type) ? [{ name: one.name, type: one.type, data: (one as Record).data } as Record] : [],
+    CNAME_TARGET_TYPES.has(one.type) ? [{ name: one.name, type: one.type, data: (one as Record).data } as Record] : [],
   );
 }
 
 function refusal(id: number, flags: number, rcode: number): Uint8Array {
   const out = new Uint8Array(HEADER_BYTES);
-  const view = viewOf(out);
+  const view = dataViewOf(out);
   view.setUint16(0, id);
   view.setUint16(2, FLAG.response | (flags & (OPCODE | FLAG.desired)) | rcode);
   return out;
 }
 
-function writeOption(out: Uint8Array, at: number, isDnssec: boolean, upperCode: number): void {
-  const view = viewOf(out);
+function writeOptRecord(out: Uint8Array, at: number, isDnssec: boolean, upperCode: number): void {
+  const view = dataViewOf(out);
   view.setUint16(at + 1, OPT);
   view.setUint16(at + 3, EDNS_BYTES);
   view.setUint8(at + 5, upperCode);

@@ -2,7 +2,7 @@
 
 const LENGTH_BYTES = 2;
 
-export function framed(message: Uint8Array): Uint8Array {
+export function frameMessage(message: Uint8Array): Uint8Array {
   const out = new Uint8Array(message.length + LENGTH_BYTES);
   out[0] = message.length >> 8;
   out[1] = message.length & 0xff;
@@ -11,10 +11,10 @@ export function framed(message: Uint8Array): Uint8Array {
 }
 
 /** Splits a byte stream into messages. Buffers at most one incomplete message. */
-export class Unframed {
+export class FrameDecoder {
   private rest = new Uint8Array(0);
 
-  take(chunk: Uint8Array): Uint8Array[] {
+  push(chunk: Uint8Array): Uint8Array[] {
     let all = chunk;
     if (this.rest.length > 0) {
       all = new Uint8Array(this.rest.length + chunk.length);

@@ -3,13 +3,13 @@ import { createSocket } from 'node:dgram';
 import { createConnection, isIPv6 } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Answering, Exchange, NameListener, NameSockets, Place } from '../../ports/dns-sockets.ts';
+import type { DnsResponder, DnsExchange, DnsListener, DnsSockets, DnsEndpoint } from '../../ports/dns-sockets.ts';
 import type { DnsLimits } from './limits.ts';
-import { framed, Unframed } from './real-framing.ts';
+import { frameMessage, FrameDecoder } from './real-framing.ts';
 import { listenTcp } from './real-tcp.ts';
 import { listenUdp } from './real-udp.ts';
 
-export class RealNameSockets implements NameSockets {
+export class RealDnsSockets implements DnsSockets {
   private readonly clock: Clock;
   private readonly limits: DnsLimits;
 
@@ -18,25 +18,25 @@ export class RealNameSockets implements NameSockets {
     this.limits = limits;
   }
 
-  async listen(place: Place, answer: Answering, onEnd: (why: string) => void): Promise<NameListener> {
+  async listen(place: DnsEndpoint, answer: DnsResponder, onEnd: (reason: string) => void): Promise<DnsListener> {
     const { limits } = this;
     let isOpen = true;
-    const ends: (() => Promise<void>)[] = [];
+    const closers: (() => Promise<void>)[] = [];
     const close = async () => {
       isOpen = false;
-      await Promise.all(ends.splice(0).map((end) => end()));
+      await Promise.all(closers.splice(0).map((end) => end()));
     };
-    const ended = (why: string) => {
+    const onFailure = (reason: string) => {
       if (!isOpen) return;
       void close();
-      onEnd(why);
+      onEnd(reason);
     };
     try {
       // Bind TCP first, so that UDP can use the same port when the kernel picks it.
-      const tcp = await listenTcp({ place, answer, limits, onEnd: ended });
-      ends.push(tcp.close);
+      const tcp = await listenTcp({ place, answer, limits, onEnd: onFailure });
+      closers.push(tcp.close);
       const at = { address: place.address, port: tcp.port };
-      ends.push(await listenUdp({ place: at, answer, limits, onEnd: ended }));
+      closers.push(await listenUdp({ place: at, answer, limits, onEnd: onFailure }));
       return { place: at, close };
     } catch (cause) {
       await close();
@@ -45,13 +45,13 @@ export class RealNameSockets implements NameSockets {
     }
   }
 
-  exchange(question: Exchange): Promise<Uint8Array> {
-    return question.way === 'tcp' ? this.byTcp(question) : this.byUdp(question);
+  exchange(request: DnsExchange): Promise<Uint8Array> {
+    return request.way === 'tcp' ? this.exchangeOverTcp(request) : this.exchangeOverUdp(request);
   }
 
-  private byUdp({ server, bytes, timeoutMs, isAnswer }: Exchange): Promise<Uint8Array> {
+  private exchangeOverUdp({ server, bytes, timeoutMs, isAnswer }: DnsExchange): Promise<Uint8Array> {
     const socket = createSocket(isIPv6(server.address) ? 'udp6' : 'udp4');
-    return this.inTime(server, timeoutMs, (resolve, reject) => {
+    return this.withTimeout(server, timeoutMs, (resolve, reject) => {
       socket.on('error', reject);
       // A connected UDP socket receives datagrams only from this server.
       socket.connect(server.port, server.address, () => socket.send(bytes));
@@ -62,31 +62,31 @@ export class RealNameSockets implements NameSockets {
     });
   }
 
-  private byTcp({ server, bytes, timeoutMs, isAnswer }: Exchange): Promise<Uint8Array> {
+  private exchangeOverTcp({ server, bytes, timeoutMs, isAnswer }: DnsExchange): Promise<Uint8Array> {
     const socket = createConnection({ host: server.address, port: server.port });
-    return this.inTime(server, timeoutMs, (resolve, reject) => {
-      const unframed = new Unframed();
+    return this.withTimeout(server, timeoutMs, (resolve, reject) => {
+      const decoder = new FrameDecoder();
       socket.on('error', reject);
       socket.on('close', () => reject(new Error('the connection was closed')));
-      socket.on('connect', () => socket.write(framed(bytes)));
+      socket.on('connect', () => socket.write(frameMessage(bytes)));
       socket.on('data', (chunk) => {
-        for (const message of unframed.take(chunk)) if (isAnswer(message)) resolve(message);
+        for (const message of decoder.push(chunk)) if (isAnswer(message)) resolve(message);
       });
       return () => socket.destroy();
     });
   }
 
-  private async inTime(
-    server: Place,
+  private async withTimeout(
+    server: DnsEndpoint,
     timeoutMs: number,
     begin: (resolve: (message: Uint8Array) => void, reject: (error: Error) => void) => () => void,
   ): Promise<Uint8Array> {
     const name = `the name server ${server.address}:${server.port}`;
     let end = () => {};
-    let late = { cancel() {} };
+    let timer = { cancel() {} };
     try {
       return await new Promise<Uint8Array>((resolve, reject) => {
-        late = this.clock.after(timeoutMs, () =>
+        timer = this.clock.after(timeoutMs, () =>
           reject(new TroupeError('TIMEOUT', `${name} is not responding`)),
         );
         end = begin(resolve, (cause) =>
@@ -94,7 +94,7 @@ export class RealNameSockets implements NameSockets {
         );
       });
     } finally {
-      late.cancel();
+      timer.cancel();
       end();
     }
   }

@@ -1,7 +1,7 @@
 // Serves DNS over TCP. Queries can be pipelined, and responses are sent as they complete. Limits apply to the number of
 // connections and to each connection's queries in flight, unread bytes and idle time.
 import { createServer, type Socket } from 'node:net';
-import { framed, Unframed } from './real-framing.ts';
+import { frameMessage, FrameDecoder } from './real-framing.ts';
 import type { ListenOptions } from './real-udp.ts';
 
 export async function listenTcp(options: ListenOptions): Promise<{ port: number; close(): Promise<void> }> {
@@ -33,34 +33,34 @@ export async function listenTcp(options: ListenOptions): Promise<{ port: number;
 }
 
 function serve(socket: Socket, { answer, limits }: ListenOptions): void {
-  const unframed = new Unframed();
+  const decoder = new FrameDecoder();
   const waiting: Uint8Array[] = [];
-  let underWay = 0;
+  let inFlight = 0;
   let isEnding = false;
-  const go = () => {
-    while (underWay < limits.questionsEach && waiting.length > 0) {
-      underWay += 1;
+  const pump = () => {
+    while (inFlight < limits.questionsEach && waiting.length > 0) {
+      inFlight += 1;
       void answer(waiting.shift()!, 'tcp').then(done);
     }
     if (waiting.length > 0) socket.pause();
     else if (socket.isPaused()) socket.resume();
-    if (isEnding && underWay === 0) socket.end();
+    if (isEnding && inFlight === 0) socket.end();
   };
   const done = (message: Uint8Array | undefined) => {
-    underWay -= 1;
-    if (message && !socket.destroyed) socket.write(framed(message));
+    inFlight -= 1;
+    if (message && !socket.destroyed) socket.write(frameMessage(message));
     if (socket.writableLength > limits.unreadBytes) socket.destroy();
-    if (!socket.destroyed) go();
+    if (!socket.destroyed) pump();
   };
   socket.setTimeout(limits.idleMs, () => socket.destroy());
   // Close a broken connection silently. The client sees the failure.
   socket.on('error', () => socket.destroy());
   socket.on('data', (chunk) => {
-    waiting.push(...unframed.take(chunk));
-    go();
+    waiting.push(...decoder.push(chunk));
+    pump();
   });
   socket.on('end', () => {
     isEnding = true;
-    go();
+    pump();
   });
 }

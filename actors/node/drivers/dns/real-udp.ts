@@ -1,12 +1,12 @@
 // Serves DNS over UDP. Drops datagrams while too many queries are in flight; the client retries.
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
-import type { Answering, Place } from '../../ports/dns-sockets.ts';
+import type { DnsResponder, DnsEndpoint } from '../../ports/dns-sockets.ts';
 import type { DnsLimits } from './limits.ts';
 
 export interface ListenOptions {
-  readonly place: Place;
-  readonly answer: Answering;
+  readonly place: DnsEndpoint;
+  readonly answer: DnsResponder;
   readonly limits: DnsLimits;
   readonly onEnd: (why: string) => void;
 }
@@ -19,14 +19,14 @@ export async function listenUdp({
   onEnd,
 }: ListenOptions): Promise<() => Promise<void>> {
   const type = isIPv6(place.address) ? 'udp6' : 'udp4';
-  const socket = createSocket({ type, lookup: asItIs });
+  const socket = createSocket({ type, lookup: skipLookup });
   let isOpen = true;
-  let underWay = 0;
+  let inFlight = 0;
   socket.on('message', (bytes, { address, port }) => {
-    if (underWay >= limits.datagrams || port === 0) return;
-    underWay += 1;
+    if (inFlight >= limits.datagrams || port === 0) return;
+    inFlight += 1;
     void answer(bytes, 'udp').then((message) => {
-      underWay -= 1;
+      inFlight -= 1;
       // A send error is treated as packet loss.
       if (message && isOpen) socket.send(message, port, address, () => {});
     });
@@ -53,7 +53,7 @@ export async function listenUdp({
  * Skips name resolution, since all destinations are IP addresses. Node's default lookup takes a third of the time of a
  * response.
  */
-function asItIs(
+function skipLookup(
   address: string,
   family: unknown,
   done: (error: null, address: string, family: number) => void,

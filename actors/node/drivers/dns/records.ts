@@ -18,17 +18,17 @@ export type Record =
       readonly type: 'HINFO';
       readonly data: { readonly cpu: string; readonly os: string };
     }
-  | { readonly name: string; readonly type: 'SRV'; readonly data: Target }
-  | { readonly name: string; readonly type: 'SOA'; readonly data: Authority };
+  | { readonly name: string; readonly type: 'SRV'; readonly data: SrvData }
+  | { readonly name: string; readonly type: 'SOA'; readonly data: SoaData };
 
-export interface Target {
+export interface SrvData {
   readonly priority: number;
   readonly weight: number;
   readonly port: number;
   readonly target: string;
 }
 
-export interface Authority {
+export interface SoaData {
   readonly mname: string;
   readonly rname: string;
   readonly serial: number;

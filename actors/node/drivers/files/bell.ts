@@ -1,27 +1,27 @@
 // A coalescing wake-up signal. Several notifications count as one, and a notification is kept until the consumer waits.
 
-export class Bell {
+export class ChangeSignal {
   private readonly signal: AbortSignal;
-  private hasRung = true;
+  private isPending = true;
   private wake: (() => void) | undefined;
 
   constructor(signal: AbortSignal) {
     this.signal = signal;
   }
 
-  ring(): void {
-    this.hasRung = true;
+  notify(): void {
+    this.isPending = true;
     this.wake?.();
   }
 
   /** Yields immediately, and then once after each batch of notifications, until the abort signal fires. */
-  async *rings(): AsyncGenerator<void> {
-    const end = () => this.ring();
+  async *notifications(): AsyncGenerator<void> {
+    const end = () => this.notify();
     this.signal.addEventListener('abort', end);
     try {
       while (!this.signal.aborted) {
-        if (!this.hasRung) await new Promise<void>((resolve) => this.waitWith(resolve));
-        this.hasRung = false;
+        if (!this.isPending) await new Promise<void>((resolve) => this.setWaiter(resolve));
+        this.isPending = false;
         if (!this.signal.aborted) yield;
       }
     } finally {
@@ -29,7 +29,7 @@ export class Bell {
     }
   }
 
-  private waitWith(wake: () => void): void {
+  private setWaiter(wake: () => void): void {
     this.wake = wake;
   }
 }

@@ -1,14 +1,14 @@
 // In-memory Files adapter for the simulation and embedded clusters. Validates paths like the real adapter.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Files } from '../../ports/machine.ts';
-import { Bell } from './bell.ts';
+import { ChangeSignal } from './bell.ts';
 import { checkPath } from './paths.ts';
 
 const ROOT = '/memory';
 
 export class MemoryFiles implements Files {
   private readonly contents = new Map<string, Uint8Array>();
-  private readonly bells = new Map<string, Set<Bell>>();
+  private readonly watchers = new Map<string, Set<ChangeSignal>>();
 
   absolute(path: string): string {
     return `${ROOT}/${checkPath(path)}`;
@@ -36,9 +36,9 @@ export class MemoryFiles implements Files {
   }
 
   async remove(path: string): Promise<void> {
-    const given = checkPath(path);
-    if (this.contents.delete(given)) return this.tell(given);
-    for (const file of this.contents.keys()) if (file.startsWith(`${given}/`)) this.contents.delete(file);
+    const checked = checkPath(path);
+    if (this.contents.delete(checked)) return this.notifyWatchers(checked);
+    for (const file of this.contents.keys()) if (file.startsWith(`${checked}/`)) this.contents.delete(file);
   }
 
   async rename(from: string, to: string): Promise<void> {
@@ -46,7 +46,7 @@ export class MemoryFiles implements Files {
     const target = checkPath(to);
     if (!content) throw new TroupeError('NOT_FOUND', `there is no file "${from}"`);
     this.contents.delete(from);
-    this.tell(from);
+    this.notifyWatchers(from);
     this.put(target, content);
   }
 
@@ -59,15 +59,15 @@ export class MemoryFiles implements Files {
   }
 
   async *changes(path: string, signal: AbortSignal): AsyncGenerator<void> {
-    const given = checkPath(path);
-    const bell = new Bell(signal);
-    const bells = this.bells.get(given) ?? new Set();
-    this.bells.set(given, bells.add(bell));
+    const checked = checkPath(path);
+    const watcher = new ChangeSignal(signal);
+    const watchers = this.watchers.get(checked) ?? new Set();
+    this.watchers.set(checked, watchers.add(watcher));
     try {
-      yield* bell.rings();
+      yield* watcher.notifications();
     } finally {
-      bells.delete(bell);
-      if (bells.size === 0) this.bells.delete(given);
+      watchers.delete(watcher);
+      if (watchers.size === 0) this.watchers.delete(checked);
     }
   }
 
@@ -78,21 +78,21 @@ export class MemoryFiles implements Files {
     const added = new TextEncoder().encode(text);
     const before = this.contents.get(path) ?? new Uint8Array(0);
     const size = before.length + added.length;
-    const room = new Uint8Array(before.buffer);
+    const buffer = new Uint8Array(before.buffer);
     // Double the capacity, so that appending a line does not copy the whole file.
-    const fits = before.byteOffset === 0 && size <= room.length;
-    const whole = fits ? room : new Uint8Array(Math.max(size, 2 * before.length));
-    if (!fits) whole.set(before);
-    whole.set(added, before.length);
-    this.put(path, whole.subarray(0, size));
+    const fits = before.byteOffset === 0 && size <= buffer.length;
+    const grown = fits ? buffer : new Uint8Array(Math.max(size, 2 * before.length));
+    if (!fits) grown.set(before);
+    grown.set(added, before.length);
+    this.put(path, grown.subarray(0, size));
   }
 
   private put(path: string, content: Uint8Array): void {
     this.contents.set(path, content);
-    this.tell(path);
+    this.notifyWatchers(path);
   }
 
-  private tell(path: string): void {
-    for (const bell of this.bells.get(path) ?? []) bell.ring();
+  private notifyWatchers(path: string): void {
+    for (const watcher of this.watchers.get(path) ?? []) watcher.notify();
   }
 }

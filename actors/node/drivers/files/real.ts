@@ -6,30 +6,30 @@ import { chmod, lstat, mkdir, open, readdir, realpath, rename, rm } from 'node:f
 import { basename, dirname, join } from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Files } from '../../ports/machine.ts';
-import { Bell } from './bell.ts';
+import { ChangeSignal } from './bell.ts';
 import { checkPath } from './paths.ts';
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
 /** The prefix of temporary files. No valid path starts with it. */
-const DRAFT = '~';
+const TEMP_PREFIX = '~';
 /** A process-wide counter, because two adapters can write to the same directory. */
-let drafts = 0;
+let tempFileCount = 0;
 
 /** Opens the root directory and creates it if it is missing. */
 export async function openFiles(root: string): Promise<Files> {
   await mkdir(root, { recursive: true, mode: DIRECTORY_MODE });
   await chmod(root, DIRECTORY_MODE);
-  await removeDrafts(root);
+  await removeStaleTempFiles(root);
   return new RealFiles(await realpath(root));
 }
 
 /** Removes temporary files that killed processes left behind. */
-async function removeDrafts(root: string): Promise<void> {
-  const own = `${DRAFT}${process.pid}-`;
+async function removeStaleTempFiles(root: string): Promise<void> {
+  const own = `${TEMP_PREFIX}${process.pid}-`;
   for (const path of await readdir(root, { recursive: true })) {
     const name = basename(path);
-    if (name.startsWith(DRAFT) && !name.startsWith(own)) await rm(join(root, path), { force: true });
+    if (name.startsWith(TEMP_PREFIX) && !name.startsWith(own)) await rm(join(root, path), { force: true });
   }
 }
 
@@ -52,7 +52,7 @@ class RealFiles implements Files {
         await mkdir(directory, { mode: DIRECTORY_MODE });
       } catch (error) {
         if (codeOf(error) !== 'EEXIST') throw error;
-        if (!(await lstat(directory)).isDirectory()) throw notOurs(path);
+        if (!(await lstat(directory)).isDirectory()) throw outsideRootError(path);
       }
     }
   }
@@ -71,12 +71,12 @@ class RealFiles implements Files {
     const target = this.absolute(path);
     const parent = path.split('/').slice(0, -1).join('/');
     if (parent) await this.makeDirectory(parent);
-    drafts += 1;
-    const draft = join(dirname(target), `${DRAFT}${process.pid}-${drafts}`);
+    tempFileCount += 1;
+    const tempFile = join(dirname(target), `${TEMP_PREFIX}${process.pid}-${tempFileCount}`);
     try {
       // An earlier process with the same PID may have left this file behind.
-      await rm(draft, { force: true });
-      const file = await open(draft, 'wx', FILE_MODE);
+      await rm(tempFile, { force: true });
+      const file = await open(tempFile, 'wx', FILE_MODE);
       try {
         await file.chmod(FILE_MODE);
         await file.writeFile(content);
@@ -84,9 +84,9 @@ class RealFiles implements Files {
       } finally {
         await file.close();
       }
-      await rename(draft, target);
+      await rename(tempFile, target);
     } catch (error) {
-      await rm(draft, { force: true }).catch(() => {});
+      await rm(tempFile, { force: true }).catch(() => {});
       throw error;
     }
   }
@@ -94,7 +94,7 @@ class RealFiles implements Files {
   async list(path: string): Promise<string[]> {
     await this.checkParents(path);
     const names = await readdir(this.absolute(path)).catch(whenMissing([] as string[]));
-    return names.filter((name) => !name.startsWith(DRAFT)).sort();
+    return names.filter((name) => !name.startsWith(TEMP_PREFIX)).sort();
   }
 
   async remove(path: string): Promise<void> {
@@ -131,14 +131,14 @@ class RealFiles implements Files {
     await this.checkParents(path);
     const target = this.absolute(path);
     const name = path.split('/').at(-1);
-    const bell = new Bell(signal);
+    const changeSignal = new ChangeSignal(signal);
     // Watch the directory, because a watch on a file follows the file when it is renamed.
     const watcher = watch(dirname(target), (_event, changed) => {
-      if (changed === null || changed === name) bell.ring();
+      if (changed === null || changed === name) changeSignal.notify();
     });
-    watcher.on('error', () => bell.ring());
+    watcher.on('error', () => changeSignal.notify());
     try {
-      yield* bell.rings();
+      yield* changeSignal.notifications();
     } finally {
       watcher.close();
     }
@@ -150,7 +150,7 @@ class RealFiles implements Files {
     try {
       return await open(this.absolute(path), flags);
     } catch (error) {
-      if (codeOf(error) === 'ELOOP') throw notOurs(path);
+      if (codeOf(error) === 'ELOOP') throw outsideRootError(path);
       return whenMissing(undefined)(error);
     }
   }
@@ -159,11 +159,11 @@ class RealFiles implements Files {
   private async checkParents(path: string): Promise<void> {
     const parent = dirname(this.absolute(path));
     const real = await realpath(parent).catch(whenMissing(parent));
-    if (real !== parent) throw notOurs(path);
+    if (real !== parent) throw outsideRootError(path);
   }
 }
 
-function notOurs(path: string): TroupeError {
+function outsideRootError(path: string): TroupeError {
   return new TroupeError('BAD_REQUEST', `"${path}" resolves outside the agent's directory`);
 }
 

@@ -1,8 +1,8 @@
 // The Firewall port on nft(8). The node's table exists only while one of its pods is isolated.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Firewall, FirewallRules } from '../../ports/firewall.ts';
-import { refusalIn } from '../network/nftables/real-rules.ts';
-import { noTable, removeTable } from '../network/nftables/remove-table.ts';
+import { nftErrorMessage } from '../network/nftables/real-rules.ts';
+import { deleteTableScript, removeTable } from '../network/nftables/remove-table.ts';
 import type { Run } from '../network/real-routes.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { policyTable, tableText } from './table.ts';
@@ -31,10 +31,10 @@ export class RealFirewall implements Firewall {
       this.written = undefined;
       return undefined;
     }
-    const text = noTable(this.table, 'inet') + tableText(this.bridge, rules);
+    const text = deleteTableScript(this.table, 'inet') + tableText(this.bridge, rules);
     const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);
     if (exitCode !== 0)
-      throw new TroupeError('SETUP', `nftables rejected the rules: ${refusalIn(stderr, exitCode)}`);
+      throw new TroupeError('SETUP', `nftables rejected the rules: ${nftErrorMessage(stderr, exitCode)}`);
     this.written = await this.inspect();
     return this.written.filtersBridge ? undefined : BRIDGE_UNFILTERED;
   }

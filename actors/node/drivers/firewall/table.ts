@@ -3,7 +3,7 @@
 // Policies apply to the real client and the real backend, so packets are filtered after a Service has been translated
 // and before masquerading. Postrouting is the one hook where that holds for routed, bridged and IPVS traffic alike.
 // Packets for the node itself are filtered in the input hook, after IPVS (priority 99) has taken those for Services.
-import { dotted } from '../../../../schemas/ipv4-range.ts';
+import { formatIpv4 } from '../../../../schemas/ipv4-range.ts';
 import type { Allowance, Span } from '../../../../schemas/protocols/network-policy.ts';
 import type { FirewallRules } from '../../ports/firewall.ts';
 
@@ -19,7 +19,7 @@ export function policyTable(bridge: string): string {
 
 export function tableText(bridge: string, { pods, addressSets }: FirewallRules): string {
   const sets = addressSets.map((spans, index) => {
-    const elements = spans.map((span) => spanText(span, dotted)).join(', ');
+    const elements = spans.map((span) => spanText(span, formatIpv4)).join(', ');
     return block(`set peers-${index}`, [
       'type ipv4_addr; flags interval;',
       elements && `elements = { ${elements} }`,

@@ -1,23 +1,23 @@
 // In-memory adapter for the health check node ports of Services.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { HealthAnswer, HealthDoors } from '../../ports/health-check.ts';
+import type { HealthResponse, HealthServers } from '../../ports/health-check.ts';
 
-export class MemoryHealthDoors implements HealthDoors {
-  private readonly doors = new Map<number, () => HealthAnswer>();
+export class MemoryHealthServers implements HealthServers {
+  private readonly servers = new Map<number, () => HealthResponse>();
 
-  async open(port: number, answer: () => HealthAnswer) {
-    if (this.doors.has(port))
+  async open(port: number, answer: () => HealthResponse) {
+    if (this.servers.has(port))
       throw new TroupeError('SETUP', `cannot listen on port ${port}: address already in use`);
-    this.doors.set(port, answer);
+    this.servers.set(port, answer);
     return {
       close: async () => {
-        this.doors.delete(port);
+        this.servers.delete(port);
       },
     };
   }
 
   /** Sends a health check. Returns undefined if no server listens on the port. */
-  async ask(port: number): Promise<HealthAnswer | undefined> {
-    return this.doors.get(port)?.();
+  async request(port: number): Promise<HealthResponse | undefined> {
+    return this.servers.get(port)?.();
   }
 }

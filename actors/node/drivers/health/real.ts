@@ -2,18 +2,18 @@
 // never completes its request does not block other clients.
 import { createServer } from 'node:http';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { HealthDoors } from '../../ports/health-check.ts';
+import type { HealthServers } from '../../ports/health-check.ts';
 
-const REQUEST_MS = 5_000;
-const MOST_CONNECTIONS = 64;
+const REQUEST_TIMEOUT_MS = 5_000;
+const MAX_CONNECTIONS = 64;
 
-export const realHealthDoors: HealthDoors = {
+export const realHealthServers: HealthServers = {
   async open(port, answer) {
-    const server = createServer({ requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS }, (_, response) => {
+    const server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS }, (_, response) => {
       const { status, headers, body } = answer();
       response.writeHead(status, { ...headers, connection: 'close' }).end(body);
     });
-    server.maxConnections = MOST_CONNECTIONS;
+    server.maxConnections = MAX_CONNECTIONS;
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
       server.listen(port, '0.0.0.0', () => {
@@ -21,8 +21,8 @@ export const realHealthDoors: HealthDoors = {
         resolve();
       });
     }).catch((cause: NodeJS.ErrnoException) => {
-      const why = cause.code === 'EADDRINUSE' ? 'address already in use' : cause.message;
-      throw new TroupeError('SETUP', `cannot listen on port ${port}: ${why}`, { cause });
+      const reason = cause.code === 'EADDRINUSE' ? 'address already in use' : cause.message;
+      throw new TroupeError('SETUP', `cannot listen on port ${port}: ${reason}`, { cause });
     });
     // A connection error must not stop the server.
     server.on('error', () => {});

@@ -5,24 +5,24 @@ import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { connectNats } from '../../../../messaging/nats/index.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../../../messaging/system/index.ts';
-import { late, tooLarge, unreachable } from '../../ports/pod-request-errors.ts';
-import type { PodAnswer, PodMessage } from '../../ports/pod-requests.ts';
+import { podTimeoutError, responseTooLargeError, podUnreachableError } from '../../ports/pod-request-errors.ts';
+import type { PodResponse, PodMessage } from '../../ports/pod-requests.ts';
 
-export async function askNats(clock: Clock, asked: PodMessage): Promise<Omit<PodAnswer, 'status'>> {
-  const { host, port, subject, headers, body, timeoutMs, mostBytes } = asked;
-  const until = clock.monotonic() + timeoutMs;
+export async function requestOverNats(clock: Clock, podMessage: PodMessage): Promise<Omit<PodResponse, 'status'>> {
+  const { host, port, subject, headers, body, timeoutMs, mostBytes } = podMessage;
+  const deadline = clock.monotonic() + timeoutMs;
   const failed = (error: unknown): never => {
     const { code, message } = asTroupeError(error);
-    throw code === 'TIMEOUT' || clock.monotonic() >= until ? late(asked) : unreachable(asked, message);
+    throw code === 'TIMEOUT' || clock.monotonic() >= deadline ? podTimeoutError(podMessage) : podUnreachableError(podMessage, message);
   };
   const options = { servers: `nats://${host}:${port}`, name: 'troupe', connectTimeoutMs: timeoutMs };
   const world = { clock, random: systemRandom(), trace: silentTrace };
   const nats = await connectNats({ ...options, ...world }).catch(failed);
   try {
-    const leftMs = Math.max(1, until - clock.monotonic());
-    const answer = await nats.bus.request(subject, body, { timeoutMs: leftMs, headers }).catch(failed);
-    if (answer.data.length > mostBytes) throw tooLarge(asked);
-    return { headers: answer.headers, body: answer.data };
+    const remainingMs = Math.max(1, deadline - clock.monotonic());
+    const reply = await nats.bus.request(subject, body, { timeoutMs: remainingMs, headers }).catch(failed);
+    if (reply.data.length > mostBytes) throw responseTooLargeError(podMessage);
+    return { headers: reply.headers, body: reply.data };
   } finally {
     await nats.close();
   }

@@ -1,18 +1,18 @@
 // The real PodRequests adapter. As with probes, each request opens its own connection and closes it after the response.
 import { type IncomingMessage, request } from 'node:http';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { late, tooLarge, unreachable } from '../../ports/pod-request-errors.ts';
-import type { PodAnswer, PodRequest, PodRequests } from '../../ports/pod-requests.ts';
-import { askNats } from './real-nats.ts';
+import { podTimeoutError, responseTooLargeError, podUnreachableError } from '../../ports/pod-request-errors.ts';
+import type { PodResponse, PodRequest, PodRequests } from '../../ports/pod-requests.ts';
+import { requestOverNats } from './real-nats.ts';
 
 export function realRequests(clock: Clock): PodRequests {
-  return { request: (asked) => ask(clock, asked), ask: (asked) => askNats(clock, asked) };
+  return { request: (podRequest) => requestOverHttp(clock, podRequest), ask: (podRequest) => requestOverNats(clock, podRequest) };
 }
 
-function ask(clock: Clock, asked: PodRequest): Promise<PodAnswer> {
-  const { host, port, method, path, headers, body, timeoutMs, mostBytes } = asked;
+function requestOverHttp(clock: Clock, podRequest: PodRequest): Promise<PodResponse> {
+  const { host, port, method, path, headers, body, timeoutMs, mostBytes } = podRequest;
   return new Promise((resolve, reject) => {
-    const sent = request({
+    const outgoing = request({
       host,
       port,
       method,
@@ -20,32 +20,32 @@ function ask(clock: Clock, asked: PodRequest): Promise<PodAnswer> {
       headers: { ...headers, 'content-length': String(body.length), connection: 'close' },
       agent: false,
     });
-    const end = (settle: () => void) => {
+    const finish = (settle: () => void) => {
       timer.cancel();
-      sent.destroy();
+      outgoing.destroy();
       settle();
     };
-    const timer = clock.after(timeoutMs, () => end(() => reject(late(asked))));
-    const broken = (error: NodeJS.ErrnoException) => {
-      end(() => reject(unreachable(asked, error.code ?? error.message)));
+    const timer = clock.after(timeoutMs, () => finish(() => reject(podTimeoutError(podRequest))));
+    const onError = (error: NodeJS.ErrnoException) => {
+      finish(() => reject(podUnreachableError(podRequest, error.code ?? error.message)));
     };
-    sent.on('error', broken);
-    sent.on('response', (response) => {
-      const pieces: Buffer[] = [];
+    outgoing.on('error', onError);
+    outgoing.on('response', (response) => {
+      const chunks: Buffer[] = [];
       let size = 0;
-      response.on('error', broken);
-      response.on('data', (piece: Buffer) => {
-        size += piece.length;
-        if (size > mostBytes) end(() => reject(tooLarge(asked)));
-        else pieces.push(piece);
+      response.on('error', onError);
+      response.on('data', (chunk: Buffer) => {
+        size += chunk.length;
+        if (size > mostBytes) finish(() => reject(responseTooLargeError(podRequest)));
+        else chunks.push(chunk);
       });
-      response.on('end', () => end(() => resolve(answerOf(response, Buffer.concat(pieces)))));
+      response.on('end', () => finish(() => resolve(toPodResponse(response, Buffer.concat(chunks)))));
     });
-    sent.end(body);
+    outgoing.end(body);
   });
 }
 
-function answerOf({ statusCode = 0, headers }: IncomingMessage, body: Buffer): PodAnswer {
+function toPodResponse({ statusCode = 0, headers }: IncomingMessage, body: Buffer): PodResponse {
   const flat = Object.entries(headers).map(([name, value]) => [name, [value].flat().join(', ')]);
   return { status: statusCode, headers: Object.fromEntries(flat) as Record<string, string>, body };
 }

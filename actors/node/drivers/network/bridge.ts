@@ -7,7 +7,7 @@ import { gatewayOf } from './gateway.ts';
 import type { Run } from './real-routes.ts';
 
 /** Idempotent, and safe while the CNI plugin creates the same bridge for a restarted pod. Errors: `SETUP`. */
-export async function makeBridge(
+export async function ensureBridge(
   { bridge, podCIDR }: { bridge: string; podCIDR: string },
   run: Run = runProgram,
 ): Promise<void> {
@@ -16,16 +16,16 @@ export async function makeBridge(
     if (exitCode !== 0) throw new TroupeError('SETUP', `ip ${args.join(' ')}: ${stderr.trim()}`);
     return stdout;
   };
-  const isThere = async () => (await run('ip', ['link', 'show', 'dev', bridge])).exitCode === 0;
-  if (!(await isThere())) {
+  const exists = async () => (await run('ip', ['link', 'show', 'dev', bridge])).exitCode === 0;
+  if (!(await exists())) {
     await ip('link', 'add', 'name', bridge, 'type', 'bridge').catch(async (error: unknown) => {
-      if (!(await isThere())) throw error;
+      if (!(await exists())) throw error;
     });
   }
   const gateway = gatewayOf(podCIDR);
   await ip('address', 'replace', gateway, 'dev', bridge);
   // Remove addresses of a former pod CIDR. It may belong to another node now, whose pods would be unreachable.
-  for (const former of addressesIn(await ip('-j', '-4', 'address', 'show', 'dev', bridge))) {
+  for (const former of parseAddresses(await ip('-j', '-4', 'address', 'show', 'dev', bridge))) {
     if (former !== gateway) await ip('address', 'delete', former, 'dev', bridge);
   }
   // Pin the MAC address. Otherwise it changes as pods attach and detach, and the remaining pods keep stale ARP entries.
@@ -33,7 +33,7 @@ export async function makeBridge(
   await ip('link', 'set', 'dev', bridge, ...(link ? ['address', link.address] : []), 'up');
 }
 
-function addressesIn(listing: string): string[] {
+function parseAddresses(listing: string): string[] {
   const links = JSON.parse(listing) as { addr_info?: { local: string; prefixlen: number }[] }[];
   return links.flatMap(({ addr_info = [] }) =>
     addr_info.map(({ local, prefixlen }) => `${local}/${prefixlen}`),

@@ -6,7 +6,7 @@ import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { giveForwarding, takeForwarding } from './forwarding.ts';
+import { releaseForwarding, acquireForwarding } from './forwarding.ts';
 import { removePortRules } from './port-rules.ts';
 
 /** The maximum length of a network interface name. */
@@ -38,10 +38,10 @@ export function cniConfDir(directory: string): string {
 
 /** The directory where the host-local plugin keeps one file per allocated pod IP. */
 export function ipamDir(directory: string, network: string): string {
-  return path.join(ipamPlace(directory), network);
+  return path.join(ipamRoot(directory), network);
 }
 
-const ipamPlace = (directory: string) => path.join(directory, 'ipam');
+const ipamRoot = (directory: string) => path.join(directory, 'ipam');
 
 /**
  * Writes the configuration, enables IP forwarding and returns the configuration directory. Idempotent. Fails with
@@ -51,7 +51,7 @@ export async function writeCni(options: CniOptions): Promise<string> {
   checkBridge(options.bridge);
   const confDir = cniConfDir(options.directory);
   await mkdir(confDir, { recursive: true, mode: 0o700 });
-  await takeForwarding(options.bridge);
+  await acquireForwarding(options.bridge);
   const text = `${JSON.stringify(conflist(options), undefined, 2)}\n`;
   await writeFile(path.join(confDir, CONFLIST), text, { mode: 0o600 });
   return confDir;
@@ -66,7 +66,7 @@ export async function removeCni(options: Pick<CniOptions, 'directory' | 'bridge'
   await removePortRules(options.bridge);
   await removeCniCache(options.bridge);
   await rm(options.directory, { recursive: true, force: true });
-  await giveForwarding(options.bridge);
+  await releaseForwarding(options.bridge);
 }
 
 /**
@@ -87,7 +87,7 @@ function conflist({ directory, podCIDR, bridge, mtu }: CniOptions): unknown {
         mtu: mtu ?? 1500,
         ipam: {
           type: 'host-local',
-          dataDir: ipamPlace(directory),
+          dataDir: ipamRoot(directory),
           ranges: [[{ subnet: podCIDR }]],
           routes: [{ dst: '0.0.0.0/0' }],
         },

@@ -23,14 +23,14 @@ export function foreignRoutes(
   ranges: readonly string[],
   metric: number,
 ): string[] {
-  const isFirst = (route: KernelRoute) =>
+  const takesPrecedence = (route: KernelRoute) =>
     ranges.some(
       (range) => contains(range, route.dst) && (route.dst !== range || (route.metric ?? 0) < metric),
     );
   // Another node on this machine installs the same routes, which is no conflict.
-  const isOurWay = ({ dst, gateway }: KernelRoute) =>
+  const duplicatesOwnRoute = ({ dst, gateway }: KernelRoute) =>
     routes.some((own) => own.metric === metric && own.dst === dst && own.gateway === gateway);
-  return routes.filter((route) => isFirst(route) && !isOurWay(route)).map(routeText);
+  return routes.filter((route) => takesPrecedence(route) && !duplicatesOwnRoute(route)).map(routeText);
 }
 
 /** The route as `ip route` prints it. */

@@ -3,20 +3,20 @@
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 
-export interface ForwardingPlaces {
+export interface ForwardingPaths {
   readonly switchFile: string;
   /** The state directory. All nodes on the machine share it, and a reboot resets it along with the sysctl. */
   readonly memory: string;
 }
 
-const MACHINE: ForwardingPlaces = {
+const DEFAULT_PATHS: ForwardingPaths = {
   switchFile: '/proc/sys/net/ipv4/ip_forward',
   memory: '/run/troupe/forwarding',
 };
 
 /** Enables forwarding on behalf of `user`, a name that is unique on this machine. Idempotent. */
-export async function takeForwarding(user: string, places = MACHINE): Promise<void> {
-  const { switchFile, memory } = places;
+export async function acquireForwarding(user: string, paths = DEFAULT_PATHS): Promise<void> {
+  const { switchFile, memory } = paths;
   await mkdir(path.join(memory, 'users'), { recursive: true, mode: 0o700 });
   await writeFile(path.join(memory, 'users', user), '', { mode: 0o600 });
   const value = await readFile(switchFile, 'utf8');
@@ -29,8 +29,8 @@ export async function takeForwarding(user: string, places = MACHINE): Promise<vo
 }
 
 /** Unregisters `user`, and restores the original value if it was the last user. Idempotent. */
-export async function giveForwarding(user: string, places = MACHINE): Promise<void> {
-  const { switchFile, memory } = places;
+export async function releaseForwarding(user: string, paths = DEFAULT_PATHS): Promise<void> {
+  const { switchFile, memory } = paths;
   await rm(path.join(memory, 'users', user), { force: true });
   const isLast = await rmdir(path.join(memory, 'users')).then(
     () => true,

@@ -6,11 +6,11 @@ import { TroupeError } from '../../../../schemas/errors.ts';
  * The lifetime of an address that is not renewed. A dead agent cannot remove its addresses, so they must expire before
  * another node takes over, which happens after 40 s without a heartbeat. A restarted agent renews them in time.
  */
-export const HELD_SECONDS = 35;
+export const ADDRESS_LIFETIME_SECONDS = 35;
 
 export interface HeldAddresses {
   /**
-   * Announces exactly these addresses for {@link HELD_SECONDS}. New ones are advertised to the neighbours, whose ARP
+   * Announces exactly these addresses for {@link ADDRESS_LIFETIME_SECONDS}. New ones are advertised to the neighbours, whose ARP
    * caches may point to another machine. The addresses reach only Services, not the machine's own servers. Addresses
    * that other programs added are neither removed nor filtered. After a `SETUP` error, the machine announces a subset
    * of these addresses.
@@ -23,16 +23,16 @@ export interface HeldAddresses {
 export class MemoryHeldAddresses implements HeldAddresses {
   held: readonly string[] = [];
   /** If set, adding a new address fails with this message. */
-  trouble: string | undefined;
+  failure: string | undefined;
 
   async keep(addresses: readonly string[]): Promise<void> {
-    const isRefused = (ip: string) => this.trouble !== undefined && !this.held.includes(ip);
+    const isRefused = (ip: string) => this.failure !== undefined && !this.held.includes(ip);
     const refused = addresses.filter(isRefused);
     this.held = addresses.filter((ip) => !isRefused(ip));
     if (refused.length > 0) await this.check();
   }
 
   async check(): Promise<void> {
-    if (this.trouble !== undefined) throw new TroupeError('SETUP', this.trouble);
+    if (this.failure !== undefined) throw new TroupeError('SETUP', this.failure);
   }
 }

@@ -7,19 +7,19 @@ import { mkdir, readdir } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import type { Clock, Timer, Trace } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { Bell } from '../files/bell.ts';
+import { ChangeSignal } from '../files/bell.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { ipamDir } from './cni.ts';
 import type { Run } from './real-routes.ts';
 
 /** How long a released IP is rejected: as long as a TCP client keeps retransmitting. */
-const REFUSED = '16m';
+const REJECT_TIMEOUT = '16m';
 /** Interval for rewriting the table, in case another program flushed the ruleset. */
-const LOOK_MS = 10_000;
+const RESYNC_MS = 10_000;
 /** Interval after a failure, or when the directory cannot be watched. */
-const AGAIN_MS = 1_000;
+const RETRY_MS = 1_000;
 
-export interface LeftAddressesOptions {
+export interface ReleasedAddressesOptions {
   /** The node's private CNI directory. */
   readonly directory: string;
   readonly bridge: string;
@@ -31,51 +31,51 @@ export interface LeftAddressesOptions {
 }
 
 /** Runs until `signal` is aborted, and leaves the rules installed. Rejects only if the directory cannot be created. */
-export async function refuseWhereLeft(options: LeftAddressesOptions): Promise<void> {
+export async function rejectReleasedAddresses(options: ReleasedAddressesOptions): Promise<void> {
   const { directory, bridge, clock, trace, signal, run = runProgram } = options;
   const folder = ipamDir(directory, bridge);
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  const bell = new Bell(signal);
-  const watcher = watched(folder, () => bell.ring());
+  const changeSignal = new ChangeSignal(signal);
+  const watcher = tryWatch(folder, () => changeSignal.notify());
   let next: Timer | undefined;
-  let taken: readonly string[] = [];
-  const refused = new Set<string>();
+  let allocated: readonly string[] = [];
+  const rejected = new Set<string>();
   let isDue = true;
-  let trouble = '';
-  for await (const _ of bell.rings()) {
+  let lastError = '';
+  for await (const _ of changeSignal.notifications()) {
     try {
       const now = (await readdir(folder)).filter(isIPv4);
-      const left = taken.filter((ip) => !now.includes(ip));
+      const released = allocated.filter((ip) => !now.includes(ip));
       // Skip irrelevant changes, since the files change several times per pod.
-      if (!isDue && left.length === 0 && !now.some((ip) => refused.has(ip))) {
-        taken = now;
+      if (!isDue && released.length === 0 && !now.some((ip) => rejected.has(ip))) {
+        allocated = now;
         continue;
       }
-      const { exitCode, stderr } = await run('nft', ['-f', '-'], tableText(bridge, left, now));
+      const { exitCode, stderr } = await run('nft', ['-f', '-'], tableText(bridge, released, now));
       if (exitCode !== 0) throw new TroupeError('SETUP', stderr.trim());
-      for (const ip of left) refused.add(ip);
-      for (const ip of now) refused.delete(ip);
-      taken = now;
+      for (const ip of released) rejected.add(ip);
+      for (const ip of now) rejected.delete(ip);
+      allocated = now;
       isDue = false;
-      trouble = '';
+      lastError = '';
     } catch (error) {
-      if (trouble !== String(error)) trace.log('warn', NOT_REFUSED, { error: String(error) });
-      trouble = String(error);
+      if (lastError !== String(error)) trace.log('warn', REJECT_RULES_FAILED, { error: String(error) });
+      lastError = String(error);
     }
     next?.cancel();
-    next = clock.after(watcher && trouble === '' ? LOOK_MS : AGAIN_MS, () => {
+    next = clock.after(watcher && lastError === '' ? RESYNC_MS : RETRY_MS, () => {
       isDue = true;
-      bell.ring();
+      changeSignal.notify();
     });
   }
   next?.cancel();
   watcher?.close();
 }
 
-export const NOT_REFUSED = 'failed to install reject rules for released pod IPs';
+export const REJECT_RULES_FAILED = 'failed to install reject rules for released pod IPs';
 
 /** Returns undefined if the watch fails, such as at the inotify limit. */
-function watched(folder: string, onChange: () => void): FSWatcher | undefined {
+function tryWatch(folder: string, onChange: () => void): FSWatcher | undefined {
   try {
     return watch(folder, onChange).on('error', onChange);
   } catch {
@@ -83,7 +83,7 @@ function watched(folder: string, onChange: () => void): FSWatcher | undefined {
   }
 }
 
-export function leftTable(bridge: string): string {
+export function releasedAddressTable(bridge: string): string {
   return `${bridge}-left`;
 }
 
@@ -91,9 +91,9 @@ export function leftTable(bridge: string): string {
  * Returns the script that adds released IPs to the reject set and removes allocated ones. It also recreates the table
  * and chains, so it works from any previous state.
  */
-function tableText(bridge: string, left: readonly string[], taken: readonly string[]): string {
-  const table = `ip ${leftTable(bridge)}`;
-  const refusing = (chain: string, hook: string) => [
+function tableText(bridge: string, released: readonly string[], allocated: readonly string[]): string {
+  const table = `ip ${releasedAddressTable(bridge)}`;
+  const rejectChain = (chain: string, hook: string) => [
     `add chain ${table} ${chain} { type filter hook ${hook} priority filter; }`,
     `flush chain ${table} ${chain}`,
     `add rule ${table} ${chain} ip daddr @addresses meta l4proto tcp reject with tcp reset`,
@@ -102,12 +102,12 @@ function tableText(bridge: string, left: readonly string[], taken: readonly stri
     all.length === 0 ? [] : [`${verb} element ${table} addresses { ${all.join(', ')} }`];
   const lines = [
     `add table ${table}`,
-    `add set ${table} addresses { type ipv4_addr; flags timeout; timeout ${REFUSED}; }`,
-    ...refusing('from-others', 'forward'),
-    ...refusing('from-node', 'output'),
+    `add set ${table} addresses { type ipv4_addr; flags timeout; timeout ${REJECT_TIMEOUT}; }`,
+    ...rejectChain('from-others', 'forward'),
+    ...rejectChain('from-node', 'output'),
     // Add the allocated IPs first, because deleting a missing element fails.
-    ...change('add', [...left, ...taken]),
-    ...change('delete', taken),
+    ...change('add', [...released, ...allocated]),
+    ...change('delete', allocated),
   ];
   return `${lines.join('\n')}\n`;
 }

@@ -4,7 +4,7 @@
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { noTable } from './nftables/remove-table.ts';
+import { deleteTableScript } from './nftables/remove-table.ts';
 import type { Run } from './real-routes.ts';
 
 export interface MasqueradeOptions {
@@ -20,7 +20,7 @@ export class Masquerade {
   private readonly run: Run;
   private readonly podNetwork: string;
   /** nft's listing of the table right after the last write. Undefined if the table must be written. */
-  private known: { readonly podCIDR: string; readonly listing: string } | undefined;
+  private applied: { readonly podCIDR: string; readonly listing: string } | undefined;
 
   constructor(bridge: string, run: Run = runProgram, podNetwork: string = POD_NETWORK) {
     this.podNetwork = podNetwork;
@@ -30,21 +30,21 @@ export class Masquerade {
 
   /** Rewrites the table in one transaction unless it is known to be current. Errors: `SETUP`. */
   async keep(podCIDR: string): Promise<void> {
-    if (this.known?.podCIDR === podCIDR) return;
+    if (this.applied?.podCIDR === podCIDR) return;
     const text = masqueradeTable({ bridge: this.bridge, podCIDR, podNetwork: this.podNetwork });
     const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);
     if (exitCode !== 0) {
       throw new TroupeError('SETUP', `failed to set up pod masquerading in nftables: ${stderr.trim()}`);
     }
-    this.known = { podCIDR, listing: await this.listing() };
+    this.applied = { podCIDR, listing: await this.listing() };
   }
 
   /** Whether the table is unchanged since it was written. If not, the next `keep` rewrites it. */
   async isIntact(): Promise<boolean> {
     const listing = await this.listing();
     // Another program may have deleted the table before it was first listed.
-    if (listing === '' || listing !== this.known?.listing) this.known = undefined;
-    return this.known !== undefined;
+    if (listing === '' || listing !== this.applied?.listing) this.applied = undefined;
+    return this.applied !== undefined;
   }
 
   /** Returns an empty string if the table does not exist. */
@@ -55,7 +55,7 @@ export class Masquerade {
 
 /** Returns the table in nftables syntax. */
 export function masqueradeTable({ bridge, podCIDR, podNetwork }: MasqueradeOptions): string {
-  return `${noTable(bridge)}table ip ${bridge} {
+  return `${deleteTableScript(bridge)}table ip ${bridge} {
   chain postrouting {
     type nat hook postrouting priority srcnat; policy accept;
     ip saddr ${podCIDR} ip daddr != ${podNetwork} oifname != "${bridge}" masquerade

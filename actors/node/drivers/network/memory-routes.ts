@@ -6,23 +6,23 @@ import type { PodRoute, PodRoutes } from './routes.ts';
 export class MemoryPodRoutes implements PodRoutes {
   /** CIDRs for which other programs have routes that take precedence. */
   others: readonly string[] = [];
-  private readonly near: readonly string[];
-  private kept: readonly PodRoute[] = [];
+  private readonly subnets: readonly string[];
+  private installed: readonly PodRoute[] = [];
 
   constructor(segments: readonly string[] = ['192.0.2.0/24']) {
-    this.near = segments;
+    this.subnets = segments;
   }
 
   async segments(): Promise<string[]> {
-    return [...this.near];
+    return [...this.subnets];
   }
 
   async keep(_own: string, routes: readonly PodRoute[]): Promise<void> {
-    const isPossible = ({ via, how }: PodRoute) =>
-      how === 'vxlan' || this.near.some((segment) => contains(segment, `${via}/32`));
-    this.kept = routes.filter(isPossible);
-    const wrong = routes.find((route) => !isPossible(route));
-    if (wrong) throw new TroupeError('SETUP', `${wrong.via} is not on a subnet of this machine`);
+    const isReachable = ({ via, how }: PodRoute) =>
+      how === 'vxlan' || this.subnets.some((segment) => contains(segment, `${via}/32`));
+    this.installed = routes.filter(isReachable);
+    const unreachable = routes.find((route) => !isReachable(route));
+    if (unreachable) throw new TroupeError('SETUP', `${unreachable.via} is not on a subnet of this machine`);
   }
 
   async foreign(ranges: readonly string[]): Promise<string[]> {
@@ -30,6 +30,6 @@ export class MemoryPodRoutes implements PodRoutes {
   }
 
   async list(): Promise<PodRoute[]> {
-    return [...this.kept].sort((left, right) => (left.podCIDR < right.podCIDR ? -1 : 1));
+    return [...this.installed].sort((left, right) => (left.podCIDR < right.podCIDR ? -1 : 1));
   }
 }

@@ -14,17 +14,17 @@ export class NodeRules implements PacketRules {
 
   async keep(own: string, routes: PortRoutes): Promise<readonly string[]> {
     // A failure of one must not prevent writing the other.
-    const [led, masked] = await Promise.allSettled([
+    const [serviceResult, masqueradeResult] = await Promise.allSettled([
       this.services.keep(own, routes),
       this.masquerade.keep(own),
     ]);
-    if (led.status === 'rejected') {
+    if (serviceResult.status === 'rejected') {
       // The ruleset may have been flushed. Check the masquerade table, so that the next attempt rewrites both.
       await this.masquerade.isIntact();
-      throw led.reason;
+      throw serviceResult.reason;
     }
-    if (masked.status === 'rejected') throw masked.reason;
-    return led.value;
+    if (masqueradeResult.status === 'rejected') throw masqueradeResult.reason;
+    return serviceResult.value;
   }
 
   async isIntact(): Promise<boolean> {

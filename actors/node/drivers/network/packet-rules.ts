@@ -3,7 +3,7 @@
 import type { PacketRules } from '../../ports/proxy.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
-import { ipvsLack, lackError } from './ipvs/lack.ts';
+import { checkIpvsPrerequisites, ipvsProblemError } from './ipvs/lack.ts';
 import { IpvsPacketRules } from './ipvs/real-rules.ts';
 import type { Scheduler } from './ipvs/virtual.ts';
 import { RealPacketRules } from './nftables/real-rules.ts';
@@ -38,27 +38,27 @@ export interface ChosenRules {
 }
 
 /** Errors: `SETUP` if the mode is `ipvs` and IPVS is unavailable. */
-export async function packetRules(options: PacketRulesOptions): Promise<ChosenRules> {
+export async function selectPacketRules(options: PacketRulesOptions): Promise<ChosenRules> {
   const { bridge, directory, podNetwork, mode = 'auto', scheduler = 'rr', run = runProgram } = options;
   const kernel = new IpvsKernel(bridge, run);
-  const isAsked = mode === 'ipvs' || options.scheduler !== undefined;
-  const lack = mode === 'nftables' ? undefined : await kernel.claim({ isShared: isAsked });
-  if (mode !== 'nftables' && !lack) {
+  const isIpvsRequested = mode === 'ipvs' || options.scheduler !== undefined;
+  const problem = mode === 'nftables' ? undefined : await kernel.acquire({ isShared: isIpvsRequested });
+  if (mode !== 'nftables' && !problem) {
     const rules = new IpvsPacketRules({ bridge, podNetwork, scheduler, run });
     return { rules, leader: `ip_vs (${scheduler})`, isAsAsked: true };
   }
   // A previous agent may have used IPVS.
   await kernel.remove();
-  if (mode === 'ipvs') throw lackError(lack!);
+  if (mode === 'ipvs') throw ipvsProblemError(problem!);
   return {
     rules: new RealPacketRules({ bridge, podNetwork, directory, run }),
-    leader: lack ? `nftables (${lack.found})` : 'nftables',
+    leader: problem ? `nftables (${problem.found})` : 'nftables',
     isAsAsked: options.scheduler === undefined,
   };
 }
 
 /** Errors: `SETUP` if this machine does not support the requested mode. */
 export async function checkProxy(choice: ProxyChoice | undefined, run: Run = runProgram): Promise<void> {
-  const lack = choice?.mode === 'ipvs' ? await ipvsLack(run) : undefined;
-  if (lack) throw lackError(lack);
+  const problem = choice?.mode === 'ipvs' ? await checkIpvsPrerequisites(run) : undefined;
+  if (problem) throw ipvsProblemError(problem);
 }

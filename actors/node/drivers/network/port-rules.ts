@@ -11,7 +11,7 @@ export async function removePortRules(network: string): Promise<void> {
   const ours = (await natRules()).filter((rule) => rule.includes(`name: \\"${network}\\"`));
   const chains = ours.map(targetOf).filter((chain) => chain?.startsWith('CNI-DN-'));
   if (ours.length > 0) {
-    const failure = await change([
+    const failure = await applyTransaction([
       ...ours.map(deletion),
       ...new Set(chains.flatMap((chain) => [`-F ${chain}`, `-X ${chain}`])),
     ]);
@@ -32,7 +32,7 @@ async function removeSharedChains(): Promise<void> {
   const present = SHARED_CHAINS.filter((chain) => rules.includes(`-N ${chain}`));
   const jumps = rules.filter((rule) => present.includes(targetOf(rule) ?? ''));
   const emptied = others.filter((chain) => present.includes(chain));
-  await change([
+  await applyTransaction([
     ...jumps.map(deletion),
     ...emptied.map((chain) => `-F ${chain}`),
     ...present.map((chain) => `-X ${chain}`),
@@ -45,7 +45,7 @@ async function natRules(): Promise<string[]> {
 }
 
 /** Applies the lines in one transaction. Returns the error message on failure. */
-async function change(lines: readonly string[]): Promise<string | undefined> {
+async function applyTransaction(lines: readonly string[]): Promise<string | undefined> {
   const input = ['*nat', ...lines, 'COMMIT', ''].join('\n');
   const { exitCode, stderr } = await runProgram('iptables-restore', ['--noflush', '-w'], input);
   return exitCode === 0 ? undefined : stderr.trim();

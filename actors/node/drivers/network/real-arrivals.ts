@@ -11,9 +11,9 @@ const HALF_OPEN = '03';
 const LISTENING = '0A';
 
 /** The conntrack timeout of a SYN_SENT entry, in seconds. */
-const ASKING = '/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent';
+const SYN_SENT_TIMEOUT_SYSCTL = '/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent';
 /** A client that still retries has sent a SYN within this many seconds. Its backoff reaches 8 s after 15 s. */
-const STILL = 10;
+const RETRY_WINDOW_SECONDS = 10;
 
 /** Captures the remaining seconds, the state, and the client's address and port as the pod sees them. */
 const FLOW = /^tcp\s+\d+ (\d+) (\w+) .*?\bsrc=.*?\bsrc=\S+ dst=(\S+) sport=\d+ dport=(\d+)/;
@@ -24,17 +24,17 @@ export function realArrivals(run: Run = runProgram): Arrivals {
       const read = (name: string) => readFile(`/proc/${pid}/net/${name}`, 'utf8').catch(() => '');
       const [four, six, counters] = await Promise.all(['tcp', 'tcp6', 'netstat'].map(read));
       const sockets = `${four}${six}`;
-      if (hasWaiting(sockets)) return true;
-      if (refusedIn(counters!) === 0) return false;
-      const { stdout: seconds } = await run('cat', [ASKING]);
+      if (hasUnacceptedConnections(sockets)) return true;
+      if (parseListenDrops(counters!) === 0) return false;
+      const { stdout: seconds } = await run('cat', [SYN_SENT_TIMEOUT_SYSCTL]);
       const { stdout: flows } = await run('conntrack', ['-L', '-p', 'tcp', '--reply-src', ip]);
-      return hasUnheard({ flows, sockets, stillFrom: Number(seconds) - STILL });
+      return hasDroppedClients({ flows, sockets, stillFrom: Number(seconds) - RETRY_WINDOW_SECONDS });
     },
   };
 }
 
 /** Whether a listening socket has unaccepted connections, or a connection is half open. */
-export function hasWaiting(sockets: string): boolean {
+export function hasUnacceptedConnections(sockets: string): boolean {
   return sockets.split('\n').some((line) => {
     const [, , , state, queues = ''] = line.trim().split(/\s+/);
     // For a listening socket, the receive queue is the accept queue.
@@ -43,7 +43,7 @@ export function hasWaiting(sockets: string): boolean {
 }
 
 /** Returns how many connections the pod's listeners have dropped since its network namespace was created. */
-export function refusedIn(counters: string): number {
+export function parseListenDrops(counters: string): number {
   const [names = [], values = []] = counters
     .split('\n')
     .filter((line) => line.startsWith('TcpExt:'))
@@ -51,7 +51,7 @@ export function refusedIn(counters: string): number {
   return Number(values[names.indexOf('ListenDrops')] ?? 0);
 }
 
-export interface Flows {
+export interface ConnectionTables {
   /** The output of conntrack(8). */
   readonly flows: string;
   /** The pod's /proc/net/tcp and /proc/net/tcp6. */
@@ -61,16 +61,16 @@ export interface Flows {
 }
 
 /** Whether a client is still connecting, or has an established flow for which the pod has no socket. */
-export function hasUnheard({ flows, sockets, stillFrom }: Flows): boolean {
+export function hasDroppedClients({ flows, sockets, stillFrom }: ConnectionTables): boolean {
   return flows.split('\n').some((line) => {
     const [, left, state = '', address = '', port = ''] = FLOW.exec(line) ?? [];
     if (state === 'SYN_SENT') return Number(left) >= stillFrom;
-    return state === 'ESTABLISHED' && !sockets.includes(`${asInTable(address)}:${hex(port, 4)} `);
+    return state === 'ESTABLISHED' && !sockets.includes(`${toProcAddress(address)}:${hex(port, 4)} `);
   });
 }
 
 /** /proc/net/tcp prints addresses in reverse byte order, including IPv4-mapped ones. */
-function asInTable(address: string): string {
+function toProcAddress(address: string): string {
   return address
     .split('.')
     .reverse()

@@ -7,13 +7,13 @@
 // request.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { HELD_SECONDS, type HeldAddresses } from './held-addresses.ts';
+import { ADDRESS_LIFETIME_SECONDS, type HeldAddresses } from './held-addresses.ts';
 import { isServiceDevice } from './ipvs/device.ts';
-import { heldText } from './nftables/held.ts';
-import { refusalIn } from './nftables/real-rules.ts';
+import { heldAddressScript } from './nftables/held.ts';
+import { nftErrorMessage } from './nftables/real-rules.ts';
 import { RealPodRoutes, type RealRoutesOptions, type Run, routeMetric, type Uplink } from './real-routes.ts';
 
-const ASK = `const [from, to] = process.argv.slice(1);
+const SEND_DATAGRAM_SCRIPT = `const [from, to] = process.argv.slice(1);
 const socket = require('node:dgram').createSocket('udp4');
 socket.on('error', () => socket.close());
 socket.bind(0, from, () => socket.send('', 9, to, () => socket.close()));`;
@@ -41,26 +41,26 @@ export class RealHeldAddresses implements HeldAddresses {
 
   async keep(addresses: readonly string[]): Promise<void> {
     // Ignore the IPVS dummy interface, whose addresses are not announced on the link.
-    const there = (await this.list()).filter(({ device }) => !isServiceDevice(device));
-    const ours = there.filter(({ isOurs }) => isOurs);
-    const held = addresses.filter((ip) => !there.some((one) => one.ip === ip && !one.isOurs));
+    const existing = (await this.list()).filter(({ device }) => !isServiceDevice(device));
+    const ours = existing.filter(({ isOurs }) => isOurs);
+    const held = addresses.filter((ip) => !existing.some((one) => one.ip === ip && !one.isOurs));
     // Remove stale addresses first, whatever fails later, because another machine may announce them already.
     await this.remove(ours.filter(({ ip }) => !addresses.includes(ip)));
-    await this.refuseOthers(held);
+    await this.writeRejectRules(held);
     const kept = ours.filter(({ ip }) => addresses.includes(ip));
     if (held.length + kept.length === 0) return;
     const uplink = await this.uplink();
-    const isRight = ({ device }: Address) => device === uplink.device;
-    await this.remove(kept.filter((one) => !isRight(one)));
-    const made = held.filter((ip) => !kept.some((one) => one.ip === ip && isRight(one)));
-    const how = `metric ${this.metric} noprefixroute valid_lft ${HELD_SECONDS} preferred_lft ${HELD_SECONDS}`;
-    await this.batch(held.map((ip) => `address replace ${ip}/32 dev ${uplink.device} ${how}`));
-    for (const ip of made) await this.announce(ip, uplink);
+    const isOnUplink = ({ device }: Address) => device === uplink.device;
+    await this.remove(kept.filter((one) => !isOnUplink(one)));
+    const added = held.filter((ip) => !kept.some((one) => one.ip === ip && isOnUplink(one)));
+    const flags = `metric ${this.metric} noprefixroute valid_lft ${ADDRESS_LIFETIME_SECONDS} preferred_lft ${ADDRESS_LIFETIME_SECONDS}`;
+    await this.batch(held.map((ip) => `address replace ${ip}/32 dev ${uplink.device} ${flags}`));
+    for (const ip of added) await this.announce(ip, uplink);
   }
 
   async check(): Promise<void> {
     await this.uplink();
-    await this.refuseOthers([this.address], '--check');
+    await this.writeRejectRules([this.address], '--check');
   }
 
   private async uplink(): Promise<Uplink> {
@@ -73,12 +73,12 @@ export class RealHeldAddresses implements HeldAddresses {
     await this.batch(addresses.map(({ device, ip }) => `address delete ${ip}/32 dev ${device}`));
   }
 
-  private async refuseOthers(held: readonly string[], ...how: string[]): Promise<void> {
-    const { exitCode, stderr } = await this.run('nft', [...how, '-f', '-'], heldText(this.bridge, held));
+  private async writeRejectRules(held: readonly string[], ...flags: string[]): Promise<void> {
+    const { exitCode, stderr } = await this.run('nft', [...flags, '-f', '-'], heldAddressScript(this.bridge, held));
     // Without nft there is no table to delete.
     if (exitCode === 0 || (exitCode === 127 && held.length === 0)) return;
-    const why = refusalIn(stderr, exitCode);
-    throw new TroupeError('SETUP', `failed to install nftables filters for load balancer IPs: ${why}`);
+    const reason = nftErrorMessage(stderr, exitCode);
+    throw new TroupeError('SETUP', `failed to install nftables filters for load balancer IPs: ${reason}`);
   }
 
   private async list(): Promise<Address[]> {
@@ -101,8 +101,8 @@ export class RealHeldAddresses implements HeldAddresses {
     const { stdout } = await this.run('ip', ['-j', '-4', 'neigh', 'show', 'dev', device]);
     const known = (JSON.parse(stdout || '[]') as readonly { dst?: string }[]).map(({ dst = '' }) => dst);
     const taken = new Set([...known, ...(await this.list()).map((one) => one.ip)]);
-    const to = lastFree(segment, taken);
-    if (to !== undefined) await this.run(process.execPath, ['-e', ASK, ip, to]);
+    const to = lastFreeAddress(segment, taken);
+    if (to !== undefined) await this.run(process.execPath, ['-e', SEND_DATAGRAM_SCRIPT, ip, to]);
   }
 }
 
@@ -112,7 +112,7 @@ interface Link {
 }
 
 /** Returns the highest unused address of a subnet, excluding the broadcast address. */
-function lastFree(segment: string, taken: ReadonlySet<string>): string | undefined {
+function lastFreeAddress(segment: string, taken: ReadonlySet<string>): string | undefined {
   const [base = '', bits = ''] = segment.split('/');
   const first = base.split('.').reduce((sum, part) => sum * 256 + Number(part), 0);
   const last = first + 2 ** (32 - Number(bits)) - 2;

@@ -3,25 +3,25 @@
 
 import { policyTable } from '../firewall/table.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { makeBridge } from './bridge.ts';
+import { ensureBridge } from './bridge.ts';
 import { removeCni, writeCni } from './cni.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
-import { leftTable } from './left-addresses.ts';
+import { releasedAddressTable } from './left-addresses.ts';
 import { Masquerade } from './masquerade.ts';
 import { removePacketRules } from './nftables/real-rules.ts';
 import { removeTable } from './nftables/remove-table.ts';
 import { RealHeldAddresses } from './real-held-addresses.ts';
 import { RealPodRoutes } from './real-routes.ts';
 import type { PodRoute, PodRoutes } from './routes.ts';
-import { VXLAN_BYTES } from './vxlan.ts';
+import { VXLAN_OVERHEAD_BYTES } from './vxlan.ts';
 
-export interface NetworkPlace {
+export interface NodeNetworkLocation {
   /** The node's private CNI directory. */
   readonly directory: string;
   readonly bridge: string;
 }
 
-export interface PodNetworkOptions extends NetworkPlace {
+export interface PodNetworkOptions extends NodeNetworkLocation {
   readonly cluster: string;
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
@@ -51,7 +51,7 @@ export class RealPodNetwork implements PodRoutes {
     if (podCIDR !== this.podCIDR) this.mtu = 0;
     this.podCIDR = podCIDR;
     await this.configure(await this.routes.list());
-    await makeBridge({ bridge, podCIDR });
+    await ensureBridge({ bridge, podCIDR });
     await this.masquerade.keep(podCIDR);
   }
 
@@ -75,8 +75,8 @@ export class RealPodNetwork implements PodRoutes {
   /** Running pods keep their original MTU and rely on path MTU discovery. */
   private async configure(routes: readonly PodRoute[]): Promise<void> {
     const { directory, bridge } = this.options;
-    const isFar = routes.some(({ how }) => how === 'vxlan');
-    const mtu = ((await this.routes.uplink())?.mtu ?? 1_500) - (isFar ? VXLAN_BYTES : 0);
+    const usesVxlan = routes.some(({ how }) => how === 'vxlan');
+    const mtu = ((await this.routes.uplink())?.mtu ?? 1_500) - (usesVxlan ? VXLAN_OVERHEAD_BYTES : 0);
     if (mtu === this.mtu) return;
     await writeCni({ directory, podCIDR: this.podCIDR!, bridge, mtu });
     this.mtu = mtu;
@@ -84,11 +84,11 @@ export class RealPodNetwork implements PodRoutes {
 }
 
 /** Removes the node's entire pod network. Remove the pods first. Idempotent. */
-export async function removePodNetwork({ directory, bridge }: NetworkPlace): Promise<void> {
+export async function removePodNetwork({ directory, bridge }: NodeNetworkLocation): Promise<void> {
   await new RealPodRoutes({ bridge, cluster: '', address: '' }).remove();
   await removeCni({ directory, bridge });
   await removeTable(bridge);
-  await removeTable(leftTable(bridge));
+  await removeTable(releasedAddressTable(bridge));
   await removeTable(policyTable(bridge), runProgram, 'inet');
   // Remove IPVS first, because the Service table records which virtual services belong to this node.
   await new IpvsKernel(bridge).remove();

@@ -8,12 +8,12 @@ import { networkOf } from '../../../../schemas/ipv4-range.ts';
 import { type ProgramResult, runProgram } from '../runtime/programs.ts';
 import { foreignRoutes, type KernelRoute } from './foreign-routes.ts';
 import { type PodRoute, type PodRoutes, sameRoute } from './routes.ts';
-import { VXLAN_BYTES, VXLAN_PORT, vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from './vxlan.ts';
+import { VXLAN_OVERHEAD_BYTES, VXLAN_PORT, vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from './vxlan.ts';
 
 /** `ip route show proto 84` lists the routes of all Troupe nodes on a machine. */
 export const ROUTE_PROTOCOL = 84;
 /** The MTU to assume if the uplink is unknown or is the loopback interface. */
-const USUAL_MTU = 1_500;
+const DEFAULT_MTU = 1_500;
 
 export type Run = (program: string, args: readonly string[], input?: string) => Promise<ProgramResult>;
 
@@ -37,7 +37,7 @@ export interface Uplink {
 }
 
 /** This node's routes, neighbour entries and FDB entries in the kernel. */
-interface Found {
+interface KernelRouteState {
   readonly routes: readonly KernelRoute[];
   readonly neighbours: readonly { readonly dst: string; readonly lladdr?: string }[];
   readonly frames: readonly { readonly mac: string; readonly dst?: string }[];
@@ -71,15 +71,15 @@ export class RealPodRoutes implements PodRoutes {
   async uplink(): Promise<Uplink | undefined> {
     const { address } = this.options;
     for (const { ifname, mtu, addr_info } of await this.read<KernelLink>('ip', '-4', 'address', 'show')) {
-      const found = addr_info?.find(({ local }) => local === address);
-      const segment = found && networkOf(`${address}/${found.prefixlen}`);
-      if (segment) return { device: ifname, segment, mtu: ifname === 'lo' ? USUAL_MTU : mtu };
+      const current = addr_info?.find(({ local }) => local === address);
+      const segment = current && networkOf(`${address}/${current.prefixlen}`);
+      if (segment) return { device: ifname, segment, mtu: ifname === 'lo' ? DEFAULT_MTU : mtu };
     }
     return undefined;
   }
 
   async list(): Promise<PodRoute[]> {
-    return this.complete(await this.found());
+    return this.usableRoutes(await this.readState());
   }
 
   async foreign(ranges: readonly string[]): Promise<string[]> {
@@ -89,13 +89,13 @@ export class RealPodRoutes implements PodRoutes {
   }
 
   async keep(own: string, routes: readonly PodRoute[]): Promise<void> {
-    await this.keepDevice(own, routes);
-    const found = await this.found();
-    const there = this.complete(found);
-    const missing = routes.filter((route) => !there.some((one) => sameRoute(one, route)));
-    const gone = this.superfluous(found, routes);
-    const frames = [...gone.frames, ...missing.flatMap((route) => this.frameLines(route))];
-    const others = [...gone.others, ...missing.flatMap((route) => this.routeLines(route))];
+    await this.syncVxlanDevice(own, routes);
+    const current = await this.readState();
+    const installed = this.usableRoutes(current);
+    const missing = routes.filter((route) => !installed.some((one) => sameRoute(one, route)));
+    const stale = this.staleEntries(current, routes);
+    const frames = [...stale.frames, ...missing.flatMap((route) => this.fdbLines(route))];
+    const others = [...stale.others, ...missing.flatMap((route) => this.routeLines(route))];
     const done = await Promise.allSettled([this.batch('bridge', frames), this.batch('ip', others)]);
     for (const result of done) if (result.status === 'rejected') throw result.reason;
   }
@@ -103,33 +103,33 @@ export class RealPodRoutes implements PodRoutes {
   /** Removes this node's routes and VXLAN device, regardless of the cluster. */
   async remove(): Promise<void> {
     if (await this.vxlan()) await this.batch('ip', [`link delete dev ${this.device}`]);
-    const { others } = this.superfluous({ ...(await this.found()), neighbours: [], frames: [] }, []);
+    const { others } = this.staleEntries({ ...(await this.readState()), neighbours: [], frames: [] }, []);
     await this.batch('ip', others);
   }
 
   /** Ensures that the VXLAN device exists only while a route needs it. Recreates it if its settings differ. */
-  private async keepDevice(own: string, routes: readonly PodRoute[]): Promise<void> {
+  private async syncVxlanDevice(own: string, routes: readonly PodRoute[]): Promise<void> {
     const { address, cluster } = this.options;
     const { device } = this;
-    const is = await this.vxlan();
+    const existing = await this.vxlan();
     const isNeeded = routes.some(({ how }) => how === 'vxlan');
     const id = vxlanIdentifier(cluster);
-    const mtu = ((await this.uplink())?.mtu ?? USUAL_MTU) - VXLAN_BYTES;
-    const data = is?.linkinfo?.info_data;
+    const mtu = ((await this.uplink())?.mtu ?? DEFAULT_MTU) - VXLAN_OVERHEAD_BYTES;
+    const data = existing?.linkinfo?.info_data;
     const isOurs = data?.id === id && data.local === address && data.port === VXLAN_PORT;
-    if (is && (!isNeeded || !isOurs)) await this.batch('ip', [`link delete dev ${device}`]);
+    if (existing && (!isNeeded || !isOurs)) await this.batch('ip', [`link delete dev ${device}`]);
     if (!isNeeded) return;
     const lines: string[] = [];
-    if (!is || !isOurs) {
+    if (!existing || !isOurs) {
       const tunnel = `vxlan id ${id} local ${address} dstport ${VXLAN_PORT} nolearning`;
       lines.push(`link add name ${device} address ${vxlanMac(address)} mtu ${mtu} type ${tunnel}`);
-    } else if (is.mtu !== mtu) lines.push(`link set dev ${device} mtu ${mtu}`);
+    } else if (existing.mtu !== mtu) lines.push(`link set dev ${device} mtu ${mtu}`);
     // The node uses this source address for pods behind VXLAN, so that their replies return through the tunnel.
-    const first = `${vxlanGateway(own)}/32`;
-    const there = isOurs ? ipv4Of(is!) : [];
-    for (const other of there) if (other !== first) lines.push(`address delete ${other} dev ${device}`);
-    if (!there.includes(first)) lines.push(`address replace ${first} dev ${device}`);
-    if (!is?.flags?.includes('UP') || !isOurs) lines.push(`link set dev ${device} up`);
+    const tunnelAddress = `${vxlanGateway(own)}/32`;
+    const installed = isOurs ? ipv4Of(existing!) : [];
+    for (const other of installed) if (other !== tunnelAddress) lines.push(`address delete ${other} dev ${device}`);
+    if (!installed.includes(tunnelAddress)) lines.push(`address replace ${tunnelAddress} dev ${device}`);
+    if (!existing?.flags?.includes('UP') || !isOurs) lines.push(`link set dev ${device} up`);
     await this.batch('ip', lines);
   }
 
@@ -138,52 +138,52 @@ export class RealPodRoutes implements PodRoutes {
     return link;
   }
 
-  private async found(): Promise<Found> {
+  private async readState(): Promise<KernelRouteState> {
     const { device, metric } = this;
     const marks = ['table', 'main', 'proto', String(ROUTE_PROTOCOL)];
     const routes = await this.read<KernelRoute>('ip', '-4', 'route', 'show', ...marks);
     const ours = routes.filter((route) => route.metric === metric);
     if (!(await this.vxlan())) return { routes: ours, neighbours: [], frames: [] };
     const permanent = ['show', 'dev', device, 'nud', 'permanent'];
-    const neighbours = await this.read<Found['neighbours'][number]>('ip', '-4', 'neigh', ...permanent);
-    const frames = await this.read<Found['frames'][number]>('bridge', 'fdb', 'show', 'dev', device);
+    const neighbours = await this.read<KernelRouteState['neighbours'][number]>('ip', '-4', 'neigh', ...permanent);
+    const frames = await this.read<KernelRouteState['frames'][number]>('bridge', 'fdb', 'show', 'dev', device);
     return { routes: ours, neighbours, frames };
   }
 
   /** Returns the usable routes. A VXLAN route also needs its neighbour entry and its FDB entry. */
-  private complete({ routes, neighbours, frames }: Found): PodRoute[] {
-    const known = routes.flatMap(({ dst: podCIDR, gateway, dev }): PodRoute[] => {
+  private usableRoutes({ routes, neighbours, frames }: KernelRouteState): PodRoute[] {
+    const usable = routes.flatMap(({ dst: podCIDR, gateway, dev }): PodRoute[] => {
       if (gateway === undefined) return [];
       if (dev !== this.device) return [{ podCIDR, via: gateway, how: 'direct' }];
       const lladdr = neighbours.find(({ dst }) => dst === gateway)?.lladdr;
       const via = frames.find(({ mac, dst }) => mac === lladdr && dst !== undefined)?.dst;
       return via !== undefined && vxlanMac(via) === lladdr ? [{ podCIDR, via, how: 'vxlan' }] : [];
     });
-    return known.sort((left, right) => (left.podCIDR < right.podCIDR ? -1 : 1));
+    return usable.sort((left, right) => (left.podCIDR < right.podCIDR ? -1 : 1));
   }
 
-  private superfluous({ routes, neighbours, frames }: Found, wanted: readonly PodRoute[]) {
+  private staleEntries({ routes, neighbours, frames }: KernelRouteState, desired: readonly PodRoute[]) {
     const { device, metric } = this;
-    const far = wanted.filter(({ how }) => how === 'vxlan');
-    const isWanted = ({ dst, dev }: KernelRoute) =>
-      wanted.some(({ podCIDR, how }) => podCIDR === dst && (dev === device) === (how === 'vxlan'));
+    const vxlanRoutes = desired.filter(({ how }) => how === 'vxlan');
+    const isDesired = ({ dst, dev }: KernelRoute) =>
+      desired.some(({ podCIDR, how }) => podCIDR === dst && (dev === device) === (how === 'vxlan'));
     const marks = `proto ${ROUTE_PROTOCOL} metric ${metric}`;
     return {
       frames: frames
-        .filter(({ mac, dst }) => dst && !far.some(({ via }) => vxlanMac(via) === mac && via === dst))
+        .filter(({ mac, dst }) => dst && !vxlanRoutes.some(({ via }) => vxlanMac(via) === mac && via === dst))
         .map(({ mac, dst }) => `fdb delete ${mac} dev ${device} dst ${dst}`),
       others: [
         ...routes
-          .filter((route) => !isWanted(route))
+          .filter((route) => !isDesired(route))
           .map(({ dst, dev }) => `route delete ${dst} dev ${dev} ${marks}`),
         ...neighbours
-          .filter(({ dst }) => !far.some(({ podCIDR }) => vxlanGateway(podCIDR) === dst))
+          .filter(({ dst }) => !vxlanRoutes.some(({ podCIDR }) => vxlanGateway(podCIDR) === dst))
           .map(({ dst }) => `neigh delete ${dst} dev ${device}`),
       ],
     };
   }
 
-  private frameLines({ via, how }: PodRoute): string[] {
+  private fdbLines({ via, how }: PodRoute): string[] {
     if (how === 'direct') return [];
     return [`fdb replace ${vxlanMac(via)} dev ${this.device} dst ${via}`];
   }
@@ -204,8 +204,8 @@ export class RealPodRoutes implements PodRoutes {
     const input = `${lines.join('\n')}\n`;
     const { exitCode, stderr } = await this.run(program, ['-force', '-batch', '-'], input);
     if (exitCode === 0) return;
-    const words = stderr.trim().replaceAll(/\s*\n\s*/g, ' ') || `exit code ${exitCode}`;
-    throw new TroupeError('SETUP', `${program}: ${words}`);
+    const message = stderr.trim().replaceAll(/\s*\n\s*/g, ' ') || `exit code ${exitCode}`;
+    throw new TroupeError('SETUP', `${program}: ${message}`);
   }
 
   /** Returns an empty list if the command fails, such as for a missing device. */

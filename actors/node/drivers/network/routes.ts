@@ -45,7 +45,7 @@ export const NO_ROUTES: PodRoutes = {
   foreign: async () => [],
 };
 
-export interface RoutesFrom {
+export interface LocalNodeNetwork {
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
   /** The name of this machine's node. */
@@ -58,20 +58,20 @@ export interface RoutesFrom {
 /**
  * Returns the routes that a machine needs, sorted by CIDR. If two nodes have overlapping pod CIDRs, the older node
  * wins. A node with this node's own address is skipped: it shares this machine's routes or is unreachable, see
- * {@link doubles}.
+ * {@link nodesWithSameAddress}.
  */
-export function routesWanted(nodes: readonly Node[], self: RoutesFrom): PodRoute[] {
+export function desiredPodRoutes(nodes: readonly Node[], self: LocalNodeNetwork): PodRoute[] {
   const own = nodes.find(({ metadata }) => metadata.name === self.node)?.spec?.podCIDR;
   const taken = own === undefined ? [] : [own];
   const routes: PodRoute[] = [];
   for (const node of [...nodes].sort(byAge)) {
     const podCIDR = node.spec?.podCIDR ?? '';
-    const via = addressOf(node);
+    const via = internalIpOf(node);
     if (node.metadata.name === self.node || via === undefined || via === self.address) continue;
-    if (!isPodRange(podCIDR, self.podNetwork) || taken.some((other) => overlaps(other, podCIDR))) continue;
+    if (!isValidPodCidr(podCIDR, self.podNetwork) || taken.some((other) => overlaps(other, podCIDR))) continue;
     taken.push(podCIDR);
-    const isNear = self.segments.some((segment) => contains(segment, `${via}/32`));
-    routes.push({ podCIDR, via, how: isNear ? 'direct' : 'vxlan' });
+    const isOnSubnet = self.segments.some((segment) => contains(segment, `${via}/32`));
+    routes.push({ podCIDR, via, how: isOnSubnet ? 'direct' : 'vxlan' });
   }
   return routes.sort((left, right) => (left.podCIDR < right.podCIDR ? -1 : 1));
 }
@@ -80,12 +80,12 @@ export function routesWanted(nodes: readonly Node[], self: RoutesFrom): PodRoute
  * Returns the nodes on other machines that report this node's address, as virtual machines behind separate NAT networks
  * do. The boot ID identifies nodes on the same machine.
  */
-export function doubles(nodes: readonly Node[], self: Pick<RoutesFrom, 'node' | 'address'>): string[] {
-  const bootOf = (node?: Node) => node?.status?.nodeInfo?.bootID || undefined;
-  const own = bootOf(nodes.find(({ metadata }) => metadata.name === self.node));
-  const isDouble = (node: Node) =>
-    addressOf(node) === self.address && own !== undefined && (bootOf(node) ?? own) !== own;
-  return nodes.filter(isDouble).map(({ metadata }) => metadata.name);
+export function nodesWithSameAddress(nodes: readonly Node[], self: Pick<LocalNodeNetwork, 'node' | 'address'>): string[] {
+  const bootIdOf = (node?: Node) => node?.status?.nodeInfo?.bootID || undefined;
+  const own = bootIdOf(nodes.find(({ metadata }) => metadata.name === self.node));
+  const isDuplicate = (node: Node) =>
+    internalIpOf(node) === self.address && own !== undefined && (bootIdOf(node) ?? own) !== own;
+  return nodes.filter(isDuplicate).map(({ metadata }) => metadata.name);
 }
 
 export function sameRoute(left: PodRoute, right: PodRoute): boolean {
@@ -97,11 +97,11 @@ function byAge({ metadata: left }: Node, { metadata: right }: Node): number {
   return a! < b! ? -1 : 1;
 }
 
-function addressOf({ status }: Node): string | undefined {
+function internalIpOf({ status }: Node): string | undefined {
   const address = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '';
   return networkOf(`${address}/32`) === `${address}/32` ? address : undefined;
 }
 
-function isPodRange(cidr: string, podNetwork: string = POD_NETWORK): boolean {
+function isValidPodCidr(cidr: string, podNetwork: string = POD_NETWORK): boolean {
   return networkOf(cidr) === cidr && contains(podNetwork, cidr);
 }

@@ -4,7 +4,7 @@
 import { createServer, type Server } from 'node:net';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
 
-export interface TurnOptions {
+export interface PodCidrLockOptions {
   readonly clock: Clock;
   readonly trace: Trace;
   /** The name of the lock. */
@@ -15,41 +15,41 @@ export interface TurnOptions {
   readonly holdMs?: number;
 }
 
-export interface Turn {
+export interface PodCidrLock {
   /** Releases the lock. Idempotent. */
-  end(): void;
+  release(): void;
 }
 
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
-export async function takeTurn(options: TurnOptions): Promise<Turn> {
+export async function acquirePodCidrLock(options: PodCidrLockOptions): Promise<PodCidrLock> {
   const { clock, trace, name = 'troupe-pod-ranges', waitMs = 25_000, holdMs = 20_000 } = options;
-  const until = clock.monotonic() + waitMs;
+  const deadline = clock.monotonic() + waitMs;
   for (;;) {
-    const { server, problem } = await listening(name);
+    const { server, problem } = await tryListen(name);
     if (server) {
-      const lapse = clock.after(holdMs, () => server.close());
+      const expiry = clock.after(holdMs, () => server.close());
       return {
-        end() {
-          lapse.cancel();
+        release() {
+          expiry.cancel();
           server.close();
         },
       };
     }
-    if (problem?.code !== 'EADDRINUSE' || clock.monotonic() >= until) {
+    if (problem?.code !== 'EADDRINUSE' || clock.monotonic() >= deadline) {
       trace.log('warn', 'allocating the pod CIDR without the machine-wide lock', { why: problem?.message });
-      return { end() {} };
+      return { release() {} };
     }
-    await clock.sleep(LOOK_MS);
+    await clock.sleep(POLL_MS);
   }
 }
 
-interface Tried {
+interface ListenResult {
   readonly server?: Server;
   readonly problem?: NodeJS.ErrnoException;
 }
 
-function listening(name: string): Promise<Tried> {
+function tryListen(name: string): Promise<ListenResult> {
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
     server.once('error', (problem) => resolve({ problem }));

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 /** The IANA port for VXLAN. This UDP port must be open between machines on different subnets. */
 export const VXLAN_PORT = 4789;
 /** The VXLAN overhead per packet over IPv4. */
-export const VXLAN_BYTES = 50;
+export const VXLAN_OVERHEAD_BYTES = 50;
 
 /** Interface names are limited to 15 bytes: `troupe0123456ab` → `trou0123456abvx`. */
 export function vxlanDevice(bridge: string): string {

@@ -15,10 +15,10 @@ export function realLevels({ nodePath, imagePath }: RealLevelsOptions): MachineL
     async read(): Promise<Levels> {
       const images = await imagePath().catch(() => undefined);
       const [memory, pids, nodefs, imagefs] = await Promise.all([
-        textOf('/proc/meminfo').then(memoryLevel),
+        readOrEmpty('/proc/meminfo').then(memoryLevel),
         pidLevel(),
         diskLevels(nodePath),
-        images === undefined ? NOTHING : diskLevels(images),
+        images === undefined ? NO_DISK_LEVELS : diskLevels(images),
       ]);
       return {
         ...(memory && { 'memory.available': memory }),
@@ -37,7 +37,7 @@ interface DiskLevels {
   readonly inodes?: Level;
 }
 
-const NOTHING: DiskLevels = {};
+const NO_DISK_LEVELS: DiskLevels = {};
 
 async function diskLevels(path: string): Promise<DiskLevels> {
   const found = await statfs(path).catch(() => undefined);
@@ -60,17 +60,17 @@ export function memoryLevel(text: string): Level | undefined {
 }
 
 async function pidLevel(): Promise<Level | undefined> {
-  const [most, threads, load] = await Promise.all([
-    textOf('/proc/sys/kernel/pid_max'),
-    textOf('/proc/sys/kernel/threads-max'),
-    textOf('/proc/loadavg'),
+  const [pidMax, threads, load] = await Promise.all([
+    readOrEmpty('/proc/sys/kernel/pid_max'),
+    readOrEmpty('/proc/sys/kernel/threads-max'),
+    readOrEmpty('/proc/loadavg'),
   ]);
   const used = Number(/ \d+\/(\d+) /.exec(load)?.[1] ?? Number.NaN);
-  const capacity = Math.min(Number(most), Number(threads));
+  const capacity = Math.min(Number(pidMax), Number(threads));
   if (!(capacity > 0) || Number.isNaN(used)) return undefined;
   return { capacity, available: Math.max(0, capacity - used) };
 }
 
-async function textOf(path: string): Promise<string> {
+async function readOrEmpty(path: string): Promise<string> {
   return readFile(path, 'utf8').catch(() => '');
 }

@@ -2,40 +2,40 @@
 // use a gRPC client, whose channels stay open to a server that accepts the connection but never responds.
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { addressOf, dialFailure, GRPC_FAILURES } from '../../ports/probe-errors.ts';
-import type { GrpcAnswer, GrpcQuestion, NoAnswer } from '../../ports/prober.ts';
+import { formatHostPort, dialFailure, GRPC_FAILURES } from '../../ports/probe-errors.ts';
+import type { GrpcProbeResponse, GrpcProbeRequest, ProbeFailure } from '../../ports/prober.ts';
 
 const METHOD = '/grpc.health.v1.Health/Check';
 const SERVING = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 const UNIMPLEMENTED = 12;
 /** The gRPC message prefix: a compression flag and a four-byte length. */
 const PREFIX_BYTES = 5;
-const LONGEST_ANSWER_BYTES = 64 * 1024;
+const MAX_RESPONSE_BYTES = 64 * 1024;
 
-export function askHealth(clock: Clock, question: GrpcQuestion): Promise<GrpcAnswer | NoAnswer> {
+export function checkGrpcHealth(clock: Clock, probe: GrpcProbeRequest): Promise<GrpcProbeResponse | ProbeFailure> {
   return new Promise((resolve) => {
     let session: ClientHttp2Session | undefined;
-    const end = (answer: GrpcAnswer | NoAnswer) => {
+    const finish = (result: GrpcProbeResponse | ProbeFailure) => {
       timer.cancel();
       session?.destroy();
-      resolve(answer);
+      resolve(result);
     };
-    const timer = clock.after(question.timeoutMs, () => end({ failure: GRPC_FAILURES.late(question) }));
+    const timer = clock.after(probe.timeoutMs, () => finish({ failure: GRPC_FAILURES.late(probe) }));
     const unreachable = (error: NodeJS.ErrnoException) => {
       // When a connection failure cancels the stream, the original error is the cause.
       const { code, message } = (error.cause ?? error) as NodeJS.ErrnoException;
-      end({ failure: GRPC_FAILURES.unreachable(question, dialFailure(question, code, message)) });
+      finish({ failure: GRPC_FAILURES.unreachable(probe, dialFailure(probe, code, message)) });
     };
-    session = connect(`http://${addressOf(question)}`);
+    session = connect(`http://${formatHostPort(probe)}`);
     session.on('error', unreachable);
-    call(session, question.service, end, unreachable);
+    call(session, probe.service, finish, unreachable);
   });
 }
 
 function call(
   session: ClientHttp2Session,
   service: string,
-  end: (answer: GrpcAnswer | NoAnswer) => void,
+  finish: (result: GrpcProbeResponse | ProbeFailure) => void,
   unreachable: (error: NodeJS.ErrnoException) => void,
 ): void {
   const stream = session.request({
@@ -47,7 +47,7 @@ function call(
   });
   let head: IncomingHttpHeaders = {};
   let tail: IncomingHttpHeaders = {};
-  const pieces: Buffer[] = [];
+  const chunks: Buffer[] = [];
   let size = 0;
   stream.on('response', (headers) => {
     head = headers;
@@ -55,32 +55,32 @@ function call(
   stream.on('trailers', (headers) => {
     tail = headers;
   });
-  stream.on('data', (piece: Buffer) => {
-    size += piece.length;
-    if (size > LONGEST_ANSWER_BYTES) end({ failure: GRPC_FAILURES.other('the response is too large') });
-    else pieces.push(piece);
+  stream.on('data', (chunk: Buffer) => {
+    size += chunk.length;
+    if (size > MAX_RESPONSE_BYTES) finish({ failure: GRPC_FAILURES.other('the response is too large') });
+    else chunks.push(chunk);
   });
   stream.on('end', () => {
     if (head[':status'] === undefined) unreachable(new Error('EOF'));
-    else end(answerOf({ ...head, ...tail }, Buffer.concat(pieces)));
+    else finish(parseResponse({ ...head, ...tail }, Buffer.concat(chunks)));
   });
   stream.on('error', unreachable);
-  stream.end(framed(requestOf(service)));
+  stream.end(frameMessage(encodeRequest(service)));
 }
 
-function answerOf(headers: IncomingHttpHeaders, body: Buffer): GrpcAnswer | NoAnswer {
+function parseResponse(headers: IncomingHttpHeaders, body: Buffer): GrpcProbeResponse | ProbeFailure {
   const code = Number(headers['grpc-status'] ?? -1);
   const httpStatus = Number(headers[':status']);
-  const message = plainText(String(headers['grpc-message'] ?? ''));
+  const message = percentDecode(String(headers['grpc-message'] ?? ''));
   if (code === UNIMPLEMENTED || (code < 0 && httpStatus === 404)) {
     return { failure: `${GRPC_FAILURES.unimplemented}: ${message}` };
   }
   if (code !== 0) return { failure: GRPC_FAILURES.other(message || `status ${code}, HTTP ${httpStatus}`) };
-  return { serving: SERVING[statusIn(body.subarray(PREFIX_BYTES))] ?? 'UNKNOWN' };
+  return { serving: SERVING[decodeStatus(body.subarray(PREFIX_BYTES))] ?? 'UNKNOWN' };
 }
 
 /** `grpc-message` is percent-encoded, but a server may encode it incorrectly. */
-function plainText(escaped: string): string {
+function percentDecode(escaped: string): string {
   try {
     return decodeURIComponent(escaped);
   } catch {
@@ -88,7 +88,7 @@ function plainText(escaped: string): string {
   }
 }
 
-function framed(message: Buffer): Buffer {
+function frameMessage(message: Buffer): Buffer {
   const frame = Buffer.alloc(PREFIX_BYTES + message.length);
   frame.writeUInt32BE(message.length, 1);
   message.copy(frame, PREFIX_BYTES);
@@ -96,7 +96,7 @@ function framed(message: Buffer): Buffer {
 }
 
 /** `HealthCheckRequest { string service = 1 }` in protobuf. */
-function requestOf(service: string): Buffer {
+function encodeRequest(service: string): Buffer {
   const text = Buffer.from(service, 'utf8');
   if (text.length === 0) return text;
   const length: number[] = [];
@@ -105,6 +105,6 @@ function requestOf(service: string): Buffer {
 }
 
 /** Decodes `HealthCheckResponse { ServingStatus status = 1 }`. The field is one byte, and is absent if it is 0. */
-function statusIn(message: Buffer): number {
+function decodeStatus(message: Buffer): number {
   return message[0] === 0x08 ? (message[1] ?? 0) : 0;
 }

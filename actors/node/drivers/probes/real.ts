@@ -4,17 +4,17 @@ import { type ClientRequest, request as plain } from 'node:http';
 import { request as secure } from 'node:https';
 import { connect } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { dialFailure, HTTP_TIMEOUT, httpFailure, urlOf } from '../../ports/probe-errors.ts';
+import { dialFailure, HTTP_TIMEOUT, httpFailure, probeUrlOf } from '../../ports/probe-errors.ts';
 import {
-  type HttpAnswer,
-  type HttpQuestion,
-  LONGEST_BODY_BYTES,
-  MOST_REDIRECTIONS,
-  type NoAnswer,
-  type Place,
+  type HttpProbeResponse,
+  type HttpProbeRequest,
+  MAX_PROBE_BODY_BYTES,
+  MAX_PROBE_REDIRECTS,
+  type ProbeFailure,
+  type ProbeDestination,
   type Prober,
 } from '../../ports/prober.ts';
-import { askHealth } from './real-grpc.ts';
+import { checkGrpcHealth } from './real-grpc.ts';
 
 /** Applications recognize probes by the kubelet's User-Agent. */
 const USER_AGENT = 'kube-probe/1.34';
@@ -23,92 +23,92 @@ type Headers = Record<string, string | string[]>;
 
 export function realProber(clock: Clock): Prober {
   return {
-    http: (question) => askHttp(clock, question),
-    tcp: (place) => tryTcp(clock, place),
-    grpc: (question) => askHealth(clock, question),
+    http: (probe) => probeHttp(clock, probe),
+    tcp: (target) => probeTcp(clock, target),
+    grpc: (probe) => checkGrpcHealth(clock, probe),
   };
 }
 
-function tryTcp(clock: Clock, place: Place): Promise<NoAnswer | undefined> {
+function probeTcp(clock: Clock, target: ProbeDestination): Promise<ProbeFailure | undefined> {
   return new Promise((resolve) => {
-    const socket = connect({ host: place.host, port: place.port });
-    const end = (answer: NoAnswer | undefined) => {
+    const socket = connect({ host: target.host, port: target.port });
+    const finish = (result: ProbeFailure | undefined) => {
       timer.cancel();
       socket.destroy();
-      resolve(answer);
+      resolve(result);
     };
-    const timer = clock.after(place.timeoutMs, () => end({ failure: dialFailure(place, 'ETIMEDOUT', '') }));
-    socket.once('connect', () => end(undefined));
+    const timer = clock.after(target.timeoutMs, () => finish({ failure: dialFailure(target, 'ETIMEDOUT', '') }));
+    socket.once('connect', () => finish(undefined));
     socket.on('error', ({ code, message }: NodeJS.ErrnoException) =>
-      end({ failure: dialFailure(place, code, message) }),
+      finish({ failure: dialFailure(target, code, message) }),
     );
   });
 }
 
 /** The timeout covers the whole probe, including redirects. */
-async function askHttp(clock: Clock, question: HttpQuestion): Promise<HttpAnswer | NoAnswer> {
-  const until = clock.monotonic() + question.timeoutMs;
-  let now = question;
+async function probeHttp(clock: Clock, probe: HttpProbeRequest): Promise<HttpProbeResponse | ProbeFailure> {
+  const deadline = clock.monotonic() + probe.timeoutMs;
+  let current = probe;
   for (let hops = 0; ; hops += 1) {
-    const answer = await askOnce(clock, { ...now, timeoutMs: Math.max(0, until - clock.monotonic()) });
-    if ('failure' in answer) return answer;
-    const next = answer.location === undefined ? undefined : sameHost(now, answer.location);
-    if (!next) return { status: answer.status, body: answer.body };
-    if (hops >= MOST_REDIRECTIONS) return { failure: httpFailure(next, 'stopped after 10 redirects') };
-    now = next;
+    const result = await requestOnce(clock, { ...current, timeoutMs: Math.max(0, deadline - clock.monotonic()) });
+    if ('failure' in result) return result;
+    const next = result.location === undefined ? undefined : sameHostRedirect(current, result.location);
+    if (!next) return { status: result.status, body: result.body };
+    if (hops >= MAX_PROBE_REDIRECTS) return { failure: httpFailure(next, 'stopped after 10 redirects') };
+    current = next;
   }
 }
 
 /** Returns the request that follows a redirect, or undefined if the redirect points to another host. */
-function sameHost(question: HttpQuestion, location: string): HttpQuestion | undefined {
+function sameHostRedirect(probe: HttpProbeRequest, location: string): HttpProbeRequest | undefined {
   try {
-    const before = new URL(urlOf(question));
+    const before = new URL(probeUrlOf(probe));
     const url = new URL(location, before);
     const scheme = url.protocol === 'https:' ? 'HTTPS' : 'HTTP';
     if (url.hostname !== before.hostname || !/^https?:$/.test(url.protocol)) return undefined;
     const port = Number(url.port || (scheme === 'HTTPS' ? 443 : 80));
-    return { ...question, scheme, port, path: `${url.pathname}${url.search}` };
+    return { ...probe, scheme, port, path: `${url.pathname}${url.search}` };
   } catch {
     return undefined;
   }
 }
 
-function askOnce(
+function requestOnce(
   clock: Clock,
-  question: HttpQuestion,
-): Promise<(HttpAnswer & { location?: string }) | NoAnswer> {
+  probe: HttpProbeRequest,
+): Promise<(HttpProbeResponse & { location?: string }) | ProbeFailure> {
   return new Promise((resolve) => {
     let request: ClientRequest | undefined;
-    const end = (answer: (HttpAnswer & { location?: string }) | NoAnswer) => {
+    const finish = (result: (HttpProbeResponse & { location?: string }) | ProbeFailure) => {
       timer.cancel();
       request?.destroy();
-      resolve(answer);
+      resolve(result);
     };
-    const fail = (why: string) => end({ failure: httpFailure(question, why) });
-    const timer = clock.after(question.timeoutMs, () => fail(HTTP_TIMEOUT));
+    const fail = (reason: string) => finish({ failure: httpFailure(probe, reason) });
+    const timer = clock.after(probe.timeoutMs, () => fail(HTTP_TIMEOUT));
     try {
-      request = start(question);
+      request = start(probe);
     } catch (error) {
       // The path or a header is invalid.
       return fail((error as Error).message);
     }
     request.on('error', ({ code, message, syscall }: NodeJS.ErrnoException) => {
       const isDial = syscall === 'connect' || code === 'ENOTFOUND' || code === 'EAI_AGAIN';
-      fail(isDial ? dialFailure(question, code, message) : code === 'ECONNRESET' ? 'EOF' : message);
+      fail(isDial ? dialFailure(probe, code, message) : code === 'ECONNRESET' ? 'EOF' : message);
     });
     request.on('response', (response) => {
       const { statusCode: status = 0, headers } = response;
-      const isMoved = [301, 302, 303, 307, 308].includes(status);
-      const pieces: Buffer[] = [];
+      const isRedirect = [301, 302, 303, 307, 308].includes(status);
+      const chunks: Buffer[] = [];
       let size = 0;
       const done = () => {
-        const body = Buffer.concat(pieces).subarray(0, LONGEST_BODY_BYTES).toString('utf8');
-        end({ status, body, ...(isMoved && headers.location ? { location: headers.location } : {}) });
+        const body = Buffer.concat(chunks).subarray(0, MAX_PROBE_BODY_BYTES).toString('utf8');
+        finish({ status, body, ...(isRedirect && headers.location ? { location: headers.location } : {}) });
       };
-      response.on('data', (piece: Buffer) => {
-        pieces.push(piece);
-        size += piece.length;
-        if (size >= LONGEST_BODY_BYTES) done();
+      response.on('data', (chunk: Buffer) => {
+        chunks.push(chunk);
+        size += chunk.length;
+        if (size >= MAX_PROBE_BODY_BYTES) done();
       });
       response.on('end', done);
       response.on('error', ({ message }) => fail(message));
@@ -117,15 +117,15 @@ function askOnce(
   });
 }
 
-function start(question: HttpQuestion): ClientRequest {
-  const { scheme, host, port, path } = question;
-  const headers = headersOf(question);
+function start(probe: HttpProbeRequest): ClientRequest {
+  const { scheme, host, port, path } = probe;
+  const headers = headersOf(probe);
   const shared = { host, port, path, headers, method: 'GET', agent: false as const };
   return scheme === 'HTTPS' ? secure({ ...shared, rejectUnauthorized: false }) : plain(shared);
 }
 
 /** An empty value removes a default header. */
-function headersOf({ headers }: HttpQuestion): Headers {
+function headersOf({ headers }: HttpProbeRequest): Headers {
   const sent: Headers = { 'user-agent': USER_AGENT, accept: '*/*', connection: 'close' };
   const given: Record<string, string[]> = {};
   for (const { name, value } of headers) {

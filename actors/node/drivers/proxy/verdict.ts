@@ -11,7 +11,7 @@ export interface Packet {
   readonly port: number;
 }
 
-export interface PacketPlace {
+export interface NodeNetwork {
   /** The node's addresses. */
   readonly addresses: readonly string[];
   /** The cluster's pod network. */
@@ -19,36 +19,36 @@ export interface PacketPlace {
 }
 
 /** `kept` is true if the source address is preserved. Undefined means that no Service matches the packet. */
-export type Verdict = { readonly target: Target; readonly kept: boolean } | 'refused' | 'dropped' | undefined;
+export type PacketVerdict = { readonly target: Target; readonly kept: boolean } | 'refused' | 'dropped' | undefined;
 
-export type Choose = (route: PortRoute, from: string, targets: readonly Target[]) => Target;
+export type ChooseTarget = (route: PortRoute, from: string, targets: readonly Target[]) => Target;
 
-export function verdictOn(routes: PortRoutes, packet: Packet, place: PacketPlace, choose: Choose): Verdict {
-  const isPod = contains(place.podNetwork, `${packet.from}/32`);
-  const led = (route: PortRoute, isLocal: boolean, isKept: boolean): Verdict => {
+export function packetVerdictOf(routes: PortRoutes, packet: Packet, network: NodeNetwork, choose: ChooseTarget): PacketVerdict {
+  const isPod = contains(network.podNetwork, `${packet.from}/32`);
+  const forward = (route: PortRoute, isLocal: boolean, preservesSource: boolean): PacketVerdict => {
     const targets = isLocal ? route.local : route.targets;
     if (targets.length === 0) return 'refused';
     const target = choose(route, packet.from, targets);
     // Hairpin traffic must be masqueraded, or the pod would not recognize the reply.
-    return { target, kept: isKept && target.ip !== packet.from };
+    return { target, kept: preservesSource && target.ip !== packet.from };
   };
-  const fromOutside = (route: PortRoute): Verdict => {
-    if (!route.isOutsideLocal) return led(route, false, false);
-    if (isPod) return led(route, false, true);
-    return place.addresses.includes(packet.from) ? led(route, false, false) : led(route, true, true);
+  const fromOutside = (route: PortRoute): PacketVerdict => {
+    if (!route.isOutsideLocal) return forward(route, false, false);
+    if (isPod) return forward(route, false, true);
+    return network.addresses.includes(packet.from) ? forward(route, false, false) : forward(route, true, true);
   };
   let isKnown = false;
   for (const route of routes.values()) {
     if (route.clusterIP === packet.to) isKnown = true;
     if (route.protocol !== packet.protocol) continue;
-    if (route.nodePort === packet.port && place.addresses.includes(packet.to)) return fromOutside(route);
+    if (route.nodePort === packet.port && network.addresses.includes(packet.to)) return fromOutside(route);
     if (route.port !== packet.port) continue;
-    if (route.clusterIP === packet.to) return led(route, route.isInsideLocal, isPod);
+    if (route.clusterIP === packet.to) return forward(route, route.isInsideLocal, isPod);
     if (route.externalIPs.includes(packet.to)) return fromOutside(route);
     if (!route.balancerIPs.includes(packet.to)) continue;
-    const mayCome =
+    const isAllowed =
       !route.isRestricted || route.sourceRanges.some((range) => contains(range, `${packet.from}/32`));
-    return mayCome ? fromOutside(route) : route.targets.length === 0 ? 'refused' : 'dropped';
+    return isAllowed ? fromOutside(route) : route.targets.length === 0 ? 'refused' : 'dropped';
   }
   return isKnown ? 'refused' : undefined;
 }

@@ -2,24 +2,24 @@
 // hierarchy per controller) and v2 (unified). Skips cgroups that still have processes.
 import { readdir, rmdir } from 'node:fs/promises';
 import path from 'node:path';
-import { groupPath } from './cgroup-path.ts';
+import { normalizeCgroupPath } from './cgroup-path.ts';
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
 
 /** Removes the cgroup `group`, such as `/troupe/pod1`, and its descendants from every hierarchy. Idempotent. */
 export async function removeCgroup(group: string): Promise<void> {
-  for (const folder of await placesOf(group)) await removeTree(folder);
+  for (const folder of await candidateFolders(group)) await removeTree(folder);
 }
 
 /** Returns the existing directories of the cgroup, or none if it was removed. */
 export async function cgroupFolders(group: string): Promise<string[]> {
   const found: string[] = [];
-  for (const folder of await placesOf(group)) if ((await foldersIn(folder)) !== undefined) found.push(folder);
+  for (const folder of await candidateFolders(group)) if ((await foldersIn(folder)) !== undefined) found.push(folder);
   return found;
 }
 
-async function placesOf(group: string): Promise<string[]> {
-  const inside = groupPath(group);
+async function candidateFolders(group: string): Promise<string[]> {
+  const inside = normalizeCgroupPath(group);
   const trees = (await foldersIn(CGROUP_ROOT)) ?? [];
   return [CGROUP_ROOT, ...trees].map((tree) => path.join(tree, inside));
 }

@@ -14,7 +14,7 @@ export interface ContentCalls {
   listStatuses(request: Wire, metadata: Metadata, options: { deadline: number }): Promise<Wire>;
 }
 
-export interface Watched {
+export interface PullWatchOptions {
   /** The registry and the repository path, such as `docker.io` and `library/nginx`. */
   readonly registry: string;
   readonly path: string;
@@ -23,22 +23,22 @@ export interface Watched {
   readonly signal: AbortSignal;
 }
 
-const LOOK_MS = 250;
-const CALL_MS = 5_000;
-const LARGEST_MANIFEST_BYTES = 4 * 1024 * 1024;
+const POLL_MS = 250;
+const CALL_TIMEOUT_MS = 5_000;
+const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 
 /** The sizes of an image's config and layers, by digest. */
-type Parts = ReadonlyMap<string, number>;
+type BlobSizes = ReadonlyMap<string, number>;
 
 /** Reports progress until the pull finishes. Never rejects. */
-export async function watchPull(calls: ContentCalls, clock: Clock, watched: Watched): Promise<void> {
-  const { signal, onProgress } = watched;
-  const manifests = new Map<string, Parts>();
+export async function watchPull(calls: ContentCalls, clock: Clock, pull: PullWatchOptions): Promise<void> {
+  const { signal, onProgress } = pull;
+  const manifests = new Map<string, BlobSizes>();
   try {
     for (;;) {
-      await clock.sleep(LOOK_MS, signal);
+      await clock.sleep(POLL_MS, signal);
       if (signal.aborted) return;
-      const progress = await lookAt(calls, clock, watched, manifests);
+      const progress = await readProgress(calls, clock, pull, manifests);
       if (progress && !signal.aborted) onProgress(progress);
     }
   } catch {
@@ -46,24 +46,24 @@ export async function watchPull(calls: ContentCalls, clock: Clock, watched: Watc
   }
 }
 
-async function lookAt(
+async function readProgress(
   calls: ContentCalls,
   clock: Clock,
-  { registry, path }: Watched,
-  manifests: Map<string, Parts>,
+  { registry, path }: PullWatchOptions,
+  manifests: Map<string, BlobSizes>,
 ): Promise<PullProgress | undefined> {
-  const [metadata, options] = [metadataOf(), { deadline: clock.now() + CALL_MS }];
+  const [metadata, options] = [namespaceMetadata(), { deadline: clock.now() + CALL_TIMEOUT_MS }];
   const { statuses } = await calls.listStatuses({ filters: [] }, metadata, options);
   const fetching = new Map<string, number>();
   for (const { ref, offset } of statuses as Wire[]) fetching.set(digestOf(ref), offset);
   if (fetching.size === 0) return undefined;
   const filter = `labels."containerd.io/distribution.source.${registry}"~="(^|,)${escaped(path)}(,|$)"`;
-  const here = new Map<string, number>();
+  const stored = new Map<string, number>();
   for await (const { info } of calls.list({ filters: [filter] }, metadata, options)) {
     for (const { digest, size, labels } of info as Wire[]) {
-      here.set(digest, size);
+      stored.set(digest, size);
       if (!manifests.has(digest) && hasLayers(labels)) {
-        manifests.set(digest, await partsOf(calls, digest, metadata, options));
+        manifests.set(digest, await readBlobSizes(calls, digest, metadata, options));
       }
     }
   }
@@ -75,22 +75,22 @@ async function lookAt(
   let [bytes, totalBytes] = [0, 0];
   for (const [digest, size] of parts) {
     totalBytes += size;
-    bytes += here.has(digest) ? size : Math.min(size, fetching.get(digest) ?? 0);
+    bytes += stored.has(digest) ? size : Math.min(size, fetching.get(digest) ?? 0);
   }
   return { bytes, totalBytes };
 }
 
-async function partsOf(
+async function readBlobSizes(
   calls: ContentCalls,
   digest: string,
   metadata: Metadata,
   options: { deadline: number },
-): Promise<Parts> {
+): Promise<BlobSizes> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const { data } of calls.read({ digest, offset: 0, size: 0 }, metadata, options)) {
     size += data.length;
-    if (size > LARGEST_MANIFEST_BYTES) throw new Error(`the manifest ${digest} has over ${size} bytes`);
+    if (size > MAX_MANIFEST_BYTES) throw new Error(`the manifest ${digest} has over ${size} bytes`);
     chunks.push(data);
   }
   const { config, layers = [] } = JSON.parse(Buffer.concat(chunks).toString('utf8')) as Wire;
@@ -107,7 +107,7 @@ function digestOf(ref: string): string {
   return /sha256:[0-9a-f]{64}/.exec(ref)?.[0] ?? ref;
 }
 
-function metadataOf(): Metadata {
+function namespaceMetadata(): Metadata {
   const metadata = new Metadata();
   metadata.set('containerd-namespace', CONTAINERD_NAMESPACE);
   return metadata;

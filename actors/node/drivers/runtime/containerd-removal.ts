@@ -5,15 +5,15 @@ import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { cgroupFolders, removeCgroup } from './cgroups.ts';
-import { endProcess, launchContainerd, runningContainerd } from './containerd.ts';
+import { terminateContainerd, launchContainerd, runningContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
 import { unmountAll } from './mounts.ts';
-import { holdsWithin, killAndWait, shimsOf, withDescendants } from './processes.ts';
+import { pollUntilTrue, killAndWait, shimsOf, withDescendants } from './processes.ts';
 
 /** Pods removed concurrently. More parallelism only adds contention. */
-const REMOVALS_AT_ONCE = 4;
-const GONE_WITHIN_MS = 5_000;
+const CONCURRENT_REMOVALS = 4;
+const CLEANUP_TIMEOUT_MS = 5_000;
 /** Created by the first private containerd on a machine, and removed with the last one if it is empty and unused. */
 const SHIM_FOLDER = '/run/containerd';
 
@@ -31,13 +31,13 @@ export async function removeContainerd(directory: string, options: RemovalOption
   const paths = containerdPaths(path.resolve(directory));
   const groups = await removePods(paths, options);
   const pid = await runningContainerd(paths);
-  if (pid !== undefined) await endProcess(paths, pid, options.clock);
-  await killAndWait(withDescendants(shimsOf(paths.socket)), options.clock, GONE_WITHIN_MS);
+  if (pid !== undefined) await terminateContainerd(paths, pid, options.clock);
+  await killAndWait(withDescendants(shimsOf(paths.socket)), options.clock, CLEANUP_TIMEOUT_MS);
   // Unmount in this process's namespace. The mounts in containerd's namespace disappeared with its last process.
   await unmountAll(paths.directory);
   if (options.cgroupRoot !== undefined) groups.push(options.cgroupRoot);
   for (const group of groups) {
-    await holdsWithin(options.clock, GONE_WITHIN_MS, async () => {
+    await pollUntilTrue(options.clock, CLEANUP_TIMEOUT_MS, async () => {
       await removeCgroup(group);
       return (await cgroupFolders(group)).length === 0;
     });
@@ -69,7 +69,7 @@ async function removePods(paths: ContainerdPaths, { clock, log }: RemovalOptions
           if (group !== undefined) groups.push(group);
         }
       };
-      await Promise.all(Array.from({ length: REMOVALS_AT_ONCE }, work));
+      await Promise.all(Array.from({ length: CONCURRENT_REMOVALS }, work));
     } finally {
       runtime.close();
     }

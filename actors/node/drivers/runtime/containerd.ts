@@ -23,7 +23,7 @@ import { selectOciRuntimes } from './oci-runtimes.ts';
 import {
   findContainerd,
   findProgram,
-  holdsWithin,
+  pollUntilTrue,
   isContainerd,
   shimsOf,
   signalProcess,
@@ -32,14 +32,14 @@ import {
 import { runProgram } from './programs.ts';
 
 /** Startup timeout. containerd needs about 0.3 s, or several seconds on a loaded machine. */
-const READY_WITHIN_MS = 10_000;
+const READY_TIMEOUT_MS = 10_000;
 /** Grace period between SIGTERM and SIGKILL. */
-const STOP_WITHIN_MS = 5_000;
+const STOP_TIMEOUT_MS = 5_000;
 /** Polling interval for an adopted containerd, which is not a child of this process. */
-const WATCH_MS = 500;
+const POLL_MS = 500;
 /** The kernel's limit on a socket path, including the terminating NUL. */
 const SOCKET_PATH_BYTES = 108;
-const LARGEST_LOG_BYTES = 16 * 1024 * 1024;
+const MAX_LOG_BYTES = 16 * 1024 * 1024;
 const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
 
 /**
@@ -108,12 +108,12 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
   await writeMirrors(paths, options.registryMirrors ?? {});
   const running = await runningContainerd(paths);
   if (running !== undefined) {
-    if (await answersWithin(paths, options.clock, () => isContainerd(running, paths.config))) {
+    if (await waitUntilReady(paths, options.clock, () => isContainerd(running, paths.config))) {
       options.log?.(`adopted the running containerd (process ${running})`);
-      return adopted(paths, running, options.clock);
+      return adoptContainerd(paths, running, options.clock);
     }
     options.log?.(`containerd (process ${running}) is not responding: restarting it`);
-    await endProcess(paths, running, options.clock);
+    await terminateContainerd(paths, running, options.clock);
   }
   await writeConfig(paths, options);
   return launchContainerd(paths, options);
@@ -146,18 +146,18 @@ export async function launchContainerd(
   });
   await output.close();
   const { pid } = child;
-  if (pid === undefined) throw setup(`${argv[0]} cannot be run`, 'Install util-linux.');
+  if (pid === undefined) throw setupError(`${argv[0]} cannot be run`, 'Install util-linux.');
   child.unref();
   await writeFile(paths.pid, `${pid}\n`, { mode: 0o600 });
   let isAlive = true;
   void exited.then(() => {
     isAlive = false;
   });
-  if (!(await answersWithin(paths, clock, () => isAlive))) {
+  if (!(await waitUntilReady(paths, clock, () => isAlive))) {
     const text = await lastLines(paths.log);
-    if (isAlive) await endProcess(paths, pid, clock);
-    throw setup(
-      `containerd ${isAlive ? `did not respond within ${READY_WITHIN_MS / 1_000} s` : 'exited immediately'}`,
+    if (isAlive) await terminateContainerd(paths, pid, clock);
+    throw setupError(
+      `containerd ${isAlive ? `did not respond within ${READY_TIMEOUT_MS / 1_000} s` : 'exited immediately'}`,
       `Last lines of ${paths.log}:\n${text}`,
     );
   }
@@ -178,12 +178,12 @@ export async function runningContainerd(paths: ContainerdPaths): Promise<number 
 }
 
 /** Terminates a private containerd with SIGTERM, and with SIGKILL after the grace period. */
-export async function endProcess(paths: ContainerdPaths, pid: number, clock: Clock): Promise<void> {
+export async function terminateContainerd(paths: ContainerdPaths, pid: number, clock: Clock): Promise<void> {
   const isGone = () => hasExited(paths, pid);
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     if (isGone()) break;
     signalProcess(pid, signal);
-    if (await holdsWithin(clock, STOP_WITHIN_MS, isGone)) break;
+    if (await pollUntilTrue(clock, STOP_TIMEOUT_MS, isGone)) break;
   }
   await rm(paths.pid, { force: true });
 }
@@ -193,13 +193,13 @@ function hasExited(paths: ContainerdPaths, pid: number): boolean {
   return !isContainerd(pid, paths.config) && !isExiting(pid);
 }
 
-function adopted(paths: ContainerdPaths, pid: number, clock: Clock): Containerd {
+function adoptContainerd(paths: ContainerdPaths, pid: number, clock: Clock): Containerd {
   const released = new AbortController();
   const exited = new Promise<void>((resolve) => {
     void (async () => {
       while (!released.signal.aborted) {
         if (hasExited(paths, pid)) return resolve();
-        await clock.sleep(WATCH_MS, released.signal);
+        await clock.sleep(POLL_MS, released.signal);
       }
     })();
   });
@@ -218,17 +218,17 @@ function handleOf(
     ...rest,
     enter: (command) => ['nsenter', '-t', String(pid), '-m', '--', ...command],
     async stop() {
-      await endProcess(paths, pid, clock);
+      await terminateContainerd(paths, pid, clock);
       await rest.exited;
     },
   };
 }
 
 function checkMachine(paths: ContainerdPaths): void {
-  if (process.getuid?.() !== 0) throw setup('running containers needs root', 'Run as root, or with sudo.');
+  if (process.getuid?.() !== 0) throw setupError('running containers needs root', 'Run as root, or with sudo.');
   const longest = Buffer.byteLength(`${paths.socket}.ttrpc`) + 1;
   if (longest > SOCKET_PATH_BYTES) {
-    throw setup(
+    throw setupError(
       `${paths.directory}: the path is too long for containerd's sockets by ${longest - SOCKET_PATH_BYTES} bytes`,
       'Choose a shorter directory.',
     );
@@ -256,7 +256,7 @@ async function writeMirrors(
   await mkdir(paths.mirrors, { recursive: true, mode: 0o700 });
   for (const [registry, url] of Object.entries(mirrors)) {
     if (!/^[\w.:-]+$/.test(registry) || registry.startsWith('.')) {
-      throw setup(
+      throw setupError(
         `${JSON.stringify(registry)} is not a valid registry name`,
         'Give a host, such as docker.io.',
       );
@@ -269,35 +269,35 @@ async function writeMirrors(
 
 async function cniBinDir(): Promise<string> {
   for (const folder of CNI_BIN_DIRS) {
-    const isThere = await stat(path.join(folder, 'bridge')).then(
+    const exists = await stat(path.join(folder, 'bridge')).then(
       () => true,
       () => false,
     );
-    if (isThere) return folder;
+    if (exists) return folder;
   }
-  throw missing('the CNI plugins', 'containernetworking-plugins');
+  throw missingProgramError('the CNI plugins', 'containernetworking-plugins');
 }
 
-async function answersWithin(paths: ContainerdPaths, clock: Clock, isAlive: () => boolean): Promise<boolean> {
+async function waitUntilReady(paths: ContainerdPaths, clock: Clock, isAlive: () => boolean): Promise<boolean> {
   const runtime = connectCri({ socket: paths.socket, clock });
-  let answered = false;
+  let isReady = false;
   try {
-    await holdsWithin(clock, READY_WITHIN_MS, async () => {
-      answered = await runtime.status().then(
+    await pollUntilTrue(clock, READY_TIMEOUT_MS, async () => {
+      isReady = await runtime.status().then(
         (status) => status.ready,
         () => false,
       );
-      return answered || !isAlive();
+      return isReady || !isAlive();
     });
   } finally {
     runtime.close();
   }
-  return answered;
+  return isReady;
 }
 
 async function requiredProgram(name: string, debianPackage: string): Promise<string> {
   const found = await findProgram(name);
-  if (found === undefined) throw missing(name, debianPackage);
+  if (found === undefined) throw missingProgramError(name, debianPackage);
   return found;
 }
 
@@ -306,7 +306,7 @@ async function rotate(file: string): Promise<void> {
     (found) => found.size,
     () => 0,
   );
-  if (size > LARGEST_LOG_BYTES) await rename(file, `${file}.1`);
+  if (size > MAX_LOG_BYTES) await rename(file, `${file}.1`);
 }
 
 async function lastLines(file: string): Promise<string> {
@@ -314,10 +314,10 @@ async function lastLines(file: string): Promise<string> {
   return text.trimEnd().split('\n').slice(-8).join('\n');
 }
 
-function missing(what: string, debianPackage: string): TroupeError {
-  return setup(`${what}: not found on this machine`, `Install it: apt-get install ${debianPackage}`);
+function missingProgramError(what: string, debianPackage: string): TroupeError {
+  return setupError(`${what}: not found on this machine`, `Install it: apt-get install ${debianPackage}`);
 }
 
-function setup(what: string, cure: string): TroupeError {
-  return new TroupeError('SETUP', `${what}. ${cure}`);
+function setupError(what: string, fix: string): TroupeError {
+  return new TroupeError('SETUP', `${what}. ${fix}`);
 }

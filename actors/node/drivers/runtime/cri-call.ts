@@ -15,16 +15,16 @@ export const DEADLINE_MS = {
   pull: 3_600_000,
 } as const;
 
-export type Call = (name: string, request: Wire, bound?: CallBound) => Promise<Wire>;
+export type Call = (name: string, request: Wire, options?: CriCallOptions) => Promise<Wire>;
 
-export interface CallBound {
+export interface CriCallOptions {
   readonly deadlineMs?: number;
   /** Strings to redact from errors. */
   readonly secrets?: readonly string[];
 }
 
 /** Treats a not-found error as success, which makes stop and remove calls idempotent. */
-export async function ifThere(done: Promise<unknown>): Promise<void> {
+export async function ignoreRuntimeNotFound(done: Promise<unknown>): Promise<void> {
   try {
     await done;
   } catch (error) {

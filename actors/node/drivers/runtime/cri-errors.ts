@@ -24,7 +24,7 @@ const RESERVED = /is reserved for "?([0-9a-zA-Z]+)"?/;
 const BAD_IMAGE_NAME = /failed to parse image reference|invalid reference format|couldn't parse image/i;
 const DISK_FULL = /no space left on device|disk quota exceeded/i;
 const WRONG_STATE = /is in CONTAINER_\w+ state|sandbox container .* is not running/;
-const LONGEST_TEXT = 2_048;
+const MAX_MESSAGE_LENGTH = 2_048;
 
 /** Calls for which "not found" refers to an image. */
 const IMAGE_CALLS = new Set(['PullImage', 'ImageStatus', 'RemoveImage']);
@@ -40,7 +40,7 @@ export function runtimeError(
   const kind = kindOf(call, grpcCode, text);
   const id = kind === 'alreadyExists' ? RESERVED.exec(text)?.[1] : undefined;
   const details: RuntimeErrorDetails = { grpcCode, kind, call, ...(id === undefined ? {} : { id }) };
-  return new TroupeError('RUNTIME', cleaned(text, secrets), { details: { ...details } });
+  return new TroupeError('RUNTIME', sanitizeRuntimeMessage(text, secrets), { details: { ...details } });
 }
 
 function kindOf(call: string, code: number, text: string): RuntimeErrorKind {
@@ -60,12 +60,12 @@ function isAboutImage(call: string, text: string): boolean {
 }
 
 /** Removes known secrets, credentials, URL query strings and gRPC's prefixes from `text`. */
-export function cleaned(text: string, secrets: readonly string[] = []): string {
+export function sanitizeRuntimeMessage(text: string, secrets: readonly string[] = []): string {
   let result = text.replaceAll(/rpc error: code = \w+ desc = /g, '');
   for (const secret of secrets) if (secret.length > 0) result = result.replaceAll(secret, '[hidden]');
   result = result
     .replaceAll(/\/\/[^/\s"@]+@/g, '//')
     .replaceAll(/(https?:\/\/[^\s"?]+)\?[^\s"]*/g, '$1')
     .replaceAll(/\b(Bearer|Basic) [\w+/=.~-]{8,}/g, '$1 [hidden]');
-  return result.length > LONGEST_TEXT ? `${result.slice(0, LONGEST_TEXT)}…` : result;
+  return result.length > MAX_MESSAGE_LENGTH ? `${result.slice(0, MAX_MESSAGE_LENGTH)}…` : result;
 }

@@ -11,16 +11,16 @@ import { msOfNanos, type Wire } from './cri-shapes.ts';
 /** Initial and maximum reconnect delay. */
 const RECONNECT_MS = { first: 100, longest: 5_000 } as const;
 /** Interval for publishing the probe event until the subscription is confirmed. */
-const PROOF_MS = 50;
+const PROBE_INTERVAL_MS = 50;
 /** A stream that cannot be confirmed counts as established after this time without an error. */
 const SETTLE_MS = 500;
 
 /** The containerd namespace of CRI objects. */
 export const CONTAINERD_NAMESPACE = 'k8s.io';
-const PROOF_TOPIC = '/troupe/listening';
+const PROBE_TOPIC = '/troupe/listening';
 const FILTERS = [
   `namespace==${CONTAINERD_NAMESPACE},topic~="^/tasks/(start|exit|oom)$"`,
-  `namespace==${CONTAINERD_NAMESPACE},topic=="${PROOF_TOPIC}"`,
+  `namespace==${CONTAINERD_NAMESPACE},topic=="${PROBE_TOPIC}"`,
 ];
 
 /** The streaming calls that grpc-js generates from the loaded definitions. */
@@ -66,31 +66,31 @@ async function* containerdEvents(
   const metadata = new Metadata();
   metadata.set('containerd-namespace', CONTAINERD_NAMESPACE);
   const stream = calls.subscribe({ filters: FILTERS }, metadata);
-  const proof = publishUntilStopped(calls, metadata, clock);
-  let isProven = false;
+  const probe = publishUntilStopped(calls, metadata, clock);
+  let isConfirmed = false;
   try {
     for await (const envelope of messagesOf(stream, signal)) {
-      if (!isProven) {
+      if (!isConfirmed) {
         // Any first message confirms the subscription.
-        isProven = true;
-        proof.stop();
+        isConfirmed = true;
+        probe.stop();
         yield { type: 'resync' };
       }
       const event = fromEnvelope(calls, envelope);
       if (event !== undefined) yield event;
     }
   } finally {
-    proof.stop();
+    probe.stop();
     stream.cancel();
   }
 }
 
 function publishUntilStopped(calls: EventCalls, metadata: Metadata, clock: Clock): { stop(): void } {
-  const request = { topic: PROOF_TOPIC, event: { typeUrl: 'troupe.Listening', value: new Uint8Array() } };
+  const request = { topic: PROBE_TOPIC, event: { typeUrl: 'troupe.Listening', value: new Uint8Array() } };
   let timer = clock.after(0, publish);
   function publish() {
     calls.publish(request, metadata);
-    timer = clock.after(PROOF_MS, publish);
+    timer = clock.after(PROBE_INTERVAL_MS, publish);
   }
   return { stop: () => timer.cancel() };
 }

@@ -3,7 +3,7 @@ import type { Clock } from '../../../../messaging/ports.ts';
 import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { RegistryAuth, Runtime } from '../../ports/runtime.ts';
 import { type ContentCalls, watchPull } from './containerd-progress.ts';
-import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';
+import { type Call, DEADLINE_MS, ignoreRuntimeNotFound } from './cri-call.ts';
 import * as shapes from './cri-shapes.ts';
 
 type ImageCalls = 'imageStatus' | 'listImages' | 'pullImage' | 'removeImage' | 'imageFsInfo';
@@ -11,36 +11,36 @@ type ImageCalls = 'imageStatus' | 'listImages' | 'pullImage' | 'removeImage' | '
 export function imageCalls(call: Call, content: ContentCalls, clock: Clock): Pick<Runtime, ImageCalls> {
   return {
     async imageStatus(image) {
-      const answer = await call('ImageStatus', { image: { image } }, { deadlineMs: DEADLINE_MS.read });
-      return answer.image ? shapes.imageFromWire(answer.image) : undefined;
+      const response = await call('ImageStatus', { image: { image } }, { deadlineMs: DEADLINE_MS.read });
+      return response.image ? shapes.imageFromWire(response.image) : undefined;
     },
     async listImages() {
-      const [answer, status] = await Promise.all([
+      const [response, status] = await Promise.all([
         call('ListImages', {}, { deadlineMs: DEADLINE_MS.read }),
         call('Status', { verbose: true }, { deadlineMs: DEADLINE_MS.read }),
       ]);
       const sandboxImage = shapes.sandboxImageFromWire(status.info ?? {});
-      return answer.images.map((image: shapes.Wire) => shapes.imageFromWire(image, sandboxImage));
+      return response.images.map((image: shapes.Wire) => shapes.imageFromWire(image, sandboxImage));
     },
     async pullImage(image, auth, onProgress) {
-      const bound = { deadlineMs: DEADLINE_MS.pull, secrets: secretsOf(auth) };
-      const ended = new AbortController();
+      const callOptions = { deadlineMs: DEADLINE_MS.pull, secrets: secretsOf(auth) };
+      const finished = new AbortController();
       const name = parseImageName(image);
       if (onProgress && !('problem' in name)) {
         const { registry, repository } = name;
         const path = repository.slice(registry.length + 1);
-        void watchPull(content, clock, { registry, path, onProgress, signal: ended.signal });
+        void watchPull(content, clock, { registry, path, onProgress, signal: finished.signal });
       }
       try {
-        return (await call('PullImage', { image: { image }, auth }, bound)).imageRef;
+        return (await call('PullImage', { image: { image }, auth }, callOptions)).imageRef;
       } finally {
-        ended.abort();
+        finished.abort();
       }
     },
-    removeImage: (image) => ifThere(call('RemoveImage', { image: { image } })),
+    removeImage: (image) => ignoreRuntimeNotFound(call('RemoveImage', { image: { image } })),
     async imageFsInfo() {
-      const answer = await call('ImageFsInfo', {}, { deadlineMs: DEADLINE_MS.read });
-      return answer.imageFilesystems.map(shapes.filesystemFromWire);
+      const response = await call('ImageFsInfo', {}, { deadlineMs: DEADLINE_MS.read });
+      return response.imageFilesystems.map(shapes.filesystemFromWire);
     },
   };
 }

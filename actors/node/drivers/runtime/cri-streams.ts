@@ -11,27 +11,27 @@ import type {
   RuntimeErrorDetails,
   TerminalSize,
 } from '../../ports/runtime.ts';
-import { cleaned } from './cri-errors.ts';
-import { upgrade } from './spdy-upgrade.ts';
+import { sanitizeRuntimeMessage } from './cri-errors.ts';
+import { upgradeToSpdy } from './spdy-upgrade.ts';
 
-const LONGEST_STATUS = 64 * 1024;
+const MAX_STATUS_BYTES = 64 * 1024;
 
 /** The server waits for exactly the streams that the request enabled. */
-type Wanted = Pick<ExecRequest, 'stdin' | 'stdout' | 'stderr' | 'tty'>;
+type RequestedStreams = Pick<ExecRequest, 'stdin' | 'stdout' | 'stderr' | 'tty'>;
 
-export async function openProcess(call: string, url: string, wanted: Wanted): Promise<Process> {
-  const connection = await connected(call, url, 'v4.channel.k8s.io');
+export async function openProcess(call: string, url: string, requested: RequestedStreams): Promise<Process> {
+  const connection = await connectSpdy(call, url, 'v4.channel.k8s.io');
   const open = (type: string) => connection.open({ streamtype: type });
   const status = open('error');
-  const stdin = wanted.stdin ? open('stdin') : undefined;
-  const stdout = wanted.stdout ? open('stdout') : undefined;
-  const stderr = wanted.stderr && !wanted.tty ? open('stderr') : undefined;
-  const resize = wanted.tty ? open('resize') : undefined;
-  const exited = exitOf(call, connection, status);
+  const stdin = requested.stdin ? open('stdin') : undefined;
+  const stdout = requested.stdout ? open('stdout') : undefined;
+  const stderr = requested.stderr && !requested.tty ? open('stderr') : undefined;
+  const resize = requested.tty ? open('resize') : undefined;
+  const exited = waitForExit(call, connection, status);
   exited.catch(() => {});
   return {
-    stdout: stdout ?? nothing(),
-    stderr: stderr ?? nothing(),
+    stdout: stdout ?? emptyStream(),
+    stderr: stderr ?? emptyStream(),
     exited,
     write: async (bytes) => stdin?.write(bytes),
     endInput: async () => stdin?.end(),
@@ -43,12 +43,12 @@ export async function openProcess(call: string, url: string, wanted: Wanted): Pr
 
 export async function openConnection(url: string, port: number): Promise<Connection> {
   const call = 'PortForward';
-  const connection = await connected(call, url, 'portforward.k8s.io');
+  const connection = await connectSpdy(call, url, 'portforward.k8s.io');
   const pair = { port: String(port), requestid: '0' };
   const errors = connection.open({ ...pair, streamtype: 'error' });
   const data = connection.open({ ...pair, streamtype: 'data' });
   void errors.end();
-  const failed = textOf(errors).then((text) => {
+  const failed = readText(errors).then((text) => {
     if (text !== '') throw streamError(call, text);
   });
   failed.catch(() => {});
@@ -61,21 +61,21 @@ export async function openConnection(url: string, port: number): Promise<Connect
   };
 }
 
-async function connected(call: string, url: string, protocol: string): Promise<SpdyConnection> {
+async function connectSpdy(call: string, url: string, protocol: string): Promise<SpdyConnection> {
   try {
-    return await upgrade(url, protocol);
+    return await upgradeToSpdy(url, protocol);
   } catch (error) {
     throw streamError(call, error instanceof Error ? error.message : String(error));
   }
 }
 
-async function exitOf(call: string, connection: SpdyConnection, status: SpdyStream): Promise<number> {
-  const text = await textOf(status);
+async function waitForExit(call: string, connection: SpdyConnection, status: SpdyStream): Promise<number> {
+  const text = await readText(status);
   if (text === '') {
-    const why = await connection.closed;
+    const closeError = await connection.closed;
     throw streamError(
       call,
-      why?.message ?? 'the connection to the container runtime ended without an exit code',
+      closeError?.message ?? 'the connection to the container runtime ended without an exit code',
     );
   }
   return exitCodeOf(call, text);
@@ -103,20 +103,20 @@ export function exitCodeOf(call: string, text: string): number {
   throw streamError(call, typeof status?.message === 'string' ? status.message : text);
 }
 
-async function textOf(stream: SpdyStream): Promise<string> {
-  const pieces: Uint8Array[] = [];
+async function readText(stream: SpdyStream): Promise<string> {
+  const chunks: Uint8Array[] = [];
   let sizeBytes = 0;
-  for await (const piece of stream) {
-    sizeBytes += piece.length;
-    if (sizeBytes > LONGEST_STATUS) break;
-    pieces.push(piece);
+  for await (const chunk of stream) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > MAX_STATUS_BYTES) break;
+    chunks.push(chunk);
   }
-  return Buffer.concat(pieces).toString('utf8');
+  return Buffer.concat(chunks).toString('utf8');
 }
 
 function streamError(call: string, text: string): TroupeError {
   const details: RuntimeErrorDetails = { grpcCode: 2, kind: 'other', call };
-  return new TroupeError('RUNTIME', cleaned(text), { details: { ...details } });
+  return new TroupeError('RUNTIME', sanitizeRuntimeMessage(text), { details: { ...details } });
 }
 
-async function* nothing(): AsyncGenerator<Uint8Array> {}
+async function* emptyStream(): AsyncGenerator<Uint8Array> {}

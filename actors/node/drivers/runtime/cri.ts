@@ -4,14 +4,14 @@
 import { promisify } from 'node:util';
 import { type Client, credentials, loadPackageDefinition, type Metadata } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@grpc/proto-loader';
-import { sharedEnding } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/ending.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { ownFile } from '../../../../messaging/system/index.ts';
+import { packageFile } from '../../../../messaging/system/index.ts';
 import type { Untyped } from '../../../../schemas/any.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import type { ContentCalls } from './containerd-progress.ts';
-import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';
+import { type Call, DEADLINE_MS, ignoreRuntimeNotFound } from './cri-call.ts';
 import { type GrpcFailure, runtimeError } from './cri-errors.ts';
 import { type EventCalls, runtimeEvents } from './cri-events.ts';
 import { imageCalls } from './cri-images.ts';
@@ -19,7 +19,7 @@ import * as shapes from './cri-shapes.ts';
 import { openConnection, openProcess } from './cri-streams.ts';
 import { ExecProcesses } from './exec-processes.ts';
 
-const LARGEST_MESSAGE_BYTES = 16 * 1024 * 1024;
+const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
 export interface CriOptions {
   /** Path of the runtime's unix socket. */
@@ -39,7 +39,7 @@ export interface CriOptions {
 export function connectCri(options: CriOptions): Runtime {
   const stubs = openStubs(options.socket);
   const call = callOn(stubs, options.clock);
-  const closing = sharedEnding();
+  const closing = sharedAbortController();
   return {
     ...generalCalls(call),
     ...sandboxCalls(call),
@@ -59,11 +59,11 @@ export function connectCri(options: CriOptions): Runtime {
 export async function cgroupDriverOf({ socket, clock }: CriOptions): Promise<'systemd' | 'cgroupfs'> {
   const stubs = openStubs(socket);
   const call = callOn(stubs, clock);
-  const bound = { deadlineMs: DEADLINE_MS.read };
+  const callOptions = { deadlineMs: DEADLINE_MS.read };
   try {
     // containerd 1.x has no RuntimeConfig call, but includes its configuration in the verbose status.
-    const { info } = await call('Status', { verbose: true }, bound);
-    const config = await call('RuntimeConfig', {}, bound).catch(() => undefined);
+    const { info } = await call('Status', { verbose: true }, callOptions);
+    const config = await call('RuntimeConfig', {}, callOptions).catch(() => undefined);
     if (config?.linux) return config.linux.cgroupDriver === 'SYSTEMD' ? 'systemd' : 'cgroupfs';
     const { runtimes, defaultRuntimeName } = JSON.parse(info?.config ?? '{}').containerd ?? {};
     return runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? 'systemd' : 'cgroupfs';
@@ -76,12 +76,12 @@ export async function cgroupDriverOf({ socket, clock }: CriOptions): Promise<'sy
 }
 
 function callOn(stubs: ReturnType<typeof openStubs>, clock: Clock): Call {
-  return (name, request, bound = {}) => {
-    const deadline = clock.now() + (bound.deadlineMs ?? DEADLINE_MS.work);
+  return (name, request, callOptions = {}) => {
+    const deadline = clock.now() + (callOptions.deadlineMs ?? DEADLINE_MS.work);
     const stub = name in stubs.image ? stubs.image : stubs.runtime;
     return new Promise((resolve, reject) => {
-      stub[name](request, { deadline }, (failure: GrpcFailure | null, answer: shapes.Wire) =>
-        failure ? reject(runtimeError(name, failure, bound.secrets)) : resolve(answer),
+      stub[name](request, { deadline }, (failure: GrpcFailure | null, response: shapes.Wire) =>
+        failure ? reject(runtimeError(name, failure, callOptions.secrets)) : resolve(response),
       );
     });
   };
@@ -90,13 +90,13 @@ function callOn(stubs: ReturnType<typeof openStubs>, clock: Clock): Call {
 function generalCalls(call: Call): Pick<Runtime, 'version' | 'status'> {
   return {
     async version() {
-      const answer = await call('Version', {}, { deadlineMs: DEADLINE_MS.read });
-      const { runtimeName, runtimeVersion, runtimeApiVersion } = answer;
+      const response = await call('Version', {}, { deadlineMs: DEADLINE_MS.read });
+      const { runtimeName, runtimeVersion, runtimeApiVersion } = response;
       return { runtimeName, runtimeVersion, apiVersion: runtimeApiVersion };
     },
     async status() {
-      const answer = await call('Status', {}, { deadlineMs: DEADLINE_MS.read });
-      return shapes.statusFromWire(answer.status);
+      const response = await call('Status', {}, { deadlineMs: DEADLINE_MS.read });
+      return shapes.statusFromWire(response.status);
     },
   };
 }
@@ -112,20 +112,20 @@ function sandboxCalls(call: Call): Pick<Runtime, SandboxCalls> {
   return {
     async runPodSandbox(config) {
       const request = { config: shapes.sandboxToWire(config), runtimeHandler: config.runtimeHandler ?? '' };
-      const answer = await call('RunPodSandbox', request, { deadlineMs: DEADLINE_MS.sandbox });
-      return answer.podSandboxId;
+      const response = await call('RunPodSandbox', request, { deadlineMs: DEADLINE_MS.sandbox });
+      return response.podSandboxId;
     },
-    stopPodSandbox: (id) => ifThere(call('StopPodSandbox', { podSandboxId: id })),
-    removePodSandbox: (id) => ifThere(call('RemovePodSandbox', { podSandboxId: id })),
+    stopPodSandbox: (id) => ignoreRuntimeNotFound(call('StopPodSandbox', { podSandboxId: id })),
+    removePodSandbox: (id) => ignoreRuntimeNotFound(call('RemovePodSandbox', { podSandboxId: id })),
     async podSandboxStatus(id) {
       const request = { podSandboxId: id, verbose: true };
-      const answer = await call('PodSandboxStatus', request, { deadlineMs: DEADLINE_MS.read });
-      return shapes.sandboxStatusFromWire(answer.status, answer.info ?? {});
+      const response = await call('PodSandboxStatus', request, { deadlineMs: DEADLINE_MS.read });
+      return shapes.sandboxStatusFromWire(response.status, response.info ?? {});
     },
     async listPodSandbox(filter = {}) {
       const request = { filter: shapes.sandboxFilterToWire(filter) };
-      const answer = await call('ListPodSandbox', request, { deadlineMs: DEADLINE_MS.read });
-      return answer.items.map(shapes.sandboxFromWire);
+      const response = await call('ListPodSandbox', request, { deadlineMs: DEADLINE_MS.read });
+      return response.items.map(shapes.sandboxFromWire);
     },
   };
 }
@@ -155,18 +155,18 @@ function containerCalls(call: Call): Pick<Runtime, ContainerCalls> {
     },
     stopContainer(id, graceSeconds) {
       const deadlineMs = DEADLINE_MS.work + graceSeconds * 1_000;
-      return ifThere(call('StopContainer', { containerId: id, timeout: graceSeconds }, { deadlineMs }));
+      return ignoreRuntimeNotFound(call('StopContainer', { containerId: id, timeout: graceSeconds }, { deadlineMs }));
     },
-    removeContainer: (id) => ifThere(call('RemoveContainer', { containerId: id })),
+    removeContainer: (id) => ignoreRuntimeNotFound(call('RemoveContainer', { containerId: id })),
     async listContainers(filter = {}) {
       const request = { filter: shapes.containerFilterToWire(filter) };
-      const answer = await call('ListContainers', request, { deadlineMs: DEADLINE_MS.read });
-      return answer.containers.map(shapes.containerFromWire);
+      const response = await call('ListContainers', request, { deadlineMs: DEADLINE_MS.read });
+      return response.containers.map(shapes.containerFromWire);
     },
     async containerStatus(id) {
       const request = { containerId: id, verbose: true };
-      const answer = await call('ContainerStatus', request, { deadlineMs: DEADLINE_MS.read });
-      return shapes.containerStatusFromWire(answer.status, answer.info ?? {});
+      const response = await call('ContainerStatus', request, { deadlineMs: DEADLINE_MS.read });
+      return shapes.containerStatusFromWire(response.status, response.info ?? {});
     },
     async updateContainerResources(id, resources) {
       await call('UpdateContainerResources', { containerId: id, linux: shapes.resourcesToWire(resources) });
@@ -187,17 +187,17 @@ function streamCalls(
       const request = { containerId: id, cmd: command, timeout: timeoutSeconds };
       // Let the runtime's own timeout expire first, because its error is more informative than a gRPC deadline.
       const deadlineMs = DEADLINE_MS.read + timeoutSeconds * 1_000;
-      const answer = await execs.aside(id, command, () => call('ExecSync', request, { deadlineMs }));
-      return { stdout: answer.stdout, stderr: answer.stderr, exitCode: answer.exitCode };
+      const response = await execs.runUntracked(id, command, () => call('ExecSync', request, { deadlineMs }));
+      return { stdout: response.stdout, stderr: response.stderr, exitCode: response.exitCode };
     },
     async exec({ command, ...request }) {
       const { containerId } = request;
-      const answer = await call(
+      const response = await call(
         'ContainerStatus',
         { containerId, verbose: true },
         { deadlineMs: DEADLINE_MS.read },
       );
-      const { pid: initPid = 0 } = shapes.containerStatusFromWire(answer.status, answer.info ?? {});
+      const { pid: initPid = 0 } = shapes.containerStatusFromWire(response.status, response.info ?? {});
       const start = async () => {
         const { url } = await call('Exec', { ...request, cmd: command });
         return openProcess('Exec', url, request);
@@ -218,13 +218,13 @@ function streamCalls(
 function statsCalls(call: Call): Pick<Runtime, 'containerStats' | 'listContainerStats'> {
   return {
     async containerStats(id) {
-      const answer = await call('ContainerStats', { containerId: id }, { deadlineMs: DEADLINE_MS.read });
-      return shapes.statsFromWire(answer.stats);
+      const response = await call('ContainerStats', { containerId: id }, { deadlineMs: DEADLINE_MS.read });
+      return shapes.statsFromWire(response.stats);
     },
     async listContainerStats(filter = {}) {
       const request = { filter: shapes.containerFilterToWire(filter) };
-      const answer = await call('ListContainerStats', request, { deadlineMs: DEADLINE_MS.read });
-      return answer.stats.map(shapes.statsFromWire);
+      const response = await call('ListContainerStats', request, { deadlineMs: DEADLINE_MS.read });
+      return response.stats.map(shapes.statsFromWire);
     },
   };
 }
@@ -242,14 +242,14 @@ let loaded: PackageDefinition | undefined;
 
 function openStubs(socket: string): Stubs {
   loaded ??= loadSync(
-    PROTOS.map((name) => ownFile(`actors/node/drivers/runtime/${name}.proto`)),
+    PROTOS.map((name) => packageFile(`actors/node/drivers/runtime/${name}.proto`)),
     { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
   );
   const definition = loaded;
   const services: Untyped = loadPackageDefinition(definition);
   const open = (Service: new (...args: unknown[]) => Untyped) =>
     new Service(`unix:${socket}`, credentials.createInsecure(), {
-      'grpc.max_receive_message_length': LARGEST_MESSAGE_BYTES,
+      'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
       'grpc.default_authority': 'localhost',
       'grpc.use_local_subchannel_pool': 1,
       'grpc.initial_reconnect_backoff_ms': 100,

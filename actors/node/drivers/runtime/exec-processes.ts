@@ -5,21 +5,21 @@
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { sharedEnding } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/ending.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { statOf } from '../../../../messaging/system/process-state.ts';
 import type { Process } from '../../ports/runtime.ts';
 import { CGROUP_ROOT } from './cgroups.ts';
-import { commandLine, holdsWithin, signalProcess, withDescendants } from './processes.ts';
+import { commandLine, pollUntilTrue, signalProcess, withDescendants } from './processes.ts';
 
 /** A command's process appears within 0.1 s, or within a few seconds on a loaded machine. */
-const FOUND_WITHIN_MS = 10_000;
+const FIND_TIMEOUT_MS = 10_000;
 /** A single new process with a different command line counts as the command after it has existed this long. */
-const LIKELY_MS = 200;
+const CANDIDATE_SETTLE_MS = 200;
 /** Delay between SIGHUP, which a shell forwards to its children, and SIGKILL. */
-const HANG_UP_MS = 500;
+const SIGHUP_GRACE_MS = 500;
 
-interface ProcessMark {
+interface ProcessIdentity {
   readonly pid: number;
   /** Distinguishes the process from a later one with the same PID. */
   readonly startedAt: string;
@@ -27,8 +27,8 @@ interface ProcessMark {
 
 export class ExecProcesses {
   private readonly clock: Clock;
-  private readonly before = new Map<string, Promise<unknown>>();
-  private readonly asides = new Map<string, Set<readonly string[]>>();
+  private readonly lookups = new Map<string, Promise<unknown>>();
+  private readonly untrackedCommands = new Map<string, Set<readonly string[]>>();
 
   constructor(clock: Clock) {
     this.clock = clock;
@@ -44,23 +44,23 @@ export class ExecProcesses {
     start: () => Promise<Process>,
   ): Promise<Process> {
     const { id, initPid } = container;
-    const closing = sharedEnding();
-    const turn = (this.before.get(id) ?? Promise.resolve()).then(async () => {
-      const known = new Set(rootsOf(initPid).map(({ pid }) => pid));
+    const closing = sharedAbortController();
+    const started = (this.lookups.get(id) ?? Promise.resolve()).then(async () => {
+      const known = new Set(shimChildren(initPid).map(({ pid }) => pid));
       const process = await start();
-      return { process, found: this.find(container, known, command, endOf(process, closing.signal)) };
+      return { process, found: this.find(container, known, command, waitForExit(process, closing.signal)) };
     });
-    const done = turn.then(({ found }) => found).catch(() => {});
-    this.before.set(id, done);
+    const done = started.then(({ found }) => found).catch(() => {});
+    this.lookups.set(id, done);
     void done.then(() => {
-      if (this.before.get(id) === done) this.before.delete(id);
+      if (this.lookups.get(id) === done) this.lookups.delete(id);
     });
-    const { process, found } = await turn;
+    const { process, found } = await started;
     const close = () => {
       if (closing.signal.aborted) return;
       closing.abort();
       process.close();
-      found.then((root) => this.end(root)).catch(() => {});
+      found.then((root) => this.terminate(root)).catch(() => {});
     };
     return { ...process, close };
   }
@@ -70,51 +70,51 @@ export class ExecProcesses {
     { id, initPid }: { readonly id: string; readonly initPid: number },
     known: ReadonlySet<number>,
     command: readonly string[],
-    over: Promise<void>,
-  ): Promise<ProcessMark | undefined> {
-    let isOver = false;
-    void over.then(() => {
-      isOver = true;
+    exited: Promise<void>,
+  ): Promise<ProcessIdentity | undefined> {
+    let hasExited = false;
+    void exited.then(() => {
+      hasExited = true;
     });
-    let found: ProcessMark | undefined;
-    let likely: ProcessMark | undefined;
-    let likelySince = 0;
-    await holdsWithin(this.clock, FOUND_WITHIN_MS, () => {
-      const fresh = rootsOf(initPid).filter(({ pid }) => !known.has(pid) && !isRuntime(commandLine(pid)));
-      found = fresh.find(({ pid }) => runs(commandLine(pid), command));
-      const others = fresh.filter(({ pid }) => !this.isAside(id, commandLine(pid)));
+    let found: ProcessIdentity | undefined;
+    let candidate: ProcessIdentity | undefined;
+    let candidateSince = 0;
+    await pollUntilTrue(this.clock, FIND_TIMEOUT_MS, () => {
+      const fresh = shimChildren(initPid).filter(({ pid }) => !known.has(pid) && !isRuntime(commandLine(pid)));
+      found = fresh.find(({ pid }) => matchesCommand(commandLine(pid), command));
+      const others = fresh.filter(({ pid }) => !this.isUntracked(id, commandLine(pid)));
       // A shell may already have replaced itself with another program.
       const only = others.length === 1 ? others[0] : undefined;
-      if (only?.pid !== likely?.pid) likelySince = this.clock.monotonic();
-      likely = only;
-      if (likely && this.clock.monotonic() - likelySince >= LIKELY_MS) found ??= likely;
-      return found !== undefined || isOver;
+      if (only?.pid !== candidate?.pid) candidateSince = this.clock.monotonic();
+      candidate = only;
+      if (candidate && this.clock.monotonic() - candidateSince >= CANDIDATE_SETTLE_MS) found ??= candidate;
+      return found !== undefined || hasExited;
     });
-    return found ?? (isOver ? undefined : likely);
+    return found ?? (hasExited ? undefined : candidate);
   }
 
   /** Runs `work`, and meanwhile excludes processes with this command from the candidates for tracking. */
-  async aside<T>(id: string, command: readonly string[], work: () => Promise<T>): Promise<T> {
-    const commands = this.asides.get(id) ?? new Set();
-    this.asides.set(id, commands.add(command));
+  async runUntracked<T>(id: string, command: readonly string[], work: () => Promise<T>): Promise<T> {
+    const commands = this.untrackedCommands.get(id) ?? new Set();
+    this.untrackedCommands.set(id, commands.add(command));
     try {
       return await work();
     } finally {
       commands.delete(command);
-      if (commands.size === 0 && this.asides.get(id) === commands) this.asides.delete(id);
+      if (commands.size === 0 && this.untrackedCommands.get(id) === commands) this.untrackedCommands.delete(id);
     }
   }
 
-  private isAside(id: string, line: readonly string[]): boolean {
-    return [...(this.asides.get(id) ?? [])].some((command) => runs(line, command));
+  private isUntracked(id: string, line: readonly string[]): boolean {
+    return [...(this.untrackedCommands.get(id) ?? [])].some((command) => matchesCommand(line, command));
   }
 
-  private async end(root: ProcessMark | undefined): Promise<void> {
-    if (!root || !lives(root)) return;
-    const all = withDescendants([root.pid]).flatMap((pid) => markOf(pid) ?? []);
+  private async terminate(root: ProcessIdentity | undefined): Promise<void> {
+    if (!root || !isAlive(root)) return;
+    const all = withDescendants([root.pid]).flatMap((pid) => identityOf(pid) ?? []);
     for (const { pid } of all) signalProcess(pid, 'SIGHUP');
-    await holdsWithin(this.clock, HANG_UP_MS, () => !all.some(lives));
-    for (const one of all) if (lives(one)) signalProcess(one.pid, 'SIGKILL');
+    await pollUntilTrue(this.clock, SIGHUP_GRACE_MS, () => !all.some(isAlive));
+    for (const one of all) if (isAlive(one)) signalProcess(one.pid, 'SIGKILL');
   }
 }
 
@@ -125,7 +125,7 @@ function isRuntime(line: readonly string[]): boolean {
 }
 
 /** Resolves when the command exits. Never resolves if only its streams were closed. */
-async function endOf(process: Process, closing: AbortSignal): Promise<void> {
+async function waitForExit(process: Process, closing: AbortSignal): Promise<void> {
   try {
     await process.exited;
   } catch {
@@ -134,7 +134,7 @@ async function endOf(process: Process, closing: AbortSignal): Promise<void> {
 }
 
 /** Whether the command line runs this command, possibly through a script interpreter. */
-function runs(line: readonly string[], command: readonly string[]): boolean {
+function matchesCommand(line: readonly string[], command: readonly string[]): boolean {
   if (line.length < command.length) return false;
   const tail = line.slice(line.length - command.length);
   const [program = '', ...rest] = command;
@@ -143,17 +143,17 @@ function runs(line: readonly string[], command: readonly string[]): boolean {
 }
 
 /** Returns the shim's children in the container's cgroup, including the init process. */
-function rootsOf(initPid: number): ProcessMark[] {
+function shimChildren(initPid: number): ProcessIdentity[] {
   const shim = statOf(initPid)?.parent;
   if (shim === undefined) return [];
-  return groupOf(initPid).flatMap((pid) => {
+  return cgroupPids(initPid).flatMap((pid) => {
     const stat = statOf(pid);
     return stat?.parent === shim ? [{ pid, startedAt: stat.startedAt }] : [];
   });
 }
 
 /** Returns the PIDs in a process's cgroup. They are the same in every hierarchy, so one is read. */
-function groupOf(pid: number): number[] {
+function cgroupPids(pid: number): number[] {
   for (const line of read(`/proc/${pid}/cgroup`).split('\n')) {
     const [, controllers, group] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? [];
     if (group === undefined || group === '/') continue;
@@ -165,12 +165,12 @@ function groupOf(pid: number): number[] {
   return [];
 }
 
-function markOf(pid: number): ProcessMark | undefined {
+function identityOf(pid: number): ProcessIdentity | undefined {
   const stat = statOf(pid);
   return stat && { pid, startedAt: stat.startedAt };
 }
 
-function lives({ pid, startedAt }: ProcessMark): boolean {
+function isAlive({ pid, startedAt }: ProcessIdentity): boolean {
   const stat = statOf(pid);
   return stat?.startedAt === startedAt && stat.state !== 'Z';
 }

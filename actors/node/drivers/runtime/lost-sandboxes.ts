@@ -6,22 +6,22 @@ import type { Runtime } from '../../ports/runtime.ts';
 import { shimsOf, shimTask, signalProcess, withDescendants } from './processes.ts';
 
 /** The errors of crun and runc for an unknown task. */
-const FORGOTTEN = /error opening file `[^`]*\/status`: No such file or directory|container does not exist/;
+const UNKNOWN_TASK = /error opening file `[^`]*\/status`: No such file or directory|container does not exist/;
 
 /** Wraps a runtime so that a stop that fails with an unknown task kills the shim, and the retry succeeds. */
-export function endingLostSandboxes(runtime: Runtime, socket: string): Runtime {
+export function withLostSandboxRecovery(runtime: Runtime, socket: string): Runtime {
   return {
     ...runtime,
     stopPodSandbox: (id) =>
       runtime.stopPodSandbox(id).catch((error: Error) => {
-        if (FORGOTTEN.test(error.message)) endSandbox(socket, id);
+        if (UNKNOWN_TASK.test(error.message)) killSandbox(socket, id);
         throw error;
       }),
   };
 }
 
 /** Kills the shim and its descendants, which containerd can no longer stop. */
-function endSandbox(socket: string, id: string): void {
+function killSandbox(socket: string, id: string): void {
   const shims = shimsOf(socket).filter((pid) => shimTask(pid) === id);
   for (const pid of withDescendants(shims)) signalProcess(pid, 'SIGKILL');
 }

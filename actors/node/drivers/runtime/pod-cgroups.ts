@@ -3,8 +3,8 @@
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
-import { groupPath } from './cgroup-path.ts';
+import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
+import { normalizeCgroupPath } from './cgroup-path.ts';
 import { CGROUP_ROOT, removeCgroup } from './cgroups.ts';
 
 export const PERIOD_MICROS = 100_000;
@@ -17,26 +17,26 @@ const UNBOUNDED_BYTES = 2 ** 62;
 export function podCgroups(root = CGROUP_ROOT): Cgroups {
   return {
     async bound(group, bounds) {
-      const inside = groupPath(group);
-      const isUnified = await isThere(path.join(root, 'cgroup.controllers'));
-      await (isUnified ? boundUnified(root, inside, bounds) : boundTrees(root, inside, bounds));
+      const groupName = normalizeCgroupPath(group);
+      const isUnified = await exists(path.join(root, 'cgroup.controllers'));
+      await (isUnified ? writeV2Limits(root, groupName, bounds) : writeV1Limits(root, groupName, bounds));
     },
     async boundsOf(group) {
-      const inside = groupPath(group);
-      const isUnified = await isThere(path.join(root, 'cgroup.controllers'));
-      return isUnified ? unifiedBounds(path.join(root, inside)) : treeBounds(root, inside);
+      const groupName = normalizeCgroupPath(group);
+      const isUnified = await exists(path.join(root, 'cgroup.controllers'));
+      return isUnified ? readV2Limits(path.join(root, groupName)) : readV1Limits(root, groupName);
     },
     async processesOf(group) {
-      const inside = groupPath(group);
-      const isUnified = await isThere(path.join(root, 'cgroup.controllers'));
-      const folder = isUnified ? path.join(root, inside) : path.join(root, 'pids', inside);
+      const groupName = normalizeCgroupPath(group);
+      const isUnified = await exists(path.join(root, 'cgroup.controllers'));
+      const folder = isUnified ? path.join(root, groupName) : path.join(root, 'pids', groupName);
       return numberOf(await get(path.join(folder, 'pids.current')));
     },
     remove: (group) => removeCgroup(group),
   };
 }
 
-async function boundTrees(root: string, inside: string, bounds: CgroupBounds): Promise<void> {
+async function writeV1Limits(root: string, groupName: string, bounds: CgroupLimits): Promise<void> {
   const { cpuShares, cpuQuotaMicros = -1, memoryBytes = -1, processes } = bounds;
   const files: Readonly<Record<Controller, readonly (readonly [string, string | number])[]>> = {
     cpu: [
@@ -48,39 +48,39 @@ async function boundTrees(root: string, inside: string, bounds: CgroupBounds): P
     pids: [['pids.max', processes ?? 'max']],
   };
   for (const controller of CONTROLLERS) {
-    if (!(await isThere(path.join(root, controller)))) {
-      checkUnneeded(controller, bounds);
+    if (!(await exists(path.join(root, controller)))) {
+      assertNotRequired(controller, bounds);
       continue;
     }
-    const folder = path.join(root, controller, inside);
+    const folder = path.join(root, controller, groupName);
     await mkdir(folder, { recursive: true });
     for (const [name, value] of files[controller]) await put(path.join(folder, name), value);
   }
 }
 
-async function boundUnified(root: string, inside: string, bounds: CgroupBounds): Promise<void> {
+async function writeV2Limits(root: string, groupName: string, bounds: CgroupLimits): Promise<void> {
   const { cpuShares, cpuQuotaMicros, memoryBytes, processes } = bounds;
-  const there = (await readFile(path.join(root, 'cgroup.controllers'), 'utf8')).trim().split(' ');
-  const usable = CONTROLLERS.filter((controller) => there.includes(controller));
-  for (const controller of CONTROLLERS) if (!usable.includes(controller)) checkUnneeded(controller, bounds);
-  const folder = path.join(root, inside);
+  const available = (await readFile(path.join(root, 'cgroup.controllers'), 'utf8')).trim().split(' ');
+  const usable = CONTROLLERS.filter((controller) => available.includes(controller));
+  for (const controller of CONTROLLERS) if (!usable.includes(controller)) assertNotRequired(controller, bounds);
+  const folder = path.join(root, groupName);
   await mkdir(folder, { recursive: true });
   // A controller is available in a cgroup only if every ancestor enables it for its subtree.
-  const names = inside.split('/').slice(1, -1);
+  const names = groupName.split('/').slice(1, -1);
   for (let depth = 0; depth <= names.length; depth += 1) {
-    const above = path.join(root, ...names.slice(0, depth), 'cgroup.subtree_control');
-    for (const controller of usable) await put(above, `+${controller}`);
+    const subtreeControl = path.join(root, ...names.slice(0, depth), 'cgroup.subtree_control');
+    for (const controller of usable) await put(subtreeControl, `+${controller}`);
   }
   if (usable.includes('cpu')) {
-    await put(path.join(folder, 'cpu.weight'), weightOf(cpuShares));
+    await put(path.join(folder, 'cpu.weight'), cpuWeightOf(cpuShares));
     await put(path.join(folder, 'cpu.max'), `${cpuQuotaMicros ?? 'max'} ${PERIOD_MICROS}`);
   }
   if (usable.includes('memory')) await put(path.join(folder, 'memory.max'), memoryBytes ?? 'max');
   if (usable.includes('pids')) await put(path.join(folder, 'pids.max'), processes ?? 'max');
 }
 
-async function treeBounds(root: string, inside: string): Promise<CgroupBounds | undefined> {
-  const read = (controller: Controller, name: string) => get(path.join(root, controller, inside, name));
+async function readV1Limits(root: string, groupName: string): Promise<CgroupLimits | undefined> {
+  const read = (controller: Controller, name: string) => get(path.join(root, controller, groupName, name));
   const shares = await read('cpu', 'cpu.shares');
   if (shares === undefined) return undefined;
   const quota = Number(await read('cpu', 'cpu.cfs_quota_us'));
@@ -93,7 +93,7 @@ async function treeBounds(root: string, inside: string): Promise<CgroupBounds | 
   };
 }
 
-async function unifiedBounds(folder: string): Promise<CgroupBounds | undefined> {
+async function readV2Limits(folder: string): Promise<CgroupLimits | undefined> {
   const weight = await get(path.join(folder, 'cpu.weight'));
   if (weight === undefined) return undefined;
   const [quota] = ((await get(path.join(folder, 'cpu.max'))) ?? 'max').split(' ');
@@ -106,7 +106,7 @@ async function unifiedBounds(folder: string): Promise<CgroupBounds | undefined> 
 }
 
 /** Maps CPU shares (2 to 262,144) to weights (1 to 10,000), with the formula that runtimes use. */
-export function weightOf(shares: number): number {
+export function cpuWeightOf(shares: number): number {
   return 1 + Math.floor(((shares - 2) * 9_999) / 262_142);
 }
 
@@ -114,9 +114,9 @@ function sharesOf(weight: number): number {
   return 2 + Math.ceil(((weight - 1) * 262_142) / 9_999);
 }
 
-function checkUnneeded(controller: Controller, bounds: CgroupBounds): void {
-  const asked = { cpu: bounds.cpuQuotaMicros, memory: bounds.memoryBytes, pids: bounds.processes };
-  if (asked[controller] === undefined) return;
+function assertNotRequired(controller: Controller, bounds: CgroupLimits): void {
+  const requested = { cpu: bounds.cpuQuotaMicros, memory: bounds.memoryBytes, pids: bounds.processes };
+  if (requested[controller] === undefined) return;
   throw new TroupeError('SETUP', `this machine has no ${controller} cgroup controller`);
 }
 
@@ -135,7 +135,7 @@ function numberOf(text: string | undefined): number | undefined {
   return text === undefined || text === 'max' ? undefined : Number(text);
 }
 
-function isThere(file: string): Promise<boolean> {
+function exists(file: string): Promise<boolean> {
   return stat(file).then(
     () => true,
     () => false,

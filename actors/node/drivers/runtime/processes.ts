@@ -7,7 +7,7 @@ import type { Clock } from '../../../../messaging/ports.ts';
 import { isRunning, statOf } from '../../../../messaging/system/process-state.ts';
 
 /** The flag of a listening socket in /proc/net/unix. */
-const LISTENS = '00010000';
+const LISTENING_FLAG = '00010000';
 const SYSTEM_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
 /** Returns PATH plus the system directories that a user's PATH may lack. */
@@ -61,8 +61,8 @@ export function shimsOf(socket: string): number[] {
 
 /** Returns the task ID of a shim, which is the ID of its sandbox. */
 export function shimTask(pid: number): string | undefined {
-  const words = commandLine(pid);
-  return words.includes('-id') ? words[words.indexOf('-id') + 1] : undefined;
+  const args = commandLine(pid);
+  return args.includes('-id') ? args[args.indexOf('-id') + 1] : undefined;
 }
 
 /** Returns the given processes and their descendants. A shim is the subreaper of its containers' orphans. */
@@ -91,24 +91,24 @@ export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Polls until `condition` is true. Returns false after `withinMs`. */
-export async function holdsWithin(
+/** Polls until `condition` is true. Returns false after `timeoutMs`. */
+export async function pollUntilTrue(
   clock: Clock,
-  withinMs: number,
+  timeoutMs: number,
   condition: () => boolean | Promise<boolean>,
 ): Promise<boolean> {
-  const end = clock.monotonic() + withinMs;
+  const deadline = clock.monotonic() + timeoutMs;
   while (!(await condition())) {
-    if (clock.monotonic() >= end) return false;
+    if (clock.monotonic() >= deadline) return false;
     await clock.sleep(20);
   }
   return true;
 }
 
-/** Kills the processes and waits until they have released their resources; false after `withinMs`. */
-export function killAndWait(pids: readonly number[], clock: Clock, withinMs: number): Promise<boolean> {
+/** Kills the processes and waits until they have released their resources; false after `timeoutMs`. */
+export function killAndWait(pids: readonly number[], clock: Clock, timeoutMs: number): Promise<boolean> {
   for (const pid of pids) signalProcess(pid, 'SIGKILL');
-  return holdsWithin(clock, withinMs, () => !pids.some(isRunning));
+  return pollUntilTrue(clock, timeoutMs, () => !pids.some(isRunning));
 }
 
 /** Returns the PID that listens on a Unix socket, or undefined if it cannot be determined. */
@@ -116,9 +116,9 @@ export function listenerOf(socket: string): number | undefined {
   const rows = readFileSync('/proc/net/unix', 'utf8')
     .split('\n')
     .map((line) => line.split(/\s+/));
-  const row = rows.find((columns) => columns[3] === LISTENS && columns[7] === realPath(socket));
+  const row = rows.find((columns) => columns[3] === LISTENING_FLAG && columns[7] === realPath(socket));
   const link = `socket:[${row?.[6]}]`;
-  return row && allProcesses().find((pid) => holds(pid, link));
+  return row && allProcesses().find((pid) => hasOpenFile(pid, link));
 }
 
 function realPath(file: string): string {
@@ -129,7 +129,7 @@ function realPath(file: string): string {
   }
 }
 
-function holds(pid: number, link: string): boolean {
+function hasOpenFile(pid: number, link: string): boolean {
   try {
     return readdirSync(`/proc/${pid}/fd`).some((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`) === link);
   } catch {

@@ -8,22 +8,22 @@ export interface ProgramResult {
   readonly stderr: string;
 }
 
-const RUN_WITHIN_MS = 30_000;
-const LARGEST_OUTPUT_BYTES = 64 * 1024 * 1024;
+const RUN_TIMEOUT_MS = 30_000;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 /** Never rejects. The exit code is 127 if the program is not found, and 137 if it was killed. */
 export function runProgram(
   program: string,
   args: readonly string[],
   input?: string,
-  withinMs = RUN_WITHIN_MS,
+  timeoutMs = RUN_TIMEOUT_MS,
 ): Promise<ProgramResult> {
   return new Promise((resolve) => {
     const env = { ...process.env, PATH: systemPath(), LC_ALL: 'C' };
     const bounds = {
-      timeout: withinMs,
+      timeout: timeoutMs,
       killSignal: 'SIGKILL',
-      maxBuffer: LARGEST_OUTPUT_BYTES,
+      maxBuffer: MAX_OUTPUT_BYTES,
     } as const;
     const child = execFile(program, [...args], { env, ...bounds }, (error, stdout, stderr) => {
       const code = error?.code;

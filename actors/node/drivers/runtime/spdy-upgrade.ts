@@ -4,15 +4,15 @@ import { request } from 'node:http';
 import { SpdyConnection } from '../../../../messaging/spdy/connection.ts';
 
 /** Short, because the runtime is local and responds from memory. */
-const UPGRADE_WITHIN_MS = 10_000;
-const LONGEST_ANSWER = 1_024;
+const UPGRADE_TIMEOUT_MS = 10_000;
+const MAX_ERROR_BODY_LENGTH = 1_024;
 
 /**
  * `protocol` is a subprotocol such as `v4.channel.k8s.io`. Rejects with an Error that includes the server's response.
  */
-export function upgrade(url: string, protocol: string, signal?: AbortSignal): Promise<SpdyConnection> {
+export function upgradeToSpdy(url: string, protocol: string, signal?: AbortSignal): Promise<SpdyConnection> {
   return new Promise((resolve, reject) => {
-    const asked = request(url, {
+    const upgradeRequest = request(url, {
       method: 'POST',
       headers: {
         Connection: 'Upgrade',
@@ -20,28 +20,28 @@ export function upgrade(url: string, protocol: string, signal?: AbortSignal): Pr
         'X-Stream-Protocol-Version': protocol,
         'Content-Length': 0,
       },
-      timeout: UPGRADE_WITHIN_MS,
+      timeout: UPGRADE_TIMEOUT_MS,
       signal,
       agent: false,
     });
-    const fail = (why: string) => reject(new Error(`the container runtime did not open the stream: ${why}`));
-    asked.on('upgrade', (_answer, socket, head) => {
-      asked.setTimeout(0);
+    const fail = (reason: string) => reject(new Error(`the container runtime did not open the stream: ${reason}`));
+    upgradeRequest.on('upgrade', (_response, socket, head) => {
+      upgradeRequest.setTimeout(0);
       socket.setNoDelay?.(true);
       socket.setTimeout?.(0);
       resolve(new SpdyConnection(socket, head));
     });
-    asked.on('response', (answer) => {
+    upgradeRequest.on('response', (response) => {
       let text = '';
-      answer.setEncoding('utf8');
-      answer.on('data', (piece: string) => {
-        if (text.length < LONGEST_ANSWER) text += piece;
+      response.setEncoding('utf8');
+      response.on('data', (chunk: string) => {
+        if (text.length < MAX_ERROR_BODY_LENGTH) text += chunk;
       });
-      answer.on('error', (error) => fail(error.message));
-      answer.on('end', () => fail(`${answer.statusCode} ${text.trim().slice(0, LONGEST_ANSWER)}`));
+      response.on('error', (error) => fail(error.message));
+      response.on('end', () => fail(`${response.statusCode} ${text.trim().slice(0, MAX_ERROR_BODY_LENGTH)}`));
     });
-    asked.on('timeout', () => asked.destroy(new Error(`no response within ${UPGRADE_WITHIN_MS} ms`)));
-    asked.on('error', (error) => fail(error.message));
-    asked.end();
+    upgradeRequest.on('timeout', () => upgradeRequest.destroy(new Error(`no response within ${UPGRADE_TIMEOUT_MS} ms`)));
+    upgradeRequest.on('error', (error) => fail(error.message));
+    upgradeRequest.end();
   });
 }

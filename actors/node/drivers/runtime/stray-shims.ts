@@ -5,7 +5,7 @@ import type { Clock } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { shimsOf, shimTask, signalProcess, withDescendants } from './processes.ts';
 
-export const STRAY_LOOK_MS = 300_000;
+export const STRAY_SHIM_CHECK_MS = 300_000;
 
 export interface StrayShimsOptions {
   readonly runtime: Pick<Runtime, 'listPodSandbox'>;
@@ -17,18 +17,18 @@ export interface StrayShimsOptions {
 }
 
 /** Checks periodically until `signal` is aborted. */
-export async function endStrayShims(options: StrayShimsOptions): Promise<void> {
-  const { runtime, socket, clock, signal, log, lookMs = STRAY_LOOK_MS } = options;
+export async function reapStrayShims(options: StrayShimsOptions): Promise<void> {
+  const { runtime, socket, clock, signal, log, lookMs: intervalMs = STRAY_SHIM_CHECK_MS } = options;
   let suspected: ReadonlySet<number> = new Set();
   while (!signal.aborted) {
-    await clock.sleep(lookMs, signal);
+    await clock.sleep(intervalMs, signal);
     if (signal.aborted) return;
-    const before = shimsOf(socket);
+    const shims = shimsOf(socket);
     const sandboxes = await runtime.listPodSandbox().catch(() => undefined);
     // Skip this check if the runtime does not respond.
     if (!sandboxes) continue;
     const names = new Set(sandboxes.map(({ id }) => id));
-    const strays = before.filter((pid) => !names.has(shimTask(pid) ?? ''));
+    const strays = shims.filter((pid) => !names.has(shimTask(pid) ?? ''));
     for (const pid of strays.filter((one) => suspected.has(one))) {
       log(`terminating shim ${pid}, which no longer has a sandbox`);
       for (const each of withDescendants([pid])) signalProcess(each, 'SIGKILL');

@@ -2,12 +2,12 @@
 // Limits are set as unit properties: systemd overwrites the files of its cgroups whenever it reloads.
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
+import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import type { SandboxConfig } from '../../ports/runtime-types.ts';
-import { groupPath } from './cgroup-path.ts';
+import { normalizeCgroupPath } from './cgroup-path.ts';
 import { cgroupFolders } from './cgroups.ts';
-import { PERIOD_MICROS, podCgroups, weightOf } from './pod-cgroups.ts';
+import { PERIOD_MICROS, podCgroups, cpuWeightOf } from './pod-cgroups.ts';
 import { type ProgramResult, runProgram } from './programs.ts';
 
 const MANAGER = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1', 'org.freedesktop.systemd1.Manager'];
@@ -16,7 +16,7 @@ const UNLIMITED = 2n ** 64n - 1n;
 
 /** `/troupe/pod1-2` becomes `/troupe.slice/troupe-pod1_2.slice`: a dash in a slice name means nesting. */
 export function slicePath(group: string): string {
-  const names = groupPath(group)
+  const names = normalizeCgroupPath(group)
     .split('/')
     .filter(Boolean)
     .map((name) => name.replace(/\W/g, '_'));
@@ -55,7 +55,7 @@ export function systemdCgroups(): Cgroups {
 }
 
 /** A transient unit leaves no file behind when it stops. systemctl cannot create one, hence busctl. */
-async function startSlice(unit: string, bounds: CgroupBounds): Promise<void> {
+async function startSlice(unit: string, bounds: CgroupLimits): Promise<void> {
   const call = (...args: string[]) => runProgram('busctl', ['call', ...MANAGER, ...args]);
   const properties = propertiesOf(bounds);
   const created = await call('StartTransientUnit', 'ssa(sv)a(sa(sv))', unit, 'replace', ...properties, '0');
@@ -70,11 +70,11 @@ async function startSlice(unit: string, bounds: CgroupBounds): Promise<void> {
 }
 
 /** An `a(sv)` array in busctl's notation. */
-function propertiesOf({ cpuShares, cpuQuotaMicros, memoryBytes, processes }: CgroupBounds): string[] {
+function propertiesOf({ cpuShares, cpuQuotaMicros, memoryBytes, processes }: CgroupLimits): string[] {
   // systemd stores the quota in whole percents, and would round it down on a reload.
   const percent = cpuQuotaMicros && Math.ceil((cpuQuotaMicros * 100) / PERIOD_MICROS);
   const entries = Object.entries({
-    CPUWeight: weightOf(cpuShares),
+    CPUWeight: cpuWeightOf(cpuShares),
     CPUQuotaPerSecUSec: percent && percent * 10_000,
     MemoryMax: memoryBytes,
     TasksMax: processes,

@@ -4,69 +4,69 @@
 import type { Clock } from '../../../../messaging/ports.ts';
 import { dialFailure, GRPC_FAILURES, HTTP_TIMEOUT, httpFailure } from '../../ports/probe-errors.ts';
 import {
-  type GrpcQuestion,
-  type HttpQuestion,
-  LONGEST_BODY_BYTES,
-  MOST_REDIRECTIONS,
-  type Place,
+  type GrpcProbeRequest,
+  type HttpProbeRequest,
+  MAX_PROBE_BODY_BYTES,
+  MAX_PROBE_REDIRECTS,
+  type ProbeDestination,
   type Prober,
 } from '../../ports/prober.ts';
 import type { SimulatedContainer } from './runtime-container.ts';
-import type { SimulatedAnswer, SimulatedQuestion } from './runtime-images.ts';
+import type { SimulatedProbeResponse, SimulatedProbeRequest } from './runtime-images.ts';
 
 /** Returns the running containers at an address. */
 export type Listeners = (host: string) => readonly SimulatedContainer[];
 
 /** A response, `late` for a timeout, or undefined for a refused connection. */
-type Reached = SimulatedAnswer | 'late' | undefined;
+type ProbeOutcome = SimulatedProbeResponse | 'late' | undefined;
 
 export function simulatedProber(clock: Clock, listeners: Listeners): Prober {
-  const reach = async ({ host, timeoutMs }: Place, question: SimulatedQuestion): Promise<Reached> => {
-    const answer = answerOf(listeners(host), question);
-    const takesMs = answer?.takesMs ?? 0;
+  const send = async ({ host, timeoutMs }: ProbeDestination, probe: SimulatedProbeRequest): Promise<ProbeOutcome> => {
+    const response = firstResponse(listeners(host), probe);
+    const takesMs = response?.takesMs ?? 0;
     if (takesMs > 0) await clock.sleep(Math.min(takesMs, timeoutMs));
-    return takesMs >= timeoutMs ? 'late' : answer;
+    return takesMs >= timeoutMs ? 'late' : response;
   };
   return {
-    async http(question) {
-      let now = question;
+    async http(probe) {
+      let current = probe;
       for (let hops = 0; ; hops += 1) {
-        const { port, path, scheme, headers } = now;
-        const answer = await reach(now, { way: 'http', port, path, scheme, headers });
-        if (answer === 'late') return { failure: httpFailure(now, HTTP_TIMEOUT) };
-        if (!answer) return { failure: httpFailure(now, dialFailure(now, 'ECONNREFUSED', '')) };
-        const { status = 200, body = '', location } = answer;
-        if (location === undefined) return { status, body: body.slice(0, LONGEST_BODY_BYTES) };
-        if (hops >= MOST_REDIRECTIONS) return { failure: httpFailure(now, 'stopped after 10 redirects') };
-        now = { ...now, path: location } satisfies HttpQuestion;
+        const { port, path, scheme, headers } = current;
+        const response = await send(current, { way: 'http', port, path, scheme, headers });
+        if (response === 'late') return { failure: httpFailure(current, HTTP_TIMEOUT) };
+        if (!response) return { failure: httpFailure(current, dialFailure(current, 'ECONNREFUSED', '')) };
+        const { status = 200, body = '', location } = response;
+        if (location === undefined) return { status, body: body.slice(0, MAX_PROBE_BODY_BYTES) };
+        if (hops >= MAX_PROBE_REDIRECTS) return { failure: httpFailure(current, 'stopped after 10 redirects') };
+        current = { ...current, path: location } satisfies HttpProbeRequest;
       }
     },
-    async tcp(place) {
-      const answer = await reach(place, { way: 'tcp', port: place.port });
-      if (answer === 'late') return { failure: dialFailure(place, 'ETIMEDOUT', '') };
-      return answer ? undefined : { failure: dialFailure(place, 'ECONNREFUSED', '') };
+    async tcp(target) {
+      const response = await send(target, { way: 'tcp', port: target.port });
+      if (response === 'late') return { failure: dialFailure(target, 'ETIMEDOUT', '') };
+      return response ? undefined : { failure: dialFailure(target, 'ECONNREFUSED', '') };
     },
-    async grpc(question: GrpcQuestion) {
-      const { port, service } = question;
-      const answer = await reach(question, { way: 'grpc', port, service });
-      if (answer === 'late') return { failure: GRPC_FAILURES.late(question) };
-      if (!answer) {
-        const why = dialFailure(question, 'ECONNREFUSED', '');
-        return { failure: GRPC_FAILURES.unreachable(question, why) };
+    async grpc(probe: GrpcProbeRequest) {
+      const { port, service } = probe;
+      const response = await send(probe, { way: 'grpc', port, service });
+      if (response === 'late') return { failure: GRPC_FAILURES.late(probe) };
+      if (!response) {
+        const reason = dialFailure(probe, 'ECONNREFUSED', '');
+        return { failure: GRPC_FAILURES.unreachable(probe, reason) };
       }
-      return { serving: answer.serving ?? 'SERVING' };
+      return { serving: response.serving ?? 'SERVING' };
     },
   };
 }
 
 /** Returns the response of the first container that listens on the port. */
-function answerOf(
+function firstResponse(
   containers: readonly SimulatedContainer[],
-  question: SimulatedQuestion,
-): SimulatedAnswer | undefined {
-  for (const { birth } of containers) {
-    const answer = birth.run.serve ? birth.run.serve(question) : {};
-    if (answer) return answer;
+  probe: SimulatedProbeRequest,
+): SimulatedProbeResponse | undefined {
+  for (const { definition } of containers) {
+    const response = definition.run.serve ? definition.run.serve(probe) : {};
+    if (response) return response;
   }
   return undefined;
 }

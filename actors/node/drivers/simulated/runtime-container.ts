@@ -15,7 +15,7 @@ const SIGTERM_EXIT_CODE = 143;
 const START_ERROR_EXIT_CODE = 128;
 const LOST_EXIT_CODE = 255;
 
-export interface ContainerBirth {
+export interface ContainerDefinition {
   readonly id: string;
   /** The unique name that the runtime reserves for the container. */
   readonly reserved: string;
@@ -30,7 +30,7 @@ export interface ContainerBirth {
 }
 
 export class SimulatedContainer {
-  readonly birth: ContainerBirth;
+  readonly definition: ContainerDefinition;
   readonly createdAt: number;
   state: ContainerState = 'created';
   startedAt = 0;
@@ -46,12 +46,12 @@ export class SimulatedContainer {
   #exitWaiters: (() => void)[] = [];
 
   constructor(
-    birth: ContainerBirth,
+    definition: ContainerDefinition,
     clock: Clock,
     onExit: (container: SimulatedContainer, reason: string) => void,
   ) {
-    this.birth = birth;
-    this.resources = birth.config.resources ?? {};
+    this.definition = definition;
+    this.resources = definition.config.resources ?? {};
     this.#clock = clock;
     this.#onExit = onExit;
     this.createdAt = clock.now();
@@ -62,14 +62,14 @@ export class SimulatedContainer {
   }
 
   start(pid: number): void {
-    const { exitAfterMs, exitCode, isOutOfMemory } = this.birth.run;
+    const { exitAfterMs, exitCode, isOutOfMemory } = this.definition.run;
     this.state = 'running';
     this.startedAt = this.#clock.now();
     this.#pid = pid;
     if (exitAfterMs === undefined) return;
     this.#timer = this.#clock.after(exitAfterMs, () => {
-      if (isOutOfMemory) this.end(SIGKILL_EXIT_CODE, 'OOMKilled');
-      else this.end(exitCode ?? 0);
+      if (isOutOfMemory) this.terminate(SIGKILL_EXIT_CODE, 'OOMKilled');
+      else this.terminate(exitCode ?? 0);
     });
   }
 
@@ -82,7 +82,7 @@ export class SimulatedContainer {
   }
 
   /** Exits immediately. Does nothing unless the container is running. */
-  end(exitCode: number, reason = exitCode === 0 ? 'Completed' : 'Error'): void {
+  terminate(exitCode: number, reason = exitCode === 0 ? 'Completed' : 'Error'): void {
     if (this.state !== 'running') return;
     this.#timer?.cancel();
     this.state = 'exited';
@@ -103,27 +103,27 @@ export class SimulatedContainer {
   }
 
   /** Simulates a power loss, after which the exit status is unknown. */
-  lose(): void {
-    this.end(LOST_EXIT_CODE, 'Unknown');
+  losePower(): void {
+    this.terminate(LOST_EXIT_CODE, 'Unknown');
   }
 
   /** Sends the stop signal, and SIGKILL after the grace period. Resolves when the container has exited. */
   async stop(graceSeconds: number): Promise<void> {
     if (this.state !== 'running') return;
-    const { ignoresTerm, termMs = 0, termExitCode = SIGTERM_EXIT_CODE } = this.birth.run;
+    const { ignoresTerm, termMs = 0, termExitCode = SIGTERM_EXIT_CODE } = this.definition.run;
     const graceMs = graceSeconds * 1_000;
-    if (graceMs <= 0) return this.end(SIGKILL_EXIT_CODE);
-    const heeds = ignoresTerm !== true && termMs <= graceMs;
-    const waitMs = heeds ? termMs : graceMs;
-    if (waitMs <= 0) return this.end(termExitCode);
+    if (graceMs <= 0) return this.terminate(SIGKILL_EXIT_CODE);
+    const exitsInTime = ignoresTerm !== true && termMs <= graceMs;
+    const waitMs = exitsInTime ? termMs : graceMs;
+    if (waitMs <= 0) return this.terminate(termExitCode);
     const exited = new Promise<void>((resolve) => this.#exitWaiters.push(resolve));
-    const timer = this.#clock.after(waitMs, () => this.end(heeds ? termExitCode : SIGKILL_EXIT_CODE));
+    const timer = this.#clock.after(waitMs, () => this.terminate(exitsInTime ? termExitCode : SIGKILL_EXIT_CODE));
     await exited;
     timer.cancel();
   }
 
   status(): ContainerStatus {
-    const { id, config, image, imageRef, logPath } = this.birth;
+    const { id, config, image, imageRef, logPath } = this.definition;
     return {
       id,
       name: config.name,

@@ -3,7 +3,7 @@
 import type { RuntimeEvent } from '../../ports/runtime.ts';
 
 /** A listener with a longer backlog loses its events and gets a `resync`. */
-const MOST_WAITING = 10_000;
+const MAX_BACKLOG = 10_000;
 
 interface Listener {
   waiting: RuntimeEvent[];
@@ -14,10 +14,10 @@ interface Listener {
 export class SimulatedEvents {
   readonly #listeners = new Set<Listener>();
 
-  /** If `isAway` is true, the runtime is down, and the first `resync` comes when it recovers. */
-  async *listen(signal: AbortSignal, isAway: boolean): AsyncGenerator<RuntimeEvent> {
+  /** If `isDown` is true, the runtime is down, and the first `resync` comes when it recovers. */
+  async *listen(signal: AbortSignal, isDown: boolean): AsyncGenerator<RuntimeEvent> {
     const listener: Listener = {
-      waiting: isAway ? [] : [{ type: 'resync' }],
+      waiting: isDown ? [] : [{ type: 'resync' }],
       wake: undefined,
       isClosed: false,
     };
@@ -41,9 +41,9 @@ export class SimulatedEvents {
     }
   }
 
-  tell(event: RuntimeEvent): void {
+  emit(event: RuntimeEvent): void {
     for (const listener of this.#listeners) {
-      if (listener.waiting.length >= MOST_WAITING) listener.waiting = [{ type: 'resync' }];
+      if (listener.waiting.length >= MAX_BACKLOG) listener.waiting = [{ type: 'resync' }];
       else listener.waiting.push(event);
       this.#wake(listener);
     }

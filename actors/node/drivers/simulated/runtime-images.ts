@@ -32,10 +32,10 @@ export interface SimulatedRun {
   /** The programs that serve forwarded connections, by port. */
   readonly ports?: Readonly<Record<number, SimulatedProgram>>;
   /** Responds to network probes. Undefined refuses the connection. Default: every probe succeeds. */
-  readonly serve?: (question: SimulatedQuestion) => SimulatedAnswer | undefined;
+  readonly serve?: (request: SimulatedProbeRequest) => SimulatedProbeResponse | undefined;
 }
 
-export interface SimulatedQuestion {
+export interface SimulatedProbeRequest {
   readonly way: 'http' | 'tcp' | 'grpc';
   readonly port: number;
   readonly path?: string;
@@ -44,7 +44,7 @@ export interface SimulatedQuestion {
   readonly service?: string;
 }
 
-export interface SimulatedAnswer {
+export interface SimulatedProbeResponse {
   /** The HTTP status. Default 200. */
   readonly status?: number;
   readonly body?: string;
@@ -134,7 +134,7 @@ export class SimulatedImages {
     this.#known.set(reference, image);
   }
 
-  described(reference: string): SimulatedImage {
+  descriptionOf(reference: string): SimulatedImage {
     return this.#known.get(reference) ?? this.#describe(reference);
   }
 
@@ -143,15 +143,15 @@ export class SimulatedImages {
     const present = this.#pulled.get(reference);
     if (present !== undefined) return present;
     const image: Image = {
-      id: `sha256:${digestOf(`config ${reference}`)}`,
+      id: `sha256:${fakeDigest(`config ${reference}`)}`,
       tags: reference.includes('@') ? [] : [reference],
       digests: [
         reference.includes('@')
           ? reference
-          : `${reference.replace(/:[^:/]*$/, '')}@sha256:${digestOf(reference)}`,
+          : `${reference.replace(/:[^:/]*$/, '')}@sha256:${fakeDigest(reference)}`,
       ],
-      sizeBytes: this.described(reference).sizeBytes ?? DEFAULT_SIZE_BYTES,
-      uid: this.described(reference).uid ?? IMAGE_UID,
+      sizeBytes: this.descriptionOf(reference).sizeBytes ?? DEFAULT_SIZE_BYTES,
+      uid: this.descriptionOf(reference).uid ?? IMAGE_UID,
       userName: '',
       isPinned: reference === SANDBOX_IMAGE,
     };
@@ -177,7 +177,7 @@ export class SimulatedImages {
 }
 
 /** Derives a fake digest of 64 hexadecimal digits from the text. It is not cryptographic. */
-function digestOf(text: string): string {
+function fakeDigest(text: string): string {
   let digits = '';
   for (let part = 0; part < 8; part += 1) {
     let hash = 0x811c9dc5 ^ part;

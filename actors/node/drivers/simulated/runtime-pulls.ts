@@ -10,7 +10,7 @@ type Pull = Parameters<Runtime['pullImage']>;
 const STEPS = 4;
 
 /** Reports progress and resolves when the download is complete. */
-export async function fetching(
+export async function simulateDownload(
   { pullMs = 0, sizeBytes = DEFAULT_SIZE_BYTES }: SimulatedImage,
   clock: Clock,
   onProgress: Pull[2],
@@ -23,7 +23,7 @@ export async function fetching(
 }
 
 /** Throws the registry or disk error that the image's description specifies, if any. */
-export function refuse(
+export function throwIfPullFails(
   reference: string,
   { exists = true, pullError, password }: SimulatedImage,
   auth: Pull[1],
@@ -34,9 +34,9 @@ export function refuse(
   if (kind !== undefined) throw simulatedError(kind, call, `${text}: ${kind}`);
   const resolving = `failed to resolve reference "${reference}"`;
   if (password !== undefined && auth?.password !== password) {
-    const what =
+    const reason =
       auth?.password === undefined ? 'no basic auth credentials' : 'unexpected status: 401 Unauthorized';
-    throw simulatedError('other', call, `${text}: ${resolving}: pull access denied: ${what}`);
+    throw simulatedError('other', call, `${text}: ${resolving}: pull access denied: ${reason}`);
   }
   if (!exists) throw simulatedError('imageNotFound', call, `${text}: ${resolving}: ${reference}: not found`);
 }

@@ -34,7 +34,7 @@ export interface StateOptions {
   readonly random: Random;
   readonly podCIDR: string;
   readonly images: SimulatedImages;
-  readonly tell: (event: RuntimeEvent) => void;
+  readonly emit: (event: RuntimeEvent) => void;
 }
 
 const FIRST_PID = 1_000;
@@ -70,10 +70,10 @@ export class SimulatedState {
   addSandbox(config: SandboxConfig): string {
     const call = 'RunPodSandbox';
     const reserved = `${config.name}_${config.namespace}_${config.uid}_${config.attempt}`;
-    this.#mustBeFree(call, reserved);
-    const isOnNode = config.namespaces?.network === 'node';
-    const ip = isOnNode ? undefined : this.#addresses.take();
-    if (ip === undefined && !isOnNode) {
+    this.#assertNameFree(call, reserved);
+    const isHostNetwork = config.namespaces?.network === 'node';
+    const ip = isHostNetwork ? undefined : this.#addresses.allocate();
+    if (ip === undefined && !isHostNetwork) {
       const text = `no IP addresses available in range set: ${this.#podCIDR}`;
       throw simulatedError('other', call, `failed to setup network for sandbox: ${text}`);
     }
@@ -82,22 +82,22 @@ export class SimulatedState {
     const pid = this.newPid();
     this.#sandboxes.set(id, { id, reserved, config, createdAt, containers: new Set(), ip, pid });
     this.#names.set(reserved, id);
-    this.#options.tell({ type: 'started', id, at: createdAt });
+    this.#options.emit({ type: 'started', id, at: createdAt });
     return id;
   }
 
   stopSandbox(id: string): void {
     const sandbox = this.#sandboxes.get(id);
     if (sandbox === undefined) return;
-    for (const container of sandbox.containers) container.end(SIGKILL_EXIT_CODE);
-    this.#endSandbox(sandbox);
+    for (const container of sandbox.containers) container.terminate(SIGKILL_EXIT_CODE);
+    this.#terminateSandbox(sandbox);
   }
 
   removeSandbox(id: string): void {
     const sandbox = this.#sandboxes.get(id);
     if (sandbox === undefined) return;
     this.stopSandbox(id);
-    for (const container of sandbox.containers) this.removeContainer(container.birth.id);
+    for (const container of sandbox.containers) this.removeContainer(container.definition.id);
     this.#sandboxes.delete(id);
     this.#names.delete(sandbox.reserved);
   }
@@ -110,15 +110,15 @@ export class SimulatedState {
     }
     const { name, namespace, uid, logDirectory } = sandbox.config;
     const reserved = `${config.name}_${name}_${namespace}_${uid}_${config.attempt}`;
-    this.#mustBeFree(call, reserved);
+    this.#assertNameFree(call, reserved);
     const { images, clock } = this.#options;
     const image = images.find(config.image);
     if (image === undefined) {
       throw simulatedError('imageNotFound', call, `failed to resolve image "${config.image}": not found`);
     }
     const reference = image.tags[0] ?? image.digests[0]!;
-    const { run = {} } = images.described(reference);
-    const birth = {
+    const { run = {} } = images.descriptionOf(reference);
+    const definition = {
       id: this.#newId(),
       reserved,
       sandboxId,
@@ -128,18 +128,18 @@ export class SimulatedState {
       logPath: config.logPath ? `${logDirectory}/${config.logPath}` : '',
       run: typeof run === 'function' ? run(config) : run,
     };
-    const container = new SimulatedContainer(birth, clock, this.#exited);
-    this.#containers.set(birth.id, container);
+    const container = new SimulatedContainer(definition, clock, this.#exited);
+    this.#containers.set(definition.id, container);
     sandbox.containers.add(container);
-    this.#names.set(reserved, birth.id);
-    return birth.id;
+    this.#names.set(reserved, definition.id);
+    return definition.id;
   }
 
   removeContainer(id: string): void {
     const container = this.#containers.get(id);
     if (container === undefined) return;
-    container.end(SIGKILL_EXIT_CODE);
-    const { sandboxId, reserved } = container.birth;
+    container.terminate(SIGKILL_EXIT_CODE);
+    const { sandboxId, reserved } = container.definition;
     this.#containers.delete(id);
     this.#sandboxes.get(sandboxId)?.containers.delete(container);
     this.#names.delete(reserved);
@@ -147,8 +147,8 @@ export class SimulatedState {
 
   /** Stops everything, and leaves the containers with an unknown exit status. */
   losePower(): void {
-    for (const container of this.#containers.values()) container.lose();
-    for (const sandbox of this.#sandboxes.values()) this.#endSandbox(sandbox);
+    for (const container of this.#containers.values()) container.losePower();
+    for (const sandbox of this.#sandboxes.values()) this.#terminateSandbox(sandbox);
   }
 
   find(id: string): SimulatedContainer | undefined {
@@ -175,7 +175,7 @@ export class SimulatedState {
     if (container.state !== 'created') {
       throw simulatedError('other', call, `container is in CONTAINER_${container.state.toUpperCase()} state`);
     }
-    const { sandboxId } = container.birth;
+    const { sandboxId } = container.definition;
     if (this.#sandboxes.get(sandboxId)?.pid !== undefined) return container;
     throw simulatedError('other', call, `sandbox container "${sandboxId}" is not running`);
   }
@@ -188,8 +188,8 @@ export class SimulatedState {
   }
 
   sandboxes(filter: SandboxFilter): Sandbox[] {
-    return narrowed(this.#sandboxes, filter.id)
-      .map(described)
+    return selectById(this.#sandboxes, filter.id)
+      .map(summarize)
       .filter((sandbox) => filter.state === undefined || sandbox.state === filter.state)
       .filter((sandbox) => hasLabels(sandbox.labels, filter.labels));
   }
@@ -198,20 +198,20 @@ export class SimulatedState {
   listeners(host: string): SimulatedContainer[] {
     const all = [...this.#sandboxes.values()];
     const own = all.filter(({ ip }) => ip === host);
-    const there = own.length > 0 ? own : all.filter(({ config }) => config.namespaces?.network === 'node');
-    return there.flatMap(({ containers }) => [...containers]).filter(({ state }) => state === 'running');
+    const matching = own.length > 0 ? own : all.filter(({ config }) => config.namespaces?.network === 'node');
+    return matching.flatMap(({ containers }) => [...containers]).filter(({ state }) => state === 'running');
   }
 
   containers(filter: ContainerFilter): SimulatedContainer[] {
-    const among =
+    const candidates =
       filter.sandboxId === undefined
-        ? narrowed(this.#containers, filter.id)
+        ? selectById(this.#containers, filter.id)
         : [...(this.#sandboxes.get(filter.sandboxId)?.containers ?? [])];
-    return among.filter(
-      ({ birth, state }) =>
-        (filter.id === undefined || birth.id === filter.id) &&
+    return candidates.filter(
+      ({ definition, state }) =>
+        (filter.id === undefined || definition.id === filter.id) &&
         (filter.state === undefined || state === filter.state) &&
-        hasLabels(birth.config.labels ?? {}, filter.labels),
+        hasLabels(definition.config.labels ?? {}, filter.labels),
     );
   }
 
@@ -221,22 +221,22 @@ export class SimulatedState {
   }
 
   readonly #exited = (container: SimulatedContainer, reason: string): void => {
-    const { id } = container.birth;
+    const { id } = container.definition;
     const at = this.#options.clock.now();
-    if (reason === 'OOMKilled') this.#options.tell({ type: 'oom', id, at });
-    this.#options.tell({ type: 'exited', id, at, exitCode: container.exitCode });
+    if (reason === 'OOMKilled') this.#options.emit({ type: 'oom', id, at });
+    this.#options.emit({ type: 'exited', id, at, exitCode: container.exitCode });
   };
 
-  #endSandbox(sandbox: SimulatedSandbox): void {
+  #terminateSandbox(sandbox: SimulatedSandbox): void {
     if (sandbox.pid === undefined) return;
-    if (sandbox.ip !== undefined) this.#addresses.give(sandbox.ip);
+    if (sandbox.ip !== undefined) this.#addresses.release(sandbox.ip);
     sandbox.ip = undefined;
     sandbox.pid = undefined;
     const at = this.#options.clock.now();
-    this.#options.tell({ type: 'exited', id: sandbox.id, at, exitCode: SIGKILL_EXIT_CODE });
+    this.#options.emit({ type: 'exited', id: sandbox.id, at, exitCode: SIGKILL_EXIT_CODE });
   }
 
-  #mustBeFree(call: string, name: string): void {
+  #assertNameFree(call: string, name: string): void {
     const owner = this.#names.get(name);
     if (owner === undefined) return;
     const text = `failed to reserve name "${name}": name "${name}" is reserved for "${owner}"`;
@@ -249,11 +249,11 @@ export class SimulatedState {
   }
 }
 
-export function statusOf(sandbox: SimulatedSandbox): SandboxStatus {
+export function sandboxStatusOf(sandbox: SimulatedSandbox): SandboxStatus {
   const { config, ip, pid } = sandbox;
   const hasOwnNetwork = config.namespaces?.network !== 'node' && pid !== undefined;
   return {
-    ...described(sandbox),
+    ...summarize(sandbox),
     ip,
     additionalIPs: [],
     netns: hasOwnNetwork ? `/proc/${pid}/ns/net` : undefined,
@@ -262,19 +262,19 @@ export function statusOf(sandbox: SimulatedSandbox): SandboxStatus {
   };
 }
 
-function described(sandbox: SimulatedSandbox): Sandbox {
+function summarize(sandbox: SimulatedSandbox): Sandbox {
   const { id, config, createdAt, pid } = sandbox;
   const { name, namespace, uid, attempt, labels = {}, annotations = {} } = config;
   const state = pid === undefined ? 'notReady' : 'ready';
   return { id, name, namespace, uid, attempt, state, createdAt, labels, annotations };
 }
 
-function narrowed<T>(all: ReadonlyMap<string, T>, id: string | undefined): T[] {
+function selectById<T>(all: ReadonlyMap<string, T>, id: string | undefined): T[] {
   if (id === undefined) return [...all.values()];
   const found = all.get(id);
   return found === undefined ? [] : [found];
 }
 
-function hasLabels(labels: Labels, wanted: Labels | undefined): boolean {
-  return wanted === undefined || Object.entries(wanted).every(([key, value]) => labels[key] === value);
+function hasLabels(labels: Labels, selector: Labels | undefined): boolean {
+  return selector === undefined || Object.entries(selector).every(([key, value]) => labels[key] === value);
 }

@@ -18,7 +18,7 @@ export function statsOf(container: SimulatedContainer, at: number): ContainerSta
     memoryWorkingSetBytes: MEBIBYTE,
     memoryUsageBytes: MEBIBYTE,
     memoryRssBytes: MEBIBYTE,
-    writableBytes: container.birth.run.writableBytes ?? 0,
+    writableBytes: container.definition.run.writableBytes ?? 0,
     writableAt: at,
   };
 }

@@ -26,12 +26,12 @@ export type SimulatedProgram = (streams: ProgramStreams) => Promise<number>;
 const PIPE_BYTES = 64 * 1024;
 
 export function execIn(container: SimulatedContainer, { command, tty }: ExecRequest, clock: Clock): Process {
-  const script = container.birth.run.exec?.(command) ?? { exitCode: 0 };
+  const script = container.definition.run.exec?.(command) ?? { exitCode: 0 };
   return runProgram(programOf(script, clock), { tty, container, isAttached: false });
 }
 
 export function attachTo(container: SimulatedContainer, tty: boolean): Process {
-  return runProgram(container.birth.run.attached ?? forEver, { tty, container, isAttached: true });
+  return runProgram(container.definition.run.attached ?? runUntilKilled, { tty, container, isAttached: true });
 }
 
 /** Builds a program with the same output and exit code as an `execSync` of the script. */
@@ -46,20 +46,20 @@ function programOf(script: SimulatedExec, clock: Clock): SimulatedProgram {
 }
 
 /** Produces no output and runs until it is killed. */
-const forEver: SimulatedProgram = ({ signal }) =>
+const runUntilKilled: SimulatedProgram = ({ signal }) =>
   new Promise((resolve) => signal.addEventListener('abort', () => resolve(SIGKILL_EXIT_CODE)));
 
 class Pipe implements AsyncIterable<Uint8Array> {
-  private pieces: Uint8Array[] = [];
+  private chunks: Uint8Array[] = [];
   private bytes = 0;
   private isClosed = false;
   private readonly wakes = new Set<() => void>();
 
-  async write(piece: Uint8Array): Promise<void> {
+  async write(chunk: Uint8Array): Promise<void> {
     while (this.bytes >= PIPE_BYTES && !this.isClosed) await this.changed();
     if (this.isClosed) return;
-    this.pieces.push(piece.slice());
-    this.bytes += piece.length;
+    this.chunks.push(chunk.slice());
+    this.bytes += chunk.length;
     this.wake();
   }
 
@@ -70,11 +70,11 @@ class Pipe implements AsyncIterable<Uint8Array> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     for (;;) {
-      const piece = this.pieces.shift();
-      if (piece) {
-        this.bytes -= piece.length;
+      const chunk = this.chunks.shift();
+      if (chunk) {
+        this.bytes -= chunk.length;
         this.wake();
-        yield piece;
+        yield chunk;
       } else if (this.isClosed) {
         return;
       } else {
@@ -136,7 +136,7 @@ function runProgram(program: SimulatedProgram, { tty, container, isAttached }: R
     endInput: async () => stdin.close(),
     resize(next) {
       size = next;
-      for (const tell of resizes) tell();
+      for (const notify of resizes) notify();
       resizes.clear();
     },
     close: () => killed.abort(),
@@ -145,7 +145,7 @@ function runProgram(program: SimulatedProgram, { tty, container, isAttached }: R
 
 /** Connects to the container that listens on the port. */
 export function connectTo(containers: readonly SimulatedContainer[], port: number): Connection {
-  const listens = (one: SimulatedContainer) => one.state === 'running' && one.birth.run.ports?.[port];
+  const listens = (one: SimulatedContainer) => one.state === 'running' && one.definition.run.ports?.[port];
   const container = containers.find(listens);
   if (!container) {
     const text = `failed to connect to localhost:${port}: dial tcp4 127.0.0.1:${port}: connect: connection refused`;
@@ -159,12 +159,12 @@ export function connectTo(containers: readonly SimulatedContainer[], port: numbe
       close: () => {},
     };
   }
-  const program = container.birth.run.ports![port]!;
+  const program = container.definition.run.ports![port]!;
   const run = runProgram(program, { tty: false, container, isAttached: false });
-  const over = () => {};
+  const ignore = () => {};
   return {
     output: run.stdout,
-    failed: run.exited.then(over, over),
+    failed: run.exited.then(ignore, ignore),
     write: run.write,
     end: run.endInput,
     close: run.close,

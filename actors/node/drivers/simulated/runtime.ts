@@ -28,8 +28,8 @@ import { simulatedError } from './runtime-errors.ts';
 import { SimulatedEvents } from './runtime-events.ts';
 import { imageReference, SANDBOX_IMAGE, type SimulatedImage, SimulatedImages } from './runtime-images.ts';
 import type { RuntimeCall, SimulatedFault, SimulatedRuntimeOptions } from './runtime-options.ts';
-import { fetching, refuse } from './runtime-pulls.ts';
-import { SimulatedState, statusOf } from './runtime-state.ts';
+import { simulateDownload, throwIfPullFails } from './runtime-pulls.ts';
+import { SimulatedState, sandboxStatusOf } from './runtime-state.ts';
 import { statsOf } from './runtime-stats.ts';
 import { attachTo, connectTo, execIn } from './runtime-streams.ts';
 
@@ -43,7 +43,7 @@ export class SimulatedRuntime implements Runtime {
   readonly #images: SimulatedImages;
   readonly #events = new SimulatedEvents();
   readonly #state: SimulatedState;
-  #isAway = false;
+  #isDown = false;
 
   constructor(options: SimulatedRuntimeOptions) {
     const { clock, random, podCIDR } = options;
@@ -56,7 +56,7 @@ export class SimulatedRuntime implements Runtime {
       random,
       podCIDR,
       images,
-      tell: (event) => this.#tell(event),
+      emit: (event) => this.#emit(event),
     });
     this.prober = simulatedProber(clock, (host) => this.#state.listeners(host));
   }
@@ -68,26 +68,26 @@ export class SimulatedRuntime implements Runtime {
 
   /** Fails every later call with `unavailable`. Containers keep running. */
   kill(): void {
-    this.#isAway = true;
+    this.#isDown = true;
   }
 
   /** Restores service, and emits `resync` so that listeners relist. */
   revive(): void {
-    if (!this.#isAway) return;
-    this.#isAway = false;
-    this.#tell({ type: 'resync' });
+    if (!this.#isDown) return;
+    this.#isDown = false;
+    this.#emit({ type: 'resync' });
   }
 
   /** Simulates a power loss and reboot: sandboxes become not ready, and containers exit with 255. */
   losePower(): void {
-    this.#isAway = true;
+    this.#isDown = true;
     this.#state.losePower();
     this.revive();
   }
 
   /** Makes a running container exit with this code. */
   exitContainer(id: string, exitCode: number): void {
-    this.#state.container(id, 'exitContainer').end(exitCode);
+    this.#state.container(id, 'exitContainer').terminate(exitCode);
   }
 
   /** The running containers, without the latency and faults of a call. */
@@ -97,7 +97,7 @@ export class SimulatedRuntime implements Runtime {
 
   /** Returns the container's mounts. */
   mountsOf(id: string): readonly Mount[] {
-    return this.#state.container(id, 'mountsOf').birth.config.mounts ?? [];
+    return this.#state.container(id, 'mountsOf').definition.config.mounts ?? [];
   }
 
   /** Changes an image's description. */
@@ -134,7 +134,7 @@ export class SimulatedRuntime implements Runtime {
   }
 
   podSandboxStatus(id: string): Promise<SandboxStatus> {
-    return this.#call('podSandboxStatus', id, () => statusOf(this.#state.sandbox(id, 'PodSandboxStatus')));
+    return this.#call('podSandboxStatus', id, () => sandboxStatusOf(this.#state.sandbox(id, 'PodSandboxStatus')));
   }
 
   listPodSandbox(filter: SandboxFilter = {}): Promise<Sandbox[]> {
@@ -149,16 +149,16 @@ export class SimulatedRuntime implements Runtime {
     return this.#call('startContainer', id, () => {
       const call = 'StartContainer';
       const container = this.#state.startable(id, call);
-      const { startError, log, writes = {} } = container.birth.run;
+      const { startError, log, writes = {} } = container.definition.run;
       if (startError !== undefined) {
         container.failToStart(startError);
         throw simulatedError('startError', call, startError);
       }
       container.start(this.#state.newPid());
       for (const line of log ?? []) this.#writeLog(container, line);
-      const { mounts = [] } = container.birth.config;
+      const { mounts = [] } = container.definition.config;
       for (const [path, text] of Object.entries(writes)) this.#options.writeFile?.(mounts, path, text);
-      this.#tell({ type: 'started', id, at: container.startedAt });
+      this.#emit({ type: 'started', id, at: container.startedAt });
     });
   }
 
@@ -175,7 +175,7 @@ export class SimulatedRuntime implements Runtime {
       this.#state.containers(filter).map((container) => {
         const { id, name, attempt, image, imageRef, state, createdAt, labels, annotations } =
           container.status();
-        const { sandboxId } = container.birth;
+        const { sandboxId } = container.definition;
         return { id, sandboxId, name, attempt, image, imageRef, state, createdAt, labels, annotations };
       }),
     );
@@ -196,7 +196,7 @@ export class SimulatedRuntime implements Runtime {
 
   reopenContainerLog(id: string): Promise<void> {
     return this.#call('reopenContainerLog', id, () => {
-      const { logPath } = this.#state.running(id, 'ReopenContainerLog').birth;
+      const { logPath } = this.#state.running(id, 'ReopenContainerLog').definition;
       if (logPath !== '') this.#options.writeLog?.(logPath, '');
     });
   }
@@ -205,12 +205,12 @@ export class SimulatedRuntime implements Runtime {
     ...[id, command, timeoutSeconds]: Parameters<Runtime['execSync']>
   ): ReturnType<Runtime['execSync']> {
     return this.#call('execSync', id, async () => {
-      const { exec } = this.#state.running(id, 'ExecSync').birth.run;
+      const { exec } = this.#state.running(id, 'ExecSync').definition.run;
       const result = exec?.(command) ?? { exitCode: 0 };
-      const boundMs = timeoutSeconds > 0 ? timeoutSeconds * 1_000 : Number.POSITIVE_INFINITY;
+      const timeoutMs = timeoutSeconds > 0 ? timeoutSeconds * 1_000 : Number.POSITIVE_INFINITY;
       const takesMs = result.takesMs ?? 0;
-      if (takesMs > 0) await this.#clock.sleep(Math.min(takesMs, boundMs));
-      if (takesMs > boundMs) {
+      if (takesMs > 0) await this.#clock.sleep(Math.min(takesMs, timeoutMs));
+      if (takesMs > timeoutMs) {
         throw simulatedError(
           'timeout',
           'ExecSync',
@@ -273,10 +273,10 @@ export class SimulatedRuntime implements Runtime {
         const text = `failed to parse image reference "${image}": invalid reference format`;
         throw simulatedError('invalidImageName', call, text);
       }
-      const described = this.#images.described(reference);
-      await fetching(described, this.#clock, onProgress);
-      if (this.#isAway) throw this.#unavailable(call);
-      refuse(reference, described, auth);
+      const description = this.#images.descriptionOf(reference);
+      await simulateDownload(description, this.#clock, onProgress);
+      if (this.#isDown) throw this.#unavailable(call);
+      throwIfPullFails(reference, description, auth);
       return this.#images.add(reference).id;
     });
   }
@@ -294,7 +294,7 @@ export class SimulatedRuntime implements Runtime {
   }
 
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
-    return this.#events.listen(signal, this.#isAway);
+    return this.#events.listen(signal, this.#isDown);
   }
 
   /** Closes the event streams. Containers keep running for the next agent. */
@@ -305,12 +305,12 @@ export class SimulatedRuntime implements Runtime {
   /** Wraps every call: checks availability, applies faults and latency, then runs the work. */
   async #call<T>(call: RuntimeCall, subject: string, work: () => T | Promise<T>): Promise<T> {
     const name = call[0]!.toUpperCase() + call.slice(1);
-    if (this.#isAway) throw this.#unavailable(name);
+    if (this.#isDown) throw this.#unavailable(name);
     const fault = this.#options.fault?.(call, subject);
     const isError = fault instanceof Error;
     const delayMs = (this.#options.latencyMs?.[call] ?? 0) + (isError ? 0 : (fault?.delayMs ?? 0));
     if (delayMs > 0) await this.#clock.sleep(delayMs);
-    if (this.#isAway) throw this.#unavailable(name);
+    if (this.#isDown) throw this.#unavailable(name);
     if (isError) throw fault;
     const result = await work();
     if (fault?.lostAnswer) throw this.#unavailable(name);
@@ -321,13 +321,13 @@ export class SimulatedRuntime implements Runtime {
     return simulatedError('unavailable', call, 'connection error: the runtime is not responding');
   }
 
-  #tell(event: RuntimeEvent): void {
+  #emit(event: RuntimeEvent): void {
     this.#options.onEvent?.(event);
-    if (!this.#isAway) this.#events.tell(event);
+    if (!this.#isDown) this.#events.emit(event);
   }
 
   #writeLog(container: SimulatedContainer, text: string): void {
-    const { logPath } = container.birth;
+    const { logPath } = container.definition;
     const line = `${preciseTimestamp(this.#clock.now())} stdout F ${text}\n`;
     if (logPath !== '') this.#options.writeLog?.(logPath, line);
   }

@@ -2,8 +2,8 @@
 // volumes and, like a disk, outlive the agent and its pods. It requires the same order of steps as the real adapter.
 
 import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
-import { LOCAL_PATH, LOOP, ON_THIS_NODE } from '../../ports/storage.ts';
-import { checkOrder, missingPath, unknownDriver, unknownProvisioner } from '../../ports/storage-rules.ts';
+import { LOCAL_PATH, LOOP, BUILT_IN_TOPOLOGY_KEYS } from '../../ports/storage.ts';
+import { checkProvisionRequest, missingPath, unknownDriver, unknownProvisioner } from '../../ports/storage-rules.ts';
 import { directoryMode } from '../../ports/volume-ownership.ts';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
@@ -14,7 +14,7 @@ const ROOT = '/memory/persistent';
 export class MemoryStorage implements Storage {
   readonly provisioners = [LOCAL_PATH, LOOP];
   readonly topology = {};
-  readonly topologyKeys = ON_THIS_NODE;
+  readonly topologyKeys = BUILT_IN_TOPOLOGY_KEYS;
   private readonly volumes: MemoryVolumes;
 
   constructor(volumes: MemoryVolumes) {
@@ -27,11 +27,11 @@ export class MemoryStorage implements Storage {
 
   readSecretsFrom(): void {}
 
-  async provision(order: Parameters<Storage['provision']>[0]) {
-    const { provisioner, sizeBytes, volumeMode } = order;
-    this.checkServed(provisioner);
-    checkOrder(order);
-    const path = pathOf(order);
+  async provision(request: Parameters<Storage['provision']>[0]) {
+    const { provisioner, sizeBytes, volumeMode } = request;
+    this.checkProvisioner(provisioner);
+    checkProvisionRequest(request);
+    const path = pathOf(request);
     const isSized = provisioner === LOOP;
     if (!this.tree.raw(path)) {
       const directory = { kind: 'directory', mode: isSized ? 0o755 : 0o777, group: 0 } as const;
@@ -41,20 +41,20 @@ export class MemoryStorage implements Storage {
     return { done: true as const, capacityBytes: sizeBytes, source: { local: { path } }, isOnNode: true };
   }
 
-  async unprovision(order: Parameters<Storage['unprovision']>[0]): Promise<void> {
-    this.checkServed(order.provisioner);
-    this.tree.remove(pathOf(order));
+  async unprovision(request: Parameters<Storage['unprovision']>[0]): Promise<void> {
+    this.checkProvisioner(request.provisioner);
+    this.tree.remove(pathOf(request));
   }
 
-  async expand(order: Parameters<Storage['expand']>[0]) {
-    this.checkServed(order.provisioner);
-    const path = pathOf(order);
+  async expand(request: Parameters<Storage['expand']>[0]) {
+    this.checkProvisioner(request.provisioner);
+    const path = pathOf(request);
     const found = this.tree.raw(path);
     if (!found) throw missingPath(path);
     if (found.kind === 'directory' && found.limitBytes !== undefined) {
-      this.tree.put(path, { ...found, limitBytes: Math.max(found.limitBytes, order.sizeBytes) });
+      this.tree.put(path, { ...found, limitBytes: Math.max(found.limitBytes, request.sizeBytes) });
     }
-    return { done: true as const, capacityBytes: order.sizeBytes };
+    return { done: true as const, capacityBytes: request.sizeBytes };
   }
 
   async snapshot({ driver }: { driver: string }): Promise<never> {
@@ -72,7 +72,7 @@ export class MemoryStorage implements Storage {
   async takeFrom(): Promise<void> {}
 
   async stage({ name, source }: MachineVolume): Promise<void> {
-    const path = this.placeOf(source);
+    const path = this.sourcePathOf(source);
     const type = source.hostPath && ((source.hostPath.type || 'DirectoryOrCreate') as HostPathType);
     if (type && !(type === 'DirectoryOrCreate' && this.tree.at(path)))
       await this.volumes.checkHostPath(path, type);
@@ -86,13 +86,13 @@ export class MemoryStorage implements Storage {
     { group, isReadOnly }: VolumeUse,
   ): Promise<void> {
     if (!this.isStaged(name)) throw new Error(`volume ${name} is not staged`);
-    const place = this.placeOf(source);
-    const found = this.tree.at(place);
-    if (!found) throw missingPath(place);
+    const sourcePath = this.sourcePathOf(source);
+    const found = this.tree.at(sourcePath);
+    if (!found) throw missingPath(sourcePath);
     if (found.kind === 'directory' && group !== undefined && !isReadOnly) {
-      this.tree.put(place, { ...found, group, mode: directoryMode(found.mode, group) });
+      this.tree.put(sourcePath, { ...found, group, mode: directoryMode(found.mode, group) });
     }
-    this.tree.mount(this.volumes.absolute(path), place);
+    this.tree.mount(this.volumes.absolute(path), sourcePath);
   }
 
   async isPublished(path: string): Promise<boolean> {
@@ -108,8 +108,8 @@ export class MemoryStorage implements Storage {
   }
 
   async unstage({ name, source }: MachineVolume): Promise<void> {
-    const place = this.placeOf(source);
-    const user = this.tree.mountsOf(place).find((point) => point !== this.stagedAt(name));
+    const sourcePath = this.sourcePathOf(source);
+    const user = this.tree.mountsOf(sourcePath).find((point) => point !== this.stagedAt(name));
     if (this.isStaged(name) && user !== undefined) {
       throw new Error(`volume ${name} is still in use at ${user}`);
     }
@@ -130,11 +130,11 @@ export class MemoryStorage implements Storage {
     return this.tree.mountPoints().includes(this.stagedAt(name));
   }
 
-  private checkServed(provisioner: string): void {
+  private checkProvisioner(provisioner: string): void {
     if (!this.provisioners.includes(provisioner)) throw unknownProvisioner(provisioner);
   }
 
-  private placeOf({ local, hostPath }: MachineVolume['source']): string {
+  private sourcePathOf({ local, hostPath }: MachineVolume['source']): string {
     const path = (local ?? hostPath)?.path;
     if (typeof path === 'string') return path;
     throw new VolumeProblem('this node simulates volumes and supports only the types local and hostPath');

@@ -5,7 +5,7 @@ import { VolumeProblem } from '../../ports/volumes.ts';
 import { runProgram } from '../runtime/programs.ts';
 
 /** Creating or checking a file system is slow on a large or slow disk. */
-const FORMAT_WITHIN_MS = 600_000;
+const FORMAT_TIMEOUT_MS = 600_000;
 const SUPERBLOCK_OFFSET = 1_024;
 const EXT_MAGIC = 0xef53;
 const XFS_MAGIC = 'XFSB';
@@ -13,18 +13,18 @@ const XFS_MAGIC = 'XFSB';
 const BLOCK_BYTES = 65_536;
 const NOT_FOUND = 127;
 
-const MAKERS: Readonly<Record<string, readonly string[]>> = {
+const MKFS_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   // Reserve no blocks for root, and initialize the inode tables lazily.
   ext4: ['-q', '-F', '-m', '0', '-E', 'lazy_itable_init=1'],
   xfs: ['-q', '-f'],
 };
 
 /** Errors: VolumeProblem if this machine cannot create the file system type, or the size is invalid for it. */
-export async function format(path: string, fsType: string): Promise<void> {
-  const options = MAKERS[fsType];
+export async function formatFileSystem(path: string, fsType: string): Promise<void> {
+  const options = MKFS_OPTIONS[fsType];
   if (!options) throw new VolumeProblem(`${fsType}: this node cannot create that file system type`);
   const program = `mkfs.${fsType}`;
-  const { exitCode, stderr } = await runProgram(program, [...options, path], undefined, FORMAT_WITHIN_MS);
+  const { exitCode, stderr } = await runProgram(program, [...options, path], undefined, FORMAT_TIMEOUT_MS);
   if (exitCode === 0) return;
   if (exitCode === NOT_FOUND) throw new VolumeProblem(`${program} is not installed on this machine`);
   // The first line has the error, such as a size that is too small. The rest is usage text.
@@ -32,51 +32,51 @@ export async function format(path: string, fsType: string): Promise<void> {
 }
 
 /** Repairs an unmounted ext file system and grows it to the size of its image. Ignores other file system types. */
-export async function checkFiles(path: string): Promise<void> {
-  const sizeBytes = extSizeBytes(await startOf(path));
+export async function checkFileSystem(path: string): Promise<void> {
+  const sizeBytes = extSizeBytes(await readHeader(path));
   if (sizeBytes === undefined) return;
-  const isShort = sizeBytes + BLOCK_BYTES < (await stat(path)).size;
-  const args = isShort ? ['-f', '-p', path] : ['-p', path];
-  const { exitCode, stdout, stderr } = await runProgram('e2fsck', args, undefined, FORMAT_WITHIN_MS);
+  const needsResize = sizeBytes + BLOCK_BYTES < (await stat(path)).size;
+  const args = needsResize ? ['-f', '-p', path] : ['-p', path];
+  const { exitCode, stdout, stderr } = await runProgram('e2fsck', args, undefined, FORMAT_TIMEOUT_MS);
   // Exit code 1 means that errors were corrected.
   if (exitCode > 1) {
-    const trouble = (stderr || stdout).trim();
-    throw new VolumeProblem(`e2fsck found errors in ${path} that it could not repair: ${trouble}`);
+    const reason = (stderr || stdout).trim();
+    throw new VolumeProblem(`e2fsck found errors in ${path} that it could not repair: ${reason}`);
   }
-  if (isShort) await succeed('resize2fs', [path]);
+  if (needsResize) await runOrThrow('resize2fs', [path]);
 }
 
 /** Grows a mounted file system to the size of its device. Returns false if the kernel refuses. */
-export async function growFiles(device: string): Promise<boolean> {
-  const start = await startOf(device);
-  const isXfs = start.toString('latin1', 0, XFS_MAGIC.length) === XFS_MAGIC;
-  if (!isXfs && extSizeBytes(start) === undefined) return true;
+export async function growFileSystem(device: string): Promise<boolean> {
+  const header = await readHeader(device);
+  const isXfs = header.toString('latin1', 0, XFS_MAGIC.length) === XFS_MAGIC;
+  if (!isXfs && extSizeBytes(header) === undefined) return true;
   const program = isXfs ? 'xfs_growfs' : 'resize2fs';
-  const { exitCode } = await runProgram(program, [device], undefined, FORMAT_WITHIN_MS);
+  const { exitCode } = await runProgram(program, [device], undefined, FORMAT_TIMEOUT_MS);
   return exitCode === 0;
 }
 
-async function startOf(path: string): Promise<Buffer> {
+async function readHeader(path: string): Promise<Buffer> {
   const file = await open(path, 'r');
   try {
-    const start = Buffer.alloc(2 * SUPERBLOCK_OFFSET);
-    await file.read(start, 0, start.length, 0);
-    return start;
+    const header = Buffer.alloc(2 * SUPERBLOCK_OFFSET);
+    await file.read(header, 0, header.length, 0);
+    return header;
   } finally {
     await file.close();
   }
 }
 
 /** Returns the file system's size from its superblock, or undefined unless it is ext2, ext3 or ext4. */
-function extSizeBytes(start: Buffer): number | undefined {
-  const block = start.subarray(SUPERBLOCK_OFFSET);
+function extSizeBytes(header: Buffer): number | undefined {
+  const block = header.subarray(SUPERBLOCK_OFFSET);
   if (block.readUInt16LE(56) !== EXT_MAGIC) return undefined;
   const blocks = block.readUInt32LE(4) + block.readUInt32LE(336) * 2 ** 32;
   return blocks * 1_024 * 2 ** block.readUInt32LE(24);
 }
 
-export async function succeed(program: string, args: readonly string[]): Promise<string> {
-  const { exitCode, stdout, stderr } = await runProgram(program, args, undefined, FORMAT_WITHIN_MS);
+export async function runOrThrow(program: string, args: readonly string[]): Promise<string> {
+  const { exitCode, stdout, stderr } = await runProgram(program, args, undefined, FORMAT_TIMEOUT_MS);
   if (exitCode === 0) return stdout;
   throw new Error(`${program} failed: ${stderr.trim() || `exit code ${exitCode}`}`);
 }

@@ -4,23 +4,23 @@ import { stat } from 'node:fs/promises';
 import { runProgram } from '../runtime/programs.ts';
 
 /** Allows for a volume with very many files. */
-const WITHIN_MS = 600_000;
-const SET_GROUP = 0o2000;
+const TIMEOUT_MS = 600_000;
+const SETGID_BIT = 0o2000;
 
-/** With `isKept`, does nothing if the root directory already belongs to the group. */
-export async function shareWith(group: number, directory: string, isKept: boolean): Promise<void> {
+/** With `onRootMismatch`, does nothing if the root directory already belongs to the group. */
+export async function applyFsGroup(group: number, directory: string, onRootMismatch: boolean): Promise<void> {
   const { gid, mode } = await stat(directory);
-  if (isKept && gid === group && (mode & SET_GROUP) !== 0) return;
+  if (onRootMismatch && gid === group && (mode & SETGID_BIT) !== 0) return;
   // Do not follow symbolic links or cross into other file systems.
-  const below = [directory, '-xdev', '-depth'];
-  const owned = ['-exec', 'chgrp', '--no-dereference', String(group), '{}', '+'];
+  const traversal = [directory, '-xdev', '-depth'];
+  const chgrp = ['-exec', 'chgrp', '--no-dereference', String(group), '{}', '+'];
   const directories = ['(', '-type', 'd', '-exec', 'chmod', 'g+rwxs', '{}', '+', ')'];
   const files = ['(', '-type', 'f', '-exec', 'chmod', 'g+rw', '{}', '+', ')'];
   const { exitCode, stderr } = await runProgram(
     'find',
-    [...below, ...owned, '(', ...directories, '-o', ...files, ')'],
+    [...traversal, ...chgrp, '(', ...directories, '-o', ...files, ')'],
     undefined,
-    WITHIN_MS,
+    TIMEOUT_MS,
   );
   if (exitCode !== 0) throw new Error(`failed to change the volume's group to ${group}: ${stderr.trim()}`);
 }

@@ -4,25 +4,25 @@
 import { rename, rm, stat, writeFile } from 'node:fs/promises';
 import { isMountedFrom } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { checkFiles, format, growFiles, succeed } from './real-file-systems.ts';
-import { promiseRoom, takeRoom } from './real-room.ts';
+import { checkFileSystem, formatFileSystem, growFileSystem, runOrThrow } from './real-file-systems.ts';
+import { reserveDiskSpace, allocateDiskSpace } from './real-room.ts';
 
 /** Creates an image atomically, unless it exists. Without `fsType`, it has no file system. */
-export async function makeImage(path: string, sizeBytes: number, fsType: string | undefined): Promise<void> {
+export async function createDiskImage(path: string, sizeBytes: number, fsType: string | undefined): Promise<void> {
   if (await stat(path).catch(() => undefined)) return;
-  const made = `${path}.new`;
-  await rm(made, { force: true });
-  await writeFile(made, '', { flag: 'wx', mode: 0o600 });
+  const tempFile = `${path}.new`;
+  await rm(tempFile, { force: true });
+  await writeFile(tempFile, '', { flag: 'wx', mode: 0o600 });
   try {
-    promiseRoom(made, sizeBytes);
-    if (fsType !== undefined) await format(made, fsType);
+    reserveDiskSpace(tempFile, sizeBytes);
+    if (fsType !== undefined) await formatFileSystem(tempFile, fsType);
     // Allocate after formatting, because mkfs discards the blocks that it does not write.
-    await takeRoom(made);
+    await allocateDiskSpace(tempFile);
   } catch (error) {
-    await rm(made, { force: true });
+    await rm(tempFile, { force: true });
     throw error;
   }
-  await rename(made, path);
+  await rename(tempFile, path);
 }
 
 /** Extends the image file, but not its loop devices or file system. Leaves a larger image unchanged. */
@@ -30,8 +30,8 @@ export async function enlargeImage(path: string, sizeBytes: number): Promise<voi
   const { size } = await stat(path);
   if (size > sizeBytes) return;
   // Never shrink the image back, because it may be mounted concurrently.
-  if (size < sizeBytes) promiseRoom(path, sizeBytes);
-  await takeRoom(path);
+  if (size < sizeBytes) reserveDiskSpace(path, sizeBytes);
+  await allocateDiskSpace(path);
 }
 
 /** The loop devices of an image. */
@@ -46,16 +46,16 @@ export async function loopDevices(path: string): Promise<string[]> {
 /** Returns the loop device of a raw block image, and attaches one if needed. */
 export async function attachImage(path: string): Promise<string> {
   const [device] = await loopDevices(path);
-  return device ?? (await succeed('losetup', ['--find', '--show', path])).trim();
+  return device ?? (await runOrThrow('losetup', ['--find', '--show', path])).trim();
 }
 
 /** Detaches the image's loop devices. The kernel keeps each until its last user closes it. */
 export async function detachImage(path: string): Promise<void> {
-  for (const device of await loopDevices(path)) await succeed('losetup', ['--detach', device]);
+  for (const device of await loopDevices(path)) await runOrThrow('losetup', ['--detach', device]);
 }
 
 /** Detaches the loop devices of all images below a directory, including deleted images. */
-export async function freeDevices(directory: string): Promise<void> {
+export async function detachLoopDevicesBelow(directory: string): Promise<void> {
   const { stdout } = await runProgram('losetup', ['--noheadings', '--raw', '--output', 'NAME,BACK-FILE']);
   for (const [, device, file] of stdout.matchAll(/^(\S+) (.*)$/gm)) {
     if (file!.startsWith(`${directory}/`)) await runProgram('losetup', ['--detach', device!]);
@@ -63,14 +63,14 @@ export async function freeDevices(directory: string): Promise<void> {
 }
 
 /** Prepares an image for deletion: detaches its devices and removes the leftover of an interrupted creation. */
-export async function forgetImage(path: string): Promise<void> {
+export async function releaseImage(path: string): Promise<void> {
   await detachImage(path);
   await rm(`${path}.new`, { force: true });
 }
 
 /** Before mounting, checks the image's file system and grows it if possible. Skips an image that is in use. */
 export async function checkImage(path: string): Promise<void> {
-  if ((await loopDevices(path)).length === 0) await checkFiles(path);
+  if ((await loopDevices(path)).length === 0) await checkFileSystem(path);
 }
 
 /**
@@ -81,9 +81,9 @@ export async function growImage(path: string, sizeBytes: number): Promise<boolea
   await enlargeImage(path, sizeBytes);
   let isGrown = true;
   for (const device of await loopDevices(path)) {
-    await succeed('losetup', ['--set-capacity', device]);
+    await runOrThrow('losetup', ['--set-capacity', device]);
     // The contents of a raw block volume are the pod's responsibility.
-    if (await isMountedFrom(device)) isGrown = (await growFiles(device)) && isGrown;
+    if (await isMountedFrom(device)) isGrown = (await growFileSystem(device)) && isGrown;
   }
   return isGrown;
 }

@@ -3,16 +3,16 @@
 import { lstat, mkdir, open, rmdir, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
-import { missingPath, noOptions } from '../../ports/storage-rules.ts';
+import { missingPath, mountOptionsUnsupported } from '../../ports/storage-rules.ts';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 import { isMounted, mount, unmount } from '../runtime/mounts.ts';
-import { checkMachinePath } from '../volumes/real-host-path.ts';
+import { ensureHostPath } from '../volumes/real-host-path.ts';
 import { prepareDevice } from './real-devices.ts';
 import { attachImage, checkImage, detachImage, growImage } from './real-images.ts';
 
-const PRIVATE = 0o700;
+const PRIVATE_MODE = 0o700;
 /** The errors of mount(8) when the NFS helper or kernel support is missing. */
-const NO_CLIENT = /need a \/sbin\/mount|No such device|unknown filesystem type/;
+const NO_NFS_CLIENT = /need a \/sbin\/mount|No such device|unknown filesystem type/;
 
 /** The absolute paths of a volume on the machine. */
 export interface StagedAt {
@@ -36,10 +36,10 @@ export interface VolumeKind {
 export const pathKind: VolumeKind = {
   async stage(volume, { staged }) {
     const { path, type, fsType } = pathOf(volume);
-    if (type !== undefined && volume.mountOptions.length > 0) throw noOptions();
-    if (type !== undefined) await checkMachinePath(path, await wantedType(path, type));
-    const make = await makeOf(volume);
-    if (make === 'place') {
+    if (type !== undefined && volume.mountOptions.length > 0) throw mountOptionsUnsupported();
+    if (type !== undefined) await ensureHostPath(path, await effectiveHostPathType(path, type));
+    const backing = await backingTypeOf(volume);
+    if (backing === 'place') {
       if (volume.isBlock) throw new VolumeProblem(`path "${path}" is a directory, not a block device`);
       return;
     }
@@ -47,26 +47,26 @@ export const pathKind: VolumeKind = {
     if (!(await isMounted(staged))) {
       // A copy of an XFS image has the same UUID as the original, and both can be mounted at once.
       const asImage = fsType === 'xfs' ? ['loop', 'nouuid'] : ['loop'];
-      const options = [...(make === 'image' ? asImage : []), ...volume.mountOptions];
-      if (make === 'image') await checkImage(path);
+      const options = [...(backing === 'image' ? asImage : []), ...volume.mountOptions];
+      if (backing === 'image') await checkImage(path);
       else await prepareDevice(path, fsType, volume.mountOptions.includes('ro'));
       await mountAt(staged, ['-t', fsType, ...optionsOf(options), path]);
     }
     // XFS can grow only while it is mounted.
-    if (make === 'image' && fsType === 'xfs') await growImage(path, 0);
+    if (backing === 'image' && fsType === 'xfs') await growImage(path, 0);
   },
   async publish(volume, { staged, target }) {
     const { path } = pathOf(volume);
-    const make = await makeOf(volume);
-    if (make === 'place' && !volume.isBlock) return bindWith(path, target, volume.mountOptions);
+    const backing = await backingTypeOf(volume);
+    if (backing === 'place' && !volume.isBlock) return bindWithOptions(path, target, volume.mountOptions);
     if (!volume.isBlock) return bind(staged, target);
-    return bind(make === 'image' ? await attachImage(path) : path, target);
+    return bind(backing === 'image' ? await attachImage(path) : path, target);
   },
   unpublish: (_volume, { target }) => unbind(target),
   async unstage(volume, { staged }) {
     await unbind(staged);
     const { path } = pathOf(volume);
-    if (volume.isBlock && (await makeOf(volume).catch(() => undefined)) === 'image') await detachImage(path);
+    if (volume.isBlock && (await backingTypeOf(volume).catch(() => undefined)) === 'image') await detachImage(path);
   },
 };
 
@@ -77,7 +77,7 @@ export const nfsKind: VolumeKind = {
     if (await isMounted(staged)) return;
     const options = [...(readOnly ? ['ro'] : []), ...mountOptions];
     await mountAt(staged, ['-t', 'nfs', ...optionsOf(options), `${server}:${path}`]).catch((error: Error) => {
-      if (!NO_CLIENT.test(error.message)) throw error;
+      if (!NO_NFS_CLIENT.test(error.message)) throw error;
       throw new VolumeProblem(
         `${error.message}; this machine has no NFS client: it needs nfs-common and kernel NFS support`,
       );
@@ -103,13 +103,13 @@ function pathOf({ source: { local, hostPath } }: MachineVolume): MachinePath {
 }
 
 /** A missing hostPath without a type is created as a directory, as container runtimes do. */
-async function wantedType(path: string, type: HostPathType): Promise<HostPathType> {
+async function effectiveHostPathType(path: string, type: HostPathType): Promise<HostPathType> {
   const isMissing = type === '' && (await stat(path).catch(() => undefined)) === undefined;
   return isMissing ? 'DirectoryOrCreate' : type;
 }
 
 /** Classifies the volume's path. `place` means that pods get the path as it is. */
-async function makeOf(volume: MachineVolume): Promise<'place' | 'device' | 'image'> {
+async function backingTypeOf(volume: MachineVolume): Promise<'place' | 'device' | 'image'> {
   const { path, type } = pathOf(volume);
   const found = await stat(path).catch((error: NodeJS.ErrnoException) => {
     throw error.code === 'ENOENT' ? missingPath(path) : error;
@@ -124,7 +124,7 @@ const optionsOf = (options: readonly string[]) => (options.length === 0 ? [] : [
 
 /** Reports mount failures to the user, such as an unknown option or an unreachable server. */
 async function mountAt(point: string, args: readonly string[]): Promise<void> {
-  await mkdir(point, { recursive: true, mode: PRIVATE });
+  await mkdir(point, { recursive: true, mode: PRIVATE_MODE });
   await mount(...args, point).catch((error: Error) => {
     throw new VolumeProblem(error.message, { cause: error });
   });
@@ -133,15 +133,15 @@ async function mountAt(point: string, args: readonly string[]): Promise<void> {
 /** Bind-mounts a directory or a device. */
 async function bind(source: string, target: string, isDirectory?: boolean): Promise<void> {
   if (await isMounted(target)) return;
-  await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
+  await mkdir(dirname(target), { recursive: true, mode: PRIVATE_MODE });
   if (isDirectory ?? (await stat(source)).isDirectory())
-    await mkdir(target, { recursive: true, mode: PRIVATE });
+    await mkdir(target, { recursive: true, mode: PRIVATE_MODE });
   else await (await open(target, 'a', 0o600)).close();
   await mount('--bind', source, target);
 }
 
 /** Applies the options to the bind mount, because a plain directory has no mount of its own. */
-async function bindWith(directory: string, target: string, options: readonly string[]): Promise<void> {
+async function bindWithOptions(directory: string, target: string, options: readonly string[]): Promise<void> {
   await bind(directory, target);
   if (options.length === 0) return;
   await mount('-o', ['remount', 'bind', ...options].join(','), target).catch((error: Error) => {
@@ -152,10 +152,10 @@ async function bindWith(directory: string, target: string, options: readonly str
 /** Unmounts the target and removes the mount point if it is empty. */
 export async function unbind(target: string): Promise<void> {
   await unmount(target);
-  const left = await lstat(target).catch((error: NodeJS.ErrnoException) => {
+  const leftover = await lstat(target).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw error;
   });
-  if (left?.isDirectory()) await rmdir(target);
-  else if (left?.isFile() && left.size === 0) await unlink(target);
+  if (leftover?.isDirectory()) await rmdir(target);
+  else if (leftover?.isFile() && leftover.size === 0) await unlink(target);
 }

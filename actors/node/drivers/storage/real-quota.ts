@@ -4,21 +4,21 @@
 import { stat } from 'node:fs/promises';
 import { runProgram } from '../runtime/programs.ts';
 
-const COUNTED = /(^|,)prjquota(,|$)/;
+const PROJECT_QUOTA_OPTION = /(^|,)prjquota(,|$)/;
 /** Project IDs have 32 bits, and inode numbers can have more. */
-const PROJECTS = 2 ** 32;
+const PROJECT_ID_RANGE = 2 ** 32;
 const NOT_FOUND = 127;
 
 /** Returns the mount point of the directory's file system, or undefined if it has no project quotas. */
-export async function countingMount(directory: string): Promise<string | undefined> {
-  const wanted = ['--noheadings', '--output', 'OPTIONS,TARGET', '--target', directory];
-  const { stdout } = await runProgram('findmnt', wanted);
+export async function projectQuotaMount(directory: string): Promise<string | undefined> {
+  const args = ['--noheadings', '--output', 'OPTIONS,TARGET', '--target', directory];
+  const { stdout } = await runProgram('findmnt', args);
   const [, options = '', mountPoint] = /^(\S+)\s+(.*)$/m.exec(stdout) ?? [];
-  return COUNTED.test(options) ? mountPoint : undefined;
+  return PROJECT_QUOTA_OPTION.test(options) ? mountPoint : undefined;
 }
 
 export async function limitDirectory(mountPoint: string, path: string, sizeBytes: number): Promise<void> {
-  const project = String((await stat(path)).ino % PROJECTS);
+  const project = String((await stat(path)).ino % PROJECT_ID_RANGE);
   const kibibytes = String(Math.ceil(sizeBytes / 1_024));
   const limited = await runProgram('setquota', ['-P', project, '0', kibibytes, '0', '0', mountPoint]);
   if (limited.exitCode === NOT_FOUND) return;

@@ -14,8 +14,8 @@ import type {
   Unprovision,
 } from '../../../../schemas/protocols/volume.ts';
 import type { References } from '../../ports/references.ts';
-import { LOOP, type MachineVolume, ON_THIS_NODE, type Storage, type VolumeUse } from '../../ports/storage.ts';
-import { checkOrder, fileSystemOf, unknownProvisioner } from '../../ports/storage-rules.ts';
+import { LOOP, type MachineVolume, BUILT_IN_TOPOLOGY_KEYS, type Storage, type VolumeUse } from '../../ports/storage.ts';
+import { checkProvisionRequest, fileSystemOf, unknownProvisioner } from '../../ports/storage-rules.ts';
 import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
 import { checkUnmounted, isMounted, removeUnmounted } from '../runtime/mounts.ts';
@@ -24,16 +24,16 @@ import { CsiDrivers } from './csi/drivers.ts';
 import { DriverSecrets } from './csi/secrets.ts';
 import { removeSnapshot, takeSnapshot } from './csi/snapshots.ts';
 import { CsiVolumes } from './csi/volumes.ts';
-import { shareWith } from './real-group.ts';
-import { forgetImage, growImage, makeImage } from './real-images.ts';
+import { applyFsGroup } from './real-group.ts';
+import { releaseImage, growImage, createDiskImage } from './real-images.ts';
 import { nfsKind, pathKind, type VolumeKind } from './real-kinds.ts';
-import { countingMount, limitDirectory } from './real-quota.ts';
-import { regainRoom } from './real-room.ts';
+import { projectQuotaMount, limitDirectory } from './real-quota.ts';
+import { reallocateDiskSpace } from './real-room.ts';
 
 const STAGED = 'staged';
-const PRIVATE = 0o700;
+const PRIVATE_MODE = 0o700;
 /** Writable for any container user. */
-const OPEN = 0o777;
+const WORLD_WRITABLE_MODE = 0o777;
 
 export interface RealStorageOptions {
   /** Holds the data of the volumes provisioned on this node. */
@@ -49,17 +49,17 @@ export interface RealStorageOptions {
 /** Resolves after the existing CSI drivers are registered. */
 export async function openStorage(options: RealStorageOptions): Promise<Storage> {
   const { directory } = options;
-  for (const folder of FOLDERS) await mkdir(join(directory, folder), { recursive: true, mode: PRIVATE });
+  for (const folder of FOLDERS) await mkdir(join(directory, folder), { recursive: true, mode: PRIVATE_MODE });
   const storage = new RealStorage(options);
   await storage.open();
   return storage;
 }
 
-const BUILT_IN = Object.keys(ON_THIS_NODE);
+const BUILT_IN = Object.keys(BUILT_IN_TOPOLOGY_KEYS);
 const FOLDERS = ['local-path', 'loop'];
 
 /** Lists the volumes that were provisioned in this directory. */
-export function madeVolumes(directory: string): string[] {
+export function provisionedVolumes(directory: string): string[] {
   const names = (folder: string) => {
     const at = join(directory, folder);
     return existsSync(at) ? readdirSync(at) : [];
@@ -80,14 +80,14 @@ class RealStorage implements Storage {
   private readonly csi: CsiVolumes;
   private readonly secrets = new DriverSecrets();
   /** The mount point of the disk with local-path volumes, if it supports project quotas. */
-  private counting: Promise<string | undefined> | undefined;
-  private readonly followers = new Set<() => void>();
+  private quotaMount: Promise<string | undefined> | undefined;
+  private readonly listeners = new Set<() => void>();
 
   constructor({ directory, volumes, registry, clock, trace }: RealStorageOptions) {
     this.directory = directory;
     this.volumes = volumes;
     const onChange = () => {
-      for (const changed of this.followers) changed();
+      for (const changed of this.listeners) changed();
     };
     this.drivers = new CsiDrivers({ directory: registry, clock, trace, onChange });
     this.csi = new CsiVolumes((name) => this.drivers.named(name), this.secrets);
@@ -106,7 +106,7 @@ class RealStorage implements Storage {
   }
 
   get topologyKeys(): Storage['topologyKeys'] {
-    return { ...ON_THIS_NODE, ...this.drivers.topologyKeys };
+    return { ...BUILT_IN_TOPOLOGY_KEYS, ...this.drivers.topologyKeys };
   }
 
   get volumeLimits(): Storage['volumeLimits'] {
@@ -114,86 +114,86 @@ class RealStorage implements Storage {
   }
 
   follow(changed: () => void): () => void {
-    const follower = () => changed();
-    this.followers.add(follower);
-    return () => this.followers.delete(follower);
+    const listener = () => changed();
+    this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
   }
 
   readSecretsFrom(references: Pick<References, 'get'>): void {
     this.secrets.readFrom(references);
   }
 
-  async provision(order: Provision): Promise<ProvisionAnswer> {
-    if (this.isOfDriver(order)) return this.csi.provision(order);
-    const path = this.pathOf(order);
-    const { provisioner, sizeBytes } = order;
-    checkOrder(order);
-    const made = { done: true, capacityBytes: sizeBytes, isOnNode: true } as const;
+  async provision(request: Provision): Promise<ProvisionAnswer> {
+    if (this.isCsiProvisioner(request)) return this.csi.provision(request);
+    const path = this.pathOf(request);
+    const { provisioner, sizeBytes } = request;
+    checkProvisionRequest(request);
+    const result = { done: true, capacityBytes: sizeBytes, isOnNode: true } as const;
     if (provisioner === LOOP) {
-      const fsType = order.volumeMode === 'Filesystem' ? fileSystemOf(order.parameters) : undefined;
-      await makeImage(path, sizeBytes, fsType);
-      return { ...made, source: { local: { path, ...(fsType && { fsType }) } } };
+      const fsType = request.volumeMode === 'Filesystem' ? fileSystemOf(request.parameters) : undefined;
+      await createDiskImage(path, sizeBytes, fsType);
+      return { ...result, source: { local: { path, ...(fsType && { fsType }) } } };
     }
     await mkdir(path, { recursive: true });
-    await chmod(path, OPEN);
+    await chmod(path, WORLD_WRITABLE_MODE);
     await this.limit(path, sizeBytes);
-    return { ...made, source: { local: { path } } };
+    return { ...result, source: { local: { path } } };
   }
 
-  async unprovision(order: Unprovision): Promise<void> {
-    if (this.isOfDriver(order)) return this.csi.unprovision(order);
-    const path = this.pathOf(order);
-    if (order.provisioner === LOOP) await forgetImage(path);
+  async unprovision(request: Unprovision): Promise<void> {
+    if (this.isCsiProvisioner(request)) return this.csi.unprovision(request);
+    const path = this.pathOf(request);
+    if (request.provisioner === LOOP) await releaseImage(path);
     await checkUnmounted(path);
     // Rename first, so that the volume disappears immediately even if deleting it is slow.
-    const gone = join(dirname(path), `.gone-${order.name}`);
-    await rename(path, gone).catch((error: NodeJS.ErrnoException) => {
+    const trashPath = join(dirname(path), `.gone-${request.name}`);
+    await rename(path, trashPath).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT' && error.code !== 'ENOTEMPTY') throw error;
     });
-    await removeUnmounted(gone);
+    await removeUnmounted(trashPath);
     await removeUnmounted(path);
   }
 
-  async expand(order: Expand, usedAt?: string): Promise<ExpandAnswer> {
-    if (this.isOfDriver(order)) {
+  async expand(request: Expand, usedAt?: string): Promise<ExpandAnswer> {
+    if (this.isCsiProvisioner(request)) {
       const target = usedAt && this.volumes.absolute(usedAt);
-      return this.csi.expand(order, { ...this.placeOf(order), ...(target && { target }) });
+      return this.csi.expand(request, { ...this.stagingPathOf(request), ...(target && { target }) });
     }
-    const path = this.pathOf(order);
-    const { provisioner, sizeBytes } = order;
+    const path = this.pathOf(request);
+    const { provisioner, sizeBytes } = request;
     if (provisioner !== LOOP) await this.limit(path, sizeBytes);
     else if (!(await growImage(path, sizeBytes))) return { done: false, isInUse: true };
     return { done: true, capacityBytes: sizeBytes };
   }
 
-  async snapshot(order: TakeSnapshot): Promise<SnapshotAnswer> {
-    return takeSnapshot(this.drivers.named(order.driver), order);
+  async snapshot(request: TakeSnapshot): Promise<SnapshotAnswer> {
+    return takeSnapshot(this.drivers.named(request.driver), request);
   }
 
-  async unsnapshot(order: RemoveSnapshot): Promise<void> {
-    await removeSnapshot(this.drivers.named(order.driver), order);
+  async unsnapshot(request: RemoveSnapshot): Promise<void> {
+    await removeSnapshot(this.drivers.named(request.driver), request);
   }
 
   nameFor({ source }: MachineVolume): string | undefined {
-    return source.csi && this.drivers.machineFor(source.csi.driver as string);
+    return source.csi && this.drivers.nodeIdFor(source.csi.driver as string);
   }
 
   async takeFrom(lostMachines: readonly string[], volume: MachineVolume): Promise<void> {
-    if (volume.source.csi) await this.csi.takeFrom(lostMachines, volume);
+    if (volume.source.csi) await this.csi.detachFrom(lostMachines, volume);
   }
 
   async stage(volume: MachineVolume): Promise<void> {
     const path = volume.source.local?.path;
     const isOwnImage = typeof path === 'string' && dirname(path) === join(this.directory, 'loop');
-    if (isOwnImage && existsSync(path)) await regainRoom(path);
+    if (isOwnImage && existsSync(path)) await reallocateDiskSpace(path);
     // `discard` would release the space that is reserved for the image.
     const mountOptions = volume.mountOptions.filter((option) => !isOwnImage || option !== 'discard');
-    await this.kindOf(volume).stage({ ...volume, mountOptions }, this.placeOf(volume));
+    await this.kindOf(volume).stage({ ...volume, mountOptions }, this.stagingPathOf(volume));
   }
 
   async publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void> {
     const target = this.volumes.mountPoint(path);
-    await this.kindOf(volume).publish(volume, { ...this.placeOf(volume), target }, use);
+    await this.kindOf(volume).publish(volume, { ...this.stagingPathOf(volume), target }, use);
     const { csi } = volume.source;
     if (csi && !(await this.isPublished(path))) {
       throw new VolumeProblem(
@@ -201,8 +201,8 @@ class RealStorage implements Storage {
           "a driver in a pod must mount the node's volumes directory with mountPropagation: Bidirectional",
       );
     }
-    if (use.group === undefined || use.isReadOnly || !takesGroup(volume)) return;
-    await shareWith(use.group, target, use.isGroupKept === true);
+    if (use.group === undefined || use.isReadOnly || !supportsFsGroup(volume)) return;
+    await applyFsGroup(use.group, target, use.isGroupKept === true);
   }
 
   async isPublished(path: string): Promise<boolean> {
@@ -216,16 +216,16 @@ class RealStorage implements Storage {
 
   async usedBytes(volume: MachineVolume, path: string): Promise<number | undefined> {
     if (volume.isBlock) return undefined;
-    const told = volume.source.csi && (await this.csi.usedBytes(volume, this.volumes.absolute(path)));
-    if (told !== undefined) return told;
+    const reported = volume.source.csi && (await this.csi.usedBytes(volume, this.volumes.absolute(path)));
+    if (reported !== undefined) return reported;
     // A volume with its own file system does not need a scan of its files.
-    const { staged } = this.placeOf(volume);
-    return (await isMounted(staged)) ? usedOf(staged) : this.volumes.usageBytes(path);
+    const { staged } = this.stagingPathOf(volume);
+    return (await isMounted(staged)) ? fileSystemUsedBytes(staged) : this.volumes.usageBytes(path);
   }
 
   async unpublish(volume: MachineVolume, path: string): Promise<void> {
     const target = this.volumes.absolute(path);
-    await this.kindOf(volume).unpublish(volume, { ...this.placeOf(volume), target });
+    await this.kindOf(volume).unpublish(volume, { ...this.stagingPathOf(volume), target });
     // Remove the pod's directory with its last volume.
     await rmdir(dirname(target)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOTEMPTY' && error.code !== 'ENOENT') throw error;
@@ -233,7 +233,7 @@ class RealStorage implements Storage {
   }
 
   unstage(volume: MachineVolume): Promise<void> {
-    return this.kindOf(volume).unstage(volume, this.placeOf(volume));
+    return this.kindOf(volume).unstage(volume, this.stagingPathOf(volume));
   }
 
   close(): void {
@@ -241,13 +241,13 @@ class RealStorage implements Storage {
   }
 
   private async limit(path: string, sizeBytes: number): Promise<void> {
-    this.counting ??= countingMount(this.directory);
-    const mountPoint = await this.counting;
+    this.quotaMount ??= projectQuotaMount(this.directory);
+    const mountPoint = await this.quotaMount;
     if (mountPoint !== undefined) await limitDirectory(mountPoint, path, sizeBytes);
   }
 
   /** Whether the provisioner is a CSI driver. Errors: UNSERVED if this node does not have it. */
-  private isOfDriver({ provisioner }: { provisioner: string }): boolean {
+  private isCsiProvisioner({ provisioner }: { provisioner: string }): boolean {
     if (!this.provisioners.includes(provisioner)) throw unknownProvisioner(provisioner);
     return !BUILT_IN.includes(provisioner);
   }
@@ -259,7 +259,7 @@ class RealStorage implements Storage {
     throw new VolumeProblem('volumes of this type are not supported');
   }
 
-  private placeOf({ name }: { name: string }) {
+  private stagingPathOf({ name }: { name: string }) {
     return { staged: this.volumes.absolute(`${STAGED}/${name}`) };
   }
 
@@ -271,14 +271,14 @@ class RealStorage implements Storage {
 }
 
 /** Uses df(1), because a child process can be killed if a network server is unreachable. */
-async function usedOf(mountPoint: string): Promise<number | undefined> {
+async function fileSystemUsedBytes(mountPoint: string): Promise<number | undefined> {
   const { stdout } = await runProgram('df', ['--block-size=1', '--output=used', mountPoint]);
   const usedBytes = Number(stdout.split('\n')[1]);
   return usedBytes > 0 ? usedBytes : undefined;
 }
 
 /** As in Kubernetes, `fsGroup` does not apply to shared volumes. */
-function takesGroup({ source, isBlock, accessModes }: MachineVolume): boolean {
+function supportsFsGroup({ source, isBlock, accessModes }: MachineVolume): boolean {
   const { hostPath, nfs, csi } = source;
   if (isBlock || hostPath || nfs) return false;
   return !csi || (csi.fsType !== undefined && !accessModes.some((mode) => mode.endsWith('Many')));

@@ -8,7 +8,7 @@ export type TreeNode =
   | { readonly kind: 'link'; readonly target: string }
   | { readonly kind: 'socket' | 'charDevice' | 'blockDevice' };
 
-const MOST_LINKS = 40;
+const MAX_SYMLINKS = 40;
 
 export class MemoryTree {
   private readonly nodes = new Map<string, TreeNode>();
@@ -18,13 +18,13 @@ export class MemoryTree {
 
   /** Returns the node at a path, following symbolic links. */
   at(path: string): TreeNode | undefined {
-    const real = this.real(path);
+    const real = this.realPath(path);
     return real === undefined ? undefined : this.nodes.get(real);
   }
 
   /** Returns the node at a path without following symbolic links. */
   raw(path: string): TreeNode | undefined {
-    return this.nodes.get(this.mounted(path));
+    return this.nodes.get(this.resolveMounts(path));
   }
 
   put(path: string, node: TreeNode): void {
@@ -42,12 +42,12 @@ export class MemoryTree {
     const prefix = `${path}/`;
     const within = (one: string) => one === path || one.startsWith(prefix);
     for (const point of this.mounts.keys()) if (within(point)) this.mounts.delete(point);
-    for (const [point, place] of this.mounts) if (within(place)) this.detach(point, place);
+    for (const [point, source] of this.mounts) if (within(source)) this.detach(point, source);
     for (const one of this.nodes.keys()) if (within(one)) this.nodes.delete(one);
   }
 
-  mount(point: string, place: string): void {
-    this.mounts.set(point, this.mounted(place));
+  mount(point: string, source: string): void {
+    this.mounts.set(point, this.resolveMounts(source));
   }
 
   unmount(point: string): void {
@@ -59,13 +59,13 @@ export class MemoryTree {
   }
 
   /** Returns the mount points whose source is this path or lies below it. */
-  mountsOf(place: string): string[] {
-    const within = (one: string) => one === place || one.startsWith(`${place}/`);
+  mountsOf(source: string): string[] {
+    const within = (one: string) => one === source || one.startsWith(`${source}/`);
     return this.mountPoints().filter((point) => within(this.mounts.get(point)!));
   }
 
   names(path: string): string[] {
-    const prefix = `${this.real(path) ?? path}/`;
+    const prefix = `${this.realPath(path) ?? path}/`;
     const names = new Set<string>();
     for (const one of this.nodes.keys()) {
       if (one.startsWith(prefix)) names.add(one.slice(prefix.length).split('/')[0]!);
@@ -74,8 +74,8 @@ export class MemoryTree {
   }
 
   /** Returns the total size of the files at or below the path. */
-  bytes(path: string): number {
-    const real = this.real(path) ?? path;
+  sizeBytes(path: string): number {
+    const real = this.realPath(path) ?? path;
     let bytes = 0;
     for (const [one, node] of this.nodes) {
       if (node.kind === 'file' && (one === real || one.startsWith(`${real}/`))) bytes += node.content.length;
@@ -84,7 +84,7 @@ export class MemoryTree {
   }
 
   /** Returns the innermost directory with a size limit that contains the path. */
-  bounded(path: string): { path: string; limitBytes: number } | undefined {
+  enclosingLimit(path: string): { path: string; limitBytes: number } | undefined {
     for (let at = path; at !== ''; at = at.slice(0, at.lastIndexOf('/'))) {
       const node = this.nodes.get(at);
       if (node?.kind === 'directory' && node.limitBytes !== undefined) {
@@ -95,7 +95,7 @@ export class MemoryTree {
   }
 
   /** Resolves symbolic links and mounts. Returns undefined for a loop of links. */
-  real(path: string): string | undefined {
+  realPath(path: string): string | undefined {
     return this.walk('', path.split('/').slice(1));
   }
 
@@ -103,75 +103,75 @@ export class MemoryTree {
    * Resolves `parts` below `root`, following symbolic links that stay inside it. Missing directories are created with
    * their parent's attributes. Throws the result of `escapeError` if the path escapes the root.
    */
-  within(root: string, parts: readonly string[], leaving: () => VolumeProblem): string {
-    const base = this.real(root) ?? root;
-    const waiting = [...parts];
-    let here = base;
+  resolveWithin(root: string, parts: readonly string[], escapeError: () => VolumeProblem): string {
+    const base = this.realPath(root) ?? root;
+    const remaining = [...parts];
+    let current = base;
     let links = 0;
-    for (let name = waiting.shift(); name !== undefined; name = waiting.shift()) {
+    for (let name = remaining.shift(); name !== undefined; name = remaining.shift()) {
       if (name === '' || name === '.') continue;
       if (name === '..') {
-        if (here === base) throw leaving();
-        here = here.slice(0, here.lastIndexOf('/'));
+        if (current === base) throw escapeError();
+        current = current.slice(0, current.lastIndexOf('/'));
         continue;
       }
-      const next = `${here}/${name}`;
+      const next = `${current}/${name}`;
       const node = this.raw(next);
       if (node?.kind === 'link') {
         links += 1;
-        if (node.target.startsWith('/') || links > MOST_LINKS) throw leaving();
-        waiting.unshift(...node.target.split('/'));
+        if (node.target.startsWith('/') || links > MAX_SYMLINKS) throw escapeError();
+        remaining.unshift(...node.target.split('/'));
         continue;
       }
       if (!node)
         this.put(next, {
-          ...(this.nodes.get(here) as TreeNode & { kind: 'directory' }),
+          ...(this.nodes.get(current) as TreeNode & { kind: 'directory' }),
           limitBytes: undefined,
         });
-      here = this.mounted(next);
+      current = this.resolveMounts(next);
     }
-    return here;
+    return current;
   }
 
   /** Keeps mounted data accessible after its source path is removed. */
-  private detach(point: string, place: string): void {
+  private detach(point: string, source: string): void {
     this.detached += 1;
     const kept = `/detached/${this.detached}`;
     for (const [path, node] of [...this.nodes]) {
-      if (path === place || path.startsWith(`${place}/`)) this.put(kept + path.slice(place.length), node);
+      if (path === source || path.startsWith(`${source}/`)) this.put(kept + path.slice(source.length), node);
     }
     this.mounts.set(point, kept);
   }
 
   private walk(start: string, parts: readonly string[]): string | undefined {
-    const waiting = [...parts];
-    let here = start;
+    const remaining = [...parts];
+    let current = start;
     let links = 0;
-    for (let name = waiting.shift(); name !== undefined; name = waiting.shift()) {
+    for (let name = remaining.shift(); name !== undefined; name = remaining.shift()) {
       if (name === '' || name === '.') continue;
       if (name === '..') {
-        here = here.slice(0, Math.max(0, here.lastIndexOf('/')));
+        current = current.slice(0, Math.max(0, current.lastIndexOf('/')));
         continue;
       }
-      const next = this.mounted(`${here}/${name}`);
+      const next = this.resolveMounts(`${current}/${name}`);
       const node = this.nodes.get(next);
       if (node?.kind !== 'link') {
-        here = next;
+        current = next;
         continue;
       }
       links += 1;
-      if (links > MOST_LINKS) return undefined;
-      if (node.target.startsWith('/')) here = '';
-      waiting.unshift(...node.target.split('/'));
+      if (links > MAX_SYMLINKS) return undefined;
+      if (node.target.startsWith('/')) current = '';
+      remaining.unshift(...node.target.split('/'));
     }
-    return here;
+    return current;
   }
 
-  private mounted(path: string): string {
+  private resolveMounts(path: string): string {
     if (this.mounts.size === 0) return path;
     for (let at = path; at !== ''; at = at.slice(0, at.lastIndexOf('/'))) {
-      const place = this.mounts.get(at);
-      if (place !== undefined) return this.mounted(`${place}${path.slice(at.length)}`);
+      const source = this.mounts.get(at);
+      if (source !== undefined) return this.resolveMounts(`${source}${path.slice(at.length)}`);
     }
     return path;
   }

@@ -3,7 +3,7 @@
 
 import type { Mount } from '../../ports/runtime.ts';
 import { directoryMode, fileMode } from '../../ports/volume-ownership.ts';
-import { checkPayloadPath, partsOf, topNames } from '../../ports/volume-paths.ts';
+import { checkPayloadPath, subPathComponents, topNames } from '../../ports/volume-paths.ts';
 import {
   type HostPathType,
   type Owner,
@@ -18,9 +18,9 @@ const ROOT = '/memory/volumes';
 const DATA = '..data';
 const HOSTS = '127.0.0.1\tlocalhost\n';
 
-type Made = Exclude<HostPathType, '' | 'DirectoryOrCreate' | 'FileOrCreate'>;
+type ExistingHostPathType = Exclude<HostPathType, '' | 'DirectoryOrCreate' | 'FileOrCreate'>;
 
-const KINDS: Record<Made, readonly [words: string, kind: TreeNode['kind']]> = {
+const KINDS: Record<ExistingHostPathType, readonly [words: string, kind: TreeNode['kind']]> = {
   Directory: ['directory', 'directory'],
   File: ['file', 'file'],
   Socket: ['socket file', 'socket'],
@@ -31,7 +31,7 @@ const KINDS: Record<Made, readonly [words: string, kind: TreeNode['kind']]> = {
 export class MemoryVolumes implements Volumes {
   /** The file system of the whole machine, including the volumes. */
   readonly tree = new MemoryTree();
-  private trees = 0;
+  private generation = 0;
 
   constructor() {
     this.tree.put(ROOT, { kind: 'directory', mode: 0o700, group: 0 });
@@ -78,9 +78,9 @@ export class MemoryVolumes implements Volumes {
   async publish(path: string, payload: Payload, group?: number): Promise<boolean> {
     for (const name of payload.keys()) checkPayloadPath(name);
     const root = this.absolute(path);
-    if (this.holds(`${root}/${DATA}`, payload, group)) return false;
-    this.trees += 1;
-    const next = `..${this.trees}`;
+    if (this.matchesPayload(`${root}/${DATA}`, payload, group)) return false;
+    this.generation += 1;
+    const next = `..${this.generation}`;
     const before = this.tree.raw(`${root}/${DATA}`);
     this.tree.put(`${root}/${next}`, {
       kind: 'directory',
@@ -107,14 +107,14 @@ export class MemoryVolumes implements Volumes {
   }
 
   async bind(source: string, subPath: string, target: string): Promise<string> {
-    const place = this.absolute(target);
-    const leaving = () =>
+    const location = this.absolute(target);
+    const escapeError = () =>
       new VolumeProblem(`subPath "${subPath}" is not within the volume: a symlink points outside it`);
-    const found = this.tree.within(source, partsOf(subPath), leaving);
-    this.tree.unmount(place);
-    this.tree.put(place, { kind: 'directory', mode: 0o700, group: 0 });
-    this.tree.mount(place, found);
-    return place;
+    const found = this.tree.resolveWithin(source, subPathComponents(subPath), escapeError);
+    this.tree.unmount(location);
+    this.tree.put(location, { kind: 'directory', mode: 0o700, group: 0 });
+    this.tree.mount(location, found);
+    return location;
   }
 
   async checkHostPath(path: string, type: HostPathType): Promise<void> {
@@ -132,9 +132,9 @@ export class MemoryVolumes implements Volumes {
       this.tree.put(path, fileOf(new Uint8Array(0), 0o644));
       return;
     }
-    const [words, kind] = KINDS[type.replace('OrCreate', '') as Made];
+    const [label, kind] = KINDS[type.replace('OrCreate', '') as ExistingHostPathType];
     if (found?.kind !== kind) {
-      throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${words}`);
+      throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${label}`);
     }
   }
 
@@ -148,7 +148,7 @@ export class MemoryVolumes implements Volumes {
   }
 
   async usageBytes(path: string): Promise<number> {
-    return this.tree.bytes(this.absolute(path));
+    return this.tree.sizeBytes(this.absolute(path));
   }
 
   async list(path: string): Promise<string[]> {
@@ -161,21 +161,21 @@ export class MemoryVolumes implements Volumes {
 
   /** Reads a file as a container with these mounts sees it. Returns undefined if it does not exist. */
   read(mounts: readonly Mount[], containerPath: string): string | undefined {
-    const place = placeOf(mounts, containerPath);
-    const content = place && this.content(place.path);
+    const location = resolveHostPath(mounts, containerPath);
+    const content = location && this.content(location.path);
     return content && new TextDecoder().decode(content);
   }
 
   /** Writes a file as a container with these mounts. Throws the kernel's message if the mount is read-only or full. */
   write(mounts: readonly Mount[], containerPath: string, text: string): void {
-    const place = placeOf(mounts, containerPath);
-    if (!place) return;
-    if (place.mount.readonly) throw new Error('Read-only file system');
-    const real = this.tree.real(place.path)!;
+    const location = resolveHostPath(mounts, containerPath);
+    if (!location) return;
+    if (location.mount.readonly) throw new Error('Read-only file system');
+    const real = this.tree.realPath(location.path)!;
     const content = new TextEncoder().encode(text);
-    const bound = this.tree.bounded(real);
-    const before = this.tree.at(real)?.kind === 'file' ? this.tree.bytes(real) : 0;
-    if (bound && this.tree.bytes(bound.path) - before + content.length > bound.limitBytes) {
+    const limit = this.tree.enclosingLimit(real);
+    const before = this.tree.at(real)?.kind === 'file' ? this.tree.sizeBytes(real) : 0;
+    if (limit && this.tree.sizeBytes(limit.path) - before + content.length > limit.limitBytes) {
       throw new Error('No space left on device');
     }
     this.tree.put(real, fileOf(content, 0o644));
@@ -186,8 +186,8 @@ export class MemoryVolumes implements Volumes {
     return node?.kind === 'file' ? node.content.slice() : undefined;
   }
 
-  private holds(data: string, payload: Payload, group: number | undefined): boolean {
-    const real = this.tree.raw(data)?.kind === 'link' ? this.tree.real(data) : undefined;
+  private matchesPayload(data: string, payload: Payload, group: number | undefined): boolean {
+    const real = this.tree.raw(data)?.kind === 'link' ? this.tree.realPath(data) : undefined;
     if (real === undefined || this.filesBelow(real).length !== payload.size) return false;
     return [...payload].every(([name, { content, mode }]) => {
       const node = this.tree.at(`${real}/${name}`);
@@ -205,11 +205,11 @@ export class MemoryVolumes implements Volumes {
 }
 
 /** Maps a container path to its host path, using the innermost mount that contains it. */
-function placeOf(mounts: readonly Mount[], path: string): { path: string; mount: Mount } | undefined {
-  const around = mounts
+function resolveHostPath(mounts: readonly Mount[], path: string): { path: string; mount: Mount } | undefined {
+  const enclosing = mounts
     .filter(({ containerPath: at }) => path === at || path.startsWith(at.endsWith('/') ? at : `${at}/`))
     .sort((a, b) => b.containerPath.length - a.containerPath.length);
-  const [mount] = around;
+  const [mount] = enclosing;
   if (!mount) return undefined;
   const rest = path.slice(mount.containerPath.replace(/\/$/, '').length);
   return { path: `${mount.hostPath}${rest}`, mount };

@@ -17,16 +17,16 @@ const KINDS: Record<Kind, readonly [words: string, is: (found: Stats) => boolean
   BlockDevice: ['block device', (found) => found.isBlockDevice()],
 };
 
-export async function checkMachinePath(path: string, type: HostPathType): Promise<void> {
+export async function ensureHostPath(path: string, type: HostPathType): Promise<void> {
   if (type === '') return;
-  const found = await lookAt(path);
+  const found = await statIfExists(path);
   if (!found && type === 'DirectoryOrCreate') return makeDirectory(path);
   if (!found && type === 'FileOrCreate') return makeFile(path);
-  const [words, is] = KINDS[type.replace('OrCreate', '') as Kind];
-  if (!found || !is(found)) throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${words}`);
+  const [label, matches] = KINDS[type.replace('OrCreate', '') as Kind];
+  if (!found || !matches(found)) throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${label}`);
 }
 
-async function lookAt(path: string): Promise<Stats | undefined> {
+async function statIfExists(path: string): Promise<Stats | undefined> {
   return stat(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw new VolumeProblem(`hostPath type check failed: ${path}: ${error.code}`);

@@ -33,15 +33,15 @@ export async function publishTree(
 ): Promise<boolean> {
   for (const path of payload.keys()) checkPayloadPath(path);
   const current = await readlink(join(root, DATA)).catch(() => undefined);
-  const isNew = current === undefined || !(await holds(join(root, current), payload, group));
+  const isNew = current === undefined || !(await matchesPayload(join(root, current), payload, group));
   if (isNew) {
     const tree = await writeTree(root, payload, group);
     await rm(join(root, NEXT_DATA), { force: true, recursive: true });
     await symlink(tree, join(root, NEXT_DATA));
     await rename(join(root, NEXT_DATA), join(root, DATA));
   }
-  const isRelinked = await link({ root, group, mountPoints }, '', [...payload.keys()]);
-  await sweep(root);
+  const isRelinked = await syncLinks({ root, group, mountPoints }, '', [...payload.keys()]);
+  await removeStaleTrees(root);
   return isNew || isRelinked;
 }
 
@@ -49,28 +49,28 @@ export async function publishTree(
 async function writeTree(root: string, payload: Payload, group: number | undefined): Promise<string> {
   const stamp = new Date().toISOString().replaceAll(/[-:T]/g, '_').replace('Z', '');
   const tree = await mkdtemp(join(root, `..${stamp}.`));
-  await own(tree, directoryMode(DIRECTORY_MODE, group), group);
+  await setOwnership(tree, directoryMode(DIRECTORY_MODE, group), group);
   for (const [path, { content, mode }] of payload) {
     const parts = path.split('/');
     for (let depth = 1; depth < parts.length; depth += 1) {
       const folder = join(tree, ...parts.slice(0, depth));
       await mkdir(folder, { recursive: true });
-      await own(folder, directoryMode(DIRECTORY_MODE, group), group);
+      await setOwnership(folder, directoryMode(DIRECTORY_MODE, group), group);
     }
     const file = join(tree, path);
     await writeFile(file, content, { mode: 0o600, flag: 'wx' });
-    await own(file, fileMode(mode, group), group);
+    await setOwnership(file, fileMode(mode, group), group);
   }
   return tree.slice(root.length + 1);
 }
 
-async function own(path: string, mode: number, group: number | undefined): Promise<void> {
+async function setOwnership(path: string, mode: number, group: number | undefined): Promise<void> {
   if (group !== undefined) await chown(path, 0, group);
   await chmod(path, mode);
 }
 
 /** Whether the tree matches the payload, including each file's mode and group. */
-async function holds(tree: string, payload: Payload, group: number | undefined): Promise<boolean> {
+async function matchesPayload(tree: string, payload: Payload, group: number | undefined): Promise<boolean> {
   const found = await filesBelow(tree).catch(() => undefined);
   if (found?.length !== payload.size) return false;
   for (const [path, { content, mode }] of payload) {
@@ -100,14 +100,14 @@ interface Layout {
  * from running containers. For the same reason, a payload directory that contains a mount point is a real directory of
  * links: a link would put the mount point inside the tree that the next update replaces.
  */
-async function link(layout: Layout, folder: string, paths: readonly string[]): Promise<boolean> {
+async function syncLinks(layout: Layout, folder: string, paths: readonly string[]): Promise<boolean> {
   const { root, group, mountPoints } = layout;
   const directory = join(root, folder);
   const listed = await readdir(directory, { withFileTypes: true });
   const entries = new Map(listed.map((entry) => [entry.name, entry]));
-  const wanted = new Set(topNames(paths));
+  const desired = new Set(topNames(paths));
   let isChanged = false;
-  for (const name of new Set([...wanted, ...entries.keys()])) {
+  for (const name of new Set([...desired, ...entries.keys()])) {
     const path = join(folder, name);
     if (path.startsWith('..')) continue;
     const [entry, absolute] = [entries.get(name), join(root, path)];
@@ -117,14 +117,14 @@ async function link(layout: Layout, folder: string, paths: readonly string[]): P
       !entry && mountPoints.some((point) => `${point}/`.startsWith(`${path}/`)) && children().length > 0;
     if (needsDirectory) {
       await mkdir(absolute);
-      await own(absolute, directoryMode(DIRECTORY_MODE, group), group);
+      await setOwnership(absolute, directoryMode(DIRECTORY_MODE, group), group);
     }
     if (needsDirectory || entry?.isDirectory()) {
-      isChanged = (await link(layout, path, children())) || isChanged;
+      isChanged = (await syncLinks(layout, path, children())) || isChanged;
     } else if (!entry) {
       await symlink(relative(directory, join(root, DATA, path)), absolute);
       isChanged = true;
-    } else if (entry.isSymbolicLink() && !wanted.has(name)) {
+    } else if (entry.isSymbolicLink() && !desired.has(name)) {
       await rm(absolute, { force: true });
       isChanged = true;
     }
@@ -133,10 +133,10 @@ async function link(layout: Layout, folder: string, paths: readonly string[]): P
 }
 
 /** Removes the trees that `..data` does not point to. */
-async function sweep(root: string): Promise<void> {
+async function removeStaleTrees(root: string): Promise<void> {
   const current = await readlink(join(root, DATA));
   for (const name of await readdir(root)) {
-    const isOurs = name.startsWith('..') && name !== DATA && name !== dirname(`${current}/x`);
-    if (isOurs) await rm(join(root, name), { recursive: true, force: true });
+    const isStale = name.startsWith('..') && name !== DATA && name !== dirname(`${current}/x`);
+    if (isStale) await rm(join(root, name), { recursive: true, force: true });
   }
 }

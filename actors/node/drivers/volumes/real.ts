@@ -30,23 +30,23 @@ import { checkPath } from '../files/paths.ts';
 import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts';
 import { listenerOf } from '../runtime/processes.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { checkMachinePath } from './real-host-path.ts';
-import { heldPath, holdSubPath } from './real-subpath.ts';
+import { ensureHostPath } from './real-host-path.ts';
+import { procFdPath, openSubPath } from './real-subpath.ts';
 import { publishTree } from './real-tree.ts';
 
-const PRIVATE = 0o700;
+const PRIVATE_MODE = 0o700;
 
 /**
  * Opens the directory, creating and mounting it if needed. Requires root, and passes system errors through. An existing
  * runtime that listens on `socket` may not see the mounts; volumes that need them are then rejected.
  */
 export async function openVolumes(directory: string, socket?: string): Promise<Volumes> {
-  await mkdir(directory, { recursive: true, mode: PRIVATE });
+  await mkdir(directory, { recursive: true, mode: PRIVATE_MODE });
   const root = await realpath(directory);
-  await chmod(root, PRIVATE);
+  await chmod(root, PRIVATE_MODE);
   if (!(await isMounted(root))) await mount('--bind', root, root);
   await mount('--make-shared', root);
-  await new RealVolumes(root, true).mountMemory(IN_MEMORY, { mode: PRIVATE });
+  await new RealVolumes(root, true).mountMemory(IN_MEMORY, { mode: PRIVATE_MODE });
   const runtime = socket === undefined ? undefined : listenerOf(socket);
   const isSeen = runtime === undefined || (await mountsBelow(root, runtime)).includes(join(root, IN_MEMORY));
   return new RealVolumes(root, isSeen);
@@ -75,31 +75,31 @@ class RealVolumes implements Volumes {
   }
 
   mountPoint(path: string): string {
-    this.mustBeSeen();
+    this.assertMountsVisible();
     return this.absolute(path);
   }
 
   async makeDirectory(path: string, { mode, group }: Owner): Promise<boolean> {
     const target = this.absolute(path);
-    if (path.startsWith(`${IN_MEMORY}/`)) this.mustBeSeen();
+    if (path.startsWith(`${IN_MEMORY}/`)) this.assertMountsVisible();
     const found = await lstat(target).catch(whenMissing(undefined));
     if (found?.isDirectory()) return false;
-    await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
+    await mkdir(dirname(target), { recursive: true, mode: PRIVATE_MODE });
     // Prepare the directory under a temporary name, so that a crash cannot leave it with the wrong mode.
-    const made = `${target}.new`;
-    await rm(made, { recursive: true, force: true });
-    await mkdir(made, { mode: PRIVATE });
-    if (group !== undefined) await chown(made, 0, group);
-    await chmod(made, directoryMode(mode, group));
-    await rename(made, target);
+    const created = `${target}.new`;
+    await rm(created, { recursive: true, force: true });
+    await mkdir(created, { mode: PRIVATE_MODE });
+    if (group !== undefined) await chown(created, 0, group);
+    await chmod(created, directoryMode(mode, group));
+    await rename(created, target);
     return true;
   }
 
   async mountMemory(path: string, owner: Owner, sizeBytes?: number): Promise<boolean> {
     const target = this.absolute(path);
-    this.mustBeSeen();
+    this.assertMountsVisible();
     if (await isMounted(target)) return false;
-    await mkdir(target, { recursive: true, mode: PRIVATE });
+    await mkdir(target, { recursive: true, mode: PRIVATE_MODE });
     const { mode, group } = owner;
     const options = [`mode=${directoryMode(mode, group).toString(8)}`];
     if (group !== undefined) options.push(`gid=${group}`);
@@ -110,7 +110,7 @@ class RealVolumes implements Volumes {
 
   async writeFile(path: string, content: Uint8Array, mode: number): Promise<void> {
     const target = this.absolute(path);
-    await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
+    await mkdir(dirname(target), { recursive: true, mode: PRIVATE_MODE });
     const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW } = constants;
     const file = await open(target, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, mode);
     try {
@@ -139,37 +139,37 @@ class RealVolumes implements Volumes {
   private async makeParents(path: string): Promise<void> {
     const parent = dirname(this.absolute(path));
     const first = await mkdir(parent, { recursive: true });
-    for (let made = parent; first && made.startsWith(first); made = dirname(made)) await chmod(made, 0o755);
+    for (let created = parent; first && created.startsWith(first); created = dirname(created)) await chmod(created, 0o755);
   }
 
   async bind(source: string, subPath: string, target: string): Promise<string> {
-    const place = this.absolute(target);
-    this.mustBeSeen();
-    const held = await holdSubPath(source, subPath);
+    const destination = this.absolute(target);
+    this.assertMountsVisible();
+    const handle = await openSubPath(source, subPath);
     try {
-      const wanted = await held.stat();
-      await unmountAll(place);
-      await mkdir(dirname(place), { recursive: true, mode: PRIVATE });
-      await rm(place, { recursive: true, force: true });
-      if (wanted.isDirectory()) await mkdir(place, { mode: PRIVATE });
-      else await writeFile(place, '', { mode: 0o600 });
+      const expected = await handle.stat();
+      await unmountAll(destination);
+      await mkdir(dirname(destination), { recursive: true, mode: PRIVATE_MODE });
+      await rm(destination, { recursive: true, force: true });
+      if (expected.isDirectory()) await mkdir(destination, { mode: PRIVATE_MODE });
+      else await writeFile(destination, '', { mode: 0o600 });
       // Mount by file descriptor. mount(8) is another process, so the path needs this PID and must not be
       // canonicalized.
-      const here = heldPath(held).replace('self', String(process.pid));
-      await mount('--no-canonicalize', '--bind', here, place);
-      const got = await stat(place);
-      if (got.ino !== wanted.ino || got.dev !== wanted.dev) {
-        await unmountAll(place);
+      const fdPath = procFdPath(handle).replace('self', String(process.pid));
+      await mount('--no-canonicalize', '--bind', fdPath, destination);
+      const actual = await stat(destination);
+      if (actual.ino !== expected.ino || actual.dev !== expected.dev) {
+        await unmountAll(destination);
         throw new VolumeProblem(`subPath "${subPath}" changed while it was being mounted`);
       }
-      return place;
+      return destination;
     } finally {
-      await held.close();
+      await handle.close();
     }
   }
 
   checkHostPath(path: string, type: HostPathType): Promise<void> {
-    return checkMachinePath(path, type);
+    return ensureHostPath(path, type);
   }
 
   async readTail(path: string, maxBytes: number): Promise<Uint8Array> {
@@ -206,7 +206,7 @@ class RealVolumes implements Volumes {
   }
 
   /** Throws if the runtime cannot see the mounts, because a container would get an empty directory. */
-  private mustBeSeen(): void {
+  private assertMountsVisible(): void {
     if (this.isSeen) return;
     throw new VolumeProblem(
       `the container runtime cannot see mounts under ${this.root}: start it ` +

@@ -1,62 +1,62 @@
 // One pass over the unschedulable pods that a change may have helped, in queue order. It returns each pod that would
 // now fit, and treats that pod's resources as taken for the pods behind it. It is read-only and sends nothing to nodes.
 import type { NodeTable } from '../../node-table.ts';
-import { refuser } from '../choose.ts';
-import { type Candidate, type Nominated, type Scene, sceneOf } from '../scene.ts';
+import { feasibilityCheck } from '../choose.ts';
+import { type Candidate, type NominatedPod, type SchedulerSnapshot, deriveSnapshot } from '../scene.ts';
 import { isNominationValid, victimsOn } from '../victims.ts';
-import type { Waiting } from './waiting-pods.ts';
+import type { QueuedPod } from './waiting-pods.ts';
 
 /** A pod to retry, `none` if this pod needs no retry, or `all` when the pass is complete. */
-export type Looked = Waiting | 'none' | 'all';
+export type RequeueResult = QueuedPod | 'none' | 'all';
 
-const NOBODY: readonly Nominated[] = [];
+const NO_PODS: readonly NominatedPod[] = [];
 
-export class Look {
-  private readonly queue: Iterator<Waiting>;
+export class RequeuePass {
+  private readonly queue: Iterator<QueuedPod>;
   private readonly table: NodeTable;
-  private readonly taken = new Map<string, readonly Nominated[]>();
-  private readonly scene: Scene;
+  private readonly taken = new Map<string, readonly NominatedPod[]>();
+  private readonly snapshot: SchedulerSnapshot;
 
-  constructor(queue: readonly Waiting[], table: NodeTable) {
+  constructor(queue: readonly QueuedPod[], table: NodeTable) {
     this.queue = queue[Symbol.iterator]();
     this.table = table;
-    this.scene = sceneOf(table, {
-      nominated: (node) => [...table.nominated(node), ...(this.taken.get(node) ?? NOBODY)],
+    this.snapshot = deriveSnapshot(table, {
+      nominated: (node) => [...table.nominated(node), ...(this.taken.get(node) ?? NO_PODS)],
     });
   }
 
   /** Evaluates the next pod. `woken` holds the pods that are already being retried. */
-  next(woken: ReadonlyMap<string, unknown>): Looked {
+  next(woken: ReadonlyMap<string, unknown>): RequeueResult {
     const { value: pod, done } = this.queue.next();
     if (done) return 'all';
-    const isLooking = pod.isPlacing || woken.has(pod.key);
-    const node = isLooking ? this.first(pod, this.table.nodes) : this.chanceOf(pod);
-    if (node !== undefined) this.take(node, pod);
-    else if (!isLooking) pod.where = undefined;
-    return node === undefined || isLooking ? 'none' : pod;
+    const isScheduling = pod.isPlacing || woken.has(pod.key);
+    const node = isScheduling ? this.firstFeasibleNode(pod, this.table.nodes) : this.findCandidateNode(pod);
+    if (node !== undefined) this.reserve(node, pod);
+    else if (!isScheduling) pod.nodesToCheck = undefined;
+    return node === undefined || isScheduling ? 'none' : pod;
   }
 
-  private take(node: string, { key, wanted }: Waiting): void {
-    if (node === wanted.nominated) return;
-    const taken: Nominated = { ...wanted, key, node, since: Number.POSITIVE_INFINITY, victims: [] };
-    this.taken.set(node, [...(this.taken.get(node) ?? NOBODY), taken]);
+  private reserve(node: string, { key, podInfo }: QueuedPod): void {
+    if (node === podInfo.nominated) return;
+    const taken: NominatedPod = { ...podInfo, key, node, since: Number.POSITIVE_INFINITY, victims: [] };
+    this.taken.set(node, [...(this.taken.get(node) ?? NO_PODS), taken]);
   }
 
   /** Returns a changed node on which the pod would now fit, directly or by preemption. */
-  private chanceOf(pod: Waiting): string | undefined {
-    const { where, wanted } = pod;
-    const { nominated } = wanted;
+  private findCandidateNode(pod: QueuedPod): string | undefined {
+    const { nodesToCheck: where, podInfo } = pod;
+    const { nominated } = podInfo;
     // Another pod took its reserved resources, or the node is no longer feasible.
-    if (nominated !== undefined && !isNominationValid(wanted, this.table)) return nominated;
-    if (where === 'everywhere') return this.first(pod, this.table.nodes);
+    if (nominated !== undefined && !isNominationValid(podInfo, this.table)) return nominated;
+    if (where === 'everywhere') return this.firstFeasibleNode(pod, this.table.nodes);
     const nodes = [...(where ?? [])]
       .map((name) => this.table.node(name))
       .filter((node) => node !== undefined);
-    return this.first(pod, nodes) ?? (nominated === undefined ? this.contested(pod, nodes) : undefined);
+    return this.firstFeasibleNode(pod, nodes) ?? (nominated === undefined ? this.findPreemptionNode(pod, nodes) : undefined);
   }
 
-  private first({ wanted }: Waiting, nodes: Iterable<Candidate>): string | undefined {
-    const refusalOf = refuser(wanted, this.scene);
+  private firstFeasibleNode({ podInfo }: QueuedPod, nodes: Iterable<Candidate>): string | undefined {
+    const refusalOf = feasibilityCheck(podInfo, this.snapshot);
     for (const node of nodes) if (refusalOf(node) === undefined) return node.name;
     return undefined;
   }
@@ -64,15 +64,15 @@ export class Look {
   /**
    * Returns a node that pods of lower priority filled before this pod was retried, and on which it can preempt them.
    */
-  private contested(
-    { wanted, mayPreempt, priority }: Waiting,
+  private findPreemptionNode(
+    { podInfo, mayPreempt, priority }: QueuedPod,
     nodes: readonly Candidate[],
   ): string | undefined {
     if (!mayPreempt) return undefined;
     for (const node of nodes) {
-      const there = [...this.table.on(node.name)];
-      if (!there.some((other) => other.priority < priority)) continue;
-      if (victimsOn(wanted, this.scene, node, there, [])) return node.name;
+      const podsOnNode = [...this.table.on(node.name)];
+      if (!podsOnNode.some((other) => other.priority < priority)) continue;
+      if (victimsOn(podInfo, this.snapshot, node, podsOnNode, [])) return node.name;
     }
     return undefined;
   }

@@ -4,14 +4,14 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { isParked } from '../../binding.ts';
 import type { PodContext } from '../../machine.ts';
-import { HELPS } from '../helps.ts';
-import { rankOf } from '../refusals.ts';
-import { type Wanted, wantedOf } from '../wanted.ts';
-import type { Change, Stirs, Where } from './stirs.ts';
+import { QUEUEING_HINTS } from '../helps.ts';
+import { podPriorityOf } from '../refusals.ts';
+import { type PodInfo, podInfoOf } from '../wanted.ts';
+import type { TriggerKind, RequeueTriggers, NodesToCheck } from './stirs.ts';
 
-const ANYTHING: ReadonlySet<Change> = new Set(HELPS);
+const ALL_TRIGGERS: ReadonlySet<TriggerKind> = new Set(QUEUEING_HINTS);
 
-export class Waiting {
+export class QueuedPod {
   readonly key: string;
   readonly revision: number;
   /** The pod is being scheduled now. It cannot be requeued, and it keeps its position in the queue. */
@@ -19,25 +19,25 @@ export class Waiting {
   readonly priority: number;
   readonly mayPreempt: boolean;
   readonly createdAt: string;
-  readonly helpedBy: ReadonlySet<Change>;
+  readonly helpedBy: ReadonlySet<TriggerKind>;
   /** Nodes that appeared feasible refused the pod, so it retries soon on its own timer. */
-  readonly wasAsked: boolean;
+  readonly wasRefused: boolean;
   /** The nodes to evaluate for the pod. Undefined when no relevant change has happened. */
-  where: Where | undefined;
+  nodesToCheck: NodesToCheck | undefined;
   /** This host owned the pod at the last ownership check. */
-  isMine = false;
+  isOwned = false;
   readonly isParked: boolean;
   /** Scheduling attempts, including the rechecks that were not stored. */
   attempts: number;
   /** Monotonic time of the next recheck of a parked pod. */
   recheckAt = Infinity;
   private readonly object: Pod;
-  private known: Wanted | undefined;
+  private cachedInfo: PodInfo | undefined;
 
-  constructor({ key, revision, record }: ViewEntry<Pod>, before: Waiting | undefined) {
+  constructor({ key, revision, record }: ViewEntry<Pod>, before: QueuedPod | undefined) {
     const { object, actor } = record;
     const { asked = {}, helpedBy, attempts = 0 } = actor.context as Partial<PodContext>;
-    const { priority, preemptionPolicy } = rankOf(object);
+    const { priority, preemptionPolicy } = podPriorityOf(object);
     this.key = key;
     this.revision = revision;
     this.object = object;
@@ -47,17 +47,17 @@ export class Waiting {
     this.priority = priority;
     this.mayPreempt = preemptionPolicy !== 'Never';
     this.createdAt = object.metadata.creationTimestamp ?? '';
-    this.wasAsked = Object.keys(asked).length > 0;
-    this.helpedBy = this.isPlacing ? ANYTHING : helpsOf(helpedBy as Change[] | undefined, this.wasAsked);
+    this.wasRefused = Object.keys(asked).length > 0;
+    this.helpedBy = this.isPlacing ? ALL_TRIGGERS : triggersFor(helpedBy as TriggerKind[] | undefined, this.wasRefused);
     // The attempt may have missed concurrent changes, so evaluate all nodes. After a refusal by a node, only recorded
     // changes count.
-    this.where = this.wasAsked || this.isPlacing ? before?.where : 'everywhere';
-    if (this.isPlacing && !before?.isPlacing) this.where = undefined;
+    this.nodesToCheck = this.wasRefused || this.isPlacing ? before?.nodesToCheck : 'everywhere';
+    if (this.isPlacing && !before?.isPlacing) this.nodesToCheck = undefined;
   }
 
-  get wanted(): Wanted {
-    this.known ??= wantedOf(this.object);
-    return this.known;
+  get podInfo(): PodInfo {
+    this.cachedInfo ??= podInfoOf(this.object);
+    return this.cachedInfo;
   }
 }
 
@@ -65,54 +65,54 @@ export class Waiting {
  * A refused offer does not requeue pods that were themselves refused. They would otherwise trigger each other's retries
  * forever.
  */
-function helpsOf(helpedBy: readonly Change[] = HELPS, wasAsked: boolean): ReadonlySet<Change> {
-  return new Set(!wasAsked && helpedBy.includes('room') ? [...helpedBy, 'promise'] : helpedBy);
+function triggersFor(helpedBy: readonly TriggerKind[] = QUEUEING_HINTS, wasRefused: boolean): ReadonlySet<TriggerKind> {
+  return new Set(!wasRefused && helpedBy.includes('room') ? [...helpedBy, 'promise'] : helpedBy);
 }
 
-export class WaitingPods {
-  private readonly pods = new Map<string, Waiting>();
+export class QueuedPods {
+  private readonly pods = new Map<string, QueuedPod>();
 
   get size(): number {
     return this.pods.size;
   }
 
-  get(key: string): Waiting | undefined {
+  get(key: string): QueuedPod | undefined {
     return this.pods.get(key);
   }
 
-  all(): Iterable<Waiting> {
+  all(): Iterable<QueuedPod> {
     return this.pods.values();
   }
 
   /** Applies a change of a pod. Returns the pod if it is unschedulable or being scheduled. */
-  take(key: string, now: ViewEntry | undefined): Waiting | undefined {
+  applyChange(key: string, now: ViewEntry | undefined): QueuedPod | undefined {
     const value = now?.record.actor.value;
-    const isEnding = now?.record.object.metadata.deletionTimestamp !== undefined;
-    if (!now || isEnding || (value !== 'unschedulable' && value !== 'placing')) {
+    const isTerminating = now?.record.object.metadata.deletionTimestamp !== undefined;
+    if (!now || isTerminating || (value !== 'unschedulable' && value !== 'placing')) {
       this.pods.delete(key);
       return undefined;
     }
-    const waiting = new Waiting(now as ViewEntry<Pod>, this.pods.get(key));
-    this.pods.set(key, waiting);
-    return waiting;
+    const queued = new QueuedPod(now as ViewEntry<Pod>, this.pods.get(key));
+    this.pods.set(key, queued);
+    return queued;
   }
 
-  stir(stirs: Stirs): void {
+  applyTriggers(triggers: RequeueTriggers): void {
     for (const pod of this.pods.values()) {
-      const where = stirs.where(pod.helpedBy, pod.where);
-      if (where === 'everywhere' || where.size > 0) pod.where = where;
+      const nodesToCheck = triggers.nodesToCheck(pod.helpedBy, pod.nodesToCheck);
+      if (nodesToCheck === 'everywhere' || nodesToCheck.size > 0) pod.nodesToCheck = nodesToCheck;
     }
   }
 
   /** Returns the pods to evaluate, together with those already being scheduled: highest priority first, then oldest. */
-  queue(): Waiting[] {
+  queue(): QueuedPod[] {
     const all = [...this.pods.values()];
-    if (!all.some(({ isPlacing, where }) => !isPlacing && where !== undefined)) return [];
-    return all.filter(({ isPlacing, where }) => isPlacing || where !== undefined).sort(byTurn);
+    if (!all.some(({ isPlacing, nodesToCheck }) => !isPlacing && nodesToCheck !== undefined)) return [];
+    return all.filter(({ isPlacing, nodesToCheck }) => isPlacing || nodesToCheck !== undefined).sort(byQueueOrder);
   }
 }
 
-export function byTurn(left: Waiting, right: Waiting): number {
+export function byQueueOrder(left: QueuedPod, right: QueuedPod): number {
   return (
     right.priority - left.priority || compare(left.createdAt, right.createdAt) || compare(left.key, right.key)
   );

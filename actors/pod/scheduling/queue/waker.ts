@@ -11,128 +11,128 @@ import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Timer } from '../../../../messaging/ports.ts';
 import type { Notify, SourceHost } from '../../../kernel/dispatch/watch.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
-import { backOffMs } from '../../binding.ts';
+import { schedulingBackOffMs } from '../../binding.ts';
 import { type NodeTable, nodeTableOf } from '../../node-table.ts';
-import { Look } from './look.ts';
-import { Stirs } from './stirs.ts';
-import { type Waiting, WaitingPods } from './waiting-pods.ts';
+import { RequeuePass } from './look.ts';
+import { RequeueTriggers } from './stirs.ts';
+import { type QueuedPod, QueuedPods } from './waiting-pods.ts';
 
-export interface WakerLimits {
+export interface SchedulingQueueLimits {
   /** Limit on requeued pods whose attempt is still in flight. Further pods wait. */
-  readonly atOnce: number;
+  readonly maxInFlight: number;
   /** Pods evaluated before yielding to the event loop. */
-  readonly looks: number;
+  readonly batchSize: number;
   /** Time for which changes are batched. */
-  readonly gatherMs: number;
+  readonly batchDelayMs: number;
   /** Interval at which newly acquired shards are detected while pods are queued. */
   readonly checkMs: number;
   /** A requeued pod stops counting as in flight if the view shows no result within this time. */
-  readonly patienceMs: number;
+  readonly requeueTimeoutMs: number;
 }
 
-export const WAKER: WakerLimits = {
-  atOnce: 16,
-  looks: 200,
-  gatherMs: 20,
+export const SCHEDULING_QUEUE_LIMITS: SchedulingQueueLimits = {
+  maxInFlight: 16,
+  batchSize: 200,
+  batchDelayMs: 20,
   checkMs: 1_000,
-  patienceMs: 30_000,
+  requeueTimeoutMs: 30_000,
 };
 
-export class Waker {
+export class SchedulingQueue {
   private readonly host: SourceHost;
   private readonly notify: Notify;
-  private readonly limits: WakerLimits;
+  private readonly limits: SchedulingQueueLimits;
   private readonly table: NodeTable;
-  private readonly waiting = new WaitingPods();
-  private readonly stirs = new Stirs();
+  private readonly waiting = new QueuedPods();
+  private readonly triggers = new RequeueTriggers();
   /** Monotonic requeue times of the pods whose result the view does not show yet. */
-  private readonly woken = new Map<string, number>();
+  private readonly requeued = new Map<string, number>();
   private readonly closers: (() => void)[];
-  private look: Look | undefined;
-  private gathering: Timer | undefined;
-  private checking: Timer | undefined;
+  private pass: RequeuePass | undefined;
+  private passTimer: Timer | undefined;
+  private checkTimer: Timer | undefined;
   private isStopped = false;
 
-  constructor(host: SourceHost, notify: Notify, limits: WakerLimits = WAKER) {
+  constructor(host: SourceHost, notify: Notify, limits: SchedulingQueueLimits = SCHEDULING_QUEUE_LIMITS) {
     this.notify = notify;
     this.host = host;
     this.limits = limits;
     this.table = nodeTableOf(host.view);
     // The table applies a change before it emits the trigger.
-    const offTable = this.table.onStir((stir) => {
+    const offTable = this.table.onRequeueTrigger((trigger) => {
       if (this.waiting.size === 0) return;
-      this.stirs.add(stir);
-      this.gather();
+      this.triggers.add(trigger);
+      this.schedulePass();
     });
-    const offView = host.view.onEach(['pods'], ({ key, now }) => this.take(key, now));
+    const offView = host.view.onEach(['pods'], ({ key, now }) => this.onPodChange(key, now));
     this.closers = [offTable, offView];
   }
 
   stop(): void {
     this.isStopped = true;
     for (const close of this.closers) close();
-    this.gathering?.cancel();
-    this.checking?.cancel();
+    this.passTimer?.cancel();
+    this.checkTimer?.cancel();
   }
 
-  private take(key: string, now: ViewEntry | undefined): void {
-    const pod = this.waiting.take(key, now);
-    if (!pod?.isPlacing && this.woken.delete(key)) this.gather();
+  private onPodChange(key: string, now: ViewEntry | undefined): void {
+    const pod = this.waiting.applyChange(key, now);
+    if (!pod?.isPlacing && this.requeued.delete(key)) this.schedulePass();
     if (!pod || pod.isPlacing) return;
-    if (pod.isParked) pod.recheckAt = this.host.world.clock.monotonic() + backOffMs(pod);
-    pod.isMine = this.host.owns(idOfKey(key));
-    if (pod.where !== undefined) this.gather();
-    this.checkLater();
+    if (pod.isParked) pod.recheckAt = this.host.world.clock.monotonic() + schedulingBackOffMs(pod);
+    pod.isOwned = this.host.owns(idOfKey(key));
+    if (pod.nodesToCheck !== undefined) this.schedulePass();
+    this.scheduleCheck();
   }
 
-  private gather(): void {
-    if (this.isStopped || this.gathering || this.look) return;
-    this.gathering = this.host.world.clock.after(this.limits.gatherMs, () => {
-      this.gathering = undefined;
-      this.begin();
+  private schedulePass(): void {
+    if (this.isStopped || this.passTimer || this.pass) return;
+    this.passTimer = this.host.world.clock.after(this.limits.batchDelayMs, () => {
+      this.passTimer = undefined;
+      this.startPass();
     });
   }
 
-  private begin(): void {
-    this.waiting.stir(this.stirs);
-    this.stirs.clear();
-    if (this.woken.size >= this.limits.atOnce) return;
+  private startPass(): void {
+    this.waiting.applyTriggers(this.triggers);
+    this.triggers.clear();
+    if (this.requeued.size >= this.limits.maxInFlight) return;
     const queue = this.waiting.queue();
     if (queue.length === 0) return;
-    this.look = new Look(queue, this.table);
-    this.goOn();
+    this.pass = new RequeuePass(queue, this.table);
+    this.continuePass();
   }
 
   /** Evaluates pods in batches, so that message handling is not delayed. */
-  private goOn(): void {
-    const { atOnce, looks } = this.limits;
-    for (let done = 0; this.woken.size < atOnce; done += 1) {
-      if (done >= looks) {
-        this.gathering = this.host.world.clock.after(0, () => this.goOn());
+  private continuePass(): void {
+    const { maxInFlight, batchSize } = this.limits;
+    for (let done = 0; this.requeued.size < maxInFlight; done += 1) {
+      if (done >= batchSize) {
+        this.passTimer = this.host.world.clock.after(0, () => this.continuePass());
         return;
       }
-      const looked = this.look!.next(this.woken);
-      if (looked === 'all') break;
-      if (looked !== 'none') this.wake(looked);
+      const result = this.pass!.next(this.requeued);
+      if (result === 'all') break;
+      if (result !== 'none') this.requeue(result);
     }
-    this.look = undefined;
-    this.gathering = undefined;
-    if (!this.stirs.isEmpty) this.gather();
+    this.pass = undefined;
+    this.passTimer = undefined;
+    if (!this.triggers.isEmpty) this.schedulePass();
   }
 
-  private wake(pod: Waiting): void {
+  private requeue(pod: QueuedPod): void {
     // The pod's record may have changed since the pass started.
     if (this.waiting.get(pod.key) !== pod) return;
     const id = idOfKey(pod.key);
     if (!this.host.owns(id)) return;
-    pod.where = undefined;
-    this.woken.set(pod.key, this.host.world.clock.monotonic());
+    pod.nodesToCheck = undefined;
+    this.requeued.set(pod.key, this.host.world.clock.monotonic());
     this.notify(pod.key);
   }
 
   /** True when the pod, as stored at `revision`, is due to be scheduled again. */
-  isWoken(key: string, revision: number): boolean {
-    const pod = this.woken.has(key) ? this.waiting.get(key) : undefined;
+  isRequeued(key: string, revision: number): boolean {
+    const pod = this.requeued.has(key) ? this.waiting.get(key) : undefined;
     return pod?.revision === revision && !pod.isPlacing;
   }
 
@@ -144,15 +144,15 @@ export class Waker {
   postponeRecheck(key: string): void {
     const pod = this.waiting.get(key)!;
     pod.attempts += 1;
-    pod.recheckAt = this.host.world.clock.monotonic() + backOffMs(pod);
+    pod.recheckAt = this.host.world.clock.monotonic() + schedulingBackOffMs(pod);
   }
 
-  private checkLater(): void {
-    if (this.isStopped || this.checking) return;
-    this.checking = this.host.world.clock.after(this.limits.checkMs, () => {
-      this.checking = undefined;
+  private scheduleCheck(): void {
+    if (this.isStopped || this.checkTimer) return;
+    this.checkTimer = this.host.world.clock.after(this.limits.checkMs, () => {
+      this.checkTimer = undefined;
       this.check();
-      if (this.waiting.size > 0) this.checkLater();
+      if (this.waiting.size > 0) this.scheduleCheck();
     });
   }
 
@@ -162,15 +162,15 @@ export class Waker {
    */
   private check(): void {
     const now = this.host.world.clock.monotonic();
-    for (const [key, since] of this.woken) {
-      if (now - since >= this.limits.patienceMs) this.woken.delete(key);
+    for (const [key, since] of this.requeued) {
+      if (now - since >= this.limits.requeueTimeoutMs) this.requeued.delete(key);
     }
     for (const pod of this.waiting.all()) {
-      const isMine = this.host.owns(idOfKey(pod.key));
-      if (isMine && !pod.isMine) pod.where = 'everywhere';
-      pod.isMine = isMine;
-      if (isMine && pod.recheckAt <= now) this.notify(pod.key);
+      const isOwned = this.host.owns(idOfKey(pod.key));
+      if (isOwned && !pod.isOwned) pod.nodesToCheck = 'everywhere';
+      pod.isOwned = isOwned;
+      if (isOwned && pod.recheckAt <= now) this.notify(pod.key);
     }
-    this.gather();
+    this.schedulePass();
   }
 }

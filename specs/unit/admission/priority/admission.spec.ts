@@ -15,7 +15,7 @@ const classOf = (name: string, value: number, more: object = {}) =>
 let world: KernelWorld;
 let client: Client;
 const until = <T>(promise: Promise<T>) => world.clock.until(promise);
-const rankOf = ({ spec }: KubeObject) => {
+const priorityFieldsOf = ({ spec }: KubeObject) => {
   const { priorityClassName, priority, preemptionPolicy } = spec as Record<string, unknown>;
   return { priorityClassName, priority, preemptionPolicy };
 };
@@ -33,18 +33,18 @@ test("the system priority classes exist", async () => {
     ['system-node-critical', 2_000_001_000],
   ]);
   const pod = await until(client.create(podNamed('dns', { priorityClassName: 'system-node-critical' })));
-  expect(rankOf(pod)).toMatchObject({ priority: 2_000_001_000, preemptionPolicy: 'PreemptLowerPriority' });
+  expect(priorityFieldsOf(pod)).toMatchObject({ priority: 2_000_001_000, preemptionPolicy: 'PreemptLowerPriority' });
 });
 
 test("a pod gets priority 0 without a class, and otherwise the class's value and policy", async () => {
-  expect(rankOf(await until(client.create(podNamed('plain'))))).toEqual({
+  expect(priorityFieldsOf(await until(client.create(podNamed('plain'))))).toEqual({
     priorityClassName: undefined,
     priority: 0,
     preemptionPolicy: 'PreemptLowerPriority',
   });
   await until(client.create(classOf('high', 1_000, { preemptionPolicy: 'Never' })));
   // A class can be used immediately after it is created.
-  expect(rankOf(await until(client.create(podNamed('web', { priorityClassName: 'high' }))))).toEqual({
+  expect(priorityFieldsOf(await until(client.create(podNamed('web', { priorityClassName: 'high' }))))).toEqual({
     priorityClassName: 'high',
     priority: 1_000,
     preemptionPolicy: 'Never',
@@ -56,11 +56,11 @@ test("the lowest of several globalDefault classes applies to pods created afterw
   await until(client.create(classOf('a', 500, { globalDefault: true })));
   await until(client.create(classOf('b', 50, { globalDefault: true })));
   await world.clock.advance(100);
-  expect(rankOf(await until(client.create(podNamed('after'))))).toMatchObject({
+  expect(priorityFieldsOf(await until(client.create(podNamed('after'))))).toMatchObject({
     priorityClassName: 'b',
     priority: 50,
   });
-  expect(rankOf(await until(client.get('pods', 'before')))).toMatchObject({ priority: 0 });
+  expect(priorityFieldsOf(await until(client.get('pods', 'before')))).toMatchObject({ priority: 0 });
 });
 
 test.each([
@@ -70,13 +70,13 @@ test.each([
     'pods "web" is forbidden: no PriorityClass with name none was found',
   ],
   [
-    'a rank of its own',
+    'an explicit priority',
     { priority: 7 },
     'pods "web" is forbidden: the integer value of priority (7) must not be provided in pod spec; ' +
       'priority admission controller computed 0 from the given PriorityClass name',
   ],
   [
-    'a policy of its own',
+    'an explicit preemptionPolicy',
     { preemptionPolicy: 'Never' },
     'pods "web" is forbidden: the string value of PreemptionPolicy (Never) must not be provided in pod spec; ' +
       'priority admission controller computed PreemptLowerPriority from the given PriorityClass name',
@@ -88,31 +88,31 @@ test.each([
   });
   await expect(until(client.apply(podNamed('web', spec)))).rejects.toMatchObject({ code: 'FORBIDDEN' });
   // The rejected pod left no state behind, so the same name can be created.
-  expect(rankOf(await until(client.create(podNamed('web'))))).toMatchObject({ priority: 0 });
+  expect(priorityFieldsOf(await until(client.create(podNamed('web'))))).toMatchObject({ priority: 0 });
 });
 
 test("apply and replace keep the priority if the manifest omits it", async () => {
   await until(client.create(classOf('high', 1_000)));
-  const [made] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
+  const [created] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
   const [again] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
-  expect([made!.result, again!.result]).toEqual(['created', 'unchanged']);
+  expect([created!.result, again!.result]).toEqual(['created', 'unchanged']);
   const labelled = {
     ...podNamed('web', { priorityClassName: 'high' }),
     metadata: { name: 'web', labels: { a: 'b' } },
   };
   const replaced = await until(client.replace(labelled));
-  expect(rankOf(replaced)).toMatchObject({ priority: 1_000, preemptionPolicy: 'PreemptLowerPriority' });
+  expect(priorityFieldsOf(replaced)).toMatchObject({ priority: 1_000, preemptionPolicy: 'PreemptLowerPriority' });
 });
 
 test.each([
-  ['a value above those of users', classOf('huge', 1_000_000_001), 'value: Forbidden: maximum allowed value'],
+  ['a value above the user maximum', classOf('huge', 1_000_000_001), 'value: Forbidden: maximum allowed value'],
   [
-    'a name of the system',
+    'a system- name',
     classOf('system-mine', 1),
     "metadata.name: Forbidden: priority class names with 'system-'",
   ],
   [
-    'a policy there is not',
+    'an unknown policy',
     classOf('odd', 1, { preemptionPolicy: 'Always' }),
     'preemptionPolicy: Unsupported value: "Always"',
   ],

@@ -33,19 +33,19 @@ test('availability follows the Service, and only an available group is discovere
   await untilReason('ServiceNotFound');
   await setService({ ports: [{ port: server.port }] });
   await untilReason('MissingEndpoints');
-  expect((await api.ask('GET', `${SHOP}/carts`)).value).toMatchObject({
+  expect((await api.request('GET', `${SHOP}/carts`)).value).toMatchObject({
     code: 503,
     message: expect.stringContaining('no endpoints available'),
   });
-  expect((await api.ask('GET', '/apis')).text).not.toContain('shop');
+  expect((await api.request('GET', '/apis')).text).not.toContain('shop');
 
   server.routes.set(SHOP, () => SHOP_RESOURCES);
   server.routes.set(`${SHOP}/carts`, (body, { headers, url }) => ({ body, headers, url }));
   await setService({ type: 'ExternalName', externalName: '127.0.0.1' });
   await untilReason('Passed');
-  expect((await api.ask('GET', SHOP)).value.resources).toEqual(SHOP_RESOURCES.resources);
+  expect((await api.request('GET', SHOP)).value.resources).toEqual(SHOP_RESOURCES.resources);
   const headers = { 'X-Remote-User': 'other', 'X-Remote-Extra-Scope': 'all' };
-  const { value } = await api.ask('POST', `${SHOP}/carts?a=1`, { body: { items: 2 }, headers });
+  const { value } = await api.request('POST', `${SHOP}/carts?a=1`, { body: { items: 2 }, headers });
   expect(value).toMatchObject({
     body: { items: 2 },
     url: `${SHOP}/carts?a=1`,
@@ -54,18 +54,18 @@ test('availability follows the Service, and only an available group is discovere
   expect(value.headers).not.toHaveProperty('x-remote-extra-scope');
   // The proxy subresource reaches pods only.
   expect(
-    (await api.ask('GET', `/api/v1/namespaces/default/services/https:hook:${server.port}/proxy${SHOP}`))
+    (await api.request('GET', `/api/v1/namespaces/default/services/https:hook:${server.port}/proxy${SHOP}`))
       .status,
   ).toBe(503);
 
   await api.cluster.delete('apiservices', object.metadata.name);
-  expect((await api.ask('GET', `${SHOP}/carts`)).status).toBe(404);
+  expect((await api.request('GET', `${SHOP}/carts`)).status).toBe(404);
 });
 
 test('a group that Troupe serves is not delegated', async () => {
   const body = apiService(server.caBundle, 'metrics.k8s.io', 'v1beta1');
-  const { headers } = await api.ask('POST', '/apis/apiregistration.k8s.io/v1/apiservices', { body });
+  const { headers } = await api.request('POST', '/apis/apiregistration.k8s.io/v1/apiservices', { body });
   expect(headers.warning).toContain('Troupe serves metrics.k8s.io/v1beta1 itself');
   await untilReason('Local', body.metadata.name);
-  expect((await api.ask('GET', '/apis/metrics.k8s.io/v1beta1/nodes')).value.kind).toBe('NodeMetricsList');
+  expect((await api.request('GET', '/apis/metrics.k8s.io/v1beta1/nodes')).value.kind).toBe('NodeMetricsList');
 });

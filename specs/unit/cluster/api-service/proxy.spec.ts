@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => api.close());
 
 const proxy = async (target: string) =>
-  (await api.ask('GET', `/api/v1/namespaces/default/pods/${target}/proxy/`)).value;
+  (await api.request('GET', `/api/v1/namespaces/default/pods/${target}/proxy/`)).value;
 
 test('a closed port gives 503, whether the runtime reports it before or after the stream opens', async () => {
   const expected = {

@@ -25,11 +25,11 @@ const secret = (fields: object): KubeObject => ({
 async function started(definitions: ActorDefinition[] = []) {
   const world = new KernelWorld();
   await world.host('h1', { definitions });
-  const heard: string[] = [];
-  const ear = world.network.bus('ear');
+  const published: string[] = [];
+  const listener = world.network.bus('ear');
   for (const family of ['fact', 'dead', 'node', 'beat']) {
-    ear.subscribe(`troupe.spec.${family}.>`, (message) => {
-      heard.push(JSON.stringify([message.subject, message.headers, decode(message.data)]));
+    listener.subscribe(`troupe.spec.${family}.>`, (message) => {
+      published.push(JSON.stringify([message.subject, message.headers, decode(message.data)]));
     });
   }
   const bus = world.network.bus('client');
@@ -37,7 +37,7 @@ async function started(definitions: ActorDefinition[] = []) {
     const request = bus.request(subjects.api(verb, to), data, { timeoutMs: 30_000 });
     return decode((await world.clock.until(request)).data) as any;
   };
-  const tell = async (event: object, headers = {}, to = id) => {
+  const sendToActor = async (event: object, headers = {}, to = id) => {
     const subject = subjects.mail(shardOf(to, 64), to);
     const request = bus.request(subject, encode(event), { timeoutMs: 120_000, headers });
     return decode((await world.clock.until(request)).data) as any;
@@ -52,14 +52,14 @@ async function started(definitions: ActorDefinition[] = []) {
     return JSON.stringify(items);
   };
   /** Returns everything that is observable without reading the Secret. */
-  const known = async () => [...heard, ...world.lines.map((line) => JSON.stringify(line)), await events()];
-  return { world, ask, tell, stored, known, heard, client: world.client() };
+  const observable = async () => [...published, ...world.lines.map((line) => JSON.stringify(line)), await events()];
+  return { world, ask, sendToActor, stored, observable, published, client: world.client() };
 }
 
-const tells = (text: string) => text.includes(CANARY) || text.includes(CANARY64);
+const leaksCanary = (text: string) => text.includes(CANARY) || text.includes(CANARY64);
 
 test("valid writes to a Secret publish facts without its values", async () => {
-  const { world, client, stored, known, heard } = await started();
+  const { world, client, stored, observable, published } = await started();
   const { clock } = world;
   await clock.until(client.create(secret({ stringData: { first: CANARY } })));
   await clock.until(client.replace(secret({ data: { first: CANARY64, second: CANARY64 } })));
@@ -73,18 +73,18 @@ test("valid writes to a Secret publish facts without its values", async () => {
   const applied = await clock.until(client.apply(secret({ stringData: { fourth: CANARY } })));
   expect(applied[0]).toMatchObject({ result: 'configured' });
   const { object, actor } = await stored();
-  const { fifth: _taken, ...left } = all;
-  expect(object.data).toEqual(left);
+  const { fifth: _taken, ...remaining } = all;
+  expect(object.data).toEqual(remaining);
   expect(object).not.toHaveProperty('stringData');
-  const note = object.metadata.annotations[LAST_APPLIED];
-  expect(JSON.parse(note)).toMatchObject({ kind: 'Secret', data: { fourth: '' } });
-  expect(tells(note + JSON.stringify(actor))).toBe(false);
+  const lastApplied = object.metadata.annotations[LAST_APPLIED];
+  expect(JSON.parse(lastApplied)).toMatchObject({ kind: 'Secret', data: { fourth: '' } });
+  expect(leaksCanary(lastApplied + JSON.stringify(actor))).toBe(false);
 
   const again = await clock.until(client.apply(secret({ stringData: { fourth: CANARY } })));
   expect(again[0]).toMatchObject({ result: 'unchanged' });
   await clock.until(client.delete('secrets', 's'));
   await clock.advance(1_000);
-  const facts = heard.filter((line) => line.includes('.fact.secrets.')).map((line) => JSON.parse(line)[0]);
+  const facts = published.filter((line) => line.includes('.fact.secrets.')).map((line) => JSON.parse(line)[0]);
   expect(facts.map((subject) => subject.split('.').at(-1))).toEqual([
     'created',
     'changed',
@@ -93,59 +93,59 @@ test("valid writes to a Secret publish facts without its values", async () => {
     'changed',
     'deleted',
   ]);
-  expect((await known()).filter(tells)).toEqual([]);
+  expect((await observable()).filter(leaksCanary)).toEqual([]);
 });
 
 const large = `${CANARY64}${'A'.repeat(1_040_000)}`;
 const text = (value: unknown) => encode(value);
 test.each<[string, string, Uint8Array]>([
-  ['no JSON', 'create', new TextEncoder().encode(`{"stringData": {"a": "${CANARY}"`)],
-  ['a text', 'create', text(CANARY)],
+  ['invalid JSON', 'create', new TextEncoder().encode(`{"stringData": {"a": "${CANARY}"`)],
+  ['a string body', 'create', text(CANARY)],
   ['a list', 'create', text([secret({ stringData: { a: CANARY } })])],
   ['no kind', 'create', text({ apiVersion: 'v1', stringData: { a: CANARY } })],
   ['no version', 'apply', text({ kind: 'Secret', data: { a: CANARY64 } })],
-  ['no base64', 'create', text(secret({ data: { a: CANARY } }))],
+  ['invalid base64', 'create', text(secret({ data: { a: CANARY } }))],
   ['a wrong type', 'create', text(secret({ data: { a: { [CANARY64]: CANARY } } }))],
   ['a wrong map', 'apply', text(secret({ stringData: CANARY }))],
   ['a wrong type to patch in', 'patch', text({ data: { a: [CANARY] } })],
-  ['a patch that is none', 'patch', text(CANARY)],
+  ['an invalid patch', 'patch', text(CANARY)],
   ['a patch with a prototype', 'patch', new TextEncoder().encode(`{"data": {"__proto__": "${CANARY}"}}`)],
   ['a wrong kind', 'replace', text({ ...secret({ stringData: { a: CANARY } }), kind: 'ConfigMap' })],
   ['a wrong name', 'replace', text({ ...secret({ stringData: { a: CANARY } }), metadata: { name: 'x' } })],
   [
-    'a docker config that is none',
+    'an invalid docker config',
     'create',
     text(secret({ type: 'kubernetes.io/dockercfg', stringData: { '.dockercfg': CANARY } })),
   ],
-  ['a change of what is immutable', 'patch', text({ stringData: { fixed: `${CANARY}, another` } })],
+  ['a change of an immutable Secret', 'patch', text({ stringData: { fixed: `${CANARY}, another` } })],
   ['a change of the type', 'patch', text({ type: 'other', stringData: { a: CANARY } })],
-  ['too much', 'create', text(secret({ data: { a: large, b: large } }))],
+  ['an oversized Secret', 'create', text(secret({ data: { a: large, b: large } }))],
 ])("rejects %s without echoing the Secret's value", async (_what, verb, body) => {
-  const { world, client, ask, known } = await started();
+  const { world, client, ask, observable } = await started();
   if (verb === 'patch' || verb === 'replace') {
     const data = { fixed: CANARY64 };
     await world.clock.until(client.create(secret({ data, immutable: true })));
   }
-  const answer = await ask(verb, body).catch((error) => ({ kind: 'Status', message: String(error) }));
-  expect(answer.kind).toBe('Status');
-  expect(tells(JSON.stringify(answer))).toBe(false);
-  expect((await known()).filter(tells)).toEqual([]);
+  const reply = await ask(verb, body).catch((error) => ({ kind: 'Status', message: String(error) }));
+  expect(reply.kind).toBe('Status');
+  expect(leaksCanary(JSON.stringify(reply))).toBe(false);
+  expect((await observable()).filter(leaksCanary)).toEqual([]);
 });
 
 test("does not echo an invalid message sent to a Secret's mailbox", async () => {
-  const { tell, world, client, known } = await started();
+  const { sendToActor, world, client, observable } = await started();
   await world.clock.until(client.create(secret({})));
-  const answers = [
-    await tell({ type: 'nonsense', value: CANARY }),
-    await tell({ type: CANARY64, value: CANARY }),
-    await tell({ type: 'object.create', body: CANARY }),
-    await tell(
+  const replies = [
+    await sendToActor({ type: 'nonsense', value: CANARY }),
+    await sendToActor({ type: CANARY64, value: CANARY }),
+    await sendToActor({ type: 'object.create', body: CANARY }),
+    await sendToActor(
       { type: 'object.patch', body: { stringData: CANARY } },
       { [HEADER.options]: '{"dryRun":"All"}' },
     ),
   ];
-  expect(answers.map(({ kind }) => kind)).toEqual(Array(4).fill('Status'));
-  expect(tells(JSON.stringify([...answers, ...(await known())]))).toBe(false);
+  expect(replies.map(({ kind }) => kind)).toEqual(Array(4).fill('Status'));
+  expect(leaksCanary(JSON.stringify([...replies, ...(await observable())]))).toBe(false);
 });
 
 test("quarantines an actor of a sensitive kind without quoting its values in the error", async () => {
@@ -165,21 +165,21 @@ test("quarantines an actor of a sensitive kind without quoting its values in the
   const kind = { ...secretKind, kind: 'Vault', apiVersion: 'spec/v1', plural: 'vaults', singular: 'vault' };
   const limits = { intensity: 2 };
   const decodeEvent = (value: unknown) => value as { type: string };
-  const { tell, stored, known, heard } = await started([
+  const { sendToActor, stored, observable, published } = await started([
     defineActor({ kind, machine, effects: {}, decodeEvent, limits }),
   ]);
   const body = { apiVersion: 'spec/v1', kind: 'Vault', metadata: { name: 'v' }, stringData: { a: CANARY } };
-  await tell({ type: 'object.create', body }, {}, vault);
-  const answer = await tell({ type: 'object.patch', body: { stringData: { b: CANARY } } }, {}, vault);
+  await sendToActor({ type: 'object.create', body }, {}, vault);
+  const reply = await sendToActor({ type: 'object.patch', body: { stringData: { b: CANARY } } }, {}, vault);
   const why = 'object.patch: TypeError (its text is withheld: it may quote a Vault)';
-  expect(answer).toMatchObject({ message: why, details: { troupeCode: 'QUARANTINED' } });
+  expect(reply).toMatchObject({ message: why, details: { troupeCode: 'QUARANTINED' } });
   const { actor, object } = await stored(vault);
   expect(actor.quarantine.message).toMatch(/^TypeError \(its text is withheld/);
-  expect(tells(JSON.stringify([actor, object.status, answer]))).toBe(false);
-  expect(heard.some((line) => line.includes('.dead.vaults.default.v'))).toBe(true);
-  expect(heard.some((line) => line.includes('.fact.vaults.default.v.quarantined'))).toBe(true);
-  const all = await known();
+  expect(leaksCanary(JSON.stringify([actor, object.status, reply]))).toBe(false);
+  expect(published.some((line) => line.includes('.dead.vaults.default.v'))).toBe(true);
+  expect(published.some((line) => line.includes('.fact.vaults.default.v.quarantined'))).toBe(true);
+  const all = await observable();
   expect(all.filter((line) => line.includes('step failed'))).toHaveLength(3);
   expect(all.some((line) => line.includes('"reason":"Quarantined"'))).toBe(true);
-  expect(all.filter(tells)).toEqual([]);
+  expect(all.filter(leaksCanary)).toEqual([]);
 });

@@ -110,7 +110,7 @@ test("the minimum budget that an object needs does not change once caches are fi
     'x-kubernetes-validations': [{ rule: "self.matches('^[ab]+$')" }],
   });
   const value = ['abbb', 'babab', 'aaaa'];
-  const leastBudget = (validator: () => Validator) => {
+  const minimumBudget = (validator: () => Validator) => {
     let [low, high] = [0, 100_000];
     while (low < high) {
       const middle = (low + high) >> 1;
@@ -120,8 +120,8 @@ test("the minimum budget that an object needs does not change once caches are fi
     return low;
   };
   const warm = new Validator();
-  const cold = leastBudget(() => new Validator());
-  expect([cold > 0 && cold < 100_000, leastBudget(() => warm)]).toEqual([true, cold]);
+  const cold = minimumBudget(() => new Validator());
+  expect([cold > 0 && cold < 100_000, minimumBudget(() => warm)]).toEqual([true, cold]);
 });
 
 test("a validation that stalls for seconds still passes, because work is counted and not timed", () => {

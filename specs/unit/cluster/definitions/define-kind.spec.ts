@@ -18,7 +18,7 @@ const lamp = (config: any, more: object = {}) =>
     ...more,
   });
 
-async function scene(...definitions: any[]) {
+async function startFixture(...definitions: any[]) {
   const world = new KernelWorld();
   await world.host('h1');
   const run = async <T>(work: Promise<T>) => {
@@ -32,7 +32,7 @@ async function scene(...definitions: any[]) {
 }
 
 test('an order is paid and shipped, and stays until it is deleted', async () => {
-  const { run, api } = await scene(Order);
+  const { run, api } = await startFixture(Order);
   const order = api.actor(Order, 'a');
   expect((await run(order.apply({ cents: 5, payWithinSeconds: 60 }))).status.phase).toBe('unpaid');
   // @ts-expect-error: `pay` needs a payment.
@@ -57,7 +57,7 @@ test('an order is paid and shipped, and stays until it is deleted', async () => 
 });
 
 test('the codec validates a manifest, with field paths', async () => {
-  const { run, api } = await scene(Order);
+  const { run, api } = await startFixture(Order);
   const apply = (spec: string) =>
     run(api.apply(`{apiVersion: example.dev/v1, kind: Order, metadata: {name: a}, spec: ${spec}}`));
   await expect(apply('{cents: many}')).rejects.toThrow(
@@ -69,7 +69,7 @@ test('the codec validates a manifest, with field paths', async () => {
 });
 
 test('two replicas share the actors; when one crashes, each due timer fires once', async () => {
-  const { world, run, api, serve, service } = await scene(Order);
+  const { world, run, api, serve, service } = await startFixture(Order);
   await serve('s2');
   await world.clock.advance(5_000);
   const sources = new Set<string>();
@@ -92,7 +92,7 @@ test('two replicas share the actors; when one crashes, each due timer fires once
 });
 
 test("without a service, objects are readable, writes fail with NO_HOST, and the kind can be removed", async () => {
-  const { run, api, service } = await scene(Order);
+  const { run, api, service } = await startFixture(Order);
   await run(api.actor(Order, 'a').apply({ cents: 1, payWithinSeconds: 60 }));
   await run(service.stop());
   expect((await run(api.list('orders'))).items).toMatchObject([{ status: { phase: 'unpaid' } }]);
@@ -136,7 +136,7 @@ test("a watched object is delivered once per change", async () => {
       status: ({ context }: any) => ({ seen: context.seen }),
     },
   );
-  const { run, api } = await scene(Lamp);
+  const { run, api } = await startFixture(Lamp);
   await run(api.actor(Lamp, 'a').apply({ config: 'c' }));
   for (const v of ['1', '2'])
     await run(api.apply({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c' }, data: { v } }));
@@ -151,7 +151,7 @@ test('a machine that handles its deletion stays until its final state, and can m
   };
   const cancelOrder = async (_: any, { send }: any) => void (await send(Order, 'a', { type: 'cancel' }));
   const Lamp = lamp({ states }, { effects: { cancelOrder } });
-  const { world, run, api } = await scene(Lamp, Order);
+  const { world, run, api } = await startFixture(Lamp, Order);
   await run(api.actor(Order, 'a').apply({ cents: 1, payWithinSeconds: 60 }));
   await run(api.actor(Lamp, 'a').apply({}));
   await run(api.delete('lamp', 'a'));
@@ -164,7 +164,7 @@ test('a machine that handles its deletion stays until its final state, and can m
 });
 
 test('a new release renames a state, and the pending timer still fires', async () => {
-  const { world, run, api, serve, service } = await scene(
+  const { world, run, api, serve, service } = await startFixture(
     lamp({ states: { off: { after: { 9000: 'on' } }, on: {} } }),
   );
   const upgrades = [renameStates({ up: { off: 'dark' }, down: { dark: 'off' } })];
@@ -181,7 +181,7 @@ test.each([
   [enqueueActions(({ enqueue }) => enqueue('nothing')), 'the action nothing would never run'],
 ])("an error that appears only at run time quarantines only that actor", async (actions, text) => {
   const Lamp = lamp({ states: { off: { on: { bad: { actions }, good: 'on' } }, on: {} } });
-  const { run, api } = await scene(Lamp);
+  const { run, api } = await startFixture(Lamp);
   for (const name of 'ab') await run(api.actor(Lamp, name).apply({}));
   await expect(run(api.actor(Lamp, 'a').send({ type: 'bad' }))).rejects.toThrow(text);
   expect(await run(api.actor(Lamp, 'b').send({ type: 'good' }))).toBe(true);

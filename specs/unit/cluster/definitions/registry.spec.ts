@@ -23,7 +23,7 @@ test("a kind registered on the host works in the client, discovery, OpenAPI, tab
   const gateway = await startSpecGateway({ definitions: [Gauge] });
   try {
     const { cluster } = gateway;
-    const get = async (path: string, headers = {}) => (await gateway.ask('GET', path, { headers })).value;
+    const get = async (path: string, headers = {}) => (await gateway.request('GET', path, { headers })).value;
     const gauge = await cluster.create({
       apiVersion: 'spec.dev/v1',
       kind: 'Gauge',

@@ -1,6 +1,6 @@
 // The join handler: used, expired, revoked and wrong-role tokens, name conflicts, and credential renewal.
 import { createCurve, createUser } from '@nats-io/jwt';
-import { JoinDesk } from '../../../../actors/cluster/joining/desk.ts';
+import { JoinHandler } from '../../../../actors/cluster/joining/desk.ts';
 import { memberKey } from '../../../../actors/cluster/joining/member.ts';
 import { revokedKey, withRevoked } from '../../../../actors/cluster/joining/revocation.ts';
 import { type TokenSpec, tokenKey, tokenOf, tokenRecord } from '../../../../actors/cluster/joining/token.ts';
@@ -15,14 +15,14 @@ const subjects = subjectsOf('dev');
 const HOUR_MS = 3_600_000;
 const newKey = () => createUser().getPublicKey();
 
-async function scene(spec: Partial<TokenSpec> = {}) {
+async function setup(spec: Partial<TokenSpec> = {}) {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom('join') });
   const bucket = await clock.until(network.store('host').bucket('objects'));
   const host = network.bus('host');
   const signed: string[] = [];
   const revoked: string[] = [];
-  const desk = new JoinDesk({
+  const handler = new JoinHandler({
     host: 'h1',
     subjects,
     bus: host,
@@ -53,12 +53,12 @@ async function scene(spec: Partial<TokenSpec> = {}) {
     bucket.update(keyOf(tokenKey('t1')), encodeRecord(tokenRecord('t1', token, clock.now())), 0),
   );
   const bus = network.bus('joiner');
-  const ask = async (subject: string, body: object = {}) => {
+  const send = async (subject: string, body: object = {}) => {
     const { data } = await clock.until(bus.request(subject, encode(body), { timeoutMs: 10_000 }));
     return decode(data) as any;
   };
   const join = (name: string, publicKey = newKey(), role = 'node', id = 't1', more: object = {}) =>
-    ask(subjects.join(id), { role, name, publicKey, ...more });
+    send(subjects.join(id), { role, name, publicKey, ...more });
   const used = async () => {
     const entry = (await clock.until(bucket.get(keyOf(tokenKey('t1')))))!;
     return tokenOf(decodeRecord(entry.value, entry.key)).used;
@@ -69,11 +69,11 @@ async function scene(spec: Partial<TokenSpec> = {}) {
     const key = keyOf({ plural: 'nodes', namespace: '', name });
     await clock.until(bucket.put(key, encode({ object, actor: {} })));
   };
-  return { clock, bucket, host, desk, join, ask, used, putNode, signed, revoked };
+  return { clock, bucket, host, handler, join, send, used, putNode, signed, revoked };
 }
 
 test("issues a credential for the joiner's own key, with the lifetime from the token", async () => {
-  const { clock, join, used, signed } = await scene();
+  const { clock, join, used, signed } = await setup();
   const key = newKey();
   const expiresAt = clock.now() + HOUR_MS;
   const joined = await join('n1', key);
@@ -84,7 +84,7 @@ test("issues a credential for the joiner's own key, with the lifetime from the t
 });
 
 test("a retried join with the same key uses the token once", async () => {
-  const { join, used } = await scene();
+  const { join, used } = await setup();
   const key = newKey();
   await join('n1', key);
   expect((await join('n1', key)).jwt).toContain(key);
@@ -93,7 +93,7 @@ test("a retried join with the same key uses the token once", async () => {
 });
 
 test("a key that joined with one token cannot rejoin with another, exhausted token", async () => {
-  const { bucket, clock, join } = await scene();
+  const { bucket, clock, join } = await setup();
   const key = newKey();
   await join('n1', key);
   const other = { role: 'node' as const, expiresAt: clock.now() + HOUR_MS, uses: 0, credentialMs: HOUR_MS };
@@ -103,9 +103,9 @@ test("a key that joined with one token cannot rejoin with another, exhausted tok
 });
 
 test("admits only as many concurrent joins as the token has uses", async () => {
-  const { join, used, signed } = await scene({ uses: 3 });
-  const answers = await Promise.all(Array.from({ length: 8 }, (_, index) => join(`n${index}`)));
-  const refused = answers.filter(({ jwt }) => jwt === undefined).map(({ message }) => message);
+  const { join, used, signed } = await setup({ uses: 3 });
+  const replies = await Promise.all(Array.from({ length: 8 }, (_, index) => join(`n${index}`)));
+  const refused = replies.filter(({ jwt }) => jwt === undefined).map(({ message }) => message);
   expect(new Set(refused)).toEqual(new Set(['the token was used 3 times: ask for a new one']));
   expect([refused.length, await used(), signed.length]).toEqual([5, 3, 3]);
 });
@@ -115,7 +115,7 @@ test.each([
   [{}, 'host', 't1', /^the token is for a node and not for a host: ask for a new one$/],
   [{}, 'node', 't2', /^the token was revoked: ask for a new one$/],
 ] as const)("rejects a token with %j for a %s using the ID %s", async (spec, role, id, message) => {
-  const { join, signed } = await scene(spec);
+  const { join, signed } = await setup(spec);
   expect(await join('n1', newKey(), role, id)).toMatchObject({
     code: 401,
     message: expect.stringMatching(message),
@@ -130,13 +130,13 @@ test.each([
   [{ role: 'node', name: 'a.>', publicKey: newKey() }, /metadata.name: Invalid value/],
   [{ role: 'node', name: 'n1', publicKey: 'SUAsecret' }, /publicKey: must be the public key of a NATS user/],
 ])("rejects the invalid join request %j", async (body, message) => {
-  const { ask, used } = await scene();
-  expect((await ask(subjects.join('t1'), body)).message).toMatch(message);
+  const { send, used } = await setup();
+  expect((await send(subjects.join('t1'), body)).message).toMatch(message);
   expect(await used()).toBe(0);
 });
 
 test("reserves a node's name while it is alive, and lets a new key replace a lost node", async () => {
-  const { clock, join, putNode, used, revoked } = await scene({ uses: 5 });
+  const { clock, join, putNode, used, revoked } = await setup({ uses: 5 });
   const former = newKey();
   await join('n1', former);
   // The node is still starting.
@@ -153,7 +153,7 @@ test("reserves a node's name while it is alive, and lets a new key replace a los
 });
 
 test("reserves a host's name while its credential is valid", async () => {
-  const { clock, join } = await scene({ role: 'host', uses: 5, expiresAt: 1e15 });
+  const { clock, join } = await setup({ role: 'host', uses: 5, expiresAt: 1e15 });
   await join('h1', newKey(), 'host');
   expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
   await clock.advance(HOUR_MS + 60_000);
@@ -161,19 +161,19 @@ test("reserves a host's name while its credential is valid", async () => {
 });
 
 test("reserves the name of the first host, which never joined, while it responds", async () => {
-  const { join, host, used } = await scene({ role: 'host' });
-  const here = host.subscribe(subjects.hostHere('h1'), (message) => message.respond(new Uint8Array(0)));
+  const { join, host, used } = await setup({ role: 'host' });
+  const presence = host.subscribe(subjects.hostHere('h1'), (message) => message.respond(new Uint8Array(0)));
   expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
   expect(await used()).toBe(0);
-  here.unsubscribe();
+  presence.unsubscribe();
   expect((await join('h1', newKey(), 'host')).jwt).toBeDefined();
 });
 
 test("sends the cluster's keys, encrypted, only to a host with a signing token", async () => {
   const sealTo = createCurve().getPublicKey();
-  const plain = await scene({ role: 'host' });
+  const plain = await setup({ role: 'host' });
   expect((await plain.join('h1', newKey(), 'host', 't1', { sealTo })).keys).toBeUndefined();
-  const { join, used } = await scene({ role: 'host', signs: true });
+  const { join, used } = await setup({ role: 'host', signs: true });
   expect((await join('h1', newKey(), 'host')).message).toContain('must provide a public key');
   expect((await join('h1', newKey(), 'host', 't1', { sealTo: 'x' })).message).toContain('sealTo: must be');
   expect(await used()).toBe(0);
@@ -182,31 +182,31 @@ test("sends the cluster's keys, encrypted, only to a host with a signing token",
 });
 
 test("a host gets a system account credential with the same expiry, and a node does not", async () => {
-  const { ask, join } = await scene({ role: 'host' });
+  const { send, join } = await setup({ role: 'host' });
   const key = newKey();
   const joined = await join('h1', key, 'host');
   expect(joined.system).toBe(`system jwt of h1, ${key} until ${joined.expiresAt}`);
-  const renewed = await ask(subjects.renewal('host', 'h1'));
+  const renewed = await send(subjects.renewal('host', 'h1'));
   expect(renewed.system).toBe(`system jwt of h1, ${key} until ${renewed.expiresAt}`);
-  expect((await (await scene()).join('n1')).system).toBeUndefined();
+  expect((await (await setup()).join('n1')).system).toBeUndefined();
 });
 
 test("renews only for the key that joined, and refuses unknown or deleted members", async () => {
-  const { clock, ask, bucket, join } = await scene();
+  const { clock, send, bucket, join } = await setup();
   const key = newKey();
   const { expiresAt } = await join('n1', key);
   await clock.advance(1_000);
-  const renewed = await ask(subjects.renewal('node', 'n1'));
+  const renewed = await send(subjects.renewal('node', 'n1'));
   expect(renewed.jwt).toContain(key);
   expect(renewed.expiresAt).toBeGreaterThan(expiresAt);
-  expect((await ask(subjects.renewal('node', 'n2'))).message).toBe('no node "n2" has joined');
+  expect((await send(subjects.renewal('node', 'n2'))).message).toBe('no node "n2" has joined');
   const entry = (await clock.until(bucket.get(keyOf(memberKey('node', 'n1')))))!;
   await clock.until(bucket.delete(entry.key, entry.revision));
-  expect((await ask(subjects.renewal('node', 'n1'))).message).toBe('no node "n1" has joined');
+  expect((await send(subjects.renewal('node', 'n1'))).message).toBe('no node "n1" has joined');
 });
 
 test("frees the name of a node whose credential was revoked, even if the node is still Ready", async () => {
-  const { bucket, clock, join, putNode } = await scene({ uses: 2 });
+  const { bucket, clock, join, putNode } = await setup({ uses: 2 });
   await putNode('n2', 'True');
   expect(await join('n2')).toMatchObject({ message: 'node "n2" already exists' });
   const expiresAt = clock.now() + HOUR_MS;

@@ -1,11 +1,11 @@
 // The sources from which a join token can be read.
 
 import type { Io } from '../../../../cli/io.ts';
-import { givenToken } from '../../../../cli/join/given-token.ts';
-import { tokenText } from '../../../../daemon/join/token-text.ts';
+import { readJoinToken } from '../../../../cli/join/given-token.ts';
+import { encodeJoinToken } from '../../../../daemon/join/token-text.ts';
 
 const token = { cluster: 'dev', servers: ['nats://a:1'], id: 'x', creds: 'c' };
-const text = tokenText(token);
+const text = encodeJoinToken(token);
 const bytes = (value: string) => new TextEncoder().encode(value);
 
 function ioOf({ input = '', env = {} }: { input?: string; env?: Record<string, string> }): Io {
@@ -29,7 +29,7 @@ test.each([
   ['standard input as a file', { tokenFile: '-' }, { input: text }],
   ['the environment', {}, { env: { TROUPE_TOKEN: text } }],
 ] as const)("reads a token from %s", async (_where, flags, io) => {
-  expect(await givenToken(flags, ioOf(io), 'node')).toEqual(token);
+  expect(await readJoinToken(flags, ioOf(io), 'node')).toEqual(token);
 });
 
 test.each([
@@ -38,5 +38,5 @@ test.each([
   [{ token: '-' }, { input: 'x'.repeat(70_000) }, 'standard input is not a token: it is too long'],
   [{ token: 'x' }, {}, 'this is not a token: expected the single line that troupe token create prints'],
 ] as const)("rejects the flags %j", async (flags, io, message) => {
-  await expect(givenToken(flags, ioOf(io), 'node')).rejects.toThrow(message);
+  await expect(readJoinToken(flags, ioOf(io), 'node')).rejects.toThrow(message);
 });

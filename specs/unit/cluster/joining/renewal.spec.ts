@@ -2,10 +2,10 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Joined } from '../../../../actors/cluster/joining/desk.ts';
+import type { JoinReply } from '../../../../actors/cluster/joining/desk.ts';
 import { loadContext } from '../../../../daemon/context.ts';
-import { keepCredential } from '../../../../daemon/join/renewal.ts';
-import { readTokenText, tokenText } from '../../../../daemon/join/token-text.ts';
+import { keepCredentialRenewed } from '../../../../daemon/join/renewal.ts';
+import { parseJoinToken, encodeJoinToken } from '../../../../daemon/join/token-text.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
 import { credsText, newSeeds, newUser, readCreds, userJwt } from '../../../../messaging/nats/trust.ts';
@@ -22,7 +22,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-async function scene(file: string, member: Member = { role: 'node', name: 'n1' }) {
+async function setup(file: string, member: Member = { role: 'node', name: 'n1' }) {
   // JWTs carry an issue time from the system clock, so the manual clock starts at the same time.
   const clock = new ManualClock(Math.ceil(Date.now() / 1_000) * 1_000);
   const network = memoryNetwork({ clock, random: seededRandom('renewal') });
@@ -33,26 +33,26 @@ async function scene(file: string, member: Member = { role: 'node', name: 'n1' }
   const creds = join(directory, file);
   const first = clock.now() + LIFE_MS;
   writeFileSync(creds, credsText(await jwtFor(publicKey, first), seed), { mode: 0o600 });
-  const ending = new AbortController();
-  const answers: (string | Partial<Joined> | TroupeError)[] = [];
-  let asked = 0;
+  const controller = new AbortController();
+  const replies: (string | Partial<JoinReply> | TroupeError)[] = [];
+  let requestCount = 0;
   network.bus('host').subscribe(subjectsOf('dev').renewals, (message) => {
-    asked += 1;
-    const answer = answers.shift();
+    requestCount += 1;
+    const answer = replies.shift();
     if (answer instanceof TroupeError) respondError(message, answer);
     else {
       const joined = typeof answer === 'string' ? { jwt: answer } : answer;
       message.respond(encode({ ...joined, servers: ['tls://a:1', 'tls://b:1'] }));
     }
   });
-  const kept = keepCredential({
+  const renewing = keepCredentialRenewed({
     context: { cluster: 'dev', server: 'tls://a:1', creds },
     contextFile: join(directory, `${file}.json`),
     member,
     bus: network.bus('node'),
     clock,
     trace: silentTrace,
-    signal: ending.signal,
+    signal: controller.signal,
   });
   const now = () => readCreds(readFileSync(creds, 'utf8'), creds);
   const settle = async (holds: () => boolean) => {
@@ -61,60 +61,60 @@ async function scene(file: string, member: Member = { role: 'node', name: 'n1' }
       await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  return { clock, creds, publicKey, jwtFor, first, answers, ending, kept, now, settle, asked: () => asked };
+  return { clock, creds, publicKey, jwtFor, first, replies, controller, renewing, now, settle, requestCount: () => requestCount };
 }
 
 test("renews at half of the lifetime with the same key, into a private file", async () => {
-  const { answers, asked, clock, creds, ending, first, jwtFor, kept, now, publicKey, settle } =
-    await scene('a.creds');
-  answers.push(await jwtFor(publicKey, first + LIFE_MS));
+  const { replies, requestCount, clock, creds, controller, first, jwtFor, renewing, now, publicKey, settle } =
+    await setup('a.creds');
+  replies.push(await jwtFor(publicKey, first + LIFE_MS));
   await clock.advance(LIFE_MS / 2 - 10_000);
-  expect(asked()).toBe(0);
+  expect(requestCount()).toBe(0);
   await clock.advance(20_000);
   await settle(() => now().expiresAt! > first);
   expect(now()).toMatchObject({ publicKey, expiresAt: Math.ceil((first + LIFE_MS) / 1_000) * 1_000 });
   expect(statSync(creds).mode & 0o777).toBe(0o600);
-  expect(asked()).toBe(1);
-  ending.abort();
-  await kept;
+  expect(requestCount()).toBe(1);
+  controller.abort();
+  await renewing;
   // The renewal also updates the server list in the context file.
   expect((await loadContext(`${creds}.json`))!.server).toBe('tls://a:1,tls://b:1');
 });
 
 test("keeps the old credential and retries if a renewal is refused or is for another key", async () => {
-  const { answers, asked, clock, ending, first, jwtFor, kept, now, publicKey, settle } =
-    await scene('b.creds');
-  answers.push(
+  const { replies, requestCount, clock, controller, first, jwtFor, renewing, now, publicKey, settle } =
+    await setup('b.creds');
+  replies.push(
     new TroupeError('NOT_FOUND', 'no node "n1" has joined'),
     await jwtFor(newUser().publicKey, first + LIFE_MS),
     await jwtFor(publicKey, first + LIFE_MS),
   );
   await clock.advance(LIFE_MS / 2 + 10_000);
   await settle(() => now().expiresAt! > first);
-  expect([asked(), now().publicKey]).toEqual([3, publicKey]);
-  ending.abort();
-  await kept;
+  expect([requestCount(), now().publicKey]).toEqual([3, publicKey]);
+  controller.abort();
+  await renewing;
 });
 
 test("a host without a system account credential renews until it gets one", async () => {
-  const place = join(directory, 'host');
-  mkdirSync(place);
+  const hostDirectory = join(directory, 'host');
+  mkdirSync(hostDirectory);
   const member = { role: 'host', name: 'h1' } as const;
-  const { answers, asked, clock, ending, first, jwtFor, kept, publicKey, settle } = await scene(
+  const { replies, requestCount, clock, controller, first, jwtFor, renewing, publicKey, settle } = await setup(
     'host/host.creds',
     member,
   );
   const [jwt, system] = [await jwtFor(publicKey, first), await jwtFor(publicKey, first)];
-  answers.push({ jwt, system });
-  const path = join(place, 'system.creds');
+  replies.push({ jwt, system });
+  const path = join(hostDirectory, 'system.creds');
   await settle(() => existsSync(path));
   expect(readCreds(readFileSync(path, 'utf8'), path)).toMatchObject({ jwt: system, publicKey });
   expect(statSync(path).mode & 0o777).toBe(0o600);
-  const before = asked();
+  const before = requestCount();
   await clock.advance(LIFE_MS / 4);
-  expect(asked()).toBe(before);
-  ending.abort();
-  await kept;
+  expect(requestCount()).toBe(before);
+  controller.abort();
+  await renewing;
 });
 
 test("does not renew a credential without an expiry", async () => {
@@ -130,24 +130,24 @@ test("does not renew a credential without an expiry", async () => {
   const contextFile = join(directory, 'c.json');
   const shared = { contextFile, bus: network.bus('n'), clock: new ManualClock(), trace: silentTrace, signal };
   const member = { role: 'node', name: 'n' } as const;
-  await keepCredential({ ...shared, member, context: { cluster: 'dev', server: '', creds } });
-  await keepCredential({ ...shared, member, context: { cluster: 'dev', server: '' } });
+  await keepCredentialRenewed({ ...shared, member, context: { cluster: 'dev', server: '', creds } });
+  await keepCredentialRenewed({ ...shared, member, context: { cluster: 'dev', server: '' } });
   expect(readCreds(readFileSync(creds, 'utf8'), creds)).toMatchObject({ publicKey, expiresAt: undefined });
 });
 
 test("a token round-trips as one line, and invalid text is rejected without being quoted", () => {
   const token = { cluster: 'dev', servers: ['tls://a:1', 'tls://b:1'], ca: 'PEM', id: 'x', creds: 'secret' };
-  const text = tokenText(token);
+  const text = encodeJoinToken(token);
   expect(text).toMatch(/^troupe1\.[\w-]+$/);
-  expect(readTokenText(` ${text}\n`)).toEqual(token);
+  expect(parseJoinToken(` ${text}\n`)).toEqual(token);
   const half = text.slice(0, text.length / 2);
-  for (const rubbish of [
+  for (const invalid of [
     '',
     'x',
     half,
     `troupe1.${'x'.repeat(20_000)}`,
-    tokenText({ ...token, servers: [] }),
+    encodeJoinToken({ ...token, servers: [] }),
   ]) {
-    expect(() => readTokenText(rubbish)).toThrow(/^this is not a token: expected the single line/);
+    expect(() => parseJoinToken(invalid)).toThrow(/^this is not a token: expected the single line/);
   }
 });

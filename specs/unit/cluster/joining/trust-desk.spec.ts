@@ -1,15 +1,15 @@
 // Token signing and credential revocation on a signing host. Both are idempotent.
 import { createUser } from '@nats-io/jwt';
 import { type MemberSpec, memberKey, memberRecord } from '../../../../actors/cluster/joining/member.ts';
-import { revokedIn, revokedKey } from '../../../../actors/cluster/joining/revocation.ts';
+import { revocationsOf, revokedKey } from '../../../../actors/cluster/joining/revocation.ts';
 import { tokenKey, tokenOf } from '../../../../actors/cluster/joining/token.ts';
-import { TrustDesk } from '../../../../actors/cluster/joining/trust-desk.ts';
-import { readKept } from '../../../../actors/kernel/store/kept.ts';
+import { TrustHandler } from '../../../../actors/cluster/joining/trust-desk.ts';
+import { readPlainRecord } from '../../../../actors/kernel/store/kept.ts';
 import { encodeRecord } from '../../../../actors/kernel/store/record.ts';
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import { keyOf } from '../../../../messaging/identity.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
-import { newSealKey, sealed } from '../../../../messaging/nats/trust.ts';
+import { newSealKey, sealText } from '../../../../messaging/nats/trust.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -18,13 +18,13 @@ const subjects = subjectsOf('dev');
 const HOUR_MS = 3_600_000;
 const newKey = () => createUser().getPublicKey();
 
-async function scene() {
+async function setup() {
   const clock = new ManualClock(1_000_000_000);
   const network = memoryNetwork({ clock, random: seededRandom('trust') });
   const bucket = await clock.until(network.store('host').bucket('objects'));
-  const told: Record<string, number>[] = [];
+  const revocationLists: Record<string, number>[] = [];
   const failures: TroupeError[] = [];
-  const desk = new TrustDesk({
+  const handler = new TrustHandler({
     host: 'h1',
     subjects,
     bus: network.bus('host'),
@@ -35,13 +35,13 @@ async function scene() {
     spread: async (revoked) => {
       const failure = failures.shift();
       if (failure) throw failure;
-      told.push(Object.fromEntries(revoked.map(({ publicKey, upTo }) => [publicKey, upTo])));
+      revocationLists.push(Object.fromEntries(revoked.map(({ publicKey, upTo }) => [publicKey, upTo])));
       return ['s1', 's2', 's3'];
     },
     servers: ['tls://a:1'],
   });
   const bus = network.bus('admin');
-  const ask = async (verb: string, body: object) => {
+  const send = async (verb: string, body: object) => {
     const { data } = await clock.until(
       bus.request(subjects.trust(verb), encode(body), { timeoutMs: 10_000 }),
     );
@@ -60,23 +60,23 @@ async function scene() {
     await clock.until(bucket.put(keyOf(memberKey(member.role, member.name)), record));
     return member.publicKey;
   };
-  const kept = (id: Parameters<typeof readKept>[1]) => clock.until(readKept(bucket, id));
-  return { clock, desk, ask, join, kept, told, failures };
+  const stored = (id: Parameters<typeof readPlainRecord>[1]) => clock.until(readPlainRecord(bucket, id));
+  return { clock, handler, send, join, stored, revocationLists, failures };
 }
 
 const TOKEN = { role: 'node', uses: 2, credentialMs: HOUR_MS, expiresAt: 2_000_000_000 } as const;
 
 test("signs a token for the client's key without storing the key, and a retry returns the same token", async () => {
-  const { ask, kept } = await scene();
+  const { send, stored } = await setup();
   const publicKey = newKey();
   const request = { id: '0123456789abcdef', publicKey, spec: TOKEN };
   for (let turn = 0; turn < 2; turn += 1) {
-    expect(await ask('token', request)).toEqual({
+    expect(await send('token', request)).toEqual({
       jwt: `jwt of token 0123456789abcdef for ${publicKey}`,
       servers: ['tls://a:1'],
     });
   }
-  const record = (await kept(tokenKey(request.id)))!.record;
+  const record = (await stored(tokenKey(request.id)))!.record;
   expect(tokenOf(record)).toMatchObject({ id: request.id, role: 'node', uses: 2, used: 0 });
   expect(JSON.stringify(record)).not.toContain(publicKey);
 });
@@ -88,53 +88,53 @@ test.each([
   [{ spec: { ...TOKEN, uses: 0 } }, 'spec.uses: must be a number greater than zero'],
   [{ spec: { ...TOKEN, signs: true } }, 'spec.signs: only hosts can sign'],
 ])("rejects a token request with %j", async (wrong, message) => {
-  const { ask, kept } = await scene();
+  const { send, stored } = await setup();
   const request = { id: '0123456789abcdef', publicKey: newKey(), spec: TOKEN, ...wrong };
-  expect(await ask('token', request)).toMatchObject({ code: 400, message });
-  expect(await kept(tokenKey('0123456789abcdef'))).toBeUndefined();
+  expect(await send('token', request)).toMatchObject({ code: 400, message });
+  expect(await stored(tokenKey('0123456789abcdef'))).toBeUndefined();
 });
 
 test("sends the servers the cumulative revocation list, and a revoked credential cannot be renewed", async () => {
-  const { ask, clock, join, kept, told } = await scene();
+  const { send, clock, join, stored, revocationLists } = await setup();
   const first = await join();
   const second = await join({ role: 'host', name: 'h1' });
-  expect(await ask('revoke', { role: 'node', name: 'n1' })).toEqual({ servers: ['s1', 's2', 's3'] });
+  expect(await send('revoke', { role: 'node', name: 'n1' })).toEqual({ servers: ['s1', 's2', 's3'] });
   const upTo = Math.ceil(clock.now() / 1_000);
-  expect(told).toEqual([{ [first]: upTo }]);
-  expect(await kept(memberKey('node', 'n1'))).toBeUndefined();
-  await ask('revoke', { role: 'host', name: 'h1' });
-  expect(Object.keys(told[1]!)).toEqual([first, second]);
-  expect(await ask('revoke', { role: 'node', name: 'n1' })).toMatchObject({
+  expect(revocationLists).toEqual([{ [first]: upTo }]);
+  expect(await stored(memberKey('node', 'n1'))).toBeUndefined();
+  await send('revoke', { role: 'host', name: 'h1' });
+  expect(Object.keys(revocationLists[1]!)).toEqual([first, second]);
+  expect(await send('revoke', { role: 'node', name: 'n1' })).toMatchObject({
     code: 404,
     message: 'no node "n1" has joined',
   });
 });
 
 test("a revocation covers credentials signed by a host whose clock is ahead", async () => {
-  const { ask, clock, join, told } = await scene();
+  const { send, clock, join, revocationLists } = await setup();
   const aheadMs = 600_000;
   const key = await join({ expiresAt: clock.now() + aheadMs + HOUR_MS });
-  await ask('revoke', { role: 'node', name: 'n1' });
-  expect(told[0]![key]).toBeGreaterThanOrEqual((clock.now() + aheadMs) / 1_000 - 1);
+  await send('revoke', { role: 'node', name: 'n1' });
+  expect(revocationLists[0]![key]).toBeGreaterThanOrEqual((clock.now() + aheadMs) / 1_000 - 1);
 });
 
 test("a revocation can be retried if the servers are unreachable, and expired entries are pruned", async () => {
-  const { ask, clock, failures, join, kept, told } = await scene();
+  const { send, clock, failures, join, stored, revocationLists } = await setup();
   const first = await join();
   failures.push(new TroupeError('UNAVAILABLE', 'no server answers'));
-  expect(await ask('revoke', { role: 'node', name: 'n1' })).toMatchObject({ code: 503 });
-  expect(await kept(memberKey('node', 'n1'))).toBeDefined();
-  expect(await ask('revoke', { role: 'node', name: 'n1' })).toMatchObject({ servers: ['s1', 's2', 's3'] });
-  expect(told.map(Object.keys)).toEqual([[first]]);
+  expect(await send('revoke', { role: 'node', name: 'n1' })).toMatchObject({ code: 503 });
+  expect(await stored(memberKey('node', 'n1'))).toBeDefined();
+  expect(await send('revoke', { role: 'node', name: 'n1' })).toMatchObject({ servers: ['s1', 's2', 's3'] });
+  expect(revocationLists.map(Object.keys)).toEqual([[first]]);
   await clock.advance(2 * HOUR_MS);
   const second = await join();
-  await ask('revoke', { role: 'node', name: 'n1' });
-  expect(revokedIn((await kept(revokedKey))!.record).map(({ publicKey }) => publicKey)).toEqual([second]);
+  await send('revoke', { role: 'node', name: 'n1' });
+  expect(revocationsOf((await stored(revokedKey))!.record).map(({ publicKey }) => publicKey)).toEqual([second]);
 });
 
 test("only the recipient can decrypt sealed data", () => {
   const mine = newSealKey();
-  const { text, by } = sealed('the keys', mine.publicKey);
+  const { text, by } = sealText('the keys', mine.publicKey);
   expect(text).not.toContain('keys');
   expect(mine.open(text, by)).toBe('the keys');
   expect(() => newSealKey().open(text, by)).toThrow('the sealed data was not encrypted for this machine');

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { installClock, setClock } from '../../../../lab/machines/clock.ts';
-import { healedFaults } from '../../../../lab/machines/faults.ts';
+import { faultsAfterHealing } from '../../../../lab/machines/faults.ts';
 import { processName, processNames } from '../../../../lab/machines/processes.ts';
 
 const DIRECTORY = '/var/lib/troupe/lab/n1';
@@ -20,8 +20,8 @@ test.each([
   [undefined, ['/usr/sbin/nats-server', '--config', '/var/lib/troupe/lab/n2/nats/nats-server.conf']],
   [undefined, ['/usr/bin/containerd-shim-runc-v2', '-address', `${DIRECTORY}/node/containerd/config.toml`]],
   [undefined, []],
-])("identifies a command line as %s", (name, words) => {
-  expect(processName(words, DIRECTORY)).toBe(name);
+])("identifies a command line as %s", (name, args) => {
+  expect(processName(args, DIRECTORY)).toBe(name);
 });
 
 test("lists the processes of a machine's parts", () => {
@@ -39,30 +39,30 @@ test("heals every kind of fault on the given machines, or on all machines", () =
     clocks: { n1: 600_000, n3: 1 },
     full: ['n1', 'n3'],
   };
-  expect(healedFaults(faults, ['n1'])).toEqual({
+  expect(faultsAfterHealing(faults, ['n1'])).toEqual({
     cuts: [{ from: 'n3', to: '*' }],
     slow: { n3: { delayMs: 2, lossPercent: 0 } },
     clocks: { n3: 1 },
     full: ['n3'],
   });
-  expect(healedFaults(faults, [])).toEqual({ cuts: [], slow: {}, clocks: {}, full: [] });
+  expect(faultsAfterHealing(faults, [])).toEqual({ cuts: [], slow: {}, clocks: {}, full: [] });
 });
 
 test("a clock offset shifts every wall clock read in a Node.js process, but not explicit times", () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-clock-'));
   try {
-    const words = installClock(directory);
-    const asked = `JSON.stringify([Date.now(), new Date().getTime(), Date.parse(Date()),
+    const args = installClock(directory);
+    const expression = `JSON.stringify([Date.now(), new Date().getTime(), Date.parse(Date()),
       new Date(5).getTime(), new Date() instanceof Date, Date.UTC(1970, 0, 1), performance.now() < 60_000])`;
-    const ask = () => JSON.parse(execFileSync(process.execPath, [...words, '-p', asked]).toString());
-    const [now, made, said, ...rest] = ask();
+    const readClocks = () => JSON.parse(execFileSync(process.execPath, [...args, '-p', expression]).toString());
+    const [now, constructed, parsed, ...rest] = readClocks();
     expect(Math.abs(now - Date.now())).toBeLessThan(60_000);
     setClock(directory, -600_000);
-    const [later, laterMade, laterSaid, ...laterRest] = ask();
+    const [later, laterConstructed, laterParsed, ...laterRest] = readClocks();
     for (const [before, after] of [
       [now, later],
-      [made, laterMade],
-      [said, laterSaid],
+      [constructed, laterConstructed],
+      [parsed, laterParsed],
     ]) {
       expect(Math.abs(after - before + 600_000)).toBeLessThan(60_000);
     }

@@ -1,8 +1,8 @@
-import { faultWords, labTable } from '../../../../cli/lab/print.ts';
-import { cutsOf, cutTable, healed, withCuts } from '../../../../lab/machines/cuts.ts';
+import { formatFaults, labTable } from '../../../../cli/lab/print.ts';
+import { partitionCuts, cutTable, cutsAfterHealing, mergeCuts } from '../../../../lab/machines/cuts.ts';
 import {
-  boxAddress,
-  boxLink,
+  uplinkAddress,
+  uplinkName,
   isNamespaceOf,
   labPlan,
   macOf,
@@ -10,7 +10,7 @@ import {
   registryUrl,
 } from '../../../../lab/machines/plan.ts';
 
-const WISHES = {
+const OPTIONS = {
   name: 'lab',
   cluster: 'lab',
   directory: '/var/lib/troupe/lab',
@@ -24,7 +24,7 @@ const WISHES = {
 };
 
 test("gives each part its own machine and address", () => {
-  const plan = labPlan(WISHES);
+  const plan = labPlan(OPTIONS);
   expect(plan.machines.map(({ name, parts, address }) => [name, parts, address])).toEqual([
     ['n1', ['node'], '192.168.77.11'],
     ['n2', ['node'], '192.168.77.12'],
@@ -33,11 +33,11 @@ test("gives each part its own machine and address", () => {
     ['h2', ['host'], '192.168.77.62'],
     ['s1', ['nats'], '192.168.77.81'],
   ]);
-  expect([boxAddress(plan), registryUrl(plan)]).toEqual(['192.168.77.2', 'http://192.168.77.1:5000']);
+  expect([uplinkAddress(plan), registryUrl(plan)]).toEqual(['192.168.77.2', 'http://192.168.77.1:5000']);
 });
 
 test("with shared machines, places hosts and nats-servers on nodes while there are enough", () => {
-  const plan = labPlan({ ...WISHES, nodes: 2, hosts: 3, isShared: true });
+  const plan = labPlan({ ...OPTIONS, nodes: 2, hosts: 3, isShared: true });
   expect(plan.machines.map(({ name, parts }) => [name, parts])).toEqual([
     ['n1', ['nats', 'host', 'node']],
     ['n2', ['host', 'node']],
@@ -46,7 +46,7 @@ test("with shared machines, places hosts and nats-servers on nodes while there a
 });
 
 test("spreads nodes over the segments, and skips CIDRs that the computer already routes", () => {
-  const plan = labPlan({ ...WISHES, segments: 2, taken: (cidr) => cidr === '192.168.78.0/24' });
+  const plan = labPlan({ ...OPTIONS, segments: 2, taken: (cidr) => cidr === '192.168.78.0/24' });
   expect(plan.segments).toEqual(['192.168.77.0/24', '192.168.79.0/24']);
   const nodes = plan.machines.map(({ name, segment, address }) => [name, segment, address]);
   expect(nodes.slice(0, 4)).toEqual([
@@ -55,18 +55,18 @@ test("spreads nodes over the segments, and skips CIDRs that the computer already
     ['n3', 0, '192.168.77.13'],
     ['h1', 0, '192.168.77.61'],
   ]);
-  expect(() => labPlan({ ...WISHES, taken: () => true })).toThrow('has routes for all of');
+  expect(() => labPlan({ ...OPTIONS, taken: () => true })).toThrow('has routes for all of');
 });
 
 test("gives each node an equal share of the computer's resources, rounded down, unless overridden", () => {
-  expect(labPlan(WISHES).capacity).toEqual({ cpuMillis: 2_666, memoryBytes: 3_413 * 2 ** 20 });
+  expect(labPlan(OPTIONS).capacity).toEqual({ cpuMillis: 2_666, memoryBytes: 3_413 * 2 ** 20 });
   const claims = { cpuMillis: 500 };
-  expect(labPlan({ ...WISHES, claims }).capacity).toEqual({ cpuMillis: 500, memoryBytes: 3_413 * 2 ** 20 });
+  expect(labPlan({ ...OPTIONS, claims }).capacity).toEqual({ cpuMillis: 500, memoryBytes: 3_413 * 2 ** 20 });
 });
 
 test("link and namespace names are short and unique to the lab", () => {
-  expect(boxLink('a')).toMatch(/^tlab[0-9a-f]{9}$/);
-  expect(boxLink('b')).not.toBe(boxLink('a'));
+  expect(uplinkName('a')).toMatch(/^tlab[0-9a-f]{9}$/);
+  expect(uplinkName('b')).not.toBe(uplinkName('a'));
   expect(isNamespaceOf('a', namespaceOf('a', 'n12'))).toBe(true);
   expect(isNamespaceOf('a', namespaceOf('a', 'sw'))).toBe(true);
   expect(isNamespaceOf('a', namespaceOf('a-b', 'n1'))).toBe(false);
@@ -75,32 +75,32 @@ test("link and namespace names are short and unique to the lab", () => {
 
 describe("network partitions", () => {
   test("cuts a machine off from all others, from some, or in one direction", () => {
-    expect(cutsOf({ machines: ['n1'], others: [] })).toEqual([
+    expect(partitionCuts({ machines: ['n1'], others: [] })).toEqual([
       { from: 'n1', to: '*' },
       { from: '*', to: 'n1' },
     ]);
-    expect(cutsOf({ machines: ['n1'], others: ['n2', 'n1'], oneWay: 'in' })).toEqual([
+    expect(partitionCuts({ machines: ['n1'], others: ['n2', 'n1'], oneWay: 'in' })).toEqual([
       { from: 'n2', to: 'n1' },
     ]);
-    expect(cutsOf({ machines: ['n1', 'n2'], others: ['s1'], oneWay: 'out' })).toEqual([
+    expect(partitionCuts({ machines: ['n1', 'n2'], others: ['s1'], oneWay: 'out' })).toEqual([
       { from: 'n1', to: 's1' },
       { from: 'n2', to: 's1' },
     ]);
   });
 
   test("stores each cut once, and heals it by either end or all at once", () => {
-    const cuts = withCuts(cutsOf({ machines: ['n1'], others: ['n2'] }), [
+    const cuts = mergeCuts(partitionCuts({ machines: ['n1'], others: ['n2'] }), [
       { from: 'n2', to: 'n1' },
       { from: 'n3', to: '*' },
     ]);
     expect(cuts).toHaveLength(3);
-    expect(healed(cuts, ['n2'])).toEqual([{ from: 'n3', to: '*' }]);
-    expect(healed(cuts, [])).toEqual([]);
+    expect(cutsAfterHealing(cuts, ['n2'])).toEqual([{ from: 'n3', to: '*' }]);
+    expect(cutsAfterHealing(cuts, [])).toEqual([]);
   });
 
   test("generates nftables rules for the connected switch ports", () => {
-    const plan = labPlan(WISHES);
-    const cuts = withCuts(cutsOf({ machines: ['n1'], others: [] }), [
+    const plan = labPlan(OPTIONS);
+    const cuts = mergeCuts(partitionCuts({ machines: ['n1'], others: [] }), [
       { from: 'n3', to: 'n2' },
       { from: 'h1', to: 'h2' },
     ]);
@@ -133,27 +133,27 @@ describe("network partitions", () => {
   });
 
   test("describes a machine's faults as text", () => {
-    const words = (more: Partial<Parameters<typeof faultWords>[0]>) =>
-      faultWords({ name: 'n1', cuts: [], ...more });
-    expect(words({})).toBe('<none>');
-    expect(words({ cuts: cutsOf({ machines: ['n1'], others: [] }) })).toBe('cut from all');
+    const describeAs = (more: Partial<Parameters<typeof formatFaults>[0]>) =>
+      formatFaults({ name: 'n1', cuts: [], ...more });
+    expect(describeAs({})).toBe('<none>');
+    expect(describeAs({ cuts: partitionCuts({ machines: ['n1'], others: [] }) })).toBe('cut from all');
     const cuts = [
       { from: 'n2', to: 'n1' },
       { from: 'n1', to: 's1' },
     ];
-    expect(words({ cuts })).toBe('cannot receive from n2, cannot send to s1');
-    expect(words({ slow: { delayMs: 50, lossPercent: 0 } })).toBe('delay 50 ms');
-    expect(words({ cuts: [{ from: '*', to: 'n1' }], slow: { delayMs: 0, lossPercent: 2.5 } })).toBe(
+    expect(describeAs({ cuts })).toBe('cannot receive from n2, cannot send to s1');
+    expect(describeAs({ slow: { delayMs: 50, lossPercent: 0 } })).toBe('delay 50 ms');
+    expect(describeAs({ cuts: [{ from: '*', to: 'n1' }], slow: { delayMs: 0, lossPercent: 2.5 } })).toBe(
       'cannot receive from all, loss 2.5 %',
     );
-    expect(words({ paused: ['agent', 'nats'], clockOffsetMs: -600_000, isDiskFull: true })).toBe(
+    expect(describeAs({ paused: ['agent', 'nats'], clockOffsetMs: -600_000, isDiskFull: true })).toBe(
       'agent is paused, nats is paused, clock -10m, disk is full',
     );
   });
 });
 
 test("prints a lab as a table", () => {
-  const [machine] = labPlan(WISHES).machines;
+  const [machine] = labPlan(OPTIONS).machines;
   expect(labTable([{ ...machine!, power: 'paused', cuts: [] }]).split('\n')).toEqual([
     'MACHINE   RUNS   ADDRESS         POWER    FAULTS',
     'n1        node   192.168.77.11   paused   <none>',

@@ -15,7 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { buildImage, digestOf, imageOf, isWhole, writeOciArchive } from '../../../../lab/registry/image.ts';
+import { buildImage, digestOf, imageOf, hasValidLayer, writeOciArchive } from '../../../../lab/registry/image.ts';
 import { storedImage, storeImage } from '../../../../lab/registry/store.ts';
 
 const LONG = `${'d'.repeat(90)}/${'f'.repeat(90)}`;
@@ -105,5 +105,5 @@ test("loads a stored image, and ignores a corrupted one", async () => {
   const layer = await readFile(join(store, 'key', 'layer'));
   await writeFile(join(store, 'key', 'layer'), layer.subarray(0, layer.length - 20));
   expect(await storedImage(store, 'key')).toBeUndefined();
-  expect(await isWhole(imageOf(image.config, image.config))).toBe(false);
+  expect(await hasValidLayer(imageOf(image.config, image.config))).toBe(false);
 });

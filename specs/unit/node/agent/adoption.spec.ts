@@ -1,6 +1,6 @@
 import type { SimulatedRuntime } from '../../../../actors/node/drivers/simulated/runtime.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { aPod, stage } from '../../../support/fake-host.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
 
 async function pids(runtime: SimulatedRuntime): Promise<Record<string, number | undefined>> {
   const found: Record<string, number | undefined> = {};
@@ -11,25 +11,25 @@ async function pids(runtime: SimulatedRuntime): Promise<Record<string, number | 
 }
 
 test("a restarted agent adopts running containers with their PIDs and restart counts, and starts nothing", async () => {
-  const all = stage({
+  const fixture = agentFixture({
     runtime: {
       images: { flaky: { run: ({ attempt }) => (attempt < 3 ? { exitAfterMs: 0, exitCode: 1 } : {}) } },
     },
   });
-  const { clock, host, runtime } = all;
-  const first = await all.start();
+  const { clock, host, runtime } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('web')));
   await clock.until(host.run(aPod('flaky', { image: 'flaky' })));
   await clock.advance(60_000);
   const before = await pids(runtime);
-  expect(host.lastOf('flaky').status.containerStatuses![0]).toMatchObject({ restartCount: 3, ready: true });
-  const statusBefore = host.lastOf('flaky').status;
+  expect(host.lastReportOf('flaky').status.containerStatuses![0]).toMatchObject({ restartCount: 3, ready: true });
+  const statusBefore = host.lastReportOf('flaky').status;
   const reported = host.reports.length;
-  all.network.crash('agent-1');
+  fixture.network.crash('agent-1');
   await first.stop({ leavePods: true });
   await clock.advance(10_000);
-  const second = await all.start();
+  const second = await fixture.start();
   await clock.until(second.ready);
   await clock.advance(60_000);
   expect(await pids(runtime)).toEqual(before);
@@ -39,20 +39,20 @@ test("a restarted agent adopts running containers with their PIDs and restart co
       .map(({ uid }) => uid)
       .sort(),
   ).toEqual(['uid-flaky', 'uid-web']);
-  expect(host.lastOf('flaky').counter).toBeGreaterThan(host.reports[reported - 1]!.counter);
-  const { conditions: _c, ...after } = host.lastOf('flaky').status;
-  const { conditions: _b, ...was } = statusBefore;
-  expect(after).toEqual(was);
+  expect(host.lastReportOf('flaky').counter).toBeGreaterThan(host.reports[reported - 1]!.counter);
+  const { conditions: _c, ...after } = host.lastReportOf('flaky').status;
+  const { conditions: _b, ...previous } = statusBefore;
+  expect(after).toEqual(previous);
   await clock.until(host.stop(aPod('web')));
   await clock.advance(1_000);
-  expect(host.lastOf('web').gone).toBe(true);
+  expect(host.lastReportOf('web').gone).toBe(true);
   await second.stop({ leavePods: true });
 });
 
 test("applies the restart policy to containers that exited while the agent was down", async () => {
-  const all = stage();
-  const { clock, host, runtime } = all;
-  const first = await all.start();
+  const fixture = agentFixture();
+  const { clock, host, runtime } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('always')));
   await clock.until(host.run(aPod('never', {}, { restartPolicy: 'Never' })));
@@ -60,14 +60,14 @@ test("applies the restart policy to containers that exited while the agent was d
   await first.stop({ leavePods: true });
   for (const { id } of await runtime.listContainers()) runtime.exitContainer(id, 3);
   await clock.advance(5_000);
-  const second = await all.start();
+  const second = await fixture.start();
   await clock.until(second.ready);
   await clock.advance(1_000);
-  expect(host.lastOf('always').status).toMatchObject({
+  expect(host.lastReportOf('always').status).toMatchObject({
     phase: 'Running',
     containerStatuses: [{ ready: true, restartCount: 1, lastState: { terminated: { exitCode: 3 } } }],
   });
-  expect(host.lastOf('never').status).toMatchObject({
+  expect(host.lastReportOf('never').status).toMatchObject({
     phase: 'Failed',
     containerStatuses: [{ restartCount: 0, state: { terminated: { exitCode: 3 } } }],
   });
@@ -75,61 +75,61 @@ test("applies the restart policy to containers that exited while the agent was d
 });
 
 test("a Succeeded pod stays Succeeded after an agent restart, although its sandbox is stopped", async () => {
-  const all = stage({ runtime: { images: { nginx: { run: { exitAfterMs: 10 } } } } });
-  const { clock, host, runtime } = all;
-  const first = await all.start();
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { exitAfterMs: 10 } } } } });
+  const { clock, host, runtime } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('job', {}, { restartPolicy: 'OnFailure' })));
   await clock.advance(1_000);
-  expect(host.lastOf('job').status.phase).toBe('Succeeded');
+  expect(host.lastReportOf('job').status.phase).toBe('Succeeded');
   await first.stop({ leavePods: true });
-  const second = await all.start();
+  const second = await fixture.start();
   await clock.until(second.ready);
   await clock.advance(60_000);
-  expect(host.lastOf('job').status.phase).toBe('Succeeded');
+  expect(host.lastReportOf('job').status.phase).toBe('Succeeded');
   expect(await runtime.listContainers()).toHaveLength(1);
   await second.stop({ leavePods: true });
 });
 
 test("resumes terminating a pod after an agent restart", async () => {
-  const all = stage({ runtime: { images: { nginx: { run: { ignoresTerm: true } } } } });
-  const { clock, host, runtime } = all;
-  const first = await all.start();
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { ignoresTerm: true } } } } });
+  const { clock, host, runtime } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('web')));
   await clock.advance(1_000);
   await clock.until(host.stop(aPod('web'), 20));
   await clock.advance(1_000);
   await first.stop({ leavePods: true });
-  const second = await all.start();
+  const second = await fixture.start();
   await clock.advance(25_000);
-  expect(host.lastOf('web').gone).toBe(true);
+  expect(host.lastReportOf('web').gone).toBe(true);
   expect(await runtime.listPodSandbox()).toEqual([]);
   await second.stop({ leavePods: true });
 });
 
 test("starts a pod that the previous agent accepted but did not start", async () => {
   let isBroken = true;
-  const all = stage({
+  const fixture = agentFixture({
     runtime: { fault: (call) => (isBroken && call === 'runPodSandbox' ? { delayMs: 1e9 } : undefined) },
   });
-  const { clock, host } = all;
-  const first = await all.start();
+  const { clock, host } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('web')));
   await clock.advance(1_000);
   await first.stop({ leavePods: true });
   isBroken = false;
-  const second = await all.start();
+  const second = await fixture.start();
   await clock.advance(1_000);
-  expect(host.lastOf('web').status.phase).toBe('Running');
+  expect(host.lastReportOf('web').status.phase).toBe('Running');
   await second.stop({ leavePods: true });
 });
 
 test("removes a pod without a checkpoint only after the API confirms that it is not on this node", async () => {
-  const all = stage();
-  const { clock, host, runtime, files, cut, mend } = all;
-  const first = await all.start();
+  const fixture = agentFixture();
+  const { clock, host, runtime, files, disconnect: cut, reconnect: mend } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('mine')));
   await clock.until(host.run(aPod('lost')));
@@ -139,7 +139,7 @@ test("removes a pod without a checkpoint only after the API confirms that it is 
   await files.remove('pods');
   host.podList = [aPod('mine')];
   cut('host');
-  const second = await all.start();
+  const second = await fixture.start();
   await clock.advance(120_000);
   expect(await pids(runtime)).toEqual(before);
   mend('host');
@@ -149,14 +149,14 @@ test("removes a pod without a checkpoint only after the API confirms that it is 
   const after = await pids(runtime);
   expect(Object.keys(after)).toHaveLength(1);
   expect(before).toMatchObject(after);
-  expect(host.lastOf('mine').status.phase).toBe('Running');
+  expect(host.lastReportOf('mine').status.phase).toBe('Running');
   await second.stop({ leavePods: true });
 });
 
 test("keeps restarting containers while NATS is unreachable, and reports after reconnecting", async () => {
-  const all = stage({ runtime: { images: { flaky: { run: { exitAfterMs: 60_000, exitCode: 1 } } } } });
-  const { clock, host, cut, mend } = all;
-  const agent = await all.start();
+  const fixture = agentFixture({ runtime: { images: { flaky: { run: { exitAfterMs: 60_000, exitCode: 1 } } } } });
+  const { clock, host, disconnect: cut, reconnect: mend } = fixture;
+  const agent = await fixture.start();
   await clock.until(agent.ready);
   await clock.until(host.run(aPod('flaky', { image: 'flaky' })));
   await clock.advance(1_000);
@@ -167,14 +167,14 @@ test("keeps restarting containers while NATS is unreachable, and reports after r
   mend('agent-1');
   await clock.advance(100);
   expect(host.reports.length).toBe(reports + 1);
-  expect(host.lastOf('flaky').status.containerStatuses![0]!.restartCount).toBe(2);
+  expect(host.lastReportOf('flaky').status.containerStatuses![0]!.restartCount).toBe(2);
   await agent.stop({ leavePods: true });
 });
 
 test("an agent that starts without NATS restarts exited containers using its saved pod CIDR", async () => {
-  const all = stage();
-  const { clock, host, cut, mend, runtime } = all;
-  const first = await all.start();
+  const fixture = agentFixture();
+  const { clock, host, disconnect: cut, reconnect: mend, runtime } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('web')));
   await clock.advance(1_000);
@@ -182,21 +182,21 @@ test("an agent that starts without NATS restarts exited containers using its sav
   for (const { id } of await runtime.listContainers()) runtime.exitContainer(id, 1);
   cut('host');
   const cidrs: string[] = [];
-  const second = await all.start({ onPodCIDR: (cidr) => void cidrs.push(cidr) });
+  const second = await fixture.start({ onPodCIDR: (cidr) => void cidrs.push(cidr) });
   await clock.advance(30_000);
   expect(cidrs).toEqual(['10.244.1.0/24']);
   expect(await runtime.listContainers({ state: 'running' })).toHaveLength(1);
   mend('host');
   await clock.until(second.ready);
   await clock.advance(20_000);
-  expect(host.lastOf('web').status.phase).toBe('Running');
+  expect(host.lastReportOf('web').status.phase).toBe('Running');
   await second.stop({ leavePods: true });
 });
 
 test("while the runtime is down, keeps pod statuses, reports NotReady and holds new pods", async () => {
-  const all = stage();
-  const { clock, host, runtime } = all;
-  const agent = await all.start();
+  const fixture = agentFixture();
+  const { clock, host, runtime } = fixture;
+  const agent = await fixture.start();
   await clock.until(agent.ready);
   await clock.until(host.run(aPod('web')));
   await clock.advance(1_000);
@@ -207,7 +207,7 @@ test("while the runtime is down, keeps pod statuses, reports NotReady and holds 
   const ready = () => host.descriptions.at(-1).status.conditions.find(({ type }: any) => type === 'Ready');
   expect(ready()).toMatchObject({ status: 'False', reason: 'ContainerRuntimeNotReady' });
   expect(host.reportsOf('web').length).toBe(reports);
-  expect(host.lastOf('late').status.phase).toBe('Pending');
+  expect(host.lastReportOf('late').status.phase).toBe('Pending');
   const [web] = (await clock.until(revived())).filter(
     ({ labels }) => labels['io.kubernetes.pod.name'] === 'web',
   );
@@ -217,15 +217,15 @@ test("while the runtime is down, keeps pod statuses, reports NotReady and holds 
   }
   await clock.advance(10_000);
   expect(ready()).toMatchObject({ status: 'True' });
-  expect(host.lastOf('late').status.phase).toBe('Running');
+  expect(host.lastReportOf('late').status.phase).toBe('Running');
   expect((await runtime.containerStatus(web!.id)).state).toBe('running');
   await agent.stop({ leavePods: true });
 });
 
 test("detects a missed container exit when the runtime recovers", async () => {
-  const all = stage();
-  const { clock, host, runtime } = all;
-  const agent = await all.start();
+  const fixture = agentFixture();
+  const { clock, host, runtime } = fixture;
+  const agent = await fixture.start();
   await clock.until(agent.ready);
   await clock.until(host.run(aPod('web')));
   await clock.advance(1_000);
@@ -235,7 +235,7 @@ test("detects a missed container exit when the runtime recovers", async () => {
   await clock.advance(1_000);
   runtime.revive();
   await clock.advance(1_000);
-  expect(host.lastOf('web').status.containerStatuses![0]).toMatchObject({
+  expect(host.lastReportOf('web').status.containerStatuses![0]).toMatchObject({
     restartCount: 1,
     ready: true,
     lastState: { terminated: { exitCode: 9 } },
@@ -244,9 +244,9 @@ test("detects a missed container exit when the runtime recovers", async () => {
 });
 
 test("stopping without leavePods terminates pods gracefully and removes their checkpoints", async () => {
-  const all = stage({ runtime: { images: { nginx: { run: { termMs: 2_000 } } } } });
-  const { clock, host, runtime, files } = all;
-  const agent = await all.start();
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { termMs: 2_000 } } } } });
+  const { clock, host, runtime, files } = fixture;
+  const agent = await fixture.start();
   await clock.until(agent.ready);
   for (const name of ['a', 'b']) await clock.until(host.run(aPod(name)));
   await clock.advance(1_000);
@@ -258,11 +258,11 @@ test("stopping without leavePods terminates pods gracefully and removes their ch
 
 test("keeps the restart count when the agent crashes while a sandbox is recreated", async () => {
   let isStuck = false;
-  const all = stage({
+  const fixture = agentFixture({
     runtime: { fault: (call) => (isStuck && call === 'createContainer' ? { delayMs: 1e9 } : undefined) },
   });
-  const { clock, host, runtime } = all;
-  const first = await all.start();
+  const { clock, host, runtime } = fixture;
+  const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('web')));
   await clock.advance(1_000);
@@ -271,10 +271,10 @@ test("keeps the restart count when the agent crashes while a sandbox is recreate
   await clock.advance(1_000);
   await first.stop({ leavePods: true });
   isStuck = false;
-  const second = await all.start();
+  const second = await fixture.start();
   await clock.until(second.ready);
   await clock.advance(1_000);
-  expect(host.lastOf('web').status.containerStatuses![0]).toMatchObject({
+  expect(host.lastReportOf('web').status.containerStatuses![0]).toMatchObject({
     ready: true,
     restartCount: 1,
     lastState: { terminated: { exitCode: 255 } },
@@ -290,15 +290,15 @@ test("creates nothing twice when runtime responses are lost", async () => {
     lost.add(call);
     return { lostAnswer: true };
   };
-  const all = stage({ runtime: { fault: once } });
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
-  await all.clock.until(all.host.run(aPod('web')));
-  await all.clock.advance(5_000);
+  const fixture = agentFixture({ runtime: { fault: once } });
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(5_000);
   expect([...lost].sort()).toEqual(['createContainer', 'runPodSandbox', 'startContainer']);
-  expect(await all.runtime.listPodSandbox()).toHaveLength(1);
-  expect(await all.runtime.listContainers()).toHaveLength(1);
-  expect(all.host.lastOf('web').status).toMatchObject({
+  expect(await fixture.runtime.listPodSandbox()).toHaveLength(1);
+  expect(await fixture.runtime.listContainers()).toHaveLength(1);
+  expect(fixture.host.lastReportOf('web').status).toMatchObject({
     phase: 'Running',
     containerStatuses: [{ ready: true, restartCount: 0 }],
   });
@@ -313,13 +313,13 @@ test("inspects and starts a container after StartContainer times out", async () 
     failed.push(call);
     return failing;
   };
-  const all = stage({ runtime: { fault } });
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
-  await all.clock.until(all.host.run(aPod('web')));
-  await all.clock.advance(10_000);
+  const fixture = agentFixture({ runtime: { fault } });
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(10_000);
   expect(failed).toEqual(['startContainer', 'containerStatus']);
-  expect(all.host.lastOf('web').status).toMatchObject({
+  expect(fixture.host.lastReportOf('web').status).toMatchObject({
     phase: 'Running',
     containerStatuses: [{ ready: true }],
   });

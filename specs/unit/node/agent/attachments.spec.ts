@@ -18,16 +18,16 @@ let volumes: MemoryVolumes;
 let machine: MemoryStorage;
 let storage: Attachments;
 /** The PersistentVolume's reply. Undefined simulates a timeout. */
-let answer: AttachAnswer | undefined;
+let reply: AttachAnswer | undefined;
 /** The attach requests that the PersistentVolume received. */
-let asked: object[];
+let attachRequests: object[];
 
 beforeEach(async () => {
   files = new MemoryFiles();
   volumes = new MemoryVolumes();
   machine = new MemoryStorage(volumes);
-  answer = { granted: true };
-  asked = [];
+  reply = { granted: true };
+  attachRequests = [];
   storage = new Attachments({
     node: 'n1',
     clock: new ManualClock(),
@@ -37,11 +37,11 @@ beforeEach(async () => {
     machine,
     files,
     wire: {
-      async tell(_id, event) {
+      async sendEvent(_id, event) {
         if ((event as { type: string }).type !== 'volume.attach') return {};
-        asked.push(event);
-        if (!answer) throw new TroupeError('TIMEOUT', 'nobody answers');
-        return answer;
+        attachRequests.push(event);
+        if (!reply) throw new TroupeError('TIMEOUT', 'nobody answers');
+        return reply;
       },
     },
   });
@@ -65,10 +65,10 @@ const attach = (uid: string, isReadOnly = false) =>
 
 test("a pod that waits for a volume leaves no mount or checkpoint after the other pod releases it", async () => {
   await attach('a');
-  answer = undefined;
+  reply = undefined;
   await expect(attach('b')).rejects.toThrow('nobody answers');
   await storage.release('a');
-  answer = { granted: false, reason: REASON };
+  reply = { granted: false, reason: REASON };
   await expect(attach('b')).rejects.toThrow(REASON);
   await storage.release('b');
   expect([volumes.tree.mountPoints(), await files.list('storage')]).toEqual([[], []]);
@@ -76,19 +76,19 @@ test("a pod that waits for a volume leaves no mount or checkpoint after the othe
 
 test("passes a writable mount path, if there is one, to a volume expansion", async () => {
   const expand = jest.spyOn(machine, 'expand').mockResolvedValue({ done: true, capacityBytes: 2 });
-  const order = { name: 'pv', provisioner: 'd', source: volume.source, sizeBytes: 2 };
-  await storage.expand(order);
+  const request = { name: 'pv', provisioner: 'd', source: volume.source, sizeBytes: 2 };
+  await storage.expand(request);
   await attach('reader', true);
-  await storage.expand(order);
+  await storage.expand(request);
   await attach('writer');
-  await storage.expand(order);
+  await storage.expand(request);
   expect(expand.mock.calls).toEqual(
-    [undefined, undefined, 'claims/writer/data'].map((path) => [order, path]),
+    [undefined, undefined, 'claims/writer/data'].map((path) => [request, path]),
   );
 });
 
 test("detaches a volume from lost machines before staging it, and reports that to the PersistentVolume", async () => {
-  answer = { granted: true, lostMachines: ['i-9'] };
+  reply = { granted: true, lostMachines: ['i-9'] };
   jest.spyOn(machine, 'nameFor').mockReturnValue('i-1');
   const takeFrom = jest.spyOn(machine, 'takeFrom').mockRejectedValueOnce(new Error('not now'));
   const stage = jest.spyOn(machine, 'stage');
@@ -99,12 +99,12 @@ test("detaches a volume from lost machines before staging it, and reports that t
     [['i-9'], volume],
     [['i-9'], volume],
   ]);
-  const wanted = {
+  const expected = {
     type: 'volume.attach',
     node: 'n1',
     pod: { uid: 'a', namespace: 'default', name: 'a' },
     isReadOnly: false,
     machine: 'i-1',
   };
-  expect(asked).toEqual([wanted, wanted, { ...wanted, takenFrom: ['i-9'] }]);
+  expect(attachRequests).toEqual([expected, expected, { ...expected, takenFrom: ['i-9'] }]);
 });

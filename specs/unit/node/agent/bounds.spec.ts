@@ -1,4 +1,4 @@
-import { containerBounds, podBounds } from '../../../../actors/node/agent/pod/bounds.ts';
+import { containerCgroupLimits, podCgroupLimits } from '../../../../actors/node/agent/pod/bounds.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { oomScoreAdjustOf, qosClassOf } from '../../../../schemas/pod/qos.ts';
@@ -9,20 +9,20 @@ const container = (requests: object | undefined, limits?: object, more: object =
 const spec = (...containers: Container[]) => ({ containers }) as unknown as PodSpec;
 
 test.each([
-  ['nothing asked', [container(undefined)], 'BestEffort', 1_000],
-  ['zero is nothing', [container({ cpu: '0' })], 'BestEffort', 1_000],
+  ['no requests', [container(undefined)], 'BestEffort', 1_000],
+  ['a zero request', [container({ cpu: '0' })], 'BestEffort', 1_000],
   ['limits for both', [container(undefined, { cpu: '1', memory: '1Gi' })], 'Guaranteed', -997],
   [
-    'the same amount in other words',
+    'requests equal to limits in other units',
     [container({ cpu: '1000m', memory: '1024Mi' }, { cpu: '1', memory: '1Gi' })],
     'Guaranteed',
     -997,
   ],
-  ['less asked than allowed', [container({ cpu: '1' }, { cpu: '2', memory: '1Gi' })], 'Burstable', 875],
+  ['requests below limits', [container({ cpu: '1' }, { cpu: '2', memory: '1Gi' })], 'Burstable', 875],
   ['a tenth of the memory', [container({ memory: '800Mi' })], 'Burstable', 903],
-  ['nearly all of it', [container({ memory: '8191Mi' })], 'Burstable', 3],
+  ['nearly all memory', [container({ memory: '8191Mi' })], 'Burstable', 3],
   [
-    'only one of two',
+    'limits on one of two containers',
     [container(undefined, { cpu: '1', memory: '1Gi' }), container(undefined)],
     'Burstable',
     875,
@@ -43,7 +43,7 @@ test("gives a sidecar the OOM score of the main containers, and node-critical po
 
 test("converts container resources to cgroup limits", () => {
   expect(
-    containerBounds(container({ cpu: '250m', memory: '16Mi' }, { cpu: '500m', memory: '32Mi' }), 7),
+    containerCgroupLimits(container({ cpu: '250m', memory: '16Mi' }, { cpu: '500m', memory: '32Mi' }), 7),
   ).toEqual({
     cpuShares: 256,
     cpuPeriodMicros: 100_000,
@@ -51,19 +51,19 @@ test("converts container resources to cgroup limits", () => {
     memoryLimitBytes: 32 * 2 ** 20,
     oomScoreAdj: 7,
   });
-  expect(containerBounds(container(undefined), 1_000)).toEqual({ cpuShares: 2, oomScoreAdj: 1_000 });
-  expect(containerBounds(container(undefined, { cpu: '1m' }), 0)).toMatchObject({ cpuQuotaMicros: 1_000 });
+  expect(containerCgroupLimits(container(undefined), 1_000)).toEqual({ cpuShares: 2, oomScoreAdj: 1_000 });
+  expect(containerCgroupLimits(container(undefined, { cpu: '1m' }), 0)).toMatchObject({ cpuQuotaMicros: 1_000 });
 });
 
 test("converts pod resources to cgroup limits", () => {
-  const bounded = container({ cpu: '100m' }, { cpu: '500m', memory: '32Mi' });
-  expect(podBounds(spec(bounded, bounded), 100)).toEqual({
+  const limited = container({ cpu: '100m' }, { cpu: '500m', memory: '32Mi' });
+  expect(podCgroupLimits(spec(limited, limited), 100)).toEqual({
     cpuShares: 204,
     cpuQuotaMicros: 100_000,
     memoryBytes: 64 * 2 ** 20,
     processes: 100,
   });
-  expect(podBounds(spec(bounded, container(undefined)), undefined)).toEqual({
+  expect(podCgroupLimits(spec(limited, container(undefined)), undefined)).toEqual({
     cpuShares: 102,
     cpuQuotaMicros: undefined,
     memoryBytes: undefined,

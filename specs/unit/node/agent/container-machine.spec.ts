@@ -44,7 +44,7 @@ const UP = [...CREATED, { type: 'container.started', ...run('running') }];
 const RUNNING = [...UP, { type: 'postStart.done' }];
 const STOP = { type: 'container.stop', by: 30_000, at: 2 };
 
-const WAYS: Record<string, object[]> = {
+const PATHS: Record<string, object[]> = {
   idle: [],
   pulling: [START],
   pullBackOff: [START, { type: 'image.failed', reason: 'ErrImagePull', message: 'no' }],
@@ -71,22 +71,22 @@ const typesOf = ({ effects }: Step) => effects.map(({ type }) => type);
 
 test("the test paths cover every state of the machine", () => {
   // `up` and `deciding` are transient.
-  const resting = Object.keys(containerMachine.states).filter((state) => !['up', 'deciding'].includes(state));
-  expect(Object.keys(WAYS).sort()).toEqual(resting.sort());
+  const stable = Object.keys(containerMachine.states).filter((state) => !['up', 'deciding'].includes(state));
+  expect(Object.keys(PATHS).sort()).toEqual(stable.sort());
 });
 
-test.each(Object.entries(WAYS))("%s is reachable", (state, events) => {
+test.each(Object.entries(PATHS))("%s is reachable", (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(WAYS))("%s is settled or has a pending effect or timer", (state) => {
-  const step = stepper.resume(walk(WAYS[state]!));
+test.each(Object.keys(PATHS))("%s is settled or has a pending effect or timer", (state) => {
+  const step = stepper.resume(walk(PATHS[state]!));
   const waits = step.settled || step.arm.size > 0 || step.effects.length > 0 || state === 'idle';
   expect([state, waits]).toEqual([state, true]);
 });
 
 /** The event that completes each effect while the container is being stopped. */
-const ANSWERS: Record<string, object> = {
+const EFFECT_RESULTS: Record<string, object> = {
   ensureImage: { type: 'image.ready', imageRef: 'r' },
   createContainer: { type: 'container.created', ...run('created') },
   startContainer: { type: 'container.started', ...run('running') },
@@ -95,36 +95,36 @@ const ANSWERS: Record<string, object> = {
   inspect: { type: 'container.observed', ...run('exited') },
 };
 
-test.each(Object.keys(WAYS))("a stop request in %s terminates the container", (state) => {
-  let now = stepper.step(walk(WAYS[state]!), STOP as never);
+test.each(Object.keys(PATHS))("a stop request in %s terminates the container", (state) => {
+  let now = stepper.step(walk(PATHS[state]!), STOP as never);
   for (
-    let asked = stepper.resume(now).effects;
-    !now.done && asked.length > 0;
-    asked = stepper.resume(now).effects
+    let pending = stepper.resume(now).effects;
+    !now.done && pending.length > 0;
+    pending = stepper.resume(now).effects
   ) {
-    const answer = ANSWERS[asked.findLast(({ type }) => type in ANSWERS)?.type ?? ''];
-    expect([now.value, answer]).not.toEqual([now.value, undefined]);
-    now = stepper.step(now, answer as never);
+    const result = EFFECT_RESULTS[pending.findLast(({ type }) => type in EFFECT_RESULTS)?.type ?? ''];
+    expect([now.value, result]).not.toEqual([now.value, undefined]);
+    now = stepper.step(now, result as never);
   }
   expect([state, now.value]).toEqual([state, 'terminated']);
 });
 
 test("runs probes only while the container is running", () => {
-  const asks = (state: string) => typesOf(walk(WAYS[state]!)).filter((type) => /watch$/.test(type));
-  expect(asks('running')).toEqual(['watch']);
-  expect(asks('postStarting')).toEqual([]);
-  expect(asks('preStopping')).toEqual(['unwatch']);
-  expect(asks('terminated')).toEqual([]);
-  const ended = stepper.step(walk(WAYS.inspecting!), ANSWERS.inspect as never);
+  const probeEffects = (state: string) => typesOf(walk(PATHS[state]!)).filter((type) => /watch$/.test(type));
+  expect(probeEffects('running')).toEqual(['watch']);
+  expect(probeEffects('postStarting')).toEqual([]);
+  expect(probeEffects('preStopping')).toEqual(['unwatch']);
+  expect(probeEffects('terminated')).toEqual([]);
+  const ended = stepper.step(walk(PATHS.inspecting!), EFFECT_RESULTS.inspect as never);
   expect(typesOf(ended)).toContain('unwatch');
 });
 
 test("keeps probe results that arrive while a reported exit is being inspected", () => {
-  const rumour = walk([
-    ...WAYS.inspecting!,
+  const inspecting = walk([
+    ...PATHS.inspecting!,
     { type: 'probe.turned', probe: 'startup', ok: true, graceSeconds: 30, at: 3 },
   ]);
-  const ready = stepper.step(rumour, {
+  const ready = stepper.step(inspecting, {
     type: 'probe.turned',
     probe: 'readiness',
     ok: true,
@@ -132,21 +132,21 @@ test("keeps probe results that arrive while a reported exit is being inspected",
     at: 3,
   } as never);
   expect([ready.value, ready.context.isStarted, ready.context.isReady]).toEqual(['inspecting', true, true]);
-  const ill = stepper.step(ready, {
+  const unhealthy = stepper.step(ready, {
     type: 'probe.turned',
     probe: 'liveness',
     ok: false,
     graceSeconds: 4,
     at: 9,
   } as never);
-  expect([ill.value, ill.context.graceSeconds, ill.context.endBy]).toEqual(['preStopping', 4, 4_009]);
+  expect([unhealthy.value, unhealthy.context.graceSeconds, unhealthy.context.endBy]).toEqual(['preStopping', 4, 4_009]);
 });
 
 test("does not restart a container that is stopped while a liveness failure is terminating it", () => {
-  const ill = [...RUNNING, { type: 'probe.turned', probe: 'liveness', ok: false, graceSeconds: 30, at: 3 }];
-  let now = stepper.step(walk(ill), { ...STOP, by: 90_000 } as never);
+  const unhealthy = [...RUNNING, { type: 'probe.turned', probe: 'liveness', ok: false, graceSeconds: 30, at: 3 }];
+  let now = stepper.step(walk(unhealthy), { ...STOP, by: 90_000 } as never);
   expect([now.value, now.context.endBy]).toEqual(['preStopping', 30_003]);
   for (const type of ['runPreStop', 'stopContainer', 'inspect'])
-    now = stepper.step(now, ANSWERS[type] as never);
+    now = stepper.step(now, EFFECT_RESULTS[type] as never);
   expect(now.value).toBe('terminated');
 });

@@ -8,27 +8,27 @@ import { CsiDrivers } from '../../../../actors/node/drivers/storage/csi/drivers.
 import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
 import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
-import { type Calls, type Message, serve } from '../../../../examples/csi-loop/server.ts';
+import { type RpcHandlers, type Message, serve } from '../../../../examples/csi-loop/server.ts';
 import { silentTrace, systemClock } from '../../../../messaging/system/index.ts';
 
 const NAME = 'disks.example.com';
-const capable = (...types: string[]) => ({ capabilities: types.map((type) => ({ rpc: { type } })) });
+const capabilities = (...types: string[]) => ({ capabilities: types.map((type) => ({ rpc: { type } })) });
 
 /** Both plugins report the capabilities of the whole driver. */
-const identity: Calls = {
+const identity: RpcHandlers = {
   getPluginInfo: () => ({ name: NAME }),
   getPluginCapabilities: () => ({ capabilities: [{ service: { type: 'CONTROLLER_SERVICE' } }] }),
 };
-const node: Calls = {
+const node: RpcHandlers = {
   nodeGetInfo: () => ({ nodeId: 'i-1' }),
-  nodeGetCapabilities: () => capable('STAGE_UNSTAGE_VOLUME'),
+  nodeGetCapabilities: () => capabilities('STAGE_UNSTAGE_VOLUME'),
   nodeStageVolume({ publishContext }) {
     if (!publishContext.devicePath) throw new VolumeProblem('Device path not provided');
     return {};
   },
 };
-const controller: Calls = {
-  controllerGetCapabilities: () => capable('CREATE_DELETE_VOLUME', 'PUBLISH_UNPUBLISH_VOLUME'),
+const controller: RpcHandlers = {
+  controllerGetCapabilities: () => capabilities('CREATE_DELETE_VOLUME', 'PUBLISH_UNPUBLISH_VOLUME'),
   createVolume: ({ name }) => ({ volume: { volumeId: `vol-${name}` } }),
   controllerPublishVolume: ({ nodeId }) => ({ publishContext: { devicePath: `/dev/of-${nodeId}` } }),
 };
@@ -38,7 +38,7 @@ let registry: string;
 let servers: Server[];
 let drivers: CsiDrivers;
 /** The registration statuses that the driver received. */
-let heard: Message[];
+let statuses: Message[];
 /** Resolves when the set of drivers changes. */
 let changed: Promise<void>;
 
@@ -48,11 +48,11 @@ beforeEach(async () => {
   await mkdir(registry);
   const { csi, pluginregistration } = csiServices();
   const endpoint = join(root, 'csi.sock');
-  heard = [];
-  const registration: Calls = {
+  statuses = [];
+  const registration: RpcHandlers = {
     getInfo: () => ({ type: 'CSIPlugin', name: NAME, endpoint }),
     notifyRegistrationStatus(status) {
-      heard.push(status);
+      statuses.push(status);
       return {};
     },
   };
@@ -79,7 +79,7 @@ afterEach(async () => {
 });
 
 test("a node plugin alone only mounts volumes, and can provision and attach once its controller registers", async () => {
-  expect(heard).toEqual([{ pluginRegistered: true, error: '' }]);
+  expect(statuses).toEqual([{ pluginRegistered: true, error: '' }]);
   const volumes = new CsiVolumes((name) => drivers.named(name), new DriverSecrets());
   const volume = {
     name: 'pv',
@@ -95,16 +95,16 @@ test("a node plugin alone only mounts volumes, and can provision and attach once
   );
 
   const { csi } = csiServices();
-  const apart = await serve(join(registry, 'controller.sock'), [
+  const controllerServer = await serve(join(registry, 'controller.sock'), [
     [csi.v1.Identity, identity],
     [csi.v1.Controller, controller],
   ]);
-  servers.push(apart);
+  servers.push(controllerServer);
   await changed;
   expect(drivers.names).toEqual([NAME]);
   await volumes.stage(volume, at);
-  const order = { name: 'pvc-1', provisioner: NAME, parameters: {}, sizeBytes: 1, accessModes: [] };
-  expect(await volumes.provision({ ...order, volumeMode: 'Block' })).toMatchObject({
+  const request = { name: 'pvc-1', provisioner: NAME, parameters: {}, sizeBytes: 1, accessModes: [] };
+  expect(await volumes.provision({ ...request, volumeMode: 'Block' })).toMatchObject({
     source: { csi: { volumeHandle: 'vol-pvc-1' } },
   });
 });

@@ -10,7 +10,7 @@ import {
 import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
 import { removeSnapshot, takeSnapshot } from '../../../../actors/node/drivers/storage/csi/snapshots.ts';
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
-import { type Calls, serve } from '../../../../examples/csi-loop/server.ts';
+import { type RpcHandlers, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-csi-'));
@@ -21,10 +21,10 @@ afterAll(() => {
 });
 
 /** Starts a driver with these capabilities and handlers. */
-async function driverWith(offers: readonly string[], calls: Calls): Promise<CsiDriver> {
+async function driverWith(rpcTypes: readonly string[], calls: RpcHandlers): Promise<CsiDriver> {
   const socket = join(directory, `${closers.length}.sock`);
   const { csi } = csiServices();
-  const capabilities = offers.map((type) => ({ rpc: { type } }));
+  const capabilities = rpcTypes.map((type) => ({ rpc: { type } }));
   const server = await serve(socket, [
     [
       csi.v1.Identity,
@@ -56,16 +56,16 @@ const PROVISION = {
 
 test("does not call a driver for a capability that it lacks", async () => {
   const driver = await driverWith([], {});
-  const cannot = (what: string) => `CSI driver odd.example.com does not support ${what}: it does not offer`;
-  await expect(takeSnapshot(driver, TAKE)).rejects.toThrow(`${cannot('snapshots')} CREATE_DELETE_SNAPSHOT`);
-  const gone = removeSnapshot(driver, { name: 's', driver: driver.name, handle: 'h' });
-  await expect(gone).rejects.toThrow(cannot('snapshots'));
+  const unsupported = (what: string) => `CSI driver odd.example.com does not support ${what}: it does not offer`;
+  await expect(takeSnapshot(driver, TAKE)).rejects.toThrow(`${unsupported('snapshots')} CREATE_DELETE_SNAPSHOT`);
+  const removal = removeSnapshot(driver, { name: 's', driver: driver.name, handle: 'h' });
+  await expect(removal).rejects.toThrow(unsupported('snapshots'));
   const volumes = new CsiVolumes(() => driver, new DriverSecrets());
   await expect(volumes.provision({ ...PROVISION, from: { snapshotHandle: 'h' } })).rejects.toThrow(
-    cannot('snapshot restore'),
+    unsupported('snapshot restore'),
   );
   await expect(volumes.provision({ ...PROVISION, from: { volumeHandle: 'v' } })).rejects.toThrow(
-    `${cannot('clone operations')} CLONE_VOLUME`,
+    `${unsupported('clone operations')} CLONE_VOLUME`,
   );
   // Like Kubernetes, treats a pre-provisioned snapshot as ready if the driver cannot list snapshots.
   expect(await takeSnapshot(driver, { ...TAKE, source: { snapshotHandle: 'h' } })).toEqual({
@@ -92,24 +92,24 @@ test("deletes the volume if the driver ignores the content source", async () => 
 });
 
 test("omits reserved parameters from CreateSnapshot, and rejects a response without a snapshot", async () => {
-  const heard: object[] = [];
+  const requests: object[] = [];
   const driver = await driverWith(['CREATE_DELETE_SNAPSHOT'], {
     createSnapshot: ({ name, sourceVolumeId, parameters, secrets }) => {
-      heard.push({ name, sourceVolumeId, parameters, secrets });
+      requests.push({ name, sourceVolumeId, parameters, secrets });
       const snapshot = { snapshotId: 'h', creationTime: { seconds: 5, nanos: 7_000_000 } };
-      return heard.length === 1 ? { snapshot } : {};
+      return requests.length === 1 ? { snapshot } : {};
     },
   });
   const parameters = { tier: 'cold', 'csi.storage.k8s.io/snapshotter-secret-name': 'key' };
-  const order = { ...TAKE, parameters, secrets: { password: 'p' } };
-  expect(await takeSnapshot(driver, order)).toEqual({
+  const request = { ...TAKE, parameters, secrets: { password: 'p' } };
+  expect(await takeSnapshot(driver, request)).toEqual({
     done: true,
     handle: 'h',
     isReady: false,
     takenAt: 5_007,
   });
-  expect(heard).toEqual([
+  expect(requests).toEqual([
     { name: 's', sourceVolumeId: 'v', parameters: { tier: 'cold' }, secrets: { password: 'p' } },
   ]);
-  await expect(takeSnapshot(driver, order)).rejects.toThrow('the driver returned no snapshot');
+  await expect(takeSnapshot(driver, request)).rejects.toThrow('the driver returned no snapshot');
 });

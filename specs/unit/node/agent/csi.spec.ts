@@ -3,17 +3,17 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Server } from '@grpc/grpc-js';
-import { ownVolumeOf } from '../../../../actors/node/agent/storage/claims.ts';
+import { inlineVolumeOf } from '../../../../actors/node/agent/storage/claims.ts';
 import {
   type CsiDriver,
   csiServices,
-  registrationOf,
+  registerCsiPlugin,
 } from '../../../../actors/node/drivers/storage/csi/driver.ts';
 import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
 import type { MachineVolume } from '../../../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
-import { type Calls, type Message, serve } from '../../../../examples/csi-loop/server.ts';
+import { type RpcHandlers, type Message, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 import { aPod } from '../../../support/fake-host.ts';
 
@@ -41,7 +41,7 @@ let driver: CsiDriver;
 let can: CsiDriver['can'];
 let volumes: CsiVolumes;
 /** The calls that the driver received, in order. */
-let asked: [string, Message][];
+let requests: [string, Message][];
 let nodeExpansionRequired = false;
 let refusal: string | undefined;
 /** The volume that CreateVolume returns. */
@@ -51,11 +51,11 @@ let holder: string | undefined;
 /** Secrets in the namespace `default`, by name. */
 let secrets: Record<string, string>;
 
-const capable = (...types: string[]) => ({ capabilities: types.map((type) => ({ rpc: { type } })) });
+const capabilities = (...types: string[]) => ({ capabilities: types.map((type) => ({ rpc: { type } })) });
 
-function recording(names: readonly string[]): Calls {
-  const answer = (name: string) => (request: Message) => {
-    asked.push([name, request]);
+function recording(names: readonly string[]): RpcHandlers {
+  const handler = (name: string) => (request: Message) => {
+    requests.push([name, request]);
     if (refusal !== undefined) throw new VolumeProblem(refusal);
     if (name === 'controllerUnpublishVolume' && request.nodeId === holder) holder = undefined;
     const isHeld = holder !== undefined && ['controllerPublishVolume', 'deleteVolume'].includes(name);
@@ -63,7 +63,7 @@ function recording(names: readonly string[]): Calls {
     if (name === 'controllerExpandVolume') return { capacityBytes: 128, nodeExpansionRequired };
     return name === 'createVolume' ? { volume: created } : {};
   };
-  return Object.fromEntries(names.map((name) => [name, answer(name)]));
+  return Object.fromEntries(names.map((name) => [name, handler(name)]));
 }
 
 beforeAll(async () => {
@@ -77,12 +77,12 @@ beforeAll(async () => {
   };
   const controller = {
     ...recording(CALLS.Controller),
-    controllerGetCapabilities: () => capable('CREATE_DELETE_VOLUME', 'PUBLISH_UNPUBLISH_VOLUME'),
+    controllerGetCapabilities: () => capabilities('CREATE_DELETE_VOLUME', 'PUBLISH_UNPUBLISH_VOLUME'),
   };
   const node = {
     ...recording(CALLS.Node),
     nodeGetInfo: () => ({ nodeId: 'n1', maxVolumesPerNode: 7 }),
-    nodeGetCapabilities: () => capable('STAGE_UNSTAGE_VOLUME', 'EXPAND_VOLUME', 'GET_VOLUME_STATS'),
+    nodeGetCapabilities: () => capabilities('STAGE_UNSTAGE_VOLUME', 'EXPAND_VOLUME', 'GET_VOLUME_STATS'),
     nodeGetVolumeStats: () => ({
       usage: [
         { unit: 'INODES', used: 3 },
@@ -100,7 +100,7 @@ beforeAll(async () => {
     [csi.v1.Node, node],
     [pluginregistration.Registration, registration],
   ]);
-  driver = (await registrationOf(endpoint, systemClock()))!;
+  driver = (await registerCsiPlugin(endpoint, systemClock()))!;
 });
 
 afterAll(async () => {
@@ -110,7 +110,7 @@ afterAll(async () => {
 });
 
 beforeEach(() => {
-  asked = [];
+  requests = [];
   refusal = undefined;
   created = { volumeId: 'v' };
   holder = undefined;
@@ -119,8 +119,8 @@ beforeEach(() => {
   reader.readFrom({
     async get({ name, namespace }) {
       const data = { word: Buffer.from(secrets[name] ?? '').toString('base64') };
-      const isThere = namespace === 'default' && name in secrets;
-      return isThere ? { apiVersion: 'v1', kind: 'Secret', metadata: { name }, data } : undefined;
+      const exists = namespace === 'default' && name in secrets;
+      return exists ? { apiVersion: 'v1', kind: 'Secret', metadata: { name }, data } : undefined;
     },
   });
   can = driver.can;
@@ -128,8 +128,8 @@ beforeEach(() => {
 });
 
 const reference = (name: string) => ({ name, namespace: 'default' });
-const told = () => asked.map(([name, request]) => `${name} ${request.secrets?.word ?? ''}`.trim());
-const places = () => ({ staged: join(root, 'staged'), target: join(root, 'target') });
+const callSummary = () => requests.map(([name, request]) => `${name} ${request.secrets?.word ?? ''}`.trim());
+const paths = () => ({ staged: join(root, 'staged'), target: join(root, 'target') });
 
 const volume: MachineVolume = {
   name: 'pv',
@@ -151,13 +151,13 @@ const volume: MachineVolume = {
 
 test("passes each call the Secret that the volume references for it", async () => {
   for (const name of ['attacher', 'stager', 'publisher', 'grower']) secrets[name] = `word-of-${name}`;
-  await volumes.stage(volume, places());
-  await volumes.publish(volume, places(), { isReadOnly: false });
-  await volumes.unpublish(volume, places());
+  await volumes.stage(volume, paths());
+  await volumes.publish(volume, paths(), { isReadOnly: false });
+  await volumes.unpublish(volume, paths());
   // If the Secret can no longer be read, the volume is detached without it.
   delete secrets.attacher;
-  await volumes.unstage(volume, places());
-  expect(told()).toEqual([
+  await volumes.unstage(volume, paths());
+  expect(callSummary()).toEqual([
     'controllerPublishVolume word-of-attacher',
     'nodeStageVolume word-of-stager',
     'nodeExpandVolume word-of-grower',
@@ -171,13 +171,13 @@ test("passes each call the Secret that the volume references for it", async () =
 test("expands the file system at the staging path, or at the target path if the driver does not stage", async () => {
   const plain = { ...volume, source: { csi: { driver: 'd', volumeHandle: 'v' } } };
   const { source } = plain;
-  const at = places();
-  const grow = (where: Parameters<typeof volumes.expand>[1]) =>
+  const at = paths();
+  const expandAt = (where: Parameters<typeof volumes.expand>[1]) =>
     volumes.expand({ name: 'pv', provisioner: 'd', source, sizeBytes: 100 }, where);
   /** Returns the path and size of each NodeExpandVolume call since the last check. */
-  const grown = () => {
-    const calls = asked.filter(([name]) => name === 'nodeExpandVolume');
-    asked = [];
+  const expansions = () => {
+    const calls = requests.filter(([name]) => name === 'nodeExpandVolume');
+    requests = [];
     return calls.map(([, { volumePath, stagingTargetPath, capacityRange }]) => [
       volumePath,
       stagingTargetPath,
@@ -186,45 +186,45 @@ test("expands the file system at the staging path, or at the target path if the 
   };
   await volumes.stage(plain, at);
   await volumes.publish(plain, at, { isReadOnly: false });
-  expect(grown()).toEqual([[at.staged, at.staged, 50]]);
-  await grow(at);
-  expect(grown()).toEqual([[at.staged, at.staged, 100]]);
+  expect(expansions()).toEqual([[at.staged, at.staged, 50]]);
+  await expandAt(at);
+  expect(expansions()).toEqual([[at.staged, at.staged, 100]]);
 
   can = new Set([...driver.can].filter((one) => one !== 'node/STAGE_UNSTAGE_VOLUME'));
   await volumes.stage(plain, at);
-  expect(grown()).toEqual([]);
+  expect(expansions()).toEqual([]);
   await volumes.publish(plain, at, { isReadOnly: false });
-  expect(grown()).toEqual([[at.target, '', 50]]);
+  expect(expansions()).toEqual([[at.target, '', 50]]);
   await volumes.publish(plain, at, { isReadOnly: true });
-  expect(grown()).toEqual([]);
+  expect(expansions()).toEqual([]);
   await mkdir(at.target);
-  await grow(at);
-  expect(grown()).toEqual([[at.target, '', 100]]);
-  await grow({ staged: at.staged });
-  expect(grown()).toEqual([]);
+  await expandAt(at);
+  expect(expansions()).toEqual([[at.target, '', 100]]);
+  await expandAt({ staged: at.staged });
+  expect(expansions()).toEqual([]);
 });
 
 test("detaches a volume only from the machines that are reported as lost", async () => {
   const { source } = { source: { csi: { driver: 'd', volumeHandle: 'v' } } };
   holder = 'other';
-  await expect(volumes.stage({ ...volume, source }, places())).rejects.toThrow(
+  await expect(volumes.stage({ ...volume, source }, paths())).rejects.toThrow(
     'controllerPublishVolume: published at other',
   );
   const removal = { name: 'pv', provisioner: 'd', source };
   await expect(volumes.unprovision(removal)).rejects.toThrow('deleteVolume: published at other');
-  expect(told()).toEqual(['controllerPublishVolume', 'deleteVolume']);
-  asked = [];
+  expect(callSummary()).toEqual(['controllerPublishVolume', 'deleteVolume']);
+  requests = [];
   await volumes.unprovision({
     ...removal,
     lostMachines: ['lost', 'other'],
     attachSecrets: { word: 'of-attacher' },
   });
-  expect(told()).toEqual([
+  expect(callSummary()).toEqual([
     'controllerUnpublishVolume of-attacher',
     'controllerUnpublishVolume of-attacher',
     'deleteVolume',
   ]);
-  expect(asked.map(([name, { nodeId }]) => [name, nodeId])).toEqual([
+  expect(requests.map(([name, { nodeId }]) => [name, nodeId])).toEqual([
     ['controllerUnpublishVolume', 'lost'],
     ['controllerUnpublishVolume', 'other'],
     ['deleteVolume', undefined],
@@ -232,17 +232,17 @@ test("detaches a volume only from the machines that are reported as lost", async
 });
 
 test("reads volume usage from NodeGetVolumeStats", async () => {
-  expect(await volumes.usedBytes(volume, places().target)).toBe(4_096);
+  expect(await volumes.usedBytes(volume, paths().target)).toBe(4_096);
 });
 
 test("reports a missing Secret without calling the driver", async () => {
-  await expect(volumes.publish(volume, places(), { isReadOnly: false })).rejects.toThrow(
+  await expect(volumes.publish(volume, paths(), { isReadOnly: false })).rejects.toThrow(
     'fetching NodePublishSecretRef default/publisher failed: secrets "publisher" not found',
   );
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
 });
 
-const order = {
+const provisionRequest = {
   name: 'pvc-1',
   provisioner: 'd',
   parameters: { 'csi.storage.k8s.io/provisioner-secret-name': 'maker', type: 'ssd' },
@@ -254,32 +254,32 @@ const order = {
 
 test("deletes a volume that is too small, and fails with a retryable error if it has no ID", async () => {
   created = { volumeId: 'v', capacityBytes: 99 };
-  await expect(volumes.provision(order)).rejects.toThrow(
+  await expect(volumes.provision(provisionRequest)).rejects.toThrow(
     'created volume capacity 99 less than requested capacity 100',
   );
-  expect(told()).toEqual(['createVolume correct-horse', 'deleteVolume correct-horse']);
+  expect(callSummary()).toEqual(['createVolume correct-horse', 'deleteVolume correct-horse']);
   created = undefined;
   const nameless = { code: 'INTERNAL', message: 'createVolume: the driver returned no volume ID' };
-  await expect(volumes.provision(order)).rejects.toMatchObject(nameless);
+  await expect(volumes.provision(provisionRequest)).rejects.toMatchObject(nameless);
 });
 
 test("uses the topology that the driver reports, or none", async () => {
-  expect(await volumes.provision(order)).toMatchObject({ done: true, isOnNode: false });
+  expect(await volumes.provision(provisionRequest)).toMatchObject({ done: true, isOnNode: false });
   const zones = ['a', 'b'].map((zone) => ({ 'example.com/zone': zone }));
   created = { volumeId: 'v', accessibleTopology: [...zones, {}].map((segments) => ({ segments })) };
-  expect(await volumes.provision(order)).toMatchObject({ isOnNode: false, topology: zones });
+  expect(await volumes.provision(provisionRequest)).toMatchObject({ isOnNode: false, topology: zones });
 });
 
 test("redacts secrets from driver errors", async () => {
   refusal = 'login with correct-horse failed';
-  await expect(volumes.provision(order)).rejects.toThrow(/^createVolume: login with \[hidden\] failed$/);
-  expect(asked[0]![1]).toMatchObject({ parameters: { type: 'ssd' }, secrets: { word: 'correct-horse' } });
+  await expect(volumes.provision(provisionRequest)).rejects.toThrow(/^createVolume: login with \[hidden\] failed$/);
+  expect(requests[0]![1]).toMatchObject({ parameters: { type: 'ssd' }, secrets: { word: 'correct-horse' } });
 });
 
 test('CreateVolume gets the names of the claim and the volume, and no other reserved parameter', async () => {
-  const parameters = { ...order.parameters, 'csi.storage.k8s.io/pvc/name': 'other' };
-  await volumes.provision({ ...order, parameters, claim: { name: 'data', namespace: 'shop' } });
-  expect(asked[0]![1].parameters).toEqual({
+  const parameters = { ...provisionRequest.parameters, 'csi.storage.k8s.io/pvc/name': 'other' };
+  await volumes.provision({ ...provisionRequest, parameters, claim: { name: 'data', namespace: 'shop' } });
+  expect(requests[0]![1].parameters).toEqual({
     type: 'ssd',
     'csi.storage.k8s.io/pv/name': 'pvc-1',
     'csi.storage.k8s.io/pvc/name': 'data',
@@ -290,13 +290,13 @@ test('CreateVolume gets the names of the claim and the volume, and no other rese
 test("publishes an inline ephemeral volume with pod info, without staging or attaching it", async () => {
   secrets.login = 'word';
   const csi = { driver: 'd', volumeAttributes: { size: '1Mi' }, nodePublishSecretRef: { name: 'login' } };
-  const own = ownVolumeOf(aPod('web'), { name: 'scratch', csi })!;
-  await volumes.stage(own, places());
-  await volumes.publish(own, places(), { isReadOnly: true });
-  await volumes.unpublish(own, places());
-  await volumes.unstage(own, places());
-  expect(told()).toEqual(['nodePublishVolume word', 'nodeUnpublishVolume']);
-  expect(asked[0]![1]).toMatchObject({
+  const inline = inlineVolumeOf(aPod('web'), { name: 'scratch', csi })!;
+  await volumes.stage(inline, paths());
+  await volumes.publish(inline, paths(), { isReadOnly: true });
+  await volumes.unpublish(inline, paths());
+  await volumes.unstage(inline, paths());
+  expect(callSummary()).toEqual(['nodePublishVolume word', 'nodeUnpublishVolume']);
+  expect(requests[0]![1]).toMatchObject({
     volumeId: 'uid-web-scratch',
     stagingTargetPath: '',
     readonly: true,
@@ -324,23 +324,23 @@ describe('driver capabilities', () => {
   });
 
   test('an ordinary mount does not expand the volume', async () => {
-    await volumes.stage(plain, places());
-    await volumes.publish(plain, places(), { isReadOnly: false });
-    expect(told()).toEqual(['controllerPublishVolume', 'nodeStageVolume', 'nodePublishVolume']);
+    await volumes.stage(plain, paths());
+    await volumes.publish(plain, paths(), { isReadOnly: false });
+    expect(callSummary()).toEqual(['controllerPublishVolume', 'nodeStageVolume', 'nodePublishVolume']);
   });
 
   test.each([true, false])('a read-only attach requires PUBLISH_READONLY: %s', async (isSupported) => {
     if (isSupported) can = new Set([...can, 'controller/PUBLISH_READONLY']);
     const readOnly = { ...plain, source: { csi: { ...csi, readOnly: true } } };
-    await volumes.stage(readOnly, places());
-    await volumes.publish(readOnly, places(), { isReadOnly: false });
-    expect(asked.map(([, request]) => request.readonly)).toEqual([isSupported, undefined, true]);
+    await volumes.stage(readOnly, paths());
+    await volumes.publish(readOnly, paths(), { isReadOnly: false });
+    expect(requests.map(([, request]) => request.readonly)).toEqual([isSupported, undefined, true]);
   });
 
   test.each([true, false])('node_expansion_required: %s', async (isRequired) => {
     nodeExpansionRequired = isRequired;
     expect(await volumes.expand(expansion, { staged: root })).toEqual({ done: true, capacityBytes: 128 });
-    expect(asked.map(([, request]) => request.capacityRange.requiredBytes)).toEqual(
+    expect(requests.map(([, request]) => request.capacityRange.requiredBytes)).toEqual(
       isRequired ? [100, 128] : [100],
     );
     const unmounted = await volumes.expand(expansion, { staged: join(root, 'absent') });
@@ -351,16 +351,16 @@ describe('driver capabilities', () => {
     const attached = { ...expansion, isAttached: true };
     await expect(volumes.expand(attached, { staged: root })).rejects.toThrow('only offline expansion');
     await volumes.expand({ ...attached, deferredBytes: 128 }, { staged: root });
-    expect(told()).toEqual(['nodeExpandVolume']);
+    expect(callSummary()).toEqual(['nodeExpandVolume']);
   });
 
   test('a block volume is expanded at its device', async () => {
     const block = { ...plain, isBlock: true, nodeExpansionBytes: 128 };
-    const at = places();
+    const at = paths();
     await volumes.stage(block, at);
     await volumes.publish(block, at, { isReadOnly: false });
-    expect(told().slice(2)).toEqual(['nodePublishVolume', 'nodeExpandVolume']);
-    expect(asked[3]![1]).toMatchObject({
+    expect(callSummary().slice(2)).toEqual(['nodePublishVolume', 'nodeExpandVolume']);
+    expect(requests[3]![1]).toMatchObject({
       volumePath: at.target,
       stagingTargetPath: at.staged,
       volumeCapability: { accessType: 'block' },
@@ -369,6 +369,6 @@ describe('driver capabilities', () => {
 
   test('expansion fails if the driver does not support it', async () => {
     can = new Set();
-    await expect(volumes.expand(expansion, places())).rejects.toThrow('does not support volume expansion');
+    await expect(volumes.expand(expansion, paths())).rejects.toThrow('does not support volume expansion');
   });
 });

@@ -11,21 +11,21 @@ const METADATA = {
   annotations: { note: 'two\nlines' },
 };
 
-class Scene {
+class Fixture {
   readonly clock = new ManualClock();
-  readonly made: ContainerConfig[] = [];
+  readonly configs: ContainerConfig[] = [];
   cluster!: Cluster;
 
-  static async start(): Promise<Scene> {
-    const scene = new Scene();
+  static async start(): Promise<Fixture> {
+    const fixture = new Fixture();
     const run = (config: ContainerConfig) => {
-      scene.made.push(config);
+      fixture.configs.push(config);
       return config.args?.includes('crash') ? { exitAfterMs: 100, exitCode: 1 } : {};
     };
-    const { clock } = scene;
+    const { clock } = fixture;
     const started = startCluster({ clock, random: seededRandom('env'), images: { app: { run } } });
-    scene.cluster = await clock.until(started);
-    return scene;
+    fixture.cluster = await clock.until(started);
+    return fixture;
   }
 
   async put(kind: 'ConfigMap' | 'Secret', name: string, fields: object): Promise<void> {
@@ -53,7 +53,7 @@ class Scene {
   }
 
   get all(): Record<string, string> {
-    return Object.fromEntries(this.made.at(-1)!.env!.map(({ name, value }) => [name, value]));
+    return Object.fromEntries(this.configs.at(-1)!.env!.map(({ name, value }) => [name, value]));
   }
 
   async events(): Promise<string[]> {
@@ -61,20 +61,20 @@ class Scene {
     return items.map(({ reason, message }) => `${reason}: ${message}`);
   }
 
-  end(): Promise<void> {
+  close(): Promise<void> {
     return this.clock.until(this.cluster.close());
   }
 }
 
-let scene: Scene;
+let fixture: Fixture;
 beforeEach(async () => {
-  scene = await Scene.start();
+  fixture = await Fixture.start();
 });
-afterEach(() => scene.end());
+afterEach(() => fixture.close());
 
 const from = (valueFrom: object) => ({ valueFrom });
 const field = (fieldPath: string) => from({ fieldRef: { fieldPath } });
-const amount = (resource: string, more: object = {}) => from({ resourceFieldRef: { resource, ...more } });
+const resourceRef = (resource: string, more: object = {}) => from({ resourceFieldRef: { resource, ...more } });
 const named = (variables: Record<string, object>) =>
   Object.entries(variables).map(([name, source]) => ({ name, ...source }));
 
@@ -86,19 +86,19 @@ test("expands $(VAR) references in env values, command and args", async () => {
     { name: 'A', value: '$(A)2' },
     { name: 'EMPTY' },
   ];
-  await scene.pod({
+  await fixture.pod({
     env,
     command: ['/bin/$(A)', '$$x'],
     args: ['$(B)', '$(NONE)', '$(EMPTY)'],
     workingDir: '/w',
   });
-  expect(scene.env).toEqual({
+  expect(fixture.env).toEqual({
     A: 'a2',
     B: 'ab $(LATER) $(A) $A $( $(A',
     LATER: 'ab $(LATER) $(A) $A $( $(A',
     EMPTY: '',
   });
-  expect(scene.made[0]).toMatchObject({
+  expect(fixture.configs[0]).toMatchObject({
     command: ['/bin/a2', '$x'],
     args: ['ab $(LATER) $(A) $A $( $(A', '$(NONE)', ''],
     workingDir: '/w',
@@ -106,9 +106,9 @@ test("expands $(VAR) references in env values, command and args", async () => {
 });
 
 test("uses the image's command and args if the container sets none", async () => {
-  await scene.pod({});
-  expect(scene.made[0]!.command).toBeUndefined();
-  expect(scene.made[0]!.args).toBeUndefined();
+  await fixture.pod({});
+  expect(fixture.configs[0]!.command).toBeUndefined();
+  expect(fixture.configs[0]!.args).toBeUndefined();
 });
 
 test("resolves fieldRef to pod fields", async () => {
@@ -127,10 +127,10 @@ test("resolves fieldRef to pod fields", async () => {
     IP: field('status.podIP'),
     IPS: field('status.podIPs'),
   });
-  await scene.pod({ env }, { serviceAccountName: 'robot' });
-  const { podIP } = await scene.status();
+  await fixture.pod({ env }, { serviceAccountName: 'robot' });
+  const { podIP } = await fixture.status();
   expect(podIP).toMatch(/^10\.244\.\d+\.\d+$/);
-  expect(scene.env).toEqual({
+  expect(fixture.env).toEqual({
     NAME: 'web',
     NAMESPACE: 'default',
     UID: expect.stringMatching(/^[0-9a-f-]{36}$/),
@@ -148,31 +148,31 @@ test("resolves fieldRef to pod fields", async () => {
 });
 
 test("a hostNetwork pod's podIP is the node's address", async () => {
-  await scene.pod({ env: named({ IP: field('status.podIP') }) }, { hostNetwork: true });
-  expect(scene.env).toEqual({ IP: '127.0.0.1' });
+  await fixture.pod({ env: named({ IP: field('status.podIP') }) }, { hostNetwork: true });
+  expect(fixture.env).toEqual({ IP: '127.0.0.1' });
 });
 
 test("resolves resourceFieldRef, rounding up to the divisor and defaulting limits to the node's allocatable", async () => {
   const resources = { limits: { cpu: '1250m', memory: '100Mi' }, requests: { cpu: '250m', memory: '1500k' } };
   const env = named({
-    CPU: amount('limits.cpu'),
-    CPU_MILLIS: amount('limits.cpu', { divisor: '1m' }),
-    MEMORY: amount('limits.memory'),
-    MEMORY_MI: amount('limits.memory', { divisor: '1Mi' }),
-    MEMORY_GI: amount('limits.memory', { divisor: '1Gi' }),
-    REQUEST: amount('requests.cpu', { divisor: '1m' }),
-    REQUEST_MEMORY: amount('requests.memory', { divisor: '1k' }),
-    DISK_REQUEST: amount('requests.ephemeral-storage'),
-    OTHER: amount('limits.memory', { containerName: 'setup', divisor: '1Mi' }),
-    FREE: amount('limits.cpu', { containerName: 'setup' }),
+    CPU: resourceRef('limits.cpu'),
+    CPU_MILLIS: resourceRef('limits.cpu', { divisor: '1m' }),
+    MEMORY: resourceRef('limits.memory'),
+    MEMORY_MI: resourceRef('limits.memory', { divisor: '1Mi' }),
+    MEMORY_GI: resourceRef('limits.memory', { divisor: '1Gi' }),
+    REQUEST: resourceRef('requests.cpu', { divisor: '1m' }),
+    REQUEST_MEMORY: resourceRef('requests.memory', { divisor: '1k' }),
+    DISK_REQUEST: resourceRef('requests.ephemeral-storage'),
+    OTHER: resourceRef('limits.memory', { containerName: 'setup', divisor: '1Mi' }),
+    FREE: resourceRef('limits.cpu', { containerName: 'setup' }),
   });
   const setup = { name: 'setup', image: 'one-shot', resources: { limits: { memory: '7Mi' } } };
   const pod = { env, resources };
   const all = [{ name: 'main', image: 'app', ...pod }, setup];
   const object = { apiVersion: 'v1', kind: 'Pod', metadata: METADATA, spec: { containers: all } };
-  await scene.clock.until(scene.cluster.create(object as KubeObject));
-  await scene.clock.advance(1_000);
-  expect(scene.env).toEqual({
+  await fixture.clock.until(fixture.cluster.create(object as KubeObject));
+  await fixture.clock.advance(1_000);
+  expect(fixture.env).toEqual({
     CPU: '2',
     CPU_MILLIS: '1250',
     MEMORY: '104857600',
@@ -187,24 +187,24 @@ test("resolves resourceFieldRef, rounding up to the divisor and defaulting limit
 });
 
 test("reports a resourceFieldRef to an unknown container", async () => {
-  await scene.pod({ env: named({ X: amount('limits.cpu', { containerName: 'nobody' }) }) });
-  expect(await scene.waiting()).toEqual({
+  await fixture.pod({ env: named({ X: resourceRef('limits.cpu', { containerName: 'nobody' }) }) });
+  expect(await fixture.waiting()).toEqual({
     reason: 'CreateContainerConfigError',
     message: 'container nobody not found',
   });
 });
 
 test("envFrom applies prefixes, later sources override earlier ones, and env overrides all", async () => {
-  await scene.put('ConfigMap', 'one', { data: { A: 'one', B: 'one', 'with.dot': '1', '2nd': '2' } });
-  await scene.put('Secret', 'two', { stringData: { A: 'two', C: `ü${CANARY}` } });
+  await fixture.put('ConfigMap', 'one', { data: { A: 'one', B: 'one', 'with.dot': '1', '2nd': '2' } });
+  await fixture.put('Secret', 'two', { stringData: { A: 'two', C: `ü${CANARY}` } });
   const envFrom = [
     { configMapRef: { name: 'one' } },
     { secretRef: { name: 'two' } },
     { prefix: 'P_', configMapRef: { name: 'one' } },
     { secretRef: { name: 'none', optional: true } },
   ];
-  await scene.pod({ envFrom, env: [{ name: 'B', value: '$(A)!' }], args: ['$(P_A)'] });
-  expect(scene.env).toEqual({
+  await fixture.pod({ envFrom, env: [{ name: 'B', value: '$(A)!' }], args: ['$(P_A)'] });
+  expect(fixture.env).toEqual({
     A: 'two',
     B: 'two!',
     C: `ü${CANARY}`,
@@ -215,12 +215,12 @@ test("envFrom applies prefixes, later sources override earlier ones, and env ove
     'P_with.dot': '1',
     P_2nd: '2',
   });
-  expect(scene.made[0]!.args).toEqual(['one']);
+  expect(fixture.configs[0]!.args).toEqual(['one']);
 });
 
 test("resolves key references, and skips optional ones whose object or key is missing", async () => {
-  await scene.put('ConfigMap', 'one', { data: { key: '$(A)' }, binaryData: { bytes: 'AQ==' } });
-  await scene.put('Secret', 'two', { stringData: { key: CANARY } });
+  await fixture.put('ConfigMap', 'one', { data: { key: '$(A)' }, binaryData: { bytes: 'AQ==' } });
+  await fixture.put('Secret', 'two', { stringData: { key: CANARY } });
   const env = named({
     A: { value: 'a' },
     PLAIN: from({ configMapKeyRef: { name: 'one', key: 'key' } }),
@@ -230,8 +230,8 @@ test("resolves key references, and skips optional ones whose object or key is mi
     NO_OBJECT: from({ configMapKeyRef: { name: 'three', key: 'key', optional: true } }),
     ALL: { value: '$(PLAIN) $(SECRET) $(NO_KEY)' },
   });
-  await scene.pod({ env });
-  expect(scene.env).toEqual({
+  await fixture.pod({ env });
+  expect(fixture.env).toEqual({
     A: 'a',
     PLAIN: '$(A)',
     SECRET: CANARY,
@@ -261,45 +261,45 @@ test.each([
     'key null in Secret default/here cannot be an environment variable: it contains a null byte',
   ],
 ])("a missing or invalid reference keeps the container waiting (%#)", async (container, message) => {
-  await scene.put('ConfigMap', 'here', {});
-  await scene.put('Secret', 'here', {
+  await fixture.put('ConfigMap', 'here', {});
+  await fixture.put('Secret', 'here', {
     data: { bytes: '//8=', null: Buffer.from(`${CANARY}\0`).toString('base64') },
   });
-  await scene.pod(container);
-  expect(await scene.waiting()).toEqual({ reason: 'CreateContainerConfigError', message });
-  expect((await scene.status()).phase).toBe('Pending');
-  expect(await scene.events()).toContain(`Failed: Error: ${message}`);
-  expect(scene.made).toEqual([]);
+  await fixture.pod(container);
+  expect(await fixture.waiting()).toEqual({ reason: 'CreateContainerConfigError', message });
+  expect((await fixture.status()).phase).toBe('Pending');
+  expect(await fixture.events()).toContain(`Failed: Error: ${message}`);
+  expect(fixture.configs).toEqual([]);
 });
 
 test("starts the container as soon as the missing key exists", async () => {
-  await scene.pod({ env: named({ A: from({ configMapKeyRef: { name: 'late', key: 'k' } }) }) });
-  await scene.clock.advance(12_000);
-  expect(await scene.waiting()).toMatchObject({ message: 'configmap "late" not found' });
-  await scene.clock.advance(2_000);
-  await scene.put('ConfigMap', 'late', { data: { other: '1' } });
-  await scene.clock.advance(500);
-  expect(await scene.waiting()).toMatchObject({ message: "couldn't find key k in ConfigMap default/late" });
-  await scene.put('ConfigMap', 'late', { data: { k: 'v' } });
-  await scene.clock.advance(1_100);
-  expect(scene.env).toEqual({ A: 'v' });
-  expect((await scene.status()).phase).toBe('Running');
+  await fixture.pod({ env: named({ A: from({ configMapKeyRef: { name: 'late', key: 'k' } }) }) });
+  await fixture.clock.advance(12_000);
+  expect(await fixture.waiting()).toMatchObject({ message: 'configmap "late" not found' });
+  await fixture.clock.advance(2_000);
+  await fixture.put('ConfigMap', 'late', { data: { other: '1' } });
+  await fixture.clock.advance(500);
+  expect(await fixture.waiting()).toMatchObject({ message: "couldn't find key k in ConfigMap default/late" });
+  await fixture.put('ConfigMap', 'late', { data: { k: 'v' } });
+  await fixture.clock.advance(1_100);
+  expect(fixture.env).toEqual({ A: 'v' });
+  expect((await fixture.status()).phase).toBe('Running');
 });
 
 test("a restarted container gets the current values", async () => {
-  await scene.put('ConfigMap', 'c', { data: { k: 'old' } });
-  await scene.pod({ env: named({ A: from({ configMapKeyRef: { name: 'c', key: 'k' } }) }), args: ['crash'] });
-  await scene.put('ConfigMap', 'c', { data: { k: 'new' } });
-  await scene.clock.advance(15_000);
-  const told = scene.made.map(({ env }) => env![0]!.value);
-  expect(told[0]).toBe('old');
-  expect(told.at(-1)).toBe('new');
+  await fixture.put('ConfigMap', 'c', { data: { k: 'old' } });
+  await fixture.pod({ env: named({ A: from({ configMapKeyRef: { name: 'c', key: 'k' } }) }), args: ['crash'] });
+  await fixture.put('ConfigMap', 'c', { data: { k: 'new' } });
+  await fixture.clock.advance(15_000);
+  const values = fixture.configs.map(({ env }) => env![0]!.value);
+  expect(values[0]).toBe('old');
+  expect(values.at(-1)).toBe('new');
 });
 
 describe('Services', () => {
   const service = (name: string, spec: object, namespace = 'default') =>
-    scene.clock.until(
-      scene.cluster.create({
+    fixture.clock.until(
+      fixture.cluster.create({
         apiVersion: 'v1',
         kind: 'Service',
         metadata: { name, namespace },
@@ -316,8 +316,8 @@ describe('Services', () => {
     await service('db', { clusterIP: 'None' });
     await service('outer', { type: 'ExternalName', externalName: 'example.com' });
     await service('theirs', {}, 'kube-system');
-    await scene.pod({});
-    expect(scene.env).toEqual({
+    await fixture.pod({});
+    expect(fixture.env).toEqual({
       MY_WEB_SERVICE_HOST: '10.96.1.2',
       MY_WEB_SERVICE_PORT: '80',
       MY_WEB_SERVICE_PORT_HTTP_WEB: '80',
@@ -332,8 +332,8 @@ describe('Services', () => {
       MY_WEB_PORT_53_UDP_PORT: '53',
       MY_WEB_PORT_53_UDP_ADDR: '10.96.1.2',
     });
-    expect(scene.all.KUBERNETES_SERVICE_HOST).toMatch(/^10\.96\./);
-    expect(scene.all.KUBERNETES_SERVICE_PORT_HTTPS).toBe('443');
+    expect(fixture.all.KUBERNETES_SERVICE_HOST).toMatch(/^10\.96\./);
+    expect(fixture.all.KUBERNETES_SERVICE_PORT_HTTPS).toBe('443');
   });
 
   test("a pod's own variables can reference and override Service variables", async () => {
@@ -342,15 +342,15 @@ describe('Services', () => {
       { name: 'URL', value: 'http://$(WEB_SERVICE_HOST):$(WEB_SERVICE_PORT)/' },
       { name: 'WEB_PORT', value: 'mine' },
     ];
-    await scene.pod({ env, args: ['$(WEB_SERVICE_HOST)', '$(WEB_PORT)'] });
-    expect(scene.env).toMatchObject({ URL: 'http://10.96.1.2:80/', WEB_PORT: 'mine' });
-    expect(scene.made[0]!.args).toEqual(['10.96.1.2', 'mine']);
+    await fixture.pod({ env, args: ['$(WEB_SERVICE_HOST)', '$(WEB_PORT)'] });
+    expect(fixture.env).toMatchObject({ URL: 'http://10.96.1.2:80/', WEB_PORT: 'mine' });
+    expect(fixture.configs[0]!.args).toEqual(['10.96.1.2', 'mine']);
   });
 
   test("with enableServiceLinks false, sets only the variables for `kubernetes`", async () => {
     await service('web', {});
-    await scene.pod({}, { enableServiceLinks: false });
-    expect(scene.env).toEqual({});
-    expect(scene.all).toHaveProperty('KUBERNETES_SERVICE_HOST');
+    await fixture.pod({}, { enableServiceLinks: false });
+    expect(fixture.env).toEqual({});
+    expect(fixture.all).toHaveProperty('KUBERNETES_SERVICE_HOST');
   });
 });

@@ -1,9 +1,9 @@
 // The images in a Node's status: the largest ones with their names, reported only when they change.
-import { imagesReported } from '../../../../actors/node/agent/images/report.ts';
+import { imagesToReport } from '../../../../actors/node/agent/images/report.ts';
 import type { Image } from '../../../../actors/node/ports/runtime.ts';
-import { wantedOf } from '../../../../actors/pod/scheduling/wanted.ts';
-import { aPod, stage } from '../../../support/fake-host.ts';
-import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/wanted.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
 
 const MB = 1_000_000;
 
@@ -21,7 +21,7 @@ const image = (name: string, sizeBytes: number, more: Partial<Image> = {}): Imag
 test("lists images by descending size with digests and tags, and omits unnamed images", () => {
   const nameless = image('c', 9, { tags: [], digests: [] });
   const many = image('d', 1, { tags: Array.from({ length: 9 }, (_, n) => `docker.io/library/d:${n}`) });
-  expect(imagesReported([image('a', 2), nameless, image('b', 3), many])).toEqual([
+  expect(imagesToReport([image('a', 2), nameless, image('b', 3), many])).toEqual([
     { names: ['docker.io/library/b@sha256:1', 'docker.io/library/b:latest'], sizeBytes: 3 },
     { names: ['docker.io/library/a@sha256:1', 'docker.io/library/a:latest'], sizeBytes: 2 },
     { names: [...many.digests, ...many.tags.slice(0, 4)], sizeBytes: 1 },
@@ -30,48 +30,48 @@ test("lists images by descending size with digests and tags, and omits unnamed i
 
 test("lists at most 50 images", () => {
   const all = Array.from({ length: 80 }, (_, n) => image(`i${n}`, n));
-  const sizes = imagesReported(all).map(({ sizeBytes }) => sizeBytes);
+  const sizes = imagesToReport(all).map(({ sizeBytes }) => sizeBytes);
   expect(sizes).toEqual(Array.from({ length: 50 }, (_, n) => 79 - n));
 });
 
 /** Starts an agent and exposes the image lists that it reported, in order. */
 async function node() {
-  const all = stage({ runtime: { images: { web: { sizeBytes: 300 * MB }, db: { sizeBytes: 500 * MB } } } });
+  const all = agentFixture({ runtime: { images: { web: { sizeBytes: 300 * MB }, db: { sizeBytes: 500 * MB } } } });
   const agent = await all.start();
   await all.clock.until(agent.ready);
-  const told = () =>
+  const reportedImages = () =>
     all.host.descriptions.map(({ status }) =>
       (status.images ?? []).map(({ names, sizeBytes }: { names: string[]; sizeBytes: number }) => [
         names.at(-1)!.replace(/^docker\.io\/library\//, ''),
         sizeBytes / MB,
       ]),
     );
-  return { ...all, agent, told };
+  return { ...all, agent, reportedImages };
 }
 
 const PAUSE = ['registry.k8s.io/pause:3.6', expect.any(Number)];
 
 test("reports newly pulled images promptly, in one batch and only once", async () => {
-  const { clock, host, agent, told } = await node();
+  const { clock, host, agent, reportedImages } = await node();
   await clock.until(host.run(aPod('a', { image: 'web' })));
   await clock.until(host.run(aPod('b', { image: 'db' })));
   await clock.advance(5_000);
-  const now = told();
+  const now = reportedImages();
   expect(now.at(-1)).toEqual([['db:latest', 500], ['web:latest', 300], PAUSE]);
   expect(now.filter((images) => images.length > 0)).toHaveLength(1);
   await clock.until(host.run(aPod('c', { image: 'web' })));
   await clock.advance(300_000);
-  expect(told()).toHaveLength(now.length);
+  expect(reportedImages()).toHaveLength(now.length);
   await clock.until(agent.stop({ leavePods: true }));
 });
 
 test("eventually reports an image that another program removed", async () => {
-  const { clock, host, runtime, agent, told } = await node();
+  const { clock, host, runtime, agent, reportedImages } = await node();
   await clock.until(host.run(aPod('a', { image: 'web' })));
   await clock.advance(5_000);
   await runtime.removeImage('docker.io/library/web:latest');
   await clock.advance(65_000);
-  expect(told().at(-1)).toEqual([PAUSE]);
+  expect(reportedImages().at(-1)).toEqual([PAUSE]);
   await clock.until(agent.stop({ leavePods: true }));
 });
 
@@ -81,11 +81,11 @@ test("the scheduler prefers the node that reported the image, by short name, tag
   await clock.advance(5_000);
   const { images } = host.descriptions.at(-1).status;
   const nodes = ['n1', 'n3'].map((name) => nodeObject(name));
-  const scene = new SpecScene(nodes[0]!, nodeObject('n2', { status: { images } }), nodes[1]!);
+  const scheduler = new SchedulingFixture(nodes[0]!, nodeObject('n2', { status: { images } }), nodes[1]!);
   const digest = images[0].names[0];
   for (const name of ['db', 'docker.io/library/db:latest', digest]) {
     const pod = podObject('p', { spec: { containers: [{ name: 'main', image: name }] } });
-    expect({ name, images: wantedOf(pod).images, first: scene.ranked(pod)[0] }).toMatchObject({
+    expect({ name, images: podInfoOf(pod).images, first: scheduler.ranked(pod)[0] }).toMatchObject({
       name,
       first: 'n2',
     });

@@ -1,16 +1,16 @@
 import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { Pulling } from '../../../../schemas/protocols/node.ts';
-import { aPod, type StageOptions, stage } from '../../../support/fake-host.ts';
+import { aPod, type AgentFixtureOptions, agentFixture } from '../../../support/fake-host.ts';
 
 const PASSWORD = 'correct-horse';
 
-async function running(images: Readonly<Record<string, SimulatedImage>>, more: StageOptions = {}) {
-  const all = stage({ ...more, runtime: { images, ...more.runtime } });
+async function running(images: Readonly<Record<string, SimulatedImage>>, more: AgentFixtureOptions = {}) {
+  const fixture = agentFixture({ ...more, runtime: { images, ...more.runtime } });
   const notes: { type: string; reason: string; message: string; name: string }[] = [];
-  const agent = await all.start({ note: ({ name }, occurrence) => notes.push({ ...occurrence, name }) });
-  await all.clock.until(agent.ready);
-  const told = () => notes.map(({ reason, message }) => `${reason}: ${message}`);
-  return { ...all, notes, told, end: () => agent.stop({ leavePods: true }) };
+  const agent = await fixture.start({ note: ({ name }, occurrence) => notes.push({ ...occurrence, name }) });
+  await fixture.clock.until(agent.ready);
+  const eventLines = () => notes.map(({ reason, message }) => `${reason}: ${message}`);
+  return { ...fixture, notes, eventLines, end: () => agent.stop({ leavePods: true }) };
 }
 
 /** Builds an image pull Secret. */
@@ -21,31 +21,31 @@ function secret(type: 'dockerconfigjson' | 'dockercfg', entries: object): object
 }
 
 const waitingOf = ({ host }: Pick<Awaited<ReturnType<typeof running>>, 'host'>) =>
-  host.lastOf('web').status.containerStatuses![0]!.state?.waiting;
+  host.lastReportOf('web').status.containerStatuses![0]!.state?.waiting;
 
 test("records kubelet's Events for a pulled image and for one that is already present", async () => {
-  const all = await running({ nginx: { pullMs: 1_594, sizeBytes: 64_753_325 } });
-  await all.clock.until(all.host.run(aPod('web')));
-  await all.clock.advance(5_000);
-  expect(all.told()).toEqual([
+  const fixture = await running({ nginx: { pullMs: 1_594, sizeBytes: 64_753_325 } });
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(5_000);
+  expect(fixture.eventLines()).toEqual([
     'Pulling: Pulling image "nginx"',
     'Pulled: Successfully pulled image "nginx" in 1.594s (1.594s including waiting). Image size: 64753325 bytes.',
     'Created: Created container: main',
     'Started: Started container main',
   ]);
-  await all.clock.until(all.host.run(aPod('web2', { imagePullPolicy: 'IfNotPresent' })));
-  await all.clock.advance(1_000);
-  expect(all.told()[4]).toBe('Pulled: Container image "nginx" already present on machine');
-  await all.end();
+  await fixture.clock.until(fixture.host.run(aPod('web2', { imagePullPolicy: 'IfNotPresent' })));
+  await fixture.clock.advance(1_000);
+  expect(fixture.eventLines()[4]).toBe('Pulled: Container image "nginx" already present on machine');
+  await fixture.end();
 });
 
 test("publishes pull progress as facts for each waiting pod: at the start, at the end and at most once a second", async () => {
-  const all = await running({ nginx: { pullMs: 8_000, sizeBytes: 800 } });
-  await all.clock.until(all.host.run(aPod('web')));
-  await all.clock.advance(3_000);
-  await all.clock.until(all.host.run(aPod('later')));
-  await all.clock.advance(20_000);
-  const facts = all.host.facts.filter(({ type }) => type === 'dev.troupe.pod.pulling');
+  const fixture = await running({ nginx: { pullMs: 8_000, sizeBytes: 800 } });
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(3_000);
+  await fixture.clock.until(fixture.host.run(aPod('later')));
+  await fixture.clock.advance(20_000);
+  const facts = fixture.host.facts.filter(({ type }) => type === 'dev.troupe.pod.pulling');
   const of = (name: string) => facts.filter(({ subject }) => subject === `pods.default.${name}`);
   const data = { uid: 'uid-web', revision: 0, state: 'pulling', image: 'nginx' };
   expect(of('web').map((fact) => fact.data)).toEqual([
@@ -60,7 +60,7 @@ test("publishes pull progress as facts for each waiting pod: at the start, at th
   expect(of('later').map((fact) => fact.data.bytes)).toEqual([0, 400, 600, 800, 800]);
   expect(new Set(facts.map(({ id }) => id)).size).toBe(facts.length);
   expect(facts[0]).toMatchObject({ specversion: '1.0', source: 'troupe/dev/n1' });
-  await all.end();
+  await fixture.end();
 });
 
 test.each([
@@ -68,57 +68,57 @@ test.each([
   ['dockercfg', { 'https://r.example/v2/': { username: 'u', password: PASSWORD } }],
 ] as const)("authenticates to the registry with a pull secret of type %s", async (type, entries) => {
   const image = 'r.example/team/web:1';
-  const all = await running({ [image]: { password: PASSWORD } });
-  all.host.put('secrets', 's', secret(type, entries));
+  const fixture = await running({ [image]: { password: PASSWORD } });
+  fixture.host.put('secrets', 's', secret(type, entries));
   const spec = { imagePullSecrets: [{ name: 's' }] };
-  await all.clock.until(all.host.run(aPod('web', { image }, spec)));
-  await all.clock.advance(1_000);
-  expect(all.host.lastOf('web').status.phase).toBe('Running');
-  await all.end();
+  await fixture.clock.until(fixture.host.run(aPod('web', { image }, spec)));
+  await fixture.clock.advance(1_000);
+  expect(fixture.host.lastReportOf('web').status.phase).toBe('Running');
+  await fixture.end();
 });
 
 test("fails to pull while the pull secret is missing or wrong, and succeeds once it is fixed", async () => {
   const image = 'r.example/team/web:1';
-  const all = await running({ [image]: { password: PASSWORD } });
-  await all.clock.until(
-    all.host.run(aPod('web', { image }, { imagePullSecrets: [{ name: 's' }, { name: 'none' }] })),
+  const fixture = await running({ [image]: { password: PASSWORD } });
+  await fixture.clock.until(
+    fixture.host.run(aPod('web', { image }, { imagePullSecrets: [{ name: 's' }, { name: 'none' }] })),
   );
-  await all.clock.advance(1_500);
-  expect(all.told()).toContain(
+  await fixture.clock.advance(1_500);
+  expect(fixture.eventLines()).toContain(
     'FailedToRetrieveImagePullSecret: Unable to retrieve some image pull secrets (s, none); attempting to pull the image may not succeed.',
   );
-  expect(waitingOf(all)).toMatchObject({
+  expect(waitingOf(fixture)).toMatchObject({
     reason: 'ImagePullBackOff',
     message: expect.stringMatching(/ErrImagePull: .*no basic auth credentials$/),
   });
   const wrong = { 'r.example': { username: 'u', password: 'wrong-horse' } };
-  all.host.put('secrets', 's', secret('dockerconfigjson', wrong));
-  await all.clock.advance(10_000);
-  expect(all.told()).toContainEqual(
+  fixture.host.put('secrets', 's', secret('dockerconfigjson', wrong));
+  await fixture.clock.advance(10_000);
+  expect(fixture.eventLines()).toContainEqual(
     expect.stringMatching(/^Failed: Failed to pull image .*401 Unauthorized$/),
   );
   const right = { '*.example': { username: 'u', password: PASSWORD } };
-  all.host.put('secrets', 's', secret('dockerconfigjson', { r: {}, ...right, ...wrong }));
-  all.host.put('secrets', 'none', secret('dockerconfigjson', { 'r.example/team': right['*.example'] }));
-  await all.clock.advance(30_000);
-  expect(all.host.lastOf('web').status.phase).toBe('Running');
-  expect(JSON.stringify([all.notes, all.host.facts, all.host.reports])).not.toMatch(
+  fixture.host.put('secrets', 's', secret('dockerconfigjson', { r: {}, ...right, ...wrong }));
+  fixture.host.put('secrets', 'none', secret('dockerconfigjson', { 'r.example/team': right['*.example'] }));
+  await fixture.clock.advance(30_000);
+  expect(fixture.host.lastReportOf('web').status.phase).toBe('Running');
+  expect(JSON.stringify([fixture.notes, fixture.host.facts, fixture.host.reports])).not.toMatch(
     /wrong-horse|correct-horse/,
   );
-  await all.end();
+  await fixture.end();
 });
 
 test("reports an invalid docker config by Secret name and key, without its content", async () => {
-  const all = await running({});
+  const fixture = await running({});
   const broken = { ...secret('dockerconfigjson', {}), data: { '.dockerconfigjson': btoa(`{"${PASSWORD}`) } };
-  all.host.put('secrets', 's', broken);
-  await all.clock.until(all.host.run(aPod('web', {}, { imagePullSecrets: [{ name: 's' }] })));
-  await all.clock.advance(500);
-  expect(waitingOf(all)).toEqual({
+  fixture.host.put('secrets', 's', broken);
+  await fixture.clock.until(fixture.host.run(aPod('web', {}, { imagePullSecrets: [{ name: 's' }] })));
+  await fixture.clock.advance(500);
+  expect(waitingOf(fixture)).toEqual({
     reason: 'ErrImagePull',
     message: 'secret "default/s": data[.dockerconfigjson]: the docker config is not JSON',
   });
-  await all.end();
+  await fixture.end();
 });
 
 test.each([
@@ -135,17 +135,17 @@ test.each([
     'ErrImageNeverPull: Container image "nginx" is not present with pull policy of Never',
   ],
 ])("a container with %j waits with %s", async (container, reason, event) => {
-  const all = await running({});
-  await all.clock.until(all.host.run(aPod('web', container)));
-  await all.clock.advance(500);
-  expect(waitingOf(all)?.reason).toBe(reason);
-  expect(all.told()).toEqual([event, `Failed: Error: ${reason}`]);
-  await all.end();
+  const fixture = await running({});
+  await fixture.clock.until(fixture.host.run(aPod('web', container)));
+  await fixture.clock.advance(500);
+  expect(waitingOf(fixture)?.reason).toBe(reason);
+  expect(fixture.eventLines()).toEqual([event, `Failed: Error: ${reason}`]);
+  await fixture.end();
 });
 
 test("reports ImageInspectError and RegistryUnavailable as distinct reasons", async () => {
   const { simulatedError } = await import('../../../../actors/node/drivers/simulated/runtime-errors.ts');
-  const all = await running(
+  const fixture = await running(
     {},
     {
       runtime: {
@@ -162,9 +162,9 @@ test("reports ImageInspectError and RegistryUnavailable as distinct reasons", as
     { name: 'odd', image: 'odd:1' },
     { name: 'away', image: 'away:1' },
   ];
-  await all.clock.until(all.host.run(aPod('web', {}, { containers })));
-  await all.clock.advance(500);
-  const waiting = () => all.host.lastOf('web').status.containerStatuses!.map(({ state }) => state?.waiting);
+  await fixture.clock.until(fixture.host.run(aPod('web', {}, { containers })));
+  await fixture.clock.advance(500);
+  const waiting = () => fixture.host.lastReportOf('web').status.containerStatuses!.map(({ state }) => state?.waiting);
   expect(waiting()).toEqual([
     { reason: 'ImageInspectError', message: 'Failed to inspect image "odd:1": odd' },
     {
@@ -172,29 +172,29 @@ test("reports ImageInspectError and RegistryUnavailable as distinct reasons", as
       message: 'image pull failed for away:1 because the registry is unavailable: connection refused',
     },
   ]);
-  await all.clock.advance(1_000);
+  await fixture.clock.advance(1_000);
   expect(waiting()[1]).toMatchObject({
     reason: 'ImagePullBackOff',
     message: expect.stringMatching(
       /^Back-off pulling image "away:1": RegistryUnavailable: image pull failed/,
     ),
   });
-  expect(all.notes.filter(({ reason }) => reason === 'BackOff')).toEqual([
+  expect(fixture.notes.filter(({ reason }) => reason === 'BackOff')).toEqual([
     { name: 'web', type: 'Normal', reason: 'BackOff', message: 'Back-off pulling image "away:1"' },
   ]);
-  expect(all.told()).toContain('Failed: Error: ImagePullBackOff');
-  await all.end();
+  expect(fixture.eventLines()).toContain('Failed: Error: ImagePullBackOff');
+  await fixture.end();
 });
 
 test("deletes a pod without waiting for its image pull", async () => {
-  const all = await running({ nginx: { pullMs: 600_000 } });
+  const fixture = await running({ nginx: { pullMs: 600_000 } });
   const pod = aPod('web');
-  await all.clock.until(all.host.run(pod));
-  await all.clock.advance(1_000);
-  await all.clock.until(all.host.stop(pod));
-  await all.clock.advance(1_000);
-  expect(all.host.lastOf('web').gone).toBe(true);
-  await all.clock.advance(600_000);
-  expect(await all.runtime.listContainers()).toEqual([]);
-  await all.end();
+  await fixture.clock.until(fixture.host.run(pod));
+  await fixture.clock.advance(1_000);
+  await fixture.clock.until(fixture.host.stop(pod));
+  await fixture.clock.advance(1_000);
+  expect(fixture.host.lastReportOf('web').gone).toBe(true);
+  await fixture.clock.advance(600_000);
+  expect(await fixture.runtime.listContainers()).toEqual([]);
+  await fixture.end();
 });

@@ -1,6 +1,6 @@
 // Node startup with and without a connection to the cluster.
 
-import { type JoinedWorld, joinedWorld } from '../../../../actors/node/agent/registration/joined-world.ts';
+import { type JoinedWorld, joinWorld } from '../../../../actors/node/agent/registration/joined-world.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { encode } from '../../../../messaging/envelope.ts';
 import {
@@ -33,22 +33,22 @@ const host = (shards: number) =>
 
 /** Without `connecting`, NATS never becomes reachable. */
 function join(connecting?: Promise<void>): Promise<JoinedWorld | undefined> {
-  const ways = { clock, random: seededRandom(2), trace: silentTrace, signal: new AbortController().signal };
+  const ports = { clock, random: seededRandom(2), trace: silentTrace, signal: new AbortController().signal };
   const connection = (connecting ?? new Promise<void>(() => {})).then(() => ({
     bus: network.bus('n1'),
     store,
   }));
-  return joinedWorld({ ...ways, connecting: connection, cluster: 'dev', node: 'n1', files });
+  return joinWorld({ ...ports, connecting: connection, cluster: 'dev', node: 'n1', files });
 }
 
 test("the first start waits for a host, and later starts proceed without NATS and connect when it is reachable", async () => {
-  let isHere = false;
+  let isResolved = false;
   const first = join(Promise.resolve());
   void first.then(() => {
-    isHere = true;
+    isResolved = true;
   });
   await clock.advance(60_000);
-  expect(isHere).toBe(false);
+  expect(isResolved).toBe(false);
   const subscription = host(16);
   expect((await clock.until(first))!.shards).toBe(16);
   subscription.unsubscribe();
@@ -68,9 +68,9 @@ test("reports a changed shard count, and uses the new one on the next start", as
   const former = host(16);
   await clock.until(join(Promise.resolve()));
   former.unsubscribe();
-  const begun = (await clock.until(join(Promise.resolve())))!;
+  const started = (await clock.until(join(Promise.resolve())))!;
   host(32);
-  await expect(clock.until(begun.refused)).rejects.toMatchObject({
+  await expect(clock.until(started.refused)).rejects.toMatchObject({
     code: 'CONFLICT',
     message: 'cluster "dev" has 32 shards now, not 16',
   });

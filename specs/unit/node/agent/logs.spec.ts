@@ -1,5 +1,5 @@
-import { LogLines, LogView, tailStart } from '../../../../actors/node/agent/logs/log-lines.ts';
-import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
+import { LogLines, LogFormatter, tailStart } from '../../../../actors/node/agent/logs/log-lines.ts';
+import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (content: Uint8Array) => new TextDecoder().decode(content);
@@ -40,8 +40,8 @@ test.each([
   [{ timestamps: true }, `${AT(1)} one\n${AT(2)} two and a half\n${AT(3)} \n${AT(4)} four ü\n`],
   [{ timestamps: false, sinceMs: Date.parse(AT(3)) }, '\nfour ü\n'],
   [{ timestamps: false, limitBytes: 6 }, 'one\ntw'],
-])("formats a log with %j", (format, shown) => {
-  expect(text(new LogView(format).show(bytes(LOG)))).toBe(shown);
+])("formats a log with %j", (format, expected) => {
+  expect(text(new LogFormatter(format).render(bytes(LOG)))).toBe(expected);
 });
 
 test.each([
@@ -65,9 +65,9 @@ test("finds the last lines of a file larger than one block", async () => {
 });
 
 /** Reads a log stream to its end, or until `enough` characters have been read. */
-async function logs(all: Stage, request: object, enough = Number.POSITIVE_INFINITY): Promise<string> {
+async function logs(fixture: AgentFixture, request: object, enough = Number.POSITIVE_INFINITY): Promise<string> {
   let read = '';
-  for await (const data of all.host.logPieces({ ...WEB, ...request })) {
+  for await (const data of fixture.host.logChunks({ ...WEB, ...request })) {
     read += text(data);
     if (read.length >= enough) break;
   }
@@ -76,141 +76,141 @@ async function logs(all: Stage, request: object, enough = Number.POSITIVE_INFINI
 
 const WEB = { uid: 'uid-web', namespace: 'default', name: 'web', container: 'main' };
 
-async function writing(log: readonly string[], run: object = {}, container: object = {}) {
-  const all = stage({ runtime: { images: { nginx: { run: { log, ...run } } } } });
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
-  await all.clock.until(all.host.run(aPod('web', container)));
-  await all.clock.advance(1_000);
+async function startLoggingPod(log: readonly string[], run: object = {}, container: object = {}) {
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { log, ...run } } } } });
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.until(fixture.host.run(aPod('web', container)));
+  await fixture.clock.advance(1_000);
   return {
-    ...all,
+    ...fixture,
     agent,
-    logs: (request: object, enough?: number) => all.clock.until(logs(all, request, enough)),
+    logs: (request: object, enough?: number) => fixture.clock.until(logs(fixture, request, enough)),
   };
 }
 
 test("supports tailLines, limitBytes, timestamps, sinceTime and sinceSeconds", async () => {
-  const all = await writing(['one', 'two', 'three']);
-  expect(await all.logs({})).toBe('one\ntwo\nthree\n');
-  expect(await all.logs({ tailLines: 2 })).toBe('two\nthree\n');
-  expect(await all.logs({ tailLines: 0 })).toBe('');
-  expect(await all.logs({ limitBytes: 5 })).toBe('one\nt');
-  expect(await all.logs({ timestamps: true, tailLines: 1 })).toBe('2026-01-01T00:00:00.000Z three\n');
-  expect(await all.logs({ sinceTime: '2026-01-01T00:00:01Z' })).toBe('');
-  expect(await all.logs({ sinceSeconds: 3_600 })).toBe('one\ntwo\nthree\n');
-  expect(await all.logs({ container: '' })).toBe('one\ntwo\nthree\n');
-  expect(await all.logs({ uid: '' })).toBe('one\ntwo\nthree\n');
-  await all.agent.stop({ leavePods: true });
+  const fixture = await startLoggingPod(['one', 'two', 'three']);
+  expect(await fixture.logs({})).toBe('one\ntwo\nthree\n');
+  expect(await fixture.logs({ tailLines: 2 })).toBe('two\nthree\n');
+  expect(await fixture.logs({ tailLines: 0 })).toBe('');
+  expect(await fixture.logs({ limitBytes: 5 })).toBe('one\nt');
+  expect(await fixture.logs({ timestamps: true, tailLines: 1 })).toBe('2026-01-01T00:00:00.000Z three\n');
+  expect(await fixture.logs({ sinceTime: '2026-01-01T00:00:01Z' })).toBe('');
+  expect(await fixture.logs({ sinceSeconds: 3_600 })).toBe('one\ntwo\nthree\n');
+  expect(await fixture.logs({ container: '' })).toBe('one\ntwo\nthree\n');
+  expect(await fixture.logs({ uid: '' })).toBe('one\ntwo\nthree\n');
+  await fixture.agent.stop({ leavePods: true });
 });
 
 test("streams a large log completely, in bounded chunks", async () => {
   const lines = Array.from({ length: 30_000 }, (_, line) => `line number ${line} of many`);
-  const all = await writing(lines);
+  const fixture = await startLoggingPod(lines);
   let read = '';
   const reading = (async () => {
-    for await (const data of all.host.logPieces(WEB)) {
+    for await (const data of fixture.host.logChunks(WEB)) {
       expect(data.length).toBeLessThanOrEqual(128 * 1024);
       read += text(data);
     }
   })();
-  await all.clock.until(reading);
+  await fixture.clock.until(reading);
   expect(read).toBe(`${lines.join('\n')}\n`);
-  await all.agent.stop({ leavePods: true });
+  await fixture.agent.stop({ leavePods: true });
 });
 
 test("follow streams new lines until the container exits", async () => {
-  const all = await writing(['one']);
-  const reading = logs(all, { follow: true });
-  await all.clock.advance(10);
-  const [container] = await all.runtime.listContainers();
-  const { logPath } = await all.runtime.containerStatus(container!.id);
-  all.files.append(logPath, '2026-01-01T00:00:02Z stdout F two\n');
-  await all.clock.advance(10);
-  all.files.append(logPath, '2026-01-01T00:00:03Z stdout F thr');
-  await all.clock.advance(10);
-  all.files.append(logPath, 'ee\n');
-  all.runtime.exitContainer(container!.id, 0);
-  expect(await all.clock.until(reading)).toBe('one\ntwo\nthree\n');
-  await all.agent.stop({ leavePods: true });
-  expect(all.clock.armed).toBe(0);
+  const fixture = await startLoggingPod(['one']);
+  const reading = logs(fixture, { follow: true });
+  await fixture.clock.advance(10);
+  const [container] = await fixture.runtime.listContainers();
+  const { logPath } = await fixture.runtime.containerStatus(container!.id);
+  fixture.files.append(logPath, '2026-01-01T00:00:02Z stdout F two\n');
+  await fixture.clock.advance(10);
+  fixture.files.append(logPath, '2026-01-01T00:00:03Z stdout F thr');
+  await fixture.clock.advance(10);
+  fixture.files.append(logPath, 'ee\n');
+  fixture.runtime.exitContainer(container!.id, 0);
+  expect(await fixture.clock.until(reading)).toBe('one\ntwo\nthree\n');
+  await fixture.agent.stop({ leavePods: true });
+  expect(fixture.clock.armed).toBe(0);
 });
 
 test("stops reading the file when the client disconnects", async () => {
-  const all = await writing(['one']);
-  expect(await all.logs({ follow: true }, 4)).toBe('one\n');
-  await all.clock.advance(10);
-  const [container] = await all.runtime.listContainers();
-  const { logPath } = await all.runtime.containerStatus(container!.id);
-  const read = jest.spyOn(all.files, 'readRange');
-  all.files.append(logPath, '2026-01-01T00:00:02Z stdout F two\n');
-  await all.clock.advance(10);
+  const fixture = await startLoggingPod(['one']);
+  expect(await fixture.logs({ follow: true }, 4)).toBe('one\n');
+  await fixture.clock.advance(10);
+  const [container] = await fixture.runtime.listContainers();
+  const { logPath } = await fixture.runtime.containerStatus(container!.id);
+  const read = jest.spyOn(fixture.files, 'readRange');
+  fixture.files.append(logPath, '2026-01-01T00:00:02Z stdout F two\n');
+  await fixture.clock.advance(10);
   expect(read).not.toHaveBeenCalled();
-  await all.agent.stop({ leavePods: true });
+  await fixture.agent.stop({ leavePods: true });
 });
 
 test("a slow client buffers only one window and does not block other clients", async () => {
   const lines = Array.from({ length: 60_000 }, (_, line) => `line number ${line} of many, many lines`);
-  const all = await writing(lines);
-  const read = jest.spyOn(all.files, 'readRange');
-  const slow = await all.clock.until(all.host.open('logs', WEB));
-  await all.clock.advance(1_000);
+  const fixture = await startLoggingPod(lines);
+  const read = jest.spyOn(fixture.files, 'readRange');
+  const slow = await fixture.clock.until(fixture.host.open('logs', WEB));
+  await fixture.clock.advance(1_000);
   const readBytes = async () =>
     (await Promise.all(read.mock.results.map(({ value }) => value as Promise<Uint8Array>)))
       .map(({ length }) => length)
       .reduce((sum, length) => sum + length, 0);
-  const atRest = await readBytes();
-  expect(atRest).toBeGreaterThan(1024 * 1024);
-  expect(atRest).toBeLessThan(3 * 1024 * 1024);
-  await all.clock.advance(60_000);
-  expect(await readBytes()).toBe(atRest);
-  expect(await all.logs({ tailLines: 1 })).toBe(`${lines.at(-1)}\n`);
-  let slowly = '';
+  const stalledBytes = await readBytes();
+  expect(stalledBytes).toBeGreaterThan(1024 * 1024);
+  expect(stalledBytes).toBeLessThan(3 * 1024 * 1024);
+  await fixture.clock.advance(60_000);
+  expect(await readBytes()).toBe(stalledBytes);
+  expect(await fixture.logs({ tailLines: 1 })).toBe(`${lines.at(-1)}\n`);
+  let received = '';
   const reading = (async () => {
-    for await (const data of slow.read('log')) slowly += text(data);
+    for await (const data of slow.read('log')) received += text(data);
   })();
-  await all.clock.until(reading);
-  expect(slowly === `${lines.join('\n')}\n`).toBe(true);
-  await all.agent.stop({ leavePods: true });
+  await fixture.clock.until(reading);
+  expect(received === `${lines.join('\n')}\n`).toBe(true);
+  await fixture.agent.stop({ leavePods: true });
 });
 
 test("refuses a log stream over the limit, and accepts one after another closes", async () => {
-  const all = stage({ runtime: { images: { nginx: { run: { log: ['one'] } } } } });
-  const agent = await all.start({ limits: { logStreams: 1 } });
-  await all.clock.until(agent.ready);
-  await all.clock.until(all.host.run(aPod('web')));
-  await all.clock.advance(1_000);
-  const first = await all.clock.until(all.host.open('logs', { ...WEB, follow: true }));
-  await expect(all.clock.until(logs(all, {}))).rejects.toMatchObject({
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { log: ['one'] } } } } });
+  const agent = await fixture.start({ limits: { logStreams: 1 } });
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(1_000);
+  const first = await fixture.clock.until(fixture.host.open('logs', { ...WEB, follow: true }));
+  await expect(fixture.clock.until(logs(fixture, {}))).rejects.toMatchObject({
     code: 'TOO_MANY_REQUESTS',
     message: 'node "n1" has too many log streams open',
   });
-  first.leave();
-  await all.clock.advance(10);
-  expect(await all.clock.until(logs(all, {}))).toBe('one\n');
+  first.cancel();
+  await fixture.clock.advance(10);
+  expect(await fixture.clock.until(logs(fixture, {}))).toBe('one\n');
   await agent.stop({ leavePods: true });
 });
 
 test("returns the previous run's log, both after a restart and during back-off", async () => {
-  const all = stage({
+  const fixture = agentFixture({
     runtime: {
       images: {
         nginx: { run: ({ attempt }) => ({ log: [`run ${attempt}`], exitAfterMs: 1_000, exitCode: 1 }) },
       },
     },
   });
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
-  await all.clock.until(all.host.run(aPod('web')));
-  await all.clock.advance(500);
-  await expect(all.clock.until(logs(all, { previous: true }))).rejects.toMatchObject({
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(500);
+  await expect(fixture.clock.until(logs(fixture, { previous: true }))).rejects.toMatchObject({
     code: 'BAD_REQUEST',
     message: 'previous terminated container "main" in pod "web" not found',
   });
-  await all.clock.advance(1_000);
-  expect(await all.clock.until(logs(all, { previous: true }))).toBe('run 0\n');
-  expect(await all.clock.until(logs(all, {}))).toBe('run 1\n');
-  await all.clock.advance(1_000);
-  expect(await all.clock.until(logs(all, { previous: true }))).toBe('run 1\n');
+  await fixture.clock.advance(1_000);
+  expect(await fixture.clock.until(logs(fixture, { previous: true }))).toBe('run 0\n');
+  expect(await fixture.clock.until(logs(fixture, {}))).toBe('run 1\n');
+  await fixture.clock.advance(1_000);
+  expect(await fixture.clock.until(logs(fixture, { previous: true }))).toBe('run 1\n');
   await agent.stop({ leavePods: true });
 });
 
@@ -220,21 +220,21 @@ test.each([
   [{ uid: 'other' }, 'NOT_FOUND', 'pods "web" not found'],
   [{ sinceTime: 'yesterday' }, 'BAD_REQUEST', /container "main"|sinceTime/],
 ])("rejects a log request with %j: %s", async (request, code, message) => {
-  const all = await writing([], {}, { image: 'nosuch' });
-  await all.clock.advance(2_000);
-  await expect(all.logs(request)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
-  await all.agent.stop({ leavePods: true });
+  const fixture = await startLoggingPod([], {}, { image: 'nosuch' });
+  await fixture.clock.advance(2_000);
+  await expect(fixture.logs(request)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
+  await fixture.agent.stop({ leavePods: true });
 });
 
 test("reports the actual waiting reason of a container that is not pulling an image", async () => {
-  const all = await writing(
+  const fixture = await startLoggingPod(
     [],
     {},
     { env: [{ name: 'A', valueFrom: { configMapKeyRef: { name: 'no', key: 'a' } } }] },
   );
-  await all.clock.advance(2_000);
-  await expect(all.logs({})).rejects.toMatchObject({
+  await fixture.clock.advance(2_000);
+  await expect(fixture.logs({})).rejects.toMatchObject({
     message: 'container "main" in pod "web" is waiting to start: CreateContainerConfigError',
   });
-  await all.agent.stop({ leavePods: true });
+  await fixture.agent.stop({ leavePods: true });
 });

@@ -1,8 +1,8 @@
 // A pod's hostname, /etc/hosts and DNS settings.
-import { dnsOf, NO_RESOLVER, parseResolvConf, type Resolver } from '../../../../actors/node/agent/pod/dns.ts';
+import { podDnsOf, NO_RESOLVER, parseResolvConf, type Resolver } from '../../../../actors/node/agent/pod/dns.ts';
 import { hostnameOf, kernelHostname, qualifiedNameOf } from '../../../../actors/node/agent/pod/hostname.ts';
 import { hostsText } from '../../../../actors/node/agent/volumes/hosts.ts';
-import { aPod, stage } from '../../../support/fake-host.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
 
 const named = (name: string, spec: object) => aPod(name, {}, spec);
 const long = 'a'.repeat(61);
@@ -29,17 +29,17 @@ test("builds the FQDN from hostname, subdomain and namespace", () => {
 });
 
 test("an FQDN that is too long for the kernel keeps the pod Pending, with an Event", async () => {
-  const { clock, host, notes, start } = stage();
+  const { clock, host, notes, start } = agentFixture();
   const agent = await start();
   await clock.until(agent.ready);
   await clock.until(host.run(named('web', { hostname: long, subdomain: 'shop', setHostnameAsFQDN: true })));
   await clock.advance(500);
-  const whole = `${long}.shop.default.svc.cluster.local`;
+  const fqdn = `${long}.shop.default.svc.cluster.local`;
   expect(notes.map(({ reason, message }) => `${reason}: ${message}`)).toEqual([
     'FailedCreatePodSandBox: Failed to create pod sandbox: Failed to construct FQDN from pod hostname and cluster ' +
-      `domain, FQDN ${whole} is too long (64 characters is the max, ${whole.length} characters requested)`,
+      `domain, FQDN ${fqdn} is too long (64 characters is the max, ${fqdn.length} characters requested)`,
   ]);
-  expect(host.lastOf('web').status.phase).toBe('Pending');
+  expect(host.lastReportOf('web').status.phase).toBe('Pending');
   await agent.stop({ leavePods: true });
 });
 
@@ -53,19 +53,19 @@ const CLUSTER = {
 };
 
 test.each<[string, Resolver, object, object]>([
-  ['the cluster has servers', cluster, {}, CLUSTER],
-  ['the cluster has none', none, {}, machine],
-  ["the machine's are asked for", cluster, { dnsPolicy: 'Default' }, machine],
-  ["on the machine's network", cluster, { hostNetwork: true }, machine],
-  ['the same, but asked for', cluster, { hostNetwork: true, dnsPolicy: 'ClusterFirstWithHostNet' }, CLUSTER],
+  ['with cluster DNS', cluster, {}, CLUSTER],
+  ['without cluster DNS', none, {}, machine],
+  ['dnsPolicy Default', cluster, { dnsPolicy: 'Default' }, machine],
+  ['hostNetwork', cluster, { hostNetwork: true }, machine],
+  ['hostNetwork with ClusterFirstWithHostNet', cluster, { hostNetwork: true, dnsPolicy: 'ClusterFirstWithHostNet' }, CLUSTER],
   [
-    'none but its own',
+    'dnsPolicy None',
     cluster,
     { dnsPolicy: 'None', dnsConfig: { nameservers: ['1.1.1.1'] } },
     { servers: ['1.1.1.1'], searches: [], options: [] },
   ],
   [
-    'what it adds',
+    'dnsConfig is merged',
     none,
     {
       dnsConfig: {
@@ -81,11 +81,11 @@ test.each<[string, Resolver, object, object]>([
     },
   ],
 ])("pod DNS settings: %s", (_what, resolver, spec, expected) => {
-  expect(dnsOf(resolver, named('web', spec))).toEqual({ dns: expected, omitted: [] });
+  expect(podDnsOf(resolver, named('web', spec))).toEqual({ dns: expected, omitted: [] });
 });
 
 test("omits nameservers and search domains over the resolver limits, with an Event", async () => {
-  const { clock, host, notes, start } = stage();
+  const { clock, host, notes, start } = agentFixture();
   const searches = Array.from({ length: 31 }, (_, i) => `s${i}`);
   const agent = await start({
     resolver: { machine: () => ({ ...machine, searches: ['lan', 'x'.repeat(254)] }) },
@@ -94,8 +94,8 @@ test("omits nameservers and search domains over the resolver limits, with an Eve
   const nameservers = ['1.1.1.1', '2.2.2.2', '3.3.3.3'];
   await clock.until(host.run(named('web', { dnsConfig: { nameservers, searches: [...searches, 'late'] } })));
   await clock.advance(500);
-  const said = notes.filter(({ reason }) => reason === 'DNSConfigForming').map(({ message }) => message);
-  expect(said).toEqual([
+  const messages = notes.filter(({ reason }) => reason === 'DNSConfigForming').map(({ message }) => message);
+  expect(messages).toEqual([
     'Nameserver limits were exceeded, some nameservers have been omitted, the applied nameserver line is: ' +
       '192.0.2.1 1.1.1.1 2.2.2.2',
     'Search Line limits were exceeded, some search paths have been omitted, the applied search line is: ' +

@@ -1,10 +1,10 @@
-import { aPod, stage } from '../../../support/fake-host.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
 
 async function running() {
-  const all = stage();
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
-  return { ...all, agent, until: <T>(promise: Promise<T>) => all.clock.until(promise) };
+  const fixture = agentFixture();
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
+  return { ...fixture, agent, until: <T>(promise: Promise<T>) => fixture.clock.until(promise) };
 }
 
 const offer = (name: string, fence: number, cpuMillis = 100) => ({
@@ -17,9 +17,9 @@ const offer = (name: string, fence: number, cpuMillis = 100) => ({
 
 test("grants a repeated offer for the same pod, and refuses an offer that does not fit", async () => {
   const { host, until, agent } = await running();
-  expect(await until(host.order('offer', offer('a', 1, 3_000)))).toEqual({ granted: true });
-  expect(await until(host.order('offer', offer('a', 2, 3_000)))).toEqual({ granted: true });
-  expect(await until(host.order('offer', offer('b', 1, 3_000)))).toEqual({
+  expect(await until(host.request('offer', offer('a', 1, 3_000)))).toEqual({ granted: true });
+  expect(await until(host.request('offer', offer('a', 2, 3_000)))).toEqual({ granted: true });
+  expect(await until(host.request('offer', offer('b', 1, 3_000)))).toEqual({
     granted: false,
     reason: 'Insufficient cpu',
     reasons: ['Insufficient cpu'],
@@ -30,14 +30,14 @@ test("grants a repeated offer for the same pod, and refuses an offer that does n
 test("rejects a stale fence for every verb, even after the pod is removed", async () => {
   const { host, until, clock, agent } = await running();
   const pod = aPod('a');
-  await until(host.order('offer', offer('a', 10)));
-  await expect(until(host.order('offer', offer('a', 9)))).rejects.toMatchObject({ code: 'STALE_FENCE' });
+  await until(host.request('offer', offer('a', 10)));
+  await expect(until(host.request('offer', offer('a', 9)))).rejects.toMatchObject({ code: 'STALE_FENCE' });
   await expect(until(host.run(pod, 9))).rejects.toMatchObject({ code: 'STALE_FENCE' });
   await until(host.run(pod, 11));
   await expect(until(host.stop(pod, 0, 10))).rejects.toMatchObject({ code: 'STALE_FENCE' });
   await until(host.stop(pod, 0, 12));
   await clock.advance(1_000);
-  expect(host.lastOf('a').gone).toBe(true);
+  expect(host.lastReportOf('a').gone).toBe(true);
   await expect(until(host.run(pod, 11))).rejects.toMatchObject({ code: 'STALE_FENCE' });
   expect(await until(host.run(pod, 12))).toEqual({ accepted: false, gone: true });
   expect(agent.pods()).toEqual([]);
@@ -70,26 +70,26 @@ test("refuses a run request for a pod that no longer fits", async () => {
 });
 
 test("releases the resources of a finished pod", async () => {
-  const all = stage({ runtime: { images: { nginx: { run: { exitAfterMs: 1_000 } } } } });
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { exitAfterMs: 1_000 } } } } });
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
   const job = (name: string) =>
     aPod(name, { resources: { limits: { cpu: '4' } } }, { restartPolicy: 'Never' });
-  await all.clock.until(all.host.run(job('a')));
-  await all.clock.advance(2_000);
-  await expect(all.clock.until(all.host.run(job('b')))).resolves.toMatchObject({ accepted: true });
+  await fixture.clock.until(fixture.host.run(job('a')));
+  await fixture.clock.advance(2_000);
+  await expect(fixture.clock.until(fixture.host.run(job('b')))).resolves.toMatchObject({ accepted: true });
   await agent.stop({ leavePods: true });
 });
 
 test("retries an unacknowledged report with a back-off from 200 ms to 10 s and a higher counter", async () => {
   const { host, until, clock, agent } = await running();
   host.acknowledge = () => undefined;
-  const silent = clock.now();
+  const startedAt = clock.now();
   await until(host.run(aPod('a')));
   await clock.advance(60_000);
   const reports = host.reportsOf('a');
   // Each attempt first waits 5 s for the acknowledgement.
-  const times = reports.map(({ at }) => at - silent);
+  const times = reports.map(({ at }) => at - startedAt);
   expect(times.slice(0, 6)).toEqual([0, 5_200, 10_600, 16_400, 23_000, 31_200]);
   expect(reports.every(({ counter }, at) => at === 0 || counter > reports[at - 1]!.counter)).toBe(true);
   host.acknowledge = () => ({ accepted: true, unknown: false });
@@ -101,17 +101,17 @@ test("retries an unacknowledged report with a back-off from 200 ms to 10 s and a
 });
 
 test("coalesces changes during an in-flight report into one report of the latest status", async () => {
-  const all = stage({ runtime: { images: { nginx: { run: { exitAfterMs: 100, exitCode: 1 } } } } });
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { exitAfterMs: 100, exitCode: 1 } } } } });
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
   let calls = 0;
-  all.host.acknowledge = () => (++calls === 1 ? undefined : { accepted: true, unknown: false });
-  await all.clock.until(all.host.run(aPod('a')));
-  await all.clock.advance(4_900);
-  expect(all.host.reportsOf('a')).toHaveLength(1);
-  await all.clock.advance(1_000);
-  expect(all.host.reportsOf('a')).toHaveLength(2);
-  expect(all.host.lastOf('a').status.containerStatuses![0]).toMatchObject({
+  fixture.host.acknowledge = () => (++calls === 1 ? undefined : { accepted: true, unknown: false });
+  await fixture.clock.until(fixture.host.run(aPod('a')));
+  await fixture.clock.advance(4_900);
+  expect(fixture.host.reportsOf('a')).toHaveLength(1);
+  await fixture.clock.advance(1_000);
+  expect(fixture.host.reportsOf('a')).toHaveLength(2);
+  expect(fixture.host.lastReportOf('a').status.containerStatuses![0]).toMatchObject({
     restartCount: 1,
     state: { waiting: { reason: 'CrashLoopBackOff' } },
   });
@@ -136,17 +136,17 @@ test.each([
   ['stop', { uid: 7 }],
 ])("rejects a malformed %s request: %j", async (verb, body) => {
   const { host, until, agent } = await running();
-  await expect(until(host.order(verb, body))).rejects.toMatchObject({ code: 'BAD_REQUEST' });
+  await expect(until(host.request(verb, body))).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   await agent.stop({ leavePods: true });
 });
 
 test("accepts no pods until it has a pod CIDR, then reports Ready", async () => {
-  const { host, clock, start } = stage();
+  const { host, clock, start } = agentFixture();
   host.podCIDR = undefined;
   const cidrs: string[] = [];
   const agent = await start({ onPodCIDR: (cidr) => void cidrs.push(cidr) });
   await clock.advance(1_000);
-  expect(await clock.until(host.order('offer', offer('a', 1)))).toMatchObject({ granted: false });
+  expect(await clock.until(host.request('offer', offer('a', 1)))).toMatchObject({ granted: false });
   await expect(clock.until(host.run(aPod('a')))).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   const ready = () => host.descriptions.at(-1).status.conditions.find(({ type }: any) => type === 'Ready');
   expect(ready()).toMatchObject({ status: 'False', reason: 'KubeletNotReady' });
@@ -179,7 +179,7 @@ test("sends a heartbeat every second", async () => {
 });
 
 test.each([
-  ['ended by order', 'stop'],
+  ['that was stopped', 'stop'],
   ['that its actor did not know', 'unknown'],
 ] as const)(
   "does not rerun a pod %s if the agent crashed before its removal was acknowledged",

@@ -13,25 +13,25 @@ import type { Message } from '../../../../messaging/ports.ts';
 import { parseApi, subjectsOf } from '../../../../messaging/subjects.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { stage } from '../../../support/fake-host.ts';
+import { agentFixture } from '../../../support/fake-host.ts';
 
 const ADDRESS = '192.0.2.1';
 
 /** A fake API with a mutable set of nodes, which counts the requests that it receives. */
-function scene(more: { routes?: PodRoutes; pageSize?: number } = {}) {
+function setup(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   const clock = new ManualClock();
   const random = seededRandom('peers');
-  const away = new Set<string>();
-  const network = memoryNetwork({ clock, random, faults: { connected: (client) => !away.has(client) } });
+  const disconnected = new Set<string>();
+  const network = memoryNetwork({ clock, random, faults: { connected: (client) => !disconnected.has(client) } });
   const subjects = subjectsOf('dev');
   const host = network.bus('host');
   const nodes = new Map<string, object>();
-  const asked = { get: 0, list: 0 };
+  const requestCounts = { get: 0, list: 0 };
   const { pageSize = 100 } = more;
-  const answer = (message: Message) => {
+  const handle = (message: Message) => {
     const { verb, plural, name } = parseApi(message.subject);
     expect(plural).toBe('nodes');
-    asked[verb as 'get' | 'list'] += 1;
+    requestCounts[verb as 'get' | 'list'] += 1;
     if (verb === 'get') {
       const node = nodes.get(name);
       if (!node) throw new TroupeError('NOT_FOUND', `nodes "${name}" not found`);
@@ -44,7 +44,7 @@ function scene(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   };
   host.subscribe(subjects.fromNodes.api, (message) => {
     try {
-      message.respond(encode(answer(message)));
+      message.respond(encode(handle(message)));
     } catch (error) {
       respondError(message, error as TroupeError);
     }
@@ -63,10 +63,10 @@ function scene(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   return {
     clock,
     peers,
-    asked,
+    requestCounts,
     notes,
     zones,
-    vias: async () => (await routes.list()).map(({ podCIDR, via }) => `${podCIDR} via ${via}`),
+    routeList: async () => (await routes.list()).map(({ podCIDR, via }) => `${podCIDR} via ${via}`),
     put(name: string, third: number, address: string, labels: Readonly<Record<string, string>> = {}) {
       const metadata = { name, labels };
       const spec = { podCIDR: `10.244.${third}.0/24` };
@@ -78,29 +78,29 @@ function scene(more: { routes?: PodRoutes; pageSize?: number } = {}) {
       host.publish(subjects.fact({ plural: 'nodes', namespace: '', name }, fact), encode({}));
     },
     reachable(isReachable: boolean) {
-      if (isReachable) away.delete('agent');
-      else away.add('agent');
+      if (isReachable) disconnected.delete('agent');
+      else disconnected.add('agent');
       network.refresh();
     },
   };
 }
 
 test("lists the existing nodes page by page at startup", async () => {
-  const { peers, put, clock, vias, asked } = scene({ pageSize: 2 });
+  const { peers, put, clock, routeList, requestCounts } = setup({ pageSize: 2 });
   for (const [index, name] of ['n1', 'n2', 'n3', 'n4'].entries()) put(name, index, `192.0.2.${index + 1}`);
   peers.start('10.244.0.0/24');
   await clock.advance(100);
-  expect(await vias()).toEqual([
+  expect(await routeList()).toEqual([
     '10.244.1.0/24 via 192.0.2.2',
     '10.244.2.0/24 via 192.0.2.3',
     '10.244.3.0/24 via 192.0.2.4',
   ]);
-  expect(asked).toEqual({ list: 2, get: 0 });
+  expect(requestCounts).toEqual({ list: 2, get: 0 });
   peers.stop();
 });
 
 test("updates a route on a node fact, with one get request for that node", async () => {
-  const { peers, put, drop, clock, vias, asked, announce } = scene();
+  const { peers, put, drop, clock, routeList, requestCounts, announce } = setup();
   put('n1', 0, ADDRESS);
   peers.start('10.244.0.0/24');
   await clock.advance(100);
@@ -108,21 +108,21 @@ test("updates a route on a node fact, with one get request for that node", async
   announce('n2', 'created');
   announce('n2', 'ready');
   await clock.advance(200);
-  expect(await vias()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
+  expect(await routeList()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
   put('n2', 1, '192.0.2.9');
   announce('n2', 'changed');
   await clock.advance(200);
-  expect(await vias()).toEqual(['10.244.1.0/24 via 192.0.2.9']);
+  expect(await routeList()).toEqual(['10.244.1.0/24 via 192.0.2.9']);
   drop('n2');
   announce('n2', 'deleted');
   await clock.advance(200);
-  expect(await vias()).toEqual([]);
-  expect(asked).toEqual({ list: 1, get: 3 });
+  expect(await routeList()).toEqual([]);
+  expect(requestCounts).toEqual({ list: 1, get: 3 });
   peers.stop();
 });
 
 test("tracks the node's own zone, including changes", async () => {
-  const { peers, put, clock, zones, announce } = scene();
+  const { peers, put, clock, zones, announce } = setup();
   const inZone = (zone: string) => ({ 'topology.kubernetes.io/zone': zone });
   put('n1', 0, ADDRESS, inZone('east'));
   put('n2', 1, '192.0.2.2', inZone('north'));
@@ -136,7 +136,7 @@ test("tracks the node's own zone, including changes", async () => {
 });
 
 test("a continuous stream of facts does not delay the sync", async () => {
-  const { peers, put, clock, vias, announce } = scene();
+  const { peers, put, clock, routeList, announce } = setup();
   peers.start('10.244.0.0/24');
   await clock.advance(100);
   put('n2', 1, '192.0.2.2');
@@ -144,12 +144,12 @@ test("a continuous stream of facts does not delay the sync", async () => {
     announce('n2', 'changed');
     await clock.advance(50);
   }
-  expect(await vias()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
+  expect(await routeList()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
   peers.stop();
 });
 
 test("sends one list request instead of many gets when many nodes change", async () => {
-  const { peers, put, clock, vias, asked, announce } = scene();
+  const { peers, put, clock, routeList, requestCounts, announce } = setup();
   peers.start('10.244.0.0/24');
   await clock.advance(100);
   for (let index = 2; index < 42; index += 1) {
@@ -157,37 +157,37 @@ test("sends one list request instead of many gets when many nodes change", async
     announce(`n${index}`, 'ready');
   }
   await clock.advance(500);
-  expect(await vias()).toHaveLength(40);
-  expect(asked).toEqual({ list: 2, get: 0 });
+  expect(await routeList()).toHaveLength(40);
+  expect(requestCounts).toEqual({ list: 2, get: 0 });
   peers.stop();
 });
 
 test("detects a change whose fact was lost within 45 s, or within seconds after a reconnect", async () => {
-  const { peers, put, drop, clock, vias, reachable } = scene();
+  const { peers, put, drop, clock, routeList, reachable } = setup();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
   await clock.advance(100);
   drop('n2');
   await clock.advance(46_000);
-  expect(await vias()).toEqual([]);
+  expect(await routeList()).toEqual([]);
   reachable(false);
   put('n3', 2, '192.0.2.3');
   await clock.advance(100_000);
   reachable(true);
-  peers.hurry();
+  peers.onReconnect();
   await clock.advance(2_200);
-  expect(await vias()).toEqual(['10.244.2.0/24 via 192.0.2.3']);
+  expect(await routeList()).toEqual(['10.244.2.0/24 via 192.0.2.3']);
   peers.stop();
 });
 
 test("keeps the routes while the cluster is unreachable", async () => {
-  const { peers, put, clock, vias, reachable } = scene();
+  const { peers, put, clock, routeList, reachable } = setup();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
   await clock.advance(100);
   reachable(false);
   await clock.advance(300_000);
-  expect(await vias()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
+  expect(await routeList()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
   peers.stop();
 });
 
@@ -205,8 +205,8 @@ test("records one Event when routes cannot be created, and retries with back-off
       await memory.keep(...kept);
     },
   };
-  const stage = scene({ routes });
-  const { peers, put, clock, notes, vias } = stage;
+  const stage = setup({ routes });
+  const { peers, put, clock, notes, routeList } = stage;
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
   await clock.advance(60_000);
@@ -218,14 +218,14 @@ test("records one Event when routes cannot be created, and retries with back-off
   expect(waits.every((ms, index) => index === 0 || ms >= waits[index - 1]! - 50)).toBe(true);
   isBroken = false;
   await clock.advance(11_000);
-  expect(await vias()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
+  expect(await routeList()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
   expect(notes).toHaveLength(1);
   peers.stop();
 });
 
 test("warns about a conflicting route once, and again only if it reappears", async () => {
   const routes = new MemoryPodRoutes();
-  const { peers, put, clock, notes } = scene({ routes });
+  const { peers, put, clock, notes } = setup({ routes });
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
   await clock.advance(100);
@@ -233,68 +233,68 @@ test("warns about a conflicting route once, and again only if it reappears", asy
   const others = ['10.244.1.0/24', '10.244.9.0/24'];
   routes.others = others;
   await clock.advance(100_000);
-  const told =
+  const warning =
     'FailedToCreateRoute: Could not create routes to the pods of other nodes: conflicting routes take precedence: 10.244.1.0/24';
-  expect(notes).toEqual([told]);
+  expect(notes).toEqual([warning]);
   routes.others = [];
   await clock.advance(46_000);
-  expect(notes).toEqual([told]);
+  expect(notes).toEqual([warning]);
   routes.others = others;
   await clock.advance(46_000);
-  expect(notes).toEqual([told, told]);
+  expect(notes).toEqual([warning, warning]);
   peers.stop();
 });
 
 test("warns about a duplicate node address once, and again only if it reappears", async () => {
-  const { peers, put, clock, notes, vias } = scene();
+  const { peers, put, clock, notes, routeList } = setup();
   put('n1', 0, ADDRESS);
   put('n2', 1, ADDRESS);
   put('n3', 2, '192.0.2.3');
   peers.start('10.244.0.0/24');
   await clock.advance(100_000);
-  expect(await vias()).toEqual(['10.244.2.0/24 via 192.0.2.3']);
-  const told =
+  expect(await routeList()).toEqual(['10.244.2.0/24 via 192.0.2.3']);
+  const warning =
     "FailedToCreateRoute: Could not create routes to the pods of other nodes: this node's address, 192.0.2.1, " +
     'is also used by n2: give each machine a unique address with --node-ip';
-  expect(notes).toEqual([told]);
+  expect(notes).toEqual([warning]);
   put('n2', 1, '192.0.2.2');
   await clock.advance(46_000);
-  expect(await vias()).toHaveLength(2);
+  expect(await routeList()).toHaveLength(2);
   put('n2', 1, ADDRESS);
   await clock.advance(46_000);
-  expect(notes).toEqual([told, told]);
+  expect(notes).toEqual([warning, warning]);
   peers.stop();
 });
 
 test("sends no requests and changes no routes after it is stopped", async () => {
-  const { peers, put, clock, vias, asked, announce } = scene();
+  const { peers, put, clock, routeList, requestCounts, announce } = setup();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
   await clock.advance(100);
   peers.stop();
   announce('n2', 'deleted');
-  peers.hurry();
+  peers.onReconnect();
   await clock.advance(300_000);
-  expect(asked.list + asked.get).toBe(1);
-  expect(await vias()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
+  expect(requestCounts.list + requestCounts.get).toBe(1);
+  expect(await routeList()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
 });
 
 test("an agent creates routes once it has a pod CIDR, and keeps them when it restarts without NATS", async () => {
-  const all = stage();
+  const fixture = agentFixture();
   const routes = new MemoryPodRoutes(['192.168.0.0/24']);
   const addresses = [{ type: 'InternalIP', address: '192.168.0.2' }];
-  all.host.nodeList = [
+  fixture.host.nodeList = [
     { metadata: { name: 'n2' }, spec: { podCIDR: '10.244.2.0/24' }, status: { addresses } },
   ];
-  const agent = await all.start({ routes });
-  await all.clock.until(agent.ready);
-  await all.clock.advance(500);
+  const agent = await fixture.start({ routes });
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.advance(500);
   const kept = [{ podCIDR: '10.244.2.0/24', via: '192.168.0.2', how: 'direct' }];
   expect(await routes.list()).toEqual(kept);
   await agent.stop({ leavePods: true });
-  all.cut('agent-2');
-  const next = await all.start({ routes });
-  await all.clock.advance(60_000);
+  fixture.disconnect('agent-2');
+  const next = await fixture.start({ routes });
+  await fixture.clock.advance(60_000);
   expect(await routes.list()).toEqual(kept);
   await next.stop({ leavePods: true });
 });

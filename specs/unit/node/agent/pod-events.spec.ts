@@ -1,22 +1,22 @@
 // Kubelet's Event messages for failing pods. Events for images, probes, hooks and volumes have their own specs.
 import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { aPod, type StageOptions, stage } from '../../../support/fake-host.ts';
+import { aPod, type AgentFixtureOptions, agentFixture } from '../../../support/fake-host.ts';
 
-async function running(runtime: StageOptions['runtime'] = {}, options: object = {}) {
-  const all = stage({ runtime });
-  const told: string[] = [];
-  const agent = await all.start({
+async function running(runtime: AgentFixtureOptions['runtime'] = {}, options: object = {}) {
+  const fixture = agentFixture({ runtime });
+  const eventLines: string[] = [];
+  const agent = await fixture.start({
     note: ({ fieldPath }, { type, reason, message }) =>
-      told.push([type, reason, ...(fieldPath ? [fieldPath] : []), message].join(' | ')),
+      eventLines.push([type, reason, ...(fieldPath ? [fieldPath] : []), message].join(' | ')),
     ...options,
   });
-  await all.clock.until(agent.ready);
-  return { ...all, told, end: () => agent.stop({ leavePods: true }) };
+  await fixture.clock.until(agent.ready);
+  return { ...fixture, eventLines, end: () => agent.stop({ leavePods: true }) };
 }
 
 const MAIN = 'spec.containers{main}';
-const UP = [
+const STARTUP_EVENTS = [
   `Normal | Pulling | ${MAIN} | Pulling image "nginx"`,
   expect.stringMatching(
     /^Normal \| Pulled \| spec\.containers\{main\} \| Successfully pulled image "nginx" in /,
@@ -27,57 +27,57 @@ const UP = [
 const STOPPING = `Normal | Killing | ${MAIN} | Stopping container main`;
 
 test("records Events when a pod exceeds its deadline and its container is stopped", async () => {
-  const all = await running();
-  await all.clock.until(all.host.run(aPod('web', {}, { activeDeadlineSeconds: 60 })));
-  await all.clock.advance(70_000);
-  expect(all.told).toEqual([
-    ...UP,
+  const fixture = await running();
+  await fixture.clock.until(fixture.host.run(aPod('web', {}, { activeDeadlineSeconds: 60 })));
+  await fixture.clock.advance(70_000);
+  expect(fixture.eventLines).toEqual([
+    ...STARTUP_EVENTS,
     'Normal | DeadlineExceeded | Pod was active on the node longer than the specified deadline',
     STOPPING,
   ]);
-  await all.end();
+  await fixture.end();
 });
 
 test("records Events when a sandbox cannot be created and when it is recreated", async () => {
   let isFull = true;
   const message = 'failed to setup network for sandbox: no IP addresses available in range set';
-  const all = await running({
+  const fixture = await running({
     fault: (call) => (isFull && call === 'runPodSandbox' ? new TroupeError('RUNTIME', message) : undefined),
   });
-  await all.clock.until(all.host.run(aPod('web')));
-  await all.clock.advance(500);
+  await fixture.clock.until(fixture.host.run(aPod('web')));
+  await fixture.clock.advance(500);
   isFull = false;
-  await all.clock.advance(30_000);
+  await fixture.clock.advance(30_000);
   const failed = `Warning | FailedCreatePodSandBox | Failed to create pod sandbox: ${message}`;
-  expect([...new Set(all.told)]).toEqual([failed, ...UP]);
-  all.told.length = 0;
-  all.runtime.losePower();
-  await all.clock.advance(30_000);
-  expect(all.told[0]).toBe(
+  expect([...new Set(fixture.eventLines)]).toEqual([failed, ...STARTUP_EVENTS]);
+  fixture.eventLines.length = 0;
+  fixture.runtime.losePower();
+  await fixture.clock.advance(30_000);
+  expect(fixture.eventLines[0]).toBe(
     'Normal | SandboxChanged | Pod sandbox changed, it will be killed and re-created.',
   );
-  expect(all.told.at(-1)).toBe(`Normal | Started | ${MAIN} | Started container main`);
-  await all.end();
+  expect(fixture.eventLines.at(-1)).toBe(`Normal | Started | ${MAIN} | Started container main`);
+  await fixture.end();
 });
 
 test("records a BackOff Event for a crash-looping container", async () => {
-  const all = await running({ images: { nginx: { run: () => ({ exitAfterMs: 0, exitCode: 1 }) } } });
-  await all.clock.until(all.host.run(aPod('web', { imagePullPolicy: 'IfNotPresent' })));
-  await all.clock.advance(5_000);
-  expect(all.told.slice(4)).toEqual([
+  const fixture = await running({ images: { nginx: { run: () => ({ exitAfterMs: 0, exitCode: 1 }) } } });
+  await fixture.clock.until(fixture.host.run(aPod('web', { imagePullPolicy: 'IfNotPresent' })));
+  await fixture.clock.advance(5_000);
+  expect(fixture.eventLines.slice(4)).toEqual([
     `Normal | Pulled | ${MAIN} | Container image "nginx" already present on machine`,
-    ...UP.slice(2),
+    ...STARTUP_EVENTS.slice(2),
     `Warning | BackOff | ${MAIN} | Back-off restarting failed container main in pod web_default(uid-web)`,
   ]);
-  await all.end();
+  await fixture.end();
 });
 
 test("records Events for an image file system with zero capacity", async () => {
   const disk = memoryDisk({ capacityBytes: 0, usedBytes: () => 0 });
-  const all = await running({}, { disk });
-  await all.clock.advance(310_000);
-  expect(all.told).toEqual(['Warning | InvalidDiskCapacity | invalid capacity 0 on image filesystem']);
-  await all.clock.advance(300_000);
-  expect(all.told[2]).toBe('Warning | ImageGCFailed | invalid capacity 0 on image filesystem');
-  await all.end();
+  const fixture = await running({}, { disk });
+  await fixture.clock.advance(310_000);
+  expect(fixture.eventLines).toEqual(['Warning | InvalidDiskCapacity | invalid capacity 0 on image filesystem']);
+  await fixture.clock.advance(300_000);
+  expect(fixture.eventLines[2]).toBe('Warning | ImageGCFailed | invalid capacity 0 on image filesystem');
+  await fixture.end();
 });

@@ -2,7 +2,7 @@
 import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import type { PodContext } from '../../../../actors/node/agent/pod/events.ts';
 import { podMachine } from '../../../../actors/node/agent/pod/machine.ts';
-import { turnOf } from '../../../../actors/node/agent/pod/turns.ts';
+import { containersToStopNow } from '../../../../actors/node/agent/pod/turns.ts';
 
 const stepper = new Stepper<PodContext>(podMachine);
 const settings = {
@@ -23,7 +23,7 @@ const STOP = { type: 'pod.stop', graceSeconds: 30, by: 30_001, at: 1 };
 
 const LEFT = { type: 'services.left', at: 1 };
 
-const WAYS: Record<string, object[]> = {
+const PATHS: Record<string, object[]> = {
   idle: [],
   mounting: RUN,
   mountBackOff: [...RUN, { type: 'volumes.failed', message: 'no' }],
@@ -47,23 +47,23 @@ function walk(events: object[]): Step<PodContext> {
 
 test("the test paths cover every state of the machine", () => {
   // `next` is transient.
-  const resting = Object.keys(podMachine.states).filter((state) => state !== 'next');
-  expect(Object.keys(WAYS).sort()).toEqual(resting.sort());
+  const stable = Object.keys(podMachine.states).filter((state) => state !== 'next');
+  expect(Object.keys(PATHS).sort()).toEqual(stable.sort());
 });
 
-test.each(Object.entries(WAYS))("%s is reachable", (state, events) => {
+test.each(Object.entries(PATHS))("%s is reachable", (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(WAYS))("a stop request in %s removes the pod", (state) => {
-  let now = stepper.step(walk(WAYS[state]!), STOP as never);
-  const answers = [
+test.each(Object.keys(PATHS))("a stop request in %s removes the pod", (state) => {
+  let now = stepper.step(walk(PATHS[state]!), STOP as never);
+  const results = [
     { type: 'volumes.ready' },
     { type: 'sandbox.ready', sandbox },
     ...['first', 'main', 'proxy'].map((name) => ended(name)),
     { type: 'pod.removed' },
   ];
-  for (const answer of answers) now = stepper.step(now, answer as never);
+  for (const result of results) now = stepper.step(now, result as never);
   for (const id of stepper.resume(now).arm.keys()) now = stepper.step(now, { type: id } as never);
   if (!now.done) now = stepper.step(now, { type: 'pod.removed' } as never);
   expect([state, now.value]).toEqual([state, 'gone']);
@@ -82,11 +82,11 @@ test("stops main containers first, then sidecars in reverse order, and all at on
     endBy: 1_000,
     at: 0,
   };
-  expect(turnOf({ ...context, live: ['a', 'b', 'c', 'main'] })).toEqual(['main']);
-  expect(turnOf({ ...context, live: ['a', 'b', 'c'] })).toEqual(['c']);
-  expect(turnOf({ ...context, live: ['a', 'b'] })).toEqual(['b']);
-  expect(turnOf({ ...context, live: ['a', 'b'], at: 1_000 })).toEqual(['a', 'b']);
-  expect(turnOf({ ...context, live: [] })).toEqual([]);
+  expect(containersToStopNow({ ...context, live: ['a', 'b', 'c', 'main'] })).toEqual(['main']);
+  expect(containersToStopNow({ ...context, live: ['a', 'b', 'c'] })).toEqual(['c']);
+  expect(containersToStopNow({ ...context, live: ['a', 'b'] })).toEqual(['b']);
+  expect(containersToStopNow({ ...context, live: ['a', 'b'], at: 1_000 })).toEqual(['a', 'b']);
+  expect(containersToStopNow({ ...context, live: [] })).toEqual([]);
 });
 
 test("deleting a pod that is already finishing does not extend its deadline", () => {

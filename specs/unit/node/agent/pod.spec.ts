@@ -1,7 +1,7 @@
-import { aPod, stage } from '../../../support/fake-host.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
 
 test("runs a simple pod and sends one report with kubelet's status", async () => {
-  const { clock, host, start } = stage();
+  const { clock, host, start } = agentFixture();
   const agent = await start();
   await clock.until(agent.ready);
   await expect(clock.until(host.run(aPod('web')))).resolves.toEqual({ accepted: true, gone: false });
@@ -39,7 +39,7 @@ test("runs a simple pod and sends one report with kubelet's status", async () =>
 });
 
 test("terminates and removes a stopped pod, reports it as gone, and leaves nothing behind", async () => {
-  const { clock, host, start, runtime, files } = stage();
+  const { clock, host, start, runtime, files } = agentFixture();
   const agent = await start();
   await clock.until(agent.ready);
   const pod = aPod('web');
@@ -47,7 +47,7 @@ test("terminates and removes a stopped pod, reports it as gone, and leaves nothi
   await clock.advance(1_000);
   await clock.until(host.stop(pod));
   await clock.advance(1_000);
-  expect(host.lastOf('web')).toMatchObject({ gone: true, status: { phase: 'Failed' } });
+  expect(host.lastReportOf('web')).toMatchObject({ gone: true, status: { phase: 'Failed' } });
   expect(agent.pods()).toEqual([]);
   expect(await runtime.listPodSandbox()).toEqual([]);
   expect(await runtime.listContainers()).toEqual([]);

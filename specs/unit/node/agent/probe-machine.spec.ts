@@ -19,22 +19,22 @@ const delay = 'xstate.after.delay.probe.waiting';
 const period = 'xstate.after.period.probe.probing';
 
 /** Feeds probe results to the machine. Returns the verdicts that it emits and its final state. */
-function answers(name: ProbeName, list: readonly boolean[], more: object = {}, verdict?: boolean) {
+function runProbes(name: ProbeName, list: readonly boolean[], more: object = {}, verdict?: boolean) {
   let now: Step<ProbeContext> = stepper.step(probe(name, more, verdict), { type: delay });
-  const told: boolean[] = [];
+  const verdicts: boolean[] = [];
   for (const good of list) {
     now = stepper.step(now, good ? ok : bad);
-    for (const { type, params } of now.effects) if (type === 'turn') told.push((params as any).ok);
+    for (const { type, params } of now.effects) if (type === 'turn') verdicts.push((params as any).ok);
     if (!now.done) now = stepper.step(now, { type: period });
   }
-  return { told, value: now.value };
+  return { verdicts, value: now.value };
 }
 
 test("runs the first probe after the initial delay, and the next ones every period", () => {
   const first = probe('readiness', { delayMs: 5_000 });
   expect([first.value, [...first.arm.values()]]).toEqual(['waiting', [5_000]]);
-  const asking = stepper.step(first, { type: delay });
-  expect([asking.value, asking.effects, [...asking.arm.values()]]).toEqual([
+  const probing = stepper.step(first, { type: delay });
+  expect([probing.value, probing.effects, [...probing.arm.values()]]).toEqual([
     'probing',
     [{ type: 'ask', params: undefined }],
     [10_000],
@@ -49,8 +49,8 @@ test.each([
   ['readiness', [false, false, false, false], {}, false, []],
   ['readiness', [true, true], {}, true, []],
   ['liveness', [true, false, false, true], {}, true, []],
-] as const)("%s probe with results %j, settings %j and prior verdict %s emits %j", (name, list, more, verdict, told) => {
-  expect(answers(name, list, more, verdict)).toEqual({ told, value: 'probing' });
+] as const)("%s probe with results %j, settings %j and prior verdict %s emits %j", (name, list, more, verdict, verdicts) => {
+  expect(runProbes(name, list, more, verdict)).toEqual({ verdicts, value: 'probing' });
 });
 
 test.each([
@@ -58,20 +58,20 @@ test.each([
   ['liveness', [false], { failures: 1 }, true, [false]],
   ['startup', [false, false, true], {}, undefined, [true]],
   ['startup', [false, false, false], {}, undefined, [false]],
-] as const)("%s probe with results %j and settings %j finishes", (name, list, more, verdict, told) => {
-  expect(answers(name, list, more, verdict)).toEqual({ told, value: 'over' });
+] as const)("%s probe with results %j and settings %j finishes", (name, list, more, verdict, verdicts) => {
+  expect(runProbes(name, list, more, verdict)).toEqual({ verdicts, value: 'over' });
 });
 
 test("does not overlap probes that take longer than the period", () => {
-  const asking = stepper.step(probe('readiness'), { type: delay });
-  const late = stepper.step(asking, { type: period });
+  const probing = stepper.step(probe('readiness'), { type: delay });
+  const late = stepper.step(probing, { type: period });
   expect(late.effects).toEqual([]);
   expect(stepper.step(late, ok).effects.map(({ type }) => type)).toEqual(['turn', 'ask']);
 });
 
 test("a probe error counts as neither success nor failure", () => {
-  const asking = stepper.step(probe('readiness', { failures: 1 }, true), { type: delay });
-  const unknown = stepper.step(asking, { type: 'probe.failed', output: 'the runtime is away' });
+  const probing = stepper.step(probe('readiness', { failures: 1 }, true), { type: delay });
+  const unknown = stepper.step(probing, { type: 'probe.failed', output: 'the runtime is away' });
   expect(unknown.effects).toEqual([
     { type: 'noteFailure', params: { output: 'the runtime is away', isUnknown: true } },
   ]);

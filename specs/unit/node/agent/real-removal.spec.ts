@@ -1,10 +1,10 @@
-import type { KeptPod } from '../../../../actors/node/agent/pod/kept.ts';
-import { gracesIn } from '../../../../actors/node/agent/real/real-removal.ts';
+import type { PodCheckpoint } from '../../../../actors/node/agent/pod/kept.ts';
+import { gracePeriodLookup } from '../../../../actors/node/agent/real/real-removal.ts';
 
 test("caps pods' grace periods at five seconds when their node is removed", () => {
-  const kept = [1, 60, undefined].map((terminationGracePeriodSeconds, number) => {
+  const checkpoints = [1, 60, undefined].map((terminationGracePeriodSeconds, number) => {
     return { pod: { metadata: { uid: `u${number}` }, spec: { terminationGracePeriodSeconds } } };
   });
-  const graceOf = gracesIn(kept as unknown as KeptPod[]);
+  const graceOf = gracePeriodLookup(checkpoints as unknown as PodCheckpoint[]);
   expect(['u0', 'u1', 'u2', 'u3', undefined].map(graceOf)).toEqual([1, 5, 5, 5, 5]);
 });

@@ -1,7 +1,7 @@
 import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { ClusterReferences } from '../../../../actors/node/agent/references/cluster.ts';
-import { RememberedReferences } from '../../../../actors/node/agent/references/remembered.ts';
+import { CachedReferences } from '../../../../actors/node/agent/references/remembered.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { memoryNetwork } from '../../../../messaging/memory/network.ts';
@@ -13,23 +13,23 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 const settings = { plural: 'configmaps', namespace: 'default', name: 'settings.v1' } as const;
 
 /** A fake API with at most one ConfigMap, which counts the requests for it. */
-function scene() {
+function setup() {
   const clock = new ManualClock();
   const random = seededRandom('references');
-  const away = new Set<string>();
-  const network = memoryNetwork({ clock, random, faults: { connected: (client) => !away.has(client) } });
+  const disconnected = new Set<string>();
+  const network = memoryNetwork({ clock, random, faults: { connected: (client) => !disconnected.has(client) } });
   const subjects = subjectsOf('dev');
   const host = network.bus('host');
-  const held: { version: number; immutable?: boolean } = { version: 0 };
-  let asked = 0;
+  const stored: { version: number; immutable?: boolean } = { version: 0 };
+  let requestCount = 0;
   host.subscribe(subjects.fromNodes.api, (message) => {
-    asked += 1;
+    requestCount += 1;
     const { verb, plural, namespace, name } = parseApi(message.subject);
     expect({ verb, plural, namespace, name }).toEqual({ verb: 'get', ...settings });
-    if (held.version === 0) respondError(message, new TroupeError('NOT_FOUND', 'configmaps "x" not found'));
+    if (stored.version === 0) respondError(message, new TroupeError('NOT_FOUND', 'configmaps "x" not found'));
     else {
-      const metadata = { name, namespace, resourceVersion: String(held.version) };
-      message.respond(encode({ apiVersion: 'v1', kind: 'ConfigMap', metadata, immutable: held.immutable }));
+      const metadata = { name, namespace, resourceVersion: String(stored.version) };
+      message.respond(encode({ apiVersion: 'v1', kind: 'ConfigMap', metadata, immutable: stored.immutable }));
     }
   });
   const bus = network.bus('agent');
@@ -40,12 +40,12 @@ function scene() {
   return {
     clock,
     references,
-    held,
-    asked: () => asked,
+    stored,
+    requestCount: () => requestCount,
     announce: (fact: string) => host.publish(subjects.fact(settings, fact), encode({})),
     reachable(isReachable: boolean) {
-      if (isReachable) away.delete('agent');
-      else away.add('agent');
+      if (isReachable) disconnected.delete('agent');
+      else disconnected.add('agent');
       network.refresh();
     },
     get: () => clock.until(references.get(settings)),
@@ -53,124 +53,124 @@ function scene() {
 }
 
 test("get returns the object, undefined if it is missing, and UNAVAILABLE if the cluster is unreachable", async () => {
-  const { held, get, reachable } = scene();
+  const { stored, get, reachable } = setup();
   expect(await get()).toBeUndefined();
-  held.version = 3;
+  stored.version = 3;
   expect((await get())?.metadata.resourceVersion).toBe('3');
   reachable(false);
   await expect(get()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
 test("notifies each subscriber of every fact until it unsubscribes", async () => {
-  const { references, clock, announce } = scene();
-  const heard: string[] = [];
-  const ends = ['a', 'b'].map((who) => references.follow(settings, () => heard.push(who)));
+  const { references, clock, announce } = setup();
+  const notified: string[] = [];
+  const unsubscribers = ['a', 'b'].map((subscriber) => references.follow(settings, () => notified.push(subscriber)));
   announce('created');
   await clock.advance(10);
-  expect(heard).toEqual(['a', 'b']);
-  ends[0]!();
+  expect(notified).toEqual(['a', 'b']);
+  unsubscribers[0]!();
   announce('deleted');
   await clock.advance(10);
-  expect(heard).toEqual(['a', 'b', 'b']);
-  ends[1]!();
+  expect(notified).toEqual(['a', 'b', 'b']);
+  unsubscribers[1]!();
   announce('created');
   await clock.advance(100_000);
-  expect(heard).toEqual(['a', 'b', 'b']);
+  expect(notified).toEqual(['a', 'b', 'b']);
 });
 
 test("detects a change whose fact was lost within 45 s, with one request for all subscribers", async () => {
-  const { references, held, clock, get, asked } = scene();
-  let heard = 0;
-  const ends = [1, 2, 3].map(() => references.follow(settings, () => (heard += 1)));
+  const { references, stored, clock, get, requestCount } = setup();
+  let notified = 0;
+  const unsubscribers = [1, 2, 3].map(() => references.follow(settings, () => (notified += 1)));
   await get();
-  held.version = 7;
+  stored.version = 7;
   await clock.advance(45_000);
-  expect(heard).toBe(3);
-  held.version = 0;
+  expect(notified).toBe(3);
+  stored.version = 0;
   await clock.advance(45_000);
-  expect(heard).toBe(6);
-  const before = asked();
+  expect(notified).toBe(6);
+  const before = requestCount();
   await clock.advance(300_000);
-  expect(heard).toBe(6);
-  expect(asked() - before).toBeGreaterThanOrEqual(6);
-  expect(asked() - before).toBeLessThanOrEqual(20);
-  for (const end of ends) end();
-  const last = asked();
+  expect(notified).toBe(6);
+  expect(requestCount() - before).toBeGreaterThanOrEqual(6);
+  expect(requestCount() - before).toBeLessThanOrEqual(20);
+  for (const unsubscribe of unsubscribers) unsubscribe();
+  const last = requestCount();
   await clock.advance(100_000);
-  expect(asked()).toBe(last);
+  expect(requestCount()).toBe(last);
 });
 
 test("notifies all subscribers when a new subscriber's get sees a change", async () => {
-  const { references, held, clock, get } = scene();
-  let heard = 0;
-  references.follow(settings, () => (heard += 1));
+  const { references, stored, clock, get } = setup();
+  let notified = 0;
+  references.follow(settings, () => (notified += 1));
   await get();
-  held.version = 4;
-  references.follow(settings, () => (heard += 10));
+  stored.version = 4;
+  references.follow(settings, () => (notified += 10));
   await get();
-  expect(heard).toBe(11);
+  expect(notified).toBe(11);
   await clock.advance(100_000);
-  expect(heard).toBe(11);
+  expect(notified).toBe(11);
   references.stop();
 });
 
 test("polls within seconds after a reconnect", async () => {
-  const { references, held, clock, get, reachable } = scene();
-  let heard = 0;
-  references.follow(settings, () => (heard += 1));
+  const { references, stored, clock, get, reachable } = setup();
+  let notified = 0;
+  references.follow(settings, () => (notified += 1));
   await get();
   reachable(false);
-  held.version = 2;
+  stored.version = 2;
   await clock.advance(200_000);
-  expect(heard).toBe(0);
+  expect(notified).toBe(0);
   reachable(true);
-  references.hurry();
+  references.refreshAll();
   await clock.advance(2_100);
-  expect(heard).toBe(1);
+  expect(notified).toBe(1);
   references.stop();
 });
 
 test("fetches an immutable object once, until a fact shows that it was recreated", async () => {
-  const { references, held, clock, get, asked, announce } = scene();
-  Object.assign(held, { version: 1, immutable: true });
-  let heard = 0;
-  references.follow(settings, () => (heard += 1));
+  const { references, stored, clock, get, requestCount, announce } = setup();
+  Object.assign(stored, { version: 1, immutable: true });
+  let notified = 0;
+  references.follow(settings, () => (notified += 1));
   await get();
   await get();
   await clock.advance(600_000);
-  expect(asked()).toBe(1);
-  held.version = 9;
+  expect(requestCount()).toBe(1);
+  stored.version = 9;
   announce('created');
   await clock.advance(10);
-  expect(heard).toBe(1);
+  expect(notified).toBe(1);
   expect((await get())?.metadata.resourceVersion).toBe('9');
   references.stop();
 });
 
 test("while the cluster is unreachable, serves cached objects and fails for uncached ones", async () => {
-  const { references, held, clock, reachable } = scene();
-  const [known, fresh] = [new RememberedReferences(references), new RememberedReferences(references)];
-  held.version = 5;
-  await clock.until(known.get(settings));
+  const { references, stored, clock, reachable } = setup();
+  const [cached, fresh] = [new CachedReferences(references), new CachedReferences(references)];
+  stored.version = 5;
+  await clock.until(cached.get(settings));
   reachable(false);
-  expect((await clock.until(known.get(settings)))?.metadata.resourceVersion).toBe('5');
+  expect((await clock.until(cached.get(settings)))?.metadata.resourceVersion).toBe('5');
   await expect(clock.until(fresh.get(settings))).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   reachable(true);
-  held.version = 0;
-  expect(await clock.until(known.get(settings))).toBeUndefined();
+  stored.version = 0;
+  expect(await clock.until(cached.get(settings))).toBeUndefined();
 });
 
 test("`changed` detects a change that preceded the call, and can be aborted", async () => {
-  const { references, held, clock, announce } = scene();
-  const known = new RememberedReferences(references);
-  await clock.until(known.get(settings));
-  held.version = 2;
-  expect(await clock.until(known.changed([settings], new AbortController().signal))).toBe(true);
-  const until = new AbortController();
-  const waited = known.changed([settings], until.signal);
+  const { references, stored, clock, announce } = setup();
+  const cached = new CachedReferences(references);
+  await clock.until(cached.get(settings));
+  stored.version = 2;
+  expect(await clock.until(cached.changed([settings], new AbortController().signal))).toBe(true);
+  const controller = new AbortController();
+  const waited = cached.changed([settings], controller.signal);
   announce('changed');
   await clock.advance(1_000);
-  until.abort();
+  controller.abort();
   expect(await waited).toBe(false);
   references.stop();
 });

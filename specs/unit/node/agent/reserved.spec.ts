@@ -1,15 +1,15 @@
 // System and kube reserved resources: kubelet's flags and errors, and the cgroup limit on all pods together.
 
-import { thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
+import { parseEvictionThresholds } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
 import {
-  bothReserved,
-  boundPods,
-  reservedOf,
+  sumReserved,
+  limitPodsCgroup,
+  parseReserved,
   reservedProblem,
 } from '../../../../actors/node/agent/resources/reserved.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
-import { reservedFrom } from '../../../../cli/up/node-flags.ts';
+import { parseReservedFlags } from '../../../../cli/up/node-flags.ts';
 
 const MEBIBYTE = 2 ** 20;
 const GIBIBYTE = 2 ** 30;
@@ -20,21 +20,21 @@ test("subtracts both reservations and the hard eviction thresholds from allocata
     systemReserved: 'cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000',
     kubeReserved: 'cpu=0.3, memory=524Mi',
   };
-  const reserved = reservedFrom(flags, 'up')!;
+  const reserved = parseReservedFlags(flags, 'up')!;
   expect(reserved).toEqual({
     cpuMillis: 500,
     memoryBytes: GIBIBYTE,
     storageBytes: GIBIBYTE,
     processes: 1_000,
   });
-  const thresholds = thresholdsOf('memory.available<1Gi,nodefs.available<10%');
+  const thresholds = parseEvictionThresholds('memory.available<1Gi,nodefs.available<10%');
   expect(allocatableOf(CAPACITY, thresholds, reserved)).toEqual({
     cpuMillis: 3_500,
     memoryBytes: 6 * GIBIBYTE,
     pods: 110,
     storageBytes: 89 * GIBIBYTE,
   });
-  expect(reservedFrom({}, 'up')).toBeUndefined();
+  expect(parseReservedFlags({}, 'up')).toBeUndefined();
 });
 
 test.each([
@@ -42,17 +42,17 @@ test.each([
   ['cpu=-1', 'resource quantity for "cpu" cannot be negative: -1'],
   ['memory=much', 'failed to parse quantity "much" for "memory" resource: '],
   ['memory', 'malformed pair, expect string=string'],
-])("rejects %s with kubelet's message", (text, words) => {
-  expect(() => reservedOf(text)).toThrow(words);
-  expect(() => reservedFrom({ systemReserved: text }, 'node')).toThrow(
-    `invalid argument ${JSON.stringify(text)} for "--system-reserved" flag: ${words}`,
+])("rejects %s with kubelet's message", (text, message) => {
+  expect(() => parseReserved(text)).toThrow(message);
+  expect(() => parseReservedFlags({ systemReserved: text }, 'node')).toThrow(
+    `invalid argument ${JSON.stringify(text)} for "--system-reserved" flag: ${message}`,
   );
 });
 
 test("rejects a reservation above capacity, naming the resource and amounts", () => {
   const capacity = { ...CAPACITY, processes: 32_768 };
-  expect(reservedProblem(capacity, reservedOf('cpu=4,memory=8Gi,pid=32768'))).toBeUndefined();
-  expect(reservedProblem(capacity, reservedOf('cpu=5,pid=40k'))).toBe(
+  expect(reservedProblem(capacity, parseReserved('cpu=4,memory=8Gi,pid=32768'))).toBeUndefined();
+  expect(reservedProblem(capacity, parseReserved('cpu=5,pid=40k'))).toBe(
     'invalid Node Allocatable configuration. ' +
       'Resource "cpu" has a reservation of 5000m but capacity of 4000m. Expected capacity >= reservation. ' +
       'Resource "pid" has a reservation of 40000 but capacity of 32768. Expected capacity >= reservation.',
@@ -60,21 +60,21 @@ test("rejects a reservation above capacity, naming the resource and amounts", ()
 });
 
 test("sums the two reservations, and omits resources that neither reserves", () => {
-  expect(bothReserved(reservedOf('pid=100'), reservedOf('pid=50,cpu=0'))).toEqual({ processes: 150 });
+  expect(sumReserved(parseReserved('pid=100'), parseReserved('pid=50,cpu=0'))).toEqual({ processes: 150 });
 });
 
 test("limits the pods' cgroup to the unreserved capacity, and lifts the limit when nothing is reserved", async () => {
   const cgroups = new MemoryCgroups();
   const capacity = { ...CAPACITY, processes: 32_768 };
-  await boundPods(cgroups, '/troupe', capacity, {});
+  await limitPodsCgroup(cgroups, '/troupe', capacity, {});
   expect(await cgroups.boundsOf('/troupe')).toBeUndefined();
-  await boundPods(cgroups, '/troupe', capacity, reservedOf('cpu=1,memory=512Mi,pid=768'));
+  await limitPodsCgroup(cgroups, '/troupe', capacity, parseReserved('cpu=1,memory=512Mi,pid=768'));
   expect(await cgroups.boundsOf('/troupe')).toEqual({
     cpuShares: 3_072,
     cpuQuotaMicros: undefined,
     memoryBytes: 8 * GIBIBYTE - 512 * MEBIBYTE,
     processes: 32_000,
   });
-  await boundPods(cgroups, '/troupe', capacity, {});
+  await limitPodsCgroup(cgroups, '/troupe', capacity, {});
   expect(await cgroups.boundsOf('/troupe')).toMatchObject({ memoryBytes: undefined, processes: undefined });
 });

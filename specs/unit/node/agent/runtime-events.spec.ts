@@ -1,10 +1,10 @@
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { listen } from '../../../../actors/node/agent/runtime/runtime-events.ts';
+import { watchRuntimeEvents } from '../../../../actors/node/agent/runtime/runtime-events.ts';
 import { LABEL } from '../../../../actors/node/agent/scope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 
 /** Listens to a runtime that has one container and emits only a `resync` event. */
-function scene() {
+function setup() {
   const clock = new ManualClock();
   const stopping = new AbortController();
   const container = { id: 'c1', state: 'running', attempt: 0 };
@@ -29,14 +29,14 @@ function scene() {
     ...{ uid: 'u1', state: { context: {} }, containers: [{ id: 'c1', state: { value: 'running' } }] },
     containerExited: (id: string) => exited.push(id),
   };
-  const roster = { workers: () => [worker] };
+  const podWorkers = { workers: () => [worker] };
   const onListed = () => listed.push(clock.monotonic());
-  const options = { node, runtime, roster, onListed } as unknown as Parameters<typeof listen>[0];
-  return { clock, container, exited, listed, stopping, listening: listen(options) };
+  const options = { node, runtime, podWorkers, onListed } as unknown as Parameters<typeof watchRuntimeEvents>[0];
+  return { clock, container, exited, listed, stopping, listening: watchRuntimeEvents(options) };
 }
 
 test("quickly detects an exit whose event was missed and that a later relist shows", async () => {
-  const { clock, container, exited, listed } = scene();
+  const { clock, container, exited, listed } = setup();
   await clock.advance(50);
   expect([listed, exited]).toEqual([[0], []]);
   container.state = 'exited';
@@ -45,7 +45,7 @@ test("quickly detects an exit whose event was missed and that a later relist sho
 });
 
 test("relists at growing intervals, and stops when the agent stops", async () => {
-  const { clock, listed, stopping, listening } = scene();
+  const { clock, listed, stopping, listening } = setup();
   await clock.advance(300_000);
   expect(listed.slice(0, 4)).toEqual([0, 100, 300, 700]);
   expect(listed.at(-1)! - listed.at(-2)!).toBe(AGENT_LIMITS.relistMs);

@@ -1,7 +1,7 @@
 // Ephemeral storage limits on the manual clock: which usage counts, and the eviction of pods that exceed them.
-import { problemOf } from '../../../../actors/node/agent/resources/storage.ts';
+import { storageLimitViolation } from '../../../../actors/node/agent/resources/storage.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
-import { aPod, stage } from '../../../support/fake-host.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
 
 const MEBIBYTE = 2 ** 20;
 const container = (name: string, limit?: string) => ({
@@ -32,51 +32,51 @@ test.each([
   ],
   [[container('a')], { a: 99 * MEBIBYTE }, 0, undefined],
 ])("checks containers %j with usage %j and %d bytes in volumes", (containers, used, volumeBytes, problem) => {
-  expect(problemOf(spec(containers), new Map(Object.entries(used)), volumeBytes)).toBe(problem);
+  expect(storageLimitViolation(spec(containers), new Map(Object.entries(used)), volumeBytes)).toBe(problem);
 });
 
 test("a failure to measure one pod does not prevent the eviction of another", async () => {
-  const all = stage({ runtime: { images: { nginx: { run: { writableBytes: 2 * MEBIBYTE } } } } });
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
+  const fixture = agentFixture({ runtime: { images: { nginx: { run: { writableBytes: 2 * MEBIBYTE } } } } });
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
   const resources = { limits: { 'ephemeral-storage': '1Mi' } };
   const volumes = [{ name: 'd', emptyDir: {} }];
   const mounted = { resources, volumeMounts: [{ name: 'd', mountPath: '/d' }] };
-  jest.spyOn(all.volumes, 'usageBytes').mockRejectedValue(new Error('du failed'));
-  await all.clock.until(all.host.run(aPod('first', mounted, { volumes })));
-  await all.clock.until(all.host.run(aPod('second', { resources })));
-  await all.clock.advance(30_000);
-  expect(all.host.lastOf('second').status.reason).toBe('Evicted');
+  jest.spyOn(fixture.volumes, 'usageBytes').mockRejectedValue(new Error('du failed'));
+  await fixture.clock.until(fixture.host.run(aPod('first', mounted, { volumes })));
+  await fixture.clock.until(fixture.host.run(aPod('second', { resources })));
+  await fixture.clock.advance(30_000);
+  expect(fixture.host.lastReportOf('second').status.reason).toBe('Evicted');
   await agent.stop({ leavePods: true });
 });
 
 test("evicts a pod whose writable layer and logs exceed its limit, and does not measure pods without limits", async () => {
-  const all = stage({
+  const fixture = agentFixture({
     runtime: { images: { nginx: { run: { writableBytes: MEBIBYTE - 1_000, ignoresTerm: true } } } },
   });
-  const asked = jest.spyOn(all.runtime, 'listContainerStats');
-  const agent = await all.start();
-  await all.clock.until(agent.ready);
-  await all.clock.until(all.host.run(aPod('free')));
-  await all.clock.advance(30_000);
-  expect(asked).not.toHaveBeenCalled();
+  const listStats = jest.spyOn(fixture.runtime, 'listContainerStats');
+  const agent = await fixture.start();
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.until(fixture.host.run(aPod('free')));
+  await fixture.clock.advance(30_000);
+  expect(listStats).not.toHaveBeenCalled();
 
-  await all.clock.until(all.host.run(aPod('web', { resources: { limits: { 'ephemeral-storage': '1Mi' } } })));
-  await all.clock.advance(30_000);
-  expect(all.host.lastOf('web').status.phase).toBe('Running');
-  const log = all.files.absolute('logs/default_web_uid-web/main/0.log');
-  all.files.append(log, `2026-01-01T00:00:00Z stdout F ${'x'.repeat(2_000)}\n`);
-  await all.clock.advance(12_000);
+  await fixture.clock.until(fixture.host.run(aPod('web', { resources: { limits: { 'ephemeral-storage': '1Mi' } } })));
+  await fixture.clock.advance(30_000);
+  expect(fixture.host.lastReportOf('web').status.phase).toBe('Running');
+  const log = fixture.files.absolute('logs/default_web_uid-web/main/0.log');
+  fixture.files.append(log, `2026-01-01T00:00:00Z stdout F ${'x'.repeat(2_000)}\n`);
+  await fixture.clock.advance(12_000);
   const message = 'Pod ephemeral local storage usage exceeds the total limit of containers 1Mi.';
-  expect(all.host.lastOf('web').status).toMatchObject({
+  expect(fixture.host.lastReportOf('web').status).toMatchObject({
     phase: 'Failed',
     reason: 'Evicted',
     message,
     containerStatuses: [{ state: { terminated: { exitCode: 137 } } }],
   });
-  expect(all.notes.filter(({ reason }) => reason === 'Evicted')).toEqual([
+  expect(fixture.notes.filter(({ reason }) => reason === 'Evicted')).toEqual([
     { reason: 'Evicted', message, name: 'web' },
   ]);
-  expect(all.host.lastOf('free').status.phase).toBe('Running');
+  expect(fixture.host.lastReportOf('free').status.phase).toBe('Running');
   await agent.stop({ leavePods: true });
 });

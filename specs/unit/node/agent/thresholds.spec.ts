@@ -1,7 +1,7 @@
 // Eviction thresholds, pod ranking and eviction messages, following kubelet.
 
-import { messageTo, ranked, type Share } from '../../../../actors/node/agent/eviction/ranking.ts';
-import { shortagesOf, THRESHOLDS, thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
+import { evictionMessage, rankForEviction, type PodConsumption } from '../../../../actors/node/agent/eviction/ranking.ts';
+import { shortagesOf, DEFAULT_EVICTION_HARD, parseEvictionThresholds } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
 import { memoryLevel } from '../../../../actors/node/drivers/pressure/real.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
@@ -14,46 +14,46 @@ test.each([
   ['nodefs.inodesFree', 1_000, 50, 'DiskPressure', 'inodes'],
   ['imagefs.available', 1_000, 150, 'DiskPressure', 'ephemeral-storage'],
   ['imagefs.inodesFree', 1_000, 50, 'DiskPressure', 'inodes'],
-] as const)("%s with capacity %i is under pressure below %i", (signal, capacity, least, pressure, resource) => {
-  expect(shortagesOf({ [signal]: { capacity, available: least } }, THRESHOLDS)).toEqual([]);
-  expect(shortagesOf({ [signal]: { capacity, available: least - 1 } }, THRESHOLDS)).toEqual([
-    { signal, pressure, resource, threshold: least, available: least - 1 },
+] as const)("%s with capacity %i is under pressure below %i", (signal, capacity, minimum, pressure, resource) => {
+  expect(shortagesOf({ [signal]: { capacity, available: minimum } }, DEFAULT_EVICTION_HARD)).toEqual([]);
+  expect(shortagesOf({ [signal]: { capacity, available: minimum - 1 } }, DEFAULT_EVICTION_HARD)).toEqual([
+    { signal, pressure, resource, threshold: minimum, available: minimum - 1 },
   ]);
 });
 
 test("orders memory before disk signals, and checks PIDs only if a threshold is set", () => {
   const none = { capacity: 1_000, available: 0 };
   const levels = { 'imagefs.available': none, 'memory.available': none, 'pid.available': none };
-  expect(shortagesOf(levels, THRESHOLDS).map(({ signal }) => signal)).toEqual([
+  expect(shortagesOf(levels, DEFAULT_EVICTION_HARD).map(({ signal }) => signal)).toEqual([
     'memory.available',
     'imagefs.available',
   ]);
-  const [given] = thresholdsOf('pid.available<10%');
+  const [given] = parseEvictionThresholds('pid.available<10%');
   expect(given).toEqual({ signal: 'pid.available', percent: 10 });
-  expect(shortagesOf(levels, thresholdsOf('pid.available<10%'))[0]).toMatchObject({
+  expect(shortagesOf(levels, parseEvictionThresholds('pid.available<10%'))[0]).toMatchObject({
     pressure: 'PIDPressure',
   });
 });
 
 test("parses thresholds in kubelet's syntax, and keeps the defaults for other signals", () => {
-  const read = thresholdsOf('memory.available<1Gi, nodefs.available<2.5%');
+  const read = parseEvictionThresholds('memory.available<1Gi, nodefs.available<2.5%');
   expect(read.slice(0, 2)).toEqual([
     { signal: 'memory.available', amount: 1_024 * MEBIBYTE },
     { signal: 'nodefs.available', percent: 2.5 },
   ]);
-  expect(read).toHaveLength(THRESHOLDS.length);
-  expect(() => thresholdsOf('memory<1Gi')).toThrow(
+  expect(read).toHaveLength(DEFAULT_EVICTION_HARD.length);
+  expect(() => parseEvictionThresholds('memory<1Gi')).toThrow(
     '"memory<1Gi" is not a threshold such as memory.available<100Mi',
   );
-  expect(() => thresholdsOf('memory.available<lots')).toThrow(
+  expect(() => parseEvictionThresholds('memory.available<lots')).toThrow(
     '"lots" is neither a quantity nor a percentage',
   );
-  expect(() => thresholdsOf('pid.available<1,pid.available<2')).toThrow('lists an eviction signal twice');
+  expect(() => parseEvictionThresholds('pid.available<1,pid.available<2')).toThrow('lists an eviction signal twice');
 });
 
 test("subtracts eviction thresholds from allocatable", () => {
   const capacity = { cpuMillis: 4_000, memoryBytes: 1_000 * MEBIBYTE, pods: 110, storageBytes: 1_000 };
-  expect(allocatableOf(capacity, THRESHOLDS)).toEqual({
+  expect(allocatableOf(capacity, DEFAULT_EVICTION_HARD)).toEqual({
     cpuMillis: 4_000,
     memoryBytes: 900 * MEBIBYTE,
     pods: 110,
@@ -61,7 +61,7 @@ test("subtracts eviction thresholds from allocatable", () => {
   });
 });
 
-const share = (uid: string, used: number, requested: number, priority = 0): Share => ({
+const share = (uid: string, used: number, requested: number, priority = 0): PodConsumption => ({
   uid,
   spec: { containers: [], priority } as unknown as PodSpec,
   used,
@@ -70,7 +70,7 @@ const share = (uid: string, used: number, requested: number, priority = 0): Shar
 });
 
 test("ranks pods by exceeding their requests, then by lower priority, then by excess usage", () => {
-  const order = ranked([
+  const order = rankForEviction([
     share('modest', 50, 100),
     share('important', 900, 0, 1_000),
     share('greedy', 500, 100),
@@ -89,11 +89,11 @@ test("formats the eviction message like kubelet", () => {
     threshold: 100 * MEBIBYTE,
     available: 40 * MEBIBYTE,
   } as const;
-  expect(messageTo(share('a', 200 * MEBIBYTE, 0), shortage)).toBe(
+  expect(evictionMessage(share('a', 200 * MEBIBYTE, 0), shortage)).toBe(
     'The node was low on resource: memory. Threshold quantity: 100Mi, available: 40Mi. ' +
       'Container main was using 200Mi, request is 0, has larger consumption of memory.',
   );
-  expect(messageTo(share('a', 1, 2), shortage)).toBe(
+  expect(evictionMessage(share('a', 1, 2), shortage)).toBe(
     'The node was low on resource: memory. Threshold quantity: 100Mi, available: 40Mi.',
   );
 });

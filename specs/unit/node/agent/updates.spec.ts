@@ -1,18 +1,18 @@
 // Changes to the spec of a running pod: ephemeral containers, images and the deadline.
-import { aPod, stage } from '../../../support/fake-host.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
 
 const debug = (image: string) => ({ ephemeralContainers: [{ name: 'debug', image }] });
 
-async function scene(container: object = {}, spec: object = {}) {
+async function setup(container: object = {}, spec: object = {}) {
   const images = { nginx: {}, httpd: {}, failing: { run: () => ({ exitAfterMs: 100, exitCode: 3 }) } };
-  const { clock, host, start, runtime } = stage({ runtime: { images } });
+  const { clock, host, start, runtime } = agentFixture({ runtime: { images } });
   let agent = await start();
   await clock.until(agent.ready);
   let generation = 0;
   const after = async (work: Promise<unknown>) => {
     await clock.until(work);
     await clock.advance(3_000);
-    return host.lastOf('web').status;
+    return host.lastReportOf('web').status;
   };
   const update = (ofContainer: object, ofSpec: object = {}) => {
     const pod = aPod('web', { ...container, ...ofContainer }, { ...spec, ...ofSpec });
@@ -29,7 +29,7 @@ async function scene(container: object = {}, spec: object = {}) {
 }
 
 test('an ephemeral container is not restarted and does not affect the pod', async () => {
-  const { update, restart } = await scene();
+  const { update, restart } = await setup();
   const expected = {
     phase: 'Running',
     observedGeneration: 2,
@@ -41,7 +41,7 @@ test('an ephemeral container is not restarted and does not affect the pod', asyn
 });
 
 test('an ephemeral container survives an agent restart, but not its sandbox', async () => {
-  const { update, restart, after, runtime } = await scene();
+  const { update, restart, after, runtime } = await setup();
   const { ephemeralContainerStatuses: running } = await update({}, debug('httpd'));
   expect(running).toMatchObject([{ state: { running: {} } }]);
   expect((await restart()).ephemeralContainerStatuses).toEqual(running);
@@ -53,7 +53,7 @@ test('an ephemeral container survives an agent restart, but not its sandbox', as
 });
 
 test('an ephemeral container does not advance initialization, and is removed with the pod', async () => {
-  const { update, after, host, runtime } = await scene(
+  const { update, after, host, runtime } = await setup(
     {},
     { initContainers: [{ name: 'init', image: 'nginx' }] },
   );
@@ -71,14 +71,14 @@ test.each([
   ['failing', 'Always', 2],
   ['NOT A NAME', 'Always', 0],
 ])('a new image replaces %s under the policy %s', async (image, restartPolicy, restartCount) => {
-  const { update, restart } = await scene({ image }, { restartPolicy });
+  const { update, restart } = await setup({ image }, { restartPolicy });
   const expected = [{ image: expect.stringContaining('httpd'), ready: true, restartCount }];
   expect((await update({ image: 'httpd' })).containerStatuses).toMatchObject(expected);
   expect((await restart()).containerStatuses).toMatchObject(expected);
 });
 
 test('a deadline that is set later fails the pod', async () => {
-  const { update } = await scene();
+  const { update } = await setup();
   expect(await update({}, { activeDeadlineSeconds: 4 })).toMatchObject({
     phase: 'Failed',
     reason: 'DeadlineExceeded',
@@ -87,6 +87,6 @@ test('a deadline that is set later fails the pod', async () => {
 
 test('empty security options block no pod', async () => {
   const securityContext = { seLinuxOptions: {}, windowsOptions: { hostProcess: false } };
-  const { host } = await scene({ securityContext }, { securityContext: { seLinuxOptions: { level: '' } } });
-  expect(host.lastOf('web').status.phase).toBe('Running');
+  const { host } = await setup({ securityContext }, { securityContext: { seLinuxOptions: { level: '' } } });
+  expect(host.lastReportOf('web').status.phase).toBe('Running');
 });

@@ -1,21 +1,21 @@
 // Resource usage reported by an agent. It is measured only on request, and concurrent requests share a measurement.
-import { machineUseOf } from '../../../../actors/node/agent/real/real-machine.ts';
-import { aPod, stage } from '../../../support/fake-host.ts';
+import { parseMachineUse } from '../../../../actors/node/agent/real/real-machine.ts';
+import { aPod, agentFixture } from '../../../support/fake-host.ts';
 
 async function running(more: object = {}) {
-  const all = stage();
-  const asked = jest.spyOn(all.runtime, 'listContainerStats');
+  const all = agentFixture();
+  const listStats = jest.spyOn(all.runtime, 'listContainerStats');
   const agent = await all.start(more);
   await all.clock.until(agent.ready);
   await all.clock.until(all.host.run(aPod('web')));
   await all.clock.advance(60_000);
-  return { ...all, agent, asked, usage: () => all.clock.until(all.host.order('usage', {})) };
+  return { ...all, agent, listStats, usage: () => all.clock.until(all.host.request('usage', {})) };
 }
 
 test("measures only on request, and shares one measurement among concurrent or recent requests", async () => {
   const all = await running();
-  expect(all.asked).toHaveBeenCalledTimes(0);
-  const [one, other] = await Promise.all([all.usage(), all.host.order('usage', {})]);
+  expect(all.listStats).toHaveBeenCalledTimes(0);
+  const [one, other] = await Promise.all([all.usage(), all.host.request('usage', {})]);
   expect(one).toEqual({
     at: expect.any(Number),
     windowMs: 1_000,
@@ -30,13 +30,13 @@ test("measures only on request, and shares one measurement among concurrent or r
     ],
   });
   expect(other).toEqual(one);
-  expect(all.asked).toHaveBeenCalledTimes(2);
+  expect(all.listStats).toHaveBeenCalledTimes(2);
   expect(await all.usage()).toEqual(one);
-  expect(all.asked).toHaveBeenCalledTimes(2);
+  expect(all.listStats).toHaveBeenCalledTimes(2);
   await all.clock.advance(20_000);
   const later = await all.usage();
   expect(later.windowMs).toBe(20_000);
-  expect(all.asked).toHaveBeenCalledTimes(3);
+  expect(all.listStats).toHaveBeenCalledTimes(3);
   await all.agent.stop({ leavePods: true });
 });
 
@@ -54,6 +54,6 @@ test("reports node usage from the machine's own counters", async () => {
 test("parses /proc/stat and /proc/meminfo", () => {
   const stat = 'cpu  100 10 50 9000 20 1 2 3 0 0\ncpu0 1 2 3\n';
   const memory = 'MemTotal:        1000 kB\nMemFree:          100 kB\nMemAvailable:     400 kB\n';
-  expect(machineUseOf(stat, memory)).toEqual({ cpuNanos: 1.66e9, memoryBytes: 600 * 1_024 });
-  expect(machineUseOf('', '')).toBeUndefined();
+  expect(parseMachineUse(stat, memory)).toEqual({ cpuNanos: 1.66e9, memoryBytes: 600 * 1_024 });
+  expect(parseMachineUse('', '')).toBeUndefined();
 });

@@ -4,10 +4,10 @@ import { PodVolumes } from '../../../../actors/node/agent/volumes/pod-volumes.ts
 import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { aPod } from '../../../support/fake-host.ts';
-import { base64, contentsOf, mounted, scene } from '../../../support/volume-scene.ts';
+import { base64, checkpointContents, mounted, volumeFixture } from '../../../support/volume-scene.ts';
 
 test("a pod waits with FailedMount Events until its ConfigMap and key exist", async () => {
-  const { run, read, host, clock, stateOf, noted, agent, runtime } = await scene();
+  const { run, read, host, clock, stateOf, noted, agent, runtime } = await volumeFixture();
   const volumes = [{ name: 'cfg', configMap: { name: 'settings', items: [{ key: 'a', path: 'deep/a' }] } }];
   await run(aPod('web', mounted('cfg', '/etc/cfg'), { volumes }));
   expect(stateOf('web')).toEqual({ waiting: { reason: 'ContainerCreating' } });
@@ -30,18 +30,18 @@ test("a pod waits with FailedMount Events until its ConfigMap and key exist", as
 });
 
 test('a pod that waits for a volume can be deleted', async () => {
-  const { run, host, clock, agent, volumes } = await scene();
+  const { run, host, clock, agent, volumes } = await volumeFixture();
   const pod = aPod('web', mounted('s', '/s'), { volumes: [{ name: 's', secret: { secretName: 'none' } }] });
   await run(pod);
   await clock.until(host.stop(pod));
   await clock.advance(1_000);
-  expect(host.lastOf('web').gone).toBe(true);
+  expect(host.lastReportOf('web').gone).toBe(true);
   expect(await volumes.list('memory')).toEqual([]);
   await agent.stop({ leavePods: true });
 });
 
 test("updates files when their source changes, even if the fact is lost, except in subPath mounts", async () => {
-  const { run, read, host, clock, agent, noted } = await scene();
+  const { run, read, host, clock, agent, noted } = await volumeFixture();
   host.put('configmaps', 'settings', { data: { a: '1' }, binaryData: { b: base64('\u0000') } });
   host.put('secrets', 'key', { data: { token: base64('s3cr3t') } });
   const pod = aPod(
@@ -88,7 +88,7 @@ test("updates files when their source changes, even if the fact is lost, except 
 });
 
 test("keeps a Secret only in memory, applies its modes, and leaks its value to no Event, report or file", async () => {
-  const { run, host, clock, agent, volumes, notes, files, mount } = await scene();
+  const { run, host, clock, agent, volumes, notes, files, mount } = await volumeFixture();
   host.put('secrets', 'key', { data: { token: base64('s3cr3t'), more: base64('x') } });
   const pod = aPod('web', mounted('key', '/key'), {
     volumes: [
@@ -122,15 +122,15 @@ test("keeps a Secret only in memory, applies its modes, and leaks its value to n
   expect(at('m')).toMatchObject({ mode: 0o440, group: 3000 });
   host.put('secrets', 'key', { data: {} });
   await clock.advance(1_000);
-  const told = JSON.stringify([notes, host.reports, await contentsOf(files)]);
-  expect(told).toContain('references non-existent secret key: token');
-  expect(told).not.toContain('s3cr3t');
-  expect(told).not.toContain(base64('s3cr3t'));
+  const exposed = JSON.stringify([notes, host.reports, await checkpointContents(files)]);
+  expect(exposed).toContain('references non-existent secret key: token');
+  expect(exposed).not.toContain('s3cr3t');
+  expect(exposed).not.toContain(base64('s3cr3t'));
   await agent.stop({ leavePods: true });
 });
 
 test("a projected volume merges its sources, and optional ones can be missing", async () => {
-  const { run, read, host, clock, agent, stateOf } = await scene();
+  const { run, read, host, clock, agent, stateOf } = await volumeFixture();
   host.put('configmaps', 'here', { data: { a: '1' } });
   const sources = [
     {
@@ -170,10 +170,10 @@ test("a projected volume merges its sources, and optional ones can be missing", 
   Object.assign(pod.metadata, { labels: { b: 'two "2"', a: 'one' }, annotations: { team: 'x' } });
   await run(pod);
   expect(stateOf('web')).toHaveProperty('running');
-  const all = (file: string) => read('main', `/all/${file}`);
-  expect(all('c/a')).toBe('1');
-  expect(all('labels')).toBe('a="one"\nb="two \\"2\\""');
-  expect([all('team'), all('cpu'), all('memory'), all('all'), all('late')]).toEqual([
+  const readFile = (file: string) => read('main', `/all/${file}`);
+  expect(readFile('c/a')).toBe('1');
+  expect(readFile('labels')).toBe('a="one"\nb="two \\"2\\""');
+  expect([readFile('team'), readFile('cpu'), readFile('memory'), readFile('all'), readFile('late')]).toEqual([
     'x',
     '1500',
     '10',
@@ -182,12 +182,12 @@ test("a projected volume merges its sources, and optional ones can be missing", 
   ]);
   host.put('secrets', 'later', { data: { late: base64('now') } });
   await clock.advance(100);
-  expect([all('late'), all('c/a')]).toEqual(['now', '1']);
+  expect([readFile('late'), readFile('c/a')]).toEqual(['now', '1']);
   await agent.stop({ leavePods: true });
 });
 
 test("a restarted agent keeps the volumes and continues to update them", async () => {
-  const { run, read, write, host, clock, agent, start, runtime, volumes } = await scene();
+  const { run, read, write, host, clock, agent, start, runtime, volumes } = await volumeFixture();
   host.put('configmaps', 'settings', { data: { a: '1' } });
   const pod = aPod(
     'web',
@@ -218,7 +218,7 @@ test("a restarted agent keeps the volumes and continues to update them", async (
   const [container] = await runtime.listContainers();
   runtime.exitContainer(container!.id, 1);
   await clock.advance(1_000);
-  expect(host.lastOf('web').status.containerStatuses?.[0]).toMatchObject({ restartCount: 1, ready: true });
+  expect(host.lastReportOf('web').status.containerStatuses?.[0]).toMatchObject({ restartCount: 1, ready: true });
   expect([read('main', '/d/f'), read('main', '/cfg/a')]).toEqual(['kept', '3']);
   await clock.until(host.stop(pod));
   await clock.advance(1_000);
@@ -227,7 +227,7 @@ test("a restarted agent keeps the volumes and continues to update them", async (
 });
 
 test("updates downward API labels and annotations, even if the fact is lost", async () => {
-  const { run, read, host, clock, agent } = await scene();
+  const { run, read, host, clock, agent } = await volumeFixture();
   const items = [
     { path: 'labels', fieldRef: { fieldPath: 'metadata.labels' } },
     { path: 'team', fieldRef: { fieldPath: "metadata.annotations['team']" } },
@@ -252,7 +252,7 @@ test("updates downward API labels and annotations, even if the fact is lost", as
 });
 
 test("does not miss a source change while another volume is being set up", async () => {
-  const { run, read, host, clock, agent, volumes } = await scene();
+  const { run, read, host, clock, agent, volumes } = await volumeFixture();
   host.put('configmaps', 'settings', { data: { a: '1' } });
   const publish = volumes.publish.bind(volumes);
   jest.spyOn(volumes, 'publish').mockImplementation(async (path, ...more) => {
@@ -282,7 +282,7 @@ test("prepares volumes once for concurrent callers", async () => {
   const pod = aPod('web', mounted('cfg', '/cfg'), {
     volumes: [{ name: 'cfg', configMap: { name: 'settings' } }],
   });
-  const made = new PodVolumes({
+  const podVolumes = new PodVolumes({
     node: node as never,
     pod: () => pod,
     signal: () => new AbortController().signal,
@@ -290,8 +290,8 @@ test("prepares volumes once for concurrent callers", async () => {
     onChange: () => {},
     onExceeded: () => {},
   });
-  await Promise.all([made.prepare(), made.prepare()]);
-  await made.prepare();
+  await Promise.all([podVolumes.prepare(), podVolumes.prepare()]);
+  await podVolumes.prepare();
   expect(publish).toHaveBeenCalledTimes(1);
-  made.leave();
+  podVolumes.stopWatching();
 });

@@ -1,9 +1,9 @@
 import { encode } from '../../../../messaging/envelope.ts';
 import { aPod } from '../../../support/fake-host.ts';
-import { mounted, scene } from '../../../support/volume-scene.ts';
+import { mounted, volumeFixture } from '../../../support/volume-scene.ts';
 
 test("containers share an emptyDir, which is deleted with the pod", async () => {
-  const { run, read, write, volumes, host, clock, agent } = await scene();
+  const { run, read, write, volumes, host, clock, agent } = await volumeFixture();
   const pod = aPod('web', mounted('data', '/a'), {
     volumes: [{ name: 'data', emptyDir: {} }],
     securityContext: { fsGroup: 2000 },
@@ -23,13 +23,13 @@ test("containers share an emptyDir, which is deleted with the pod", async () => 
   });
   await clock.until(host.stop(pod));
   await clock.advance(1_000);
-  expect(host.lastOf('web').gone).toBe(true);
+  expect(host.lastReportOf('web').gone).toBe(true);
   expect(await volumes.list('pods')).toEqual([]);
   await agent.stop({ leavePods: true });
 });
 
 test("a memory emptyDir is capped by the smallest of sizeLimit, the pod's limit and the node's memory", async () => {
-  const { run, write, agent } = await scene();
+  const { run, write, agent } = await volumeFixture();
   const memory = (name: string, emptyDir: object, resources: object) =>
     aPod(
       name,
@@ -48,7 +48,7 @@ test.each([
   [{ type: 'Directory', path: '/no' }, 'hostPath type check failed: /no is not a directory'],
   [{ type: 'Socket', path: '/etc/hosts' }, 'hostPath type check failed: /etc/hosts is not a socket file'],
 ])("hostPath %j fails the type check", async (hostPath, why) => {
-  const { run, noted, agent, stateOf } = await scene();
+  const { run, noted, agent, stateOf } = await volumeFixture();
   await run(aPod('web', mounted('h', '/h'), { volumes: [{ name: 'h', hostPath }] }));
   expect(noted('FailedMount')[0]).toBe(`MountVolume.SetUp failed for volume "h" : ${why}`);
   expect(stateOf('web')).toEqual({ waiting: { reason: 'ContainerCreating' } });
@@ -56,7 +56,7 @@ test.each([
 });
 
 test("mounts a hostPath directly, with its mount propagation", async () => {
-  const { run, mount, agent } = await scene();
+  const { run, mount, agent } = await volumeFixture();
   const container = { ...mounted('h', 'h', { mountPropagation: 'HostToContainer' }) };
   await run(
     aPod('web', container, {
@@ -73,7 +73,7 @@ test("mounts a hostPath directly, with its mount propagation", async () => {
 });
 
 test("subPath and subPathExpr mount a subdirectory, and one that escapes the volume is rejected", async () => {
-  const { run, read, write, volumes, agent, stateOf, mount } = await scene();
+  const { run, read, write, volumes, agent, stateOf, mount } = await volumeFixture();
   const pod = aPod(
     'web',
     {
@@ -112,25 +112,25 @@ test("subPath and subPathExpr mount a subdirectory, and one that escapes the vol
 });
 
 test("evicts a pod that exceeds its emptyDir sizeLimit", async () => {
-  const { run, write, clock, host, noted, agent } = await scene();
+  const { run, write, clock, host, noted, agent } = await volumeFixture();
   const volumes = [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }];
   await run(aPod('web', mounted('d', '/d'), { volumes }));
   write('main', '/d/f', 'x'.repeat(1_024));
   await clock.advance(30_000);
-  expect(host.lastOf('web').status.phase).toBe('Running');
+  expect(host.lastReportOf('web').status.phase).toBe('Running');
   write('main', '/d/g', 'x');
   await clock.advance(10_000);
   const message = 'Usage of EmptyDir volume "d" exceeds the limit "1Ki".';
-  expect(host.lastOf('web').status).toMatchObject({ phase: 'Failed', reason: 'Evicted', message });
+  expect(host.lastReportOf('web').status).toMatchObject({ phase: 'Failed', reason: 'Evicted', message });
   expect(noted('Evicted')).toEqual([message]);
   await agent.stop({ leavePods: true });
 });
 
 test("/etc/hosts lists the pod and its hostAliases, unless a volume is mounted there", async () => {
-  const { run, read, host, agent, mount } = await scene();
+  const { run, read, host, agent, mount } = await volumeFixture();
   const hostAliases = [{ ip: '10.1.2.3', hostnames: ['foo.local', 'foo'] }];
   await run(aPod('web', {}, { hostAliases, hostname: 'h1', subdomain: 'sub' }));
-  const { podIP } = host.lastOf('web').status;
+  const { podIP } = host.lastReportOf('web').status;
   expect(read('main', '/etc/hosts')).toBe(
     [
       '# Kubernetes-managed hosts file.',
@@ -158,29 +158,29 @@ test("/etc/hosts lists the pod and its hostAliases, unless a volume is mounted t
 });
 
 test("reads the termination message from its file, or from the log with FallbackToLogsOnError", async () => {
-  const { run, runs, host, agent } = await scene();
+  const { run, runs, host, agent } = await volumeFixture();
   const log = Array.from({ length: 100 }, (_, line) => `line ${line}`);
   runs.main = { exitAfterMs: 10, exitCode: 3, log, writes: { '/dev/termination-log': 'x'.repeat(5_000) } };
-  const ended = (name: string) => host.lastOf(name).status.containerStatuses?.[0]?.state?.terminated?.message;
+  const terminationMessage = (name: string) => host.lastReportOf(name).status.containerStatuses?.[0]?.state?.terminated?.message;
   const never = { restartPolicy: 'Never' };
   await run(aPod('file', { terminationMessagePolicy: 'FallbackToLogsOnError' }, never));
-  expect(ended('file')).toBe('x'.repeat(4_096));
+  expect(terminationMessage('file')).toBe('x'.repeat(4_096));
   runs.main = { exitAfterMs: 10, exitCode: 3, log, writes: { '/tmp/words': 'mine' } };
   await run(aPod('path', { terminationMessagePath: '/tmp/words' }, never));
-  expect(ended('path')).toBe('mine');
+  expect(terminationMessage('path')).toBe('mine');
   runs.main = { exitAfterMs: 10, exitCode: 3, log };
   await run(aPod('none', {}, never));
-  expect(ended('none')).toBeUndefined();
+  expect(terminationMessage('none')).toBeUndefined();
   await run(aPod('logs', { terminationMessagePolicy: 'FallbackToLogsOnError' }, never));
-  expect(ended('logs')).toBe(`${log.slice(-80).join('\n')}\n`);
+  expect(terminationMessage('logs')).toBe(`${log.slice(-80).join('\n')}\n`);
   runs.main = { exitAfterMs: 10, exitCode: 0, log };
   await run(aPod('well', { terminationMessagePolicy: 'FallbackToLogsOnError' }, never));
-  expect(ended('well')).toBeUndefined();
+  expect(terminationMessage('well')).toBeUndefined();
   await agent.stop({ leavePods: true });
 });
 
 test("removes the volumes of unknown pods once the API has listed the node's pods", async () => {
-  const { start, volumes, clock, host, agent, files } = await scene();
+  const { start, volumes, clock, host, agent, files } = await volumeFixture();
   await agent.stop({ leavePods: true });
   await volumes.makeDirectory('pods/uid-lost/volumes/d', { mode: 0o777 });
   await volumes.makeDirectory('memory/uid-lost/s', { mode: 0o777 });
@@ -197,20 +197,20 @@ test("removes the volumes of unknown pods once the API has listed the node's pod
 });
 
 test("removes a finished pod's volumes immediately, and keeps its termination message", async () => {
-  const { run, runs, host, volumes, clock, agent, start } = await scene();
+  const { run, runs, host, volumes, clock, agent, start } = await volumeFixture();
   runs.main = { exitAfterMs: 10, exitCode: 0, writes: { '/dev/termination-log': 'done' } };
   const pod = aPod('job', mounted('d', '/d'), {
     restartPolicy: 'Never',
     volumes: [{ name: 'd', emptyDir: { medium: 'Memory' } }],
   });
   await run(pod);
-  expect(host.lastOf('job').status.phase).toBe('Succeeded');
+  expect(host.lastReportOf('job').status.phase).toBe('Succeeded');
   expect(await volumes.list('pods/uid-job')).toEqual(['ends', 'hosts']);
   await agent.stop({ leavePods: true });
   const second = await start();
   await clock.until(second.ready);
   await clock.advance(1_000);
-  expect(host.lastOf('job').status.containerStatuses?.[0]?.state?.terminated?.message).toBe('done');
+  expect(host.lastReportOf('job').status.containerStatuses?.[0]?.state?.terminated?.message).toBe('done');
   await second.stop({ leavePods: true });
 });
 
@@ -222,34 +222,34 @@ test.each([
   ],
   [{ emptyDir: { medium: 'HugePages' } }, 'spec.volumes{v}.emptyDir.medium: HugePages: not supported'],
 ])("rejects the unsupported volume %j", async (source, message) => {
-  const { run, stateOf, agent } = await scene();
+  const { run, stateOf, agent } = await volumeFixture();
   await run(aPod('web', mounted('v', '/v'), { volumes: [{ name: 'v', ...source }] }));
   expect(stateOf('web')).toEqual({ waiting: { reason: 'CreateContainerConfigError', message } });
   await agent.stop({ leavePods: true });
 });
 
 test("does not evict a pod that is already being deleted", async () => {
-  const { run, write, clock, host, noted, agent, runs } = await scene();
+  const { run, write, clock, host, noted, agent, runs } = await volumeFixture();
   runs.main = { ignoresTerm: true };
   const pod = aPod('web', mounted('d', '/d'), { volumes: [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }] });
   await run(pod);
   await clock.until(host.stop(pod));
   write('main', '/d/f', 'x'.repeat(2_048));
   await clock.advance(25_000);
-  expect([noted('Evicted'), host.lastOf('web').gone]).toEqual([[], false]);
+  expect([noted('Evicted'), host.lastReportOf('web').gone]).toEqual([[], false]);
   await clock.advance(10_000);
-  expect(host.lastOf('web').gone).toBe(true);
+  expect(host.lastReportOf('web').gone).toBe(true);
   await agent.stop({ leavePods: true });
 });
 
 test("measures a volume again after a failed measurement", async () => {
-  const { run, write, volumes, clock, host, agent } = await scene();
+  const { run, write, volumes, clock, host, agent } = await volumeFixture();
   await run(aPod('web', mounted('d', '/d'), { volumes: [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }] }));
   write('main', '/d/f', 'x'.repeat(2_048));
   const measure = jest.spyOn(volumes, 'usageBytes').mockRejectedValueOnce(new Error('du failed'));
   await clock.advance(10_000);
-  expect([measure.mock.calls.length, host.lastOf('web').status.phase]).toEqual([1, 'Running']);
+  expect([measure.mock.calls.length, host.lastReportOf('web').status.phase]).toEqual([1, 'Running']);
   await clock.advance(10_000);
-  expect(host.lastOf('web').status.reason).toBe('Evicted');
+  expect(host.lastReportOf('web').status.reason).toBe('Evicted');
   await agent.stop({ leavePods: true });
 });

@@ -2,7 +2,7 @@
 
 import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { clusterShape } from '../../../../actors/node/agent/registration/cluster-shape.ts';
+import { fetchClusterShape } from '../../../../actors/node/agent/registration/cluster-shape.ts';
 import { encode, HEADER } from '../../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
@@ -18,19 +18,19 @@ const world = { clock, random, bus, store: network.store('agent'), trace: silent
 const wire = new Wire({ world, cluster: 'dev', node: 'n1', shards: 8, limits: AGENT_LIMITS });
 
 test.each([
-  ['a read', subjects.fromNodes.api, () => wire.ask('get', id), 600],
-  ['a write', subjects.fromNodes.api, () => wire.ask('apply', id, {}), 1_600],
+  ['a read', subjects.fromNodes.api, () => wire.callApi('get', id), 600],
+  ['a write', subjects.fromNodes.api, () => wire.callApi('apply', id, {}), 1_600],
   [
-    'what the cluster is',
+    'a cluster info request',
     subjects.fromNodes.cluster,
-    () => clusterShape({ bus, clock }, 'dev', 'n1', new AbortController().signal),
+    () => fetchClusterShape({ bus, clock }, 'dev', 'n1', new AbortController().signal),
     600,
   ],
-])("retries %s promptly on another host with the same request ID", async (_, subject, ask, withinMs) => {
+])("retries %s promptly on another host with the same request ID", async (_, subject, send, withinMs) => {
   const ids: (string | undefined)[] = [];
-  const still = network.bus('still').subscribe(subject, ({ headers }) => {
+  const paused = network.bus('still').subscribe(subject, ({ headers }) => {
     ids.push(headers[HEADER.id]);
-    still.unsubscribe();
+    paused.unsubscribe();
     const working = network.bus('working').subscribe(subject, (message) => {
       ids.push(message.headers[HEADER.id]);
       working.unsubscribe();
@@ -38,7 +38,7 @@ test.each([
     });
   });
   const since = clock.monotonic();
-  expect(await clock.until(ask())).toEqual({ shards: 8 });
+  expect(await clock.until(send())).toEqual({ shards: 8 });
   expect(clock.monotonic() - since).toBeLessThan(withinMs);
   expect(ids).toEqual([ids[0], ids[0]]);
 });

@@ -3,14 +3,14 @@
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { NameServer } from '../../../../actors/node/agent/network/dns/name-server.ts';
-import { FollowedServices } from '../../../../actors/node/agent/network/services/follow.ts';
+import { ServiceInformer } from '../../../../actors/node/agent/network/services/follow.ts';
 import { NO_RESOLVER } from '../../../../actors/node/agent/pod/dns.ts';
-import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
-import { sharedEnding } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/ending.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { addressesAt } from '../../../support/dns.ts';
+import { resolveService } from '../../../support/dns.ts';
 import { KernelWorld, podNamed } from '../../../support/kernel-world.ts';
 
 const WITHIN_MS = 100;
@@ -34,22 +34,22 @@ test("DNS reflects a change in a pod's readiness within 100 ms", async () => {
   await clock.advance(1_000);
 
   const world = cluster.of('n2');
-  const ending = sharedEnding();
+  const ending = sharedAbortController();
   const { signal } = ending;
   const own = { node: 'n2', clock, trace: world.trace, signal };
-  const kept = { files: new MemoryFiles(), limits: AGENT_LIMITS };
-  const services = new FollowedServices({ ...own, ...kept, world, subjects: subjectsOf(cluster.cluster) });
-  const sockets = new MemoryNameSockets(clock);
+  const storage = { files: new MemoryFiles(), limits: AGENT_LIMITS };
+  const services = new ServiceInformer({ ...own, ...storage, world, subjects: subjectsOf(cluster.cluster) });
+  const sockets = new MemoryDnsSockets(clock);
   const scope = { ...own, services, resolver: NO_RESOLVER, note: () => {} };
   const server = new NameServer(scope, world.random, sockets);
   services.start();
   await clock.until(services.known(signal));
   await clock.until(server.open(ADDRESS));
 
-  const named = () => clock.until(addressesAt(sockets, ADDRESS, 'web.default'));
+  const resolve = () => clock.until(resolveService(sockets, ADDRESS, 'web.default'));
   const ready = new Set<string>();
   /** Reports these pods as ready or not ready. */
-  const tell = (some: typeof pods, isReady: boolean) => {
+  const reportReady = (some: typeof pods, isReady: boolean) => {
     for (const { made, ip } of some) {
       const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
       void agent.report(made, { phase: 'Running', podIP: ip, podIPs: [{ ip }], conditions });
@@ -59,17 +59,17 @@ test("DNS reflects a change in a pod's readiness within 100 ms", async () => {
   };
   // Change one pod at a time with growing gaps, to expose any batching delay.
   for (const [index, pod] of pods.entries()) {
-    tell([pod], true);
+    reportReady([pod], true);
     await clock.advance(WITHIN_MS);
-    expect(await named()).toEqual([...ready].sort());
+    expect(await resolve()).toEqual([...ready].sort());
     await clock.advance(index * 7);
   }
-  tell(pods, false);
+  reportReady(pods, false);
   await clock.advance(WITHIN_MS);
-  expect(await named()).toEqual([]);
-  tell(pods, true);
+  expect(await resolve()).toEqual([]);
+  reportReady(pods, true);
   await clock.advance(WITHIN_MS);
-  expect(await named()).toEqual([...ready].sort());
+  expect(await resolve()).toEqual([...ready].sort());
   ending.abort();
   await server.stop();
 });

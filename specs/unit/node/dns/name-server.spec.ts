@@ -1,48 +1,48 @@
 // The agent's cluster DNS server: its address, endpoint changes, an unreachable cluster, and a port that is in use.
-import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { addressesAt } from '../../../support/dns.ts';
-import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
+import { resolveService } from '../../../support/dns.ts';
+import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
 import { sliceOf } from '../../../support/service-scene.ts';
 
 const AT = { address: '10.244.1.1', port: 53 };
 const service = (name: string, spec: object) =>
   ({ apiVersion: 'v1', kind: 'Service', metadata: { name, namespace: 'default' }, spec }) as KubeObject;
 
-let all: Stage;
-let sockets: MemoryNameSockets;
+let fixture: AgentFixture;
+let sockets: MemoryDnsSockets;
 
 beforeEach(() => {
-  all = stage();
-  sockets = new MemoryNameSockets(all.clock);
+  fixture = agentFixture();
+  sockets = new MemoryDnsSockets(fixture.clock);
 });
 
 async function started(more: object = {}) {
-  const agent = await all.start({ names: sockets, ...more });
-  await all.clock.until(agent.ready);
-  await all.clock.advance(10);
+  const agent = await fixture.start({ names: sockets, ...more });
+  await fixture.clock.until(agent.ready);
+  await fixture.clock.advance(10);
   return agent;
 }
 
-const addresses = (name: string) => all.clock.until(addressesAt(sockets, AT.address, name));
+const addresses = (name: string) => fixture.clock.until(resolveService(sockets, AT.address, name));
 
 test("pods get the node's bridge address as their nameserver, and it follows endpoint changes", async () => {
-  const { clock, host, runtime } = all;
-  host.show(service('db', { clusterIP: 'None' }));
-  const made = jest.spyOn(runtime, 'runPodSandbox');
+  const { clock, host, runtime } = fixture;
+  host.setServiceObject(service('db', { clusterIP: 'None' }));
+  const runSandbox = jest.spyOn(runtime, 'runPodSandbox');
   const agent = await started();
   await clock.until(host.run(aPod('web')));
   await clock.advance(500);
-  expect(made.mock.calls[0]![0].dns).toEqual({
+  expect(runSandbox.mock.calls[0]![0].dns).toEqual({
     servers: ['10.244.1.1'],
     searches: ['default.svc.cluster.local', 'svc.cluster.local', 'cluster.local'],
     options: ['ndots:5'],
   });
   expect(await addresses('db.default')).toEqual([]);
-  host.show(sliceOf('db', ['10.244.1.5']));
+  host.setServiceObject(sliceOf('db', ['10.244.1.5']));
   await clock.advance(1);
   expect(await addresses('db.default')).toEqual(['10.244.1.5']);
-  host.show(sliceOf('db', [{ addresses: ['10.244.1.5'], conditions: { ready: false } }]));
+  host.setServiceObject(sliceOf('db', [{ addresses: ['10.244.1.5'], conditions: { ready: false } }]));
   await clock.advance(1);
   expect(await addresses('db.default')).toEqual([]);
   await agent.stop({ leavePods: true });
@@ -50,24 +50,24 @@ test("pods get the node's bridge address as their nameserver, and it follows end
 });
 
 test("keeps resolving names while the cluster is unreachable, even after an agent restart", async () => {
-  const { clock, host } = all;
-  host.show(service('web', { clusterIP: '10.96.0.7' }));
+  const { clock, host } = fixture;
+  host.setServiceObject(service('web', { clusterIP: '10.96.0.7' }));
   const agent = await started();
   await clock.advance(3_000);
-  all.cut('agent-1');
+  fixture.disconnect('agent-1');
   await clock.advance(60_000);
   expect(await addresses('web.default')).toEqual(['10.96.0.7']);
   await agent.stop({ leavePods: true });
-  all.cut('agent-2');
-  const next = await all.start({ names: sockets });
+  fixture.disconnect('agent-2');
+  const next = await fixture.start({ names: sockets });
   await clock.advance(2_000);
   expect(await addresses('web.default')).toEqual(['10.96.0.7']);
   await next.stop({ leavePods: true });
 });
 
 test("records one Event if the port is in use, and serves DNS once it is free", async () => {
-  const { clock, host, notes } = all;
-  host.show(service('web', { clusterIP: '10.96.0.7' }));
+  const { clock, host, notes } = fixture;
+  host.setServiceObject(service('web', { clusterIP: '10.96.0.7' }));
   const other = await sockets.listen(AT, async () => undefined);
   const agent = await started();
   await clock.advance(60_000);

@@ -3,29 +3,29 @@
 
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import type { Record } from '../../../../actors/node/drivers/dns/records.ts';
-import { ServiceScene, sliceOf } from '../../../support/service-scene.ts';
+import { FakeServiceView, sliceOf } from '../../../support/service-scene.ts';
 
 const http = { name: 'http', port: 80, protocol: 'TCP' };
-let scene: ServiceScene;
+let services: FakeServiceView;
 let zone: Zone;
 
 beforeEach(() => {
-  scene = new ServiceScene();
-  zone = new Zone({ view: scene.view, domain: 'cluster.local', address: () => '10.244.1.1' });
+  services = new FakeServiceView();
+  zone = new Zone({ view: services.view, domain: 'cluster.local', address: () => '10.244.1.1' });
   const ports = [http, { name: 'dns', port: 53, protocol: 'UDP' }, { port: 9_000, protocol: 'TCP' }];
-  scene.service('web', { clusterIP: '10.96.0.10', ports });
-  scene.slice(sliceOf('web', ['10.244.1.5'], { ports: [{ ...http, port: 8080 }] }));
-  scene.service('db', { clusterIP: 'None', ports: [http] });
+  services.service('web', { clusterIP: '10.96.0.10', ports });
+  services.slice(sliceOf('web', ['10.244.1.5'], { ports: [{ ...http, port: 8080 }] }));
+  services.service('db', { clusterIP: 'None', ports: [http] });
   const first = { addresses: ['10.244.1.7'], hostname: 'db-0', conditions: { ready: true } };
   const unready = { addresses: ['10.244.1.9'], hostname: 'db-2', conditions: { ready: false } };
   const ports8080 = [{ ...http, port: 8080 }];
-  scene.slice(sliceOf('db', [first, unready], { ports: ports8080 }));
-  scene.slice(sliceOf('db', ['10.244.2.8'], { name: 'db-two', ports: ports8080 }));
-  scene.service('outer', { type: 'ExternalName', externalName: 'example.com' });
-  scene.service('inner', { type: 'ExternalName', externalName: 'web.default.svc.cluster.local' });
+  services.slice(sliceOf('db', [first, unready], { ports: ports8080 }));
+  services.slice(sliceOf('db', ['10.244.2.8'], { name: 'db-two', ports: ports8080 }));
+  services.service('outer', { type: 'ExternalName', externalName: 'example.com' });
+  services.service('inner', { type: 'ExternalName', externalName: 'web.default.svc.cluster.local' });
 });
 
-function ask(name: string, type = 'A'): string[] {
+function lookup(name: string, type = 'A'): string[] {
   const answer = zone.answer({ name, type });
   if (!answer) return ['not ours'];
   const code = answer.rcode === 3 ? ['NXDOMAIN'] : answer.rcode === 0 ? [] : [`code ${answer.rcode}`];
@@ -42,18 +42,18 @@ const at = (name: string) => `${name}.default.svc.cluster.local`;
 test.each([
   ['the address of a Service', at('web'), 'A', [`${at('web')} A 10.96.0.10`]],
   [
-    'in letters of any size',
+    'a name in mixed case',
     'WEB.Default.SVC.cluster.LOCAL',
     'A',
     ['WEB.Default.SVC.cluster.LOCAL A 10.96.0.10'],
   ],
-  ['no IPv6: the name is there', at('web'), 'AAAA', []],
+  ['AAAA for an IPv4-only Service', at('web'), 'AAAA', []],
   ['a port', at('_http._tcp.web'), 'SRV', [`${at('_http._tcp.web')} SRV 0 100 80 ${at('web')}`]],
   ['a UDP port', at('_dns._udp.web'), 'SRV', [`${at('_dns._udp.web')} SRV 0 100 53 ${at('web')}`]],
   ['a port of the other protocol', at('_http._udp.web'), 'SRV', ['NXDOMAIN']],
-  ['what ports stand below', at('_tcp.web'), 'SRV', []],
+  ['the parent name of ports', at('_tcp.web'), 'SRV', []],
   ['no such port', at('_ftp._tcp.web'), 'SRV', ['NXDOMAIN']],
-  ['a port without a name has none', at('_._tcp.web'), 'SRV', ['NXDOMAIN']],
+  ['an unnamed port', at('_._tcp.web'), 'SRV', ['NXDOMAIN']],
   ['an endpoint of a Service', at('10-244-1-5.web'), 'A', [`${at('10-244-1-5.web')} A 10.244.1.5`]],
   [
     'the ready endpoints of a headless Service',
@@ -62,8 +62,8 @@ test.each([
     [`${at('db')} A 10.244.1.7`, `${at('db')} A 10.244.2.8`],
   ],
   ['an endpoint by its hostname', at('db-0.db'), 'A', [`${at('db-0.db')} A 10.244.1.7`]],
-  ['an endpoint without one', at('10-244-2-8.db'), 'A', [`${at('10-244-2-8.db')} A 10.244.2.8`]],
-  ['one with a hostname has no other name', at('10-244-1-7.db'), 'A', ['NXDOMAIN']],
+  ['an endpoint without a hostname', at('10-244-2-8.db'), 'A', [`${at('10-244-2-8.db')} A 10.244.2.8`]],
+  ['the IP name of an endpoint that has a hostname', at('10-244-1-7.db'), 'A', ['NXDOMAIN']],
   ['an endpoint that is not ready', at('db-2.db'), 'A', ['NXDOMAIN']],
   [
     'a port of each endpoint',
@@ -75,23 +75,23 @@ test.each([
     ],
   ],
   ['an ExternalName', at('outer'), 'A', [`${at('outer')} CNAME example.com`]],
-  ['an ExternalName as such', at('outer'), 'CNAME', [`${at('outer')} CNAME example.com`]],
+  ['the CNAME of an ExternalName', at('outer'), 'CNAME', [`${at('outer')} CNAME example.com`]],
   [
     'an ExternalName for a name of the cluster',
     at('inner'),
     'A',
     [`${at('inner')} CNAME ${at('web')}`, `${at('web')} A 10.96.0.10`],
   ],
-  ['the specification', 'dns-version.cluster.local', 'TXT', ['dns-version.cluster.local TXT ["1.1.0"]']],
+  ['the specification version', 'dns-version.cluster.local', 'TXT', ['dns-version.cluster.local TXT ["1.1.0"]']],
   ['the name server', 'cluster.local', 'NS', ['cluster.local NS ns.dns.cluster.local']],
-  ['its address', 'ns.dns.cluster.local', 'A', ['ns.dns.cluster.local A 10.244.1.1']],
+  ['the name server address', 'ns.dns.cluster.local', 'A', ['ns.dns.cluster.local A 10.244.1.1']],
   [
     'a pod by its address',
     '10-244-1-5.any.pod.cluster.local',
     'A',
     ['10-244-1-5.any.pod.cluster.local A 10.244.1.5'],
   ],
-  ['no address', '10-244-1-555.any.pod.cluster.local', 'A', ['NXDOMAIN']],
+  ['an invalid pod address', '10-244-1-555.any.pod.cluster.local', 'A', ['NXDOMAIN']],
   [
     'a Service by its address',
     '10.0.96.10.in-addr.arpa',
@@ -109,12 +109,12 @@ test.each([
   ['no such namespace', 'web.none.svc.cluster.local', 'A', ['NXDOMAIN']],
   ['a namespace', 'default.svc.cluster.local', 'A', []],
   ['a namespace without Services', 'none.svc.cluster.local', 'A', ['NXDOMAIN']],
-  ['what all Services stand below', 'svc.cluster.local', 'A', []],
-  ['nothing of the kind', 'web.default.cluster.local', 'A', ['NXDOMAIN']],
-  ['a name of the world', 'example.com', 'A', ['not ours']],
-  ['a name that only ends alike', 'notcluster.local', 'A', ['not ours']],
+  ['the parent name of all Services', 'svc.cluster.local', 'A', []],
+  ['a name outside svc and pod', 'web.default.cluster.local', 'A', ['NXDOMAIN']],
+  ['an external name', 'example.com', 'A', ['not ours']],
+  ['a name with a similar suffix', 'notcluster.local', 'A', ['not ours']],
 ] as const)("lookup of %s", (_what, name, type, expected) => {
-  expect(ask(name, type)).toEqual(expected);
+  expect(lookup(name, type)).toEqual(expected);
 });
 
 test("an SRV response includes the addresses of its targets", () => {
@@ -127,14 +127,14 @@ test("an SRV response includes the addresses of its targets", () => {
 
 test("serves AAAA and PTR records for user-defined IPv6 endpoints", () => {
   const slice = sliceOf('db', ['fd00::1:a'], { name: 'db-six', ports: [{ ...http, port: 8080 }] });
-  scene.slice({ ...slice, addressType: 'IPv6' } as typeof slice);
+  services.slice({ ...slice, addressType: 'IPv6' } as typeof slice);
   const name = at('fd00--1-a.db');
-  expect(ask(at('db'), 'AAAA')).toEqual([`${at('db')} AAAA fd00::1:a`]);
-  expect(ask(at('db'))).toHaveLength(2);
-  expect(ask(name, 'AAAA')).toEqual([`${name} AAAA fd00::1:a`]);
-  expect(ask(name)).toEqual([]);
+  expect(lookup(at('db'), 'AAAA')).toEqual([`${at('db')} AAAA fd00::1:a`]);
+  expect(lookup(at('db'))).toHaveLength(2);
+  expect(lookup(name, 'AAAA')).toEqual([`${name} AAAA fd00::1:a`]);
+  expect(lookup(name)).toEqual([]);
   const pointer = `a.0.0.0.1.0.0.0.${'0.'.repeat(20)}0.0.d.f.ip6.arpa`;
-  expect(ask(pointer, 'PTR')).toEqual([`${pointer} PTR ${name}`]);
+  expect(lookup(pointer, 'PTR')).toEqual([`${pointer} PTR ${name}`]);
   const { additionals } = zone.answer({ name: at('_http._tcp.db'), type: 'SRV' })!;
   expect(additionals!.map(textOf)).toContain(`${name} AAAA fd00::1:a`);
 });
@@ -156,25 +156,25 @@ test("a negative response includes the SOA with its TTL", () => {
 });
 
 test("a headless Service without ready endpoints has no A or SRV records", () => {
-  scene.slice(sliceOf('db', [{ addresses: ['10.244.1.7'], conditions: { ready: false } }]));
-  scene.drop('db-two');
-  expect(ask(at('db'))).toEqual(['NXDOMAIN']);
-  expect(ask(at('_http._tcp.db'), 'SRV')).toEqual(['NXDOMAIN']);
-  expect(ask('7.1.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
+  services.slice(sliceOf('db', [{ addresses: ['10.244.1.7'], conditions: { ready: false } }]));
+  services.drop('db-two');
+  expect(lookup(at('db'))).toEqual(['NXDOMAIN']);
+  expect(lookup(at('_http._tcp.db'), 'SRV')).toEqual(['NXDOMAIN']);
+  expect(lookup('7.1.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
 });
 
 test("includes unready endpoints with publishNotReadyAddresses", () => {
-  scene.service('db', { clusterIP: 'None', ports: [http], publishNotReadyAddresses: true });
-  expect(ask(at('db-2.db'))).toEqual([`${at('db-2.db')} A 10.244.1.9`]);
+  services.service('db', { clusterIP: 'None', ports: [http], publishNotReadyAddresses: true });
+  expect(lookup(at('db-2.db'))).toEqual([`${at('db-2.db')} A 10.244.1.9`]);
 });
 
 test("reflects changes and deletions immediately", () => {
-  scene.slice(sliceOf('db', ['10.244.3.3'], { name: 'db-two' }));
-  expect(ask(at('db'))).toEqual([`${at('db')} A 10.244.1.7`, `${at('db')} A 10.244.3.3`]);
-  expect(ask('8.2.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
-  scene.service('web', undefined);
-  expect(ask(at('web'))).toEqual(['NXDOMAIN']);
-  expect(ask('10.0.96.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
+  services.slice(sliceOf('db', ['10.244.3.3'], { name: 'db-two' }));
+  expect(lookup(at('db'))).toEqual([`${at('db')} A 10.244.1.7`, `${at('db')} A 10.244.3.3`]);
+  expect(lookup('8.2.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
+  services.service('web', undefined);
+  expect(lookup(at('web'))).toEqual(['NXDOMAIN']);
+  expect(lookup('10.0.96.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
 });
 
 test("rotates the order of several addresses", () => {
@@ -185,25 +185,25 @@ test("rotates the order of several addresses", () => {
 });
 
 test("returns SERVFAIL for a CNAME loop", () => {
-  scene.service('a', { type: 'ExternalName', externalName: at('b') });
-  scene.service('b', { type: 'ExternalName', externalName: at('a') });
-  expect(ask(at('a'))).toEqual(['code 2']);
+  services.service('a', { type: 'ExternalName', externalName: at('b') });
+  services.service('b', { type: 'ExternalName', externalName: at('a') });
+  expect(lookup(at('a'))).toEqual(['code 2']);
 });
 
 test("returns NXDOMAIN for an ExternalName that is too long for DNS", () => {
-  scene.service('long', { type: 'ExternalName', externalName: `${'a'.repeat(64)}.com` });
-  expect(ask(at('long'))).toEqual(['NXDOMAIN']);
+  services.service('long', { type: 'ExternalName', externalName: `${'a'.repeat(64)}.com` });
+  expect(lookup(at('long'))).toEqual(['NXDOMAIN']);
 });
 
 test("a change to one of 1,000 Services reads only that Service", () => {
   for (let index = 0; index < 1_000; index += 1)
-    scene.service(`s${index}`, { clusterIP: `10.97.${index >> 8}.${index & 255}` });
-  scene.looked = 0;
-  scene.slice(sliceOf('s7', ['10.244.1.5']));
-  expect(scene.looked).toBe(1);
+    services.service(`s${index}`, { clusterIP: `10.97.${index >> 8}.${index & 255}` });
+  services.lookups = 0;
+  services.slice(sliceOf('s7', ['10.244.1.5']));
+  expect(services.lookups).toBe(1);
 });
 
 test("returns SERVFAIL instead of NXDOMAIN before the Services are synced", () => {
-  scene.view.isKnown = false;
-  expect(ask(at('none'))).toEqual(['code 2']);
+  services.view.isKnown = false;
+  expect(lookup(at('none'))).toEqual(['code 2']);
 });

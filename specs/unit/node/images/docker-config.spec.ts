@@ -4,8 +4,8 @@ const auth = (user: string, password: string) => Buffer.from(`${user}:${password
 const config = (auths: object) => readDockerConfig(JSON.stringify({ auths }), 'dockerconfigjson');
 
 /** Returns the usernames that match a repository. Each registry entry uses its own key as the username. */
-function usersFor(repository: string, ...places: string[]): (string | undefined)[] {
-  const entries = places.map((place) => [place, { username: place, password: 'p' }]);
+function usersFor(repository: string, ...registries: string[]): (string | undefined)[] {
+  const entries = registries.map((registry) => [registry, { username: registry, password: 'p' }]);
   return credentialsFor(repository, config(Object.fromEntries(entries))).map(({ username }) => username);
 }
 
@@ -26,8 +26,8 @@ test.each([
     ['registry.example', 'registry.example/team', 'registry.example/team/web'],
     ['registry.example/team/web', 'registry.example/team', 'registry.example'],
   ],
-])("for %s, the entries %j match as %j, in this order", (repository, places, users) => {
-  expect(usersFor(repository, ...places)).toEqual(users);
+])("for %s, the entries %j match as %j, in this order", (repository, registries, users) => {
+  expect(usersFor(repository, ...registries)).toEqual(users);
 });
 
 test("tries several Secrets for one registry in their given order", () => {

@@ -41,8 +41,8 @@ test.each([
   ['nginx:1', undefined, 'IfNotPresent'],
   [`nginx@${DIGEST}`, undefined, 'IfNotPresent'],
   ['nginx', 'Never', 'Never'],
-])("the pull policy of %s with imagePullPolicy %s is %s", (image, asked, policy) => {
-  expect(pullPolicyOf(parseImageName(image) as ImageName, asked)).toBe(policy);
+])("the pull policy of %s with imagePullPolicy %s is %s", (image, requested, policy) => {
+  expect(pullPolicyOf(parseImageName(image) as ImageName, requested)).toBe(policy);
 });
 
 test.each([

@@ -1,13 +1,13 @@
 // Converts NATS messages to HTTP requests and responses to replies, and selects the pods that serve a Service.
-import { answerHeaders, requestOf } from '../../../../actors/node/agent/network/nats-proxy/http.ts';
-import { servedOn } from '../../../../actors/node/agent/network/nats-proxy/served.ts';
+import { podResponseHeaders, toPodRequest } from '../../../../actors/node/agent/network/nats-proxy/http.ts';
+import { subjectBackendsOn } from '../../../../actors/node/agent/network/nats-proxy/served.ts';
 import { orThrow } from '../../../../schemas/or-throw.ts';
 import { validate } from '../../../../schemas/validate.ts';
 
 const ROOT = 'troupe.dev.svc.default.web';
 const data: Uint8Array = new TextEncoder().encode('x');
 const request = (rest: string, headers = {}, body: Uint8Array = new Uint8Array()) =>
-  requestOf({ subject: `${ROOT}${rest}`, headers, data: body }, ROOT);
+  toPodRequest({ subject: `${ROOT}${rest}`, headers, data: body }, ROOT);
 
 test.each<[string, Record<string, string>, Uint8Array, object]>([
   ['', {}, new Uint8Array(), { method: 'GET', path: '/', headers: {} }],
@@ -52,11 +52,11 @@ test.each([
 
 test("converts a status of 400 or above to a NATS micro error", () => {
   const headers = { 'content-type': 'text/plain', 'transfer-encoding': 'chunked', connection: 'close' };
-  expect(answerHeaders({ status: 204, headers, body: data })).toEqual({
+  expect(podResponseHeaders({ status: 204, headers, body: data })).toEqual({
     'content-type': 'text/plain',
     'Troupe-Status': '204',
   });
-  expect(answerHeaders({ status: 404, headers: {}, body: data })).toEqual({
+  expect(podResponseHeaders({ status: 404, headers: {}, body: data })).toEqual({
     'Troupe-Status': '404',
     'Nats-Service-Error': 'the pod responded with 404',
     'Nats-Service-Error-Code': '404',
@@ -109,10 +109,10 @@ test.each([
   ['nats', [8081]],
   ['grpc', []],
 ])("with the annotation %s, ready local pods serve on ports %j", (annotation, ports) => {
-  expect(servedOn('n1', service(annotation), [slice]).map(({ pod, port }) => [pod, port])).toEqual(
+  expect(subjectBackendsOn('n1', service(annotation), [slice]).map(({ pod, port }) => [pod, port])).toEqual(
     ports.map((port) => ['a', port]),
   );
-  expect(servedOn('n1', undefined, [slice])).toEqual([]);
+  expect(subjectBackendsOn('n1', undefined, [slice])).toEqual([]);
 });
 
 test.each([

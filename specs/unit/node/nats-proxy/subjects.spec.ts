@@ -16,7 +16,7 @@ const SERVICE: any = {
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 let world: KernelWorld;
-let asker: Bus;
+let client: Bus;
 let addressOf: (uid: string) => string | undefined;
 let script: PodScript;
 const started: ServiceSubjects[] = [];
@@ -50,7 +50,7 @@ class View {
 function node(name: string): View {
   const view = new View();
   const of = world.of(name);
-  const requests = memoryRequests(world.clock, (asked) => script(asked));
+  const requests = memoryRequests(world.clock, (request) => script(request));
   const limits = { subjectMs: 1_000, subjectRequests: 2 };
   const subjects = subjectsOf('spec');
   const served = new ServiceSubjects({
@@ -67,19 +67,19 @@ function node(name: string): View {
   return view;
 }
 
-async function ask(rest = '', body = '', headers: Record<string, string> = {}) {
-  const answer = await world.clock.until(
-    asker.request(`${ROOT}${rest}`, bytes(body), { timeoutMs: 5_000, headers }),
+async function send(rest = '', body = '', headers: Record<string, string> = {}) {
+  const reply = await world.clock.until(
+    client.request(`${ROOT}${rest}`, bytes(body), { timeoutMs: 5_000, headers }),
   );
   return [
-    answer.headers['Troupe-Status'] ?? answer.headers['Nats-Service-Error-Code'],
-    new TextDecoder().decode(answer.data),
+    reply.headers['Troupe-Status'] ?? reply.headers['Nats-Service-Error-Code'],
+    new TextDecoder().decode(reply.data),
   ];
 }
 
 beforeEach(() => {
   world = new KernelWorld();
-  asker = world.network.bus('asker');
+  client = world.network.bus('asker');
   addressOf = (uid) => uid;
   script = ({ host, port, method, path, body }) => ({
     status: 200,
@@ -94,15 +94,15 @@ afterEach(() => {
 test("only ready pods of an annotated Service receive requests", async () => {
   const view = node('n1');
   view.ready(['n1', 'a'], ['n2', 'b']);
-  expect(await ask()).toEqual(['200', 'a:8080 GET / ']);
-  expect(await ask('.api.items', 'hello')).toEqual(['200', 'a:8080 POST /api/items hello']);
+  expect(await send()).toEqual(['200', 'a:8080 GET / ']);
+  expect(await send('.api.items', 'hello')).toEqual(['200', 'a:8080 POST /api/items hello']);
   view.ready();
-  await expect(ask()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  await expect(send()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   view.ready(['n1', 'c']);
-  expect(await ask()).toEqual(['200', 'c:8080 GET / ']);
+  expect(await send()).toEqual(['200', 'c:8080 GET / ']);
   view.service_ = { ...SERVICE, metadata: { name: 'web', namespace: 'default' } };
   view.ready(['n1', 'c']);
-  await expect(ask()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  await expect(send()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
 test.each([{ serving: false }, { terminating: true }])(
@@ -110,9 +110,9 @@ test.each([{ serving: false }, { terminating: true }])(
   async (conditions) => {
     const view = node('n1');
     view.ready(['n1', 'a', conditions]);
-    await expect(ask()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    await expect(send()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
     view.ready(['n1', 'a', conditions], ['n1', 'b']);
-    for (let i = 0; i < 10; i += 1) expect(await ask()).toEqual(['200', 'b:8080 GET / ']);
+    for (let i = 0; i < 10; i += 1) expect(await send()).toEqual(['200', 'b:8080 GET / ']);
   },
 );
 
@@ -123,27 +123,27 @@ test("spreads requests over the pods of all nodes", async () => {
     ['n2', 'c'],
   ];
   for (const name of ['n1', 'n2']) node(name).ready(...pods);
-  const heard = new Set<string>();
-  for (let i = 0; i < 60; i += 1) heard.add((await ask())[1]!.split(':')[0]!);
-  expect(heard).toEqual(new Set(['a', 'b', 'c']));
+  const received = new Set<string>();
+  for (let i = 0; i < 60; i += 1) received.add((await send())[1]!.split(':')[0]!);
+  expect(received).toEqual(new Set(['a', 'b', 'c']));
 });
 
 test("NATS micro discovery lists each pod with its endpoints", async () => {
   node('n1').ready(['n1', 'a'], ['n1', 'b']);
-  const heard: any[] = [];
-  asker.subscribe('spec.inbox', ({ data }) => heard.push(JSON.parse(new TextDecoder().decode(data))));
-  asker.publish('$SRV.INFO.svc_default_web', new Uint8Array(), undefined, 'spec.inbox');
+  const received: any[] = [];
+  client.subscribe('spec.inbox', ({ data }) => received.push(JSON.parse(new TextDecoder().decode(data))));
+  client.publish('$SRV.INFO.svc_default_web', new Uint8Array(), undefined, 'spec.inbox');
   await world.clock.advance(10);
-  expect(heard.map(({ metadata }) => metadata).sort((x, y) => (x.pod < y.pod ? -1 : 1))).toEqual([
+  expect(received.map(({ metadata }) => metadata).sort((x, y) => (x.pod < y.pod ? -1 : 1))).toEqual([
     { service: KEY, pod: 'a', node: 'n1' },
     { service: KEY, pod: 'b', node: 'n1' },
   ]);
-  expect(heard[0].endpoints.map(({ subject }: any) => subject)).toEqual([ROOT, `${ROOT}.>`]);
+  expect(received[0].endpoints.map(({ subject }: any) => subject)).toEqual([ROOT, `${ROOT}.>`]);
 });
 
 test.each<[string, () => void, string, RegExp]>([
   [
-    'nobody there',
+    'connection refused',
     () => {
       script = () => undefined;
     },
@@ -151,7 +151,7 @@ test.each<[string, () => void, string, RegExp]>([
     /the pod at a:8080 failed: ECONNREFUSED/,
   ],
   [
-    'too late',
+    'timeout',
     () => {
       script = () => ({ status: 200, headers: {}, body: bytes(''), takesMs: 60_000 });
     },
@@ -159,7 +159,7 @@ test.each<[string, () => void, string, RegExp]>([
     /within 1000 ms/,
   ],
   [
-    'too long',
+    'response too large',
     () => {
       script = () => ({ status: 200, headers: {}, body: new Uint8Array(9 * 2 ** 20) });
     },
@@ -167,7 +167,7 @@ test.each<[string, () => void, string, RegExp]>([
     /exceeds \d+ bytes/,
   ],
   [
-    'not here',
+    'pod not on this node',
     () => {
       addressOf = () => undefined;
     },
@@ -175,7 +175,7 @@ test.each<[string, () => void, string, RegExp]>([
     /pod \\"a\\" is not running on this node at a/,
   ],
   [
-    'at an address that is not the pod’s',
+    'endpoint address differs from the pod IP',
     () => {
       addressOf = () => '10.244.0.9';
     },
@@ -183,7 +183,7 @@ test.each<[string, () => void, string, RegExp]>([
     /pod \\"a\\" is not running on this node at a/,
   ],
   [
-    'a fault of the pod',
+    'error from the pod',
     () => {
       script = () => ({ status: 500, headers: {}, body: bytes('oh') });
     },
@@ -193,7 +193,7 @@ test.each<[string, () => void, string, RegExp]>([
 ])("replies with an error status: %s", async (_name, arrange, code, text) => {
   node('n1').ready(['n1', 'a']);
   arrange();
-  const [status, body] = await ask();
+  const [status, body] = await send();
   expect(status).toBe(code);
   expect(body).toMatch(text);
 });
@@ -201,15 +201,15 @@ test.each<[string, () => void, string, RegExp]>([
 test("honours Troupe-Timeout, rejects an invalid method, and limits concurrent requests", async () => {
   node('n1').ready(['n1', 'a']);
   script = () => ({ status: 200, headers: {}, body: bytes(''), takesMs: 60_000 });
-  expect((await ask('', '', { 'Troupe-Timeout': '70' }))[1]).toMatch(/within 70 ms/);
-  expect(await ask('', '', { 'Troupe-Method': 'x' })).toEqual([
+  expect((await send('', '', { 'Troupe-Timeout': '70' }))[1]).toMatch(/within 70 ms/);
+  expect(await send('', '', { 'Troupe-Method': 'x' })).toEqual([
     '400',
     expect.stringContaining('Troupe-Method'),
   ]);
-  const all = await Promise.all([ask(), ask(), ask()]);
+  const all = await Promise.all([send(), send(), send()]);
   expect(all.map(([code]) => code).sort()).toEqual(['429', '504', '504']);
   script = () => ({ status: 204, headers: {}, body: bytes('') });
-  expect((await ask())[0]).toBe('204');
+  expect((await send())[0]).toBe('204');
 });
 
 test("forwards the message unchanged to a pod that speaks NATS", async () => {
@@ -219,16 +219,16 @@ test("forwards the message unchanged to a pod that speaks NATS", async () => {
     metadata: { ...SERVICE.metadata, annotations: { 'troupe.dev/nats': 'nats' } },
   };
   view.ready(['n1', 'a']);
-  expect((await ask('.orders.new', '7'))[1]).toBe('a:8080 NATS orders.new 7');
-  expect((await ask('', '7'))[1]).toBe('a:8080 NATS web 7');
+  expect((await send('.orders.new', '7'))[1]).toBe('a:8080 NATS orders.new 7');
+  expect((await send('', '7'))[1]).toBe('a:8080 NATS web 7');
 });
 
 test("completes in-flight requests when a pod stops being ready", async () => {
   const view = node('n1');
   view.ready(['n1', 'a']);
   script = () => ({ status: 200, headers: {}, body: bytes('late'), takesMs: 500 });
-  const answer = ask();
+  const reply = send();
   await world.clock.advance(100);
   view.ready();
-  expect(await answer).toEqual(['200', 'late']);
+  expect(await reply).toEqual(['200', 'late']);
 });

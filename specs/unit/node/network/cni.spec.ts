@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { bridgeName, writeCni } from '../../../../actors/node/drivers/network/cni.ts';
-import { giveForwarding, takeForwarding } from '../../../../actors/node/drivers/network/forwarding.ts';
+import { releaseForwarding, acquireForwarding } from '../../../../actors/node/drivers/network/forwarding.ts';
 
 let directory: string;
 beforeEach(async () => {
@@ -27,25 +27,25 @@ test.each(['', 'much-too-long-name', 'Upper', 'a b', '1st', '../x'])(
 );
 
 describe("IP forwarding", () => {
-  const places = () => ({
+  const paths = () => ({
     switchFile: path.join(directory, 'switch'),
     memory: path.join(directory, 'run', 'memory'),
   });
-  const value = () => readFile(places().switchFile, 'utf8');
+  const value = () => readFile(paths().switchFile, 'utf8');
 
   test.each(['0\n', '1\n'])(
     "restores the original value %j only after the last node is removed",
     async (before) => {
-      await writeFile(places().switchFile, before);
-      for (const user of ['a', 'b', 'a']) await takeForwarding(user, places());
+      await writeFile(paths().switchFile, before);
+      for (const user of ['a', 'b', 'a']) await acquireForwarding(user, paths());
       expect(await value()).toBe('1\n');
-      await giveForwarding('a', places());
-      await giveForwarding('a', places());
+      await releaseForwarding('a', paths());
+      await releaseForwarding('a', paths());
       expect(await value()).toBe('1\n');
-      await giveForwarding('b', places());
+      await releaseForwarding('b', paths());
       expect(await value()).toBe(before);
-      await expect(stat(path.dirname(places().memory))).rejects.toMatchObject({ code: 'ENOENT' });
-      await giveForwarding('b', places());
+      await expect(stat(path.dirname(paths().memory))).rejects.toMatchObject({ code: 'ENOENT' });
+      await releaseForwarding('b', paths());
       expect(await value()).toBe(before);
     },
   );

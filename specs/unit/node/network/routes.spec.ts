@@ -1,4 +1,4 @@
-import { doubles, routesWanted } from '../../../../actors/node/drivers/network/routes.ts';
+import { nodesWithSameAddress, desiredPodRoutes } from '../../../../actors/node/drivers/network/routes.ts';
 import {
   vxlanDevice,
   vxlanGateway,
@@ -32,11 +32,11 @@ test("routes directly to a node on the same segment, and over VXLAN to one behin
     n1,
     aNode('n2', '10.244.1.0/24', '192.168.77.12'),
   ];
-  expect(routesWanted(nodes, SELF)).toEqual([
+  expect(desiredPodRoutes(nodes, SELF)).toEqual([
     { podCIDR: '10.244.1.0/24', via: '192.168.77.12', how: 'direct' },
     { podCIDR: '10.244.2.0/24', via: '192.168.78.13', how: 'vxlan' },
   ]);
-  expect(routesWanted(nodes, { ...SELF, segments: [] }).map(({ how }) => how)).toEqual(['vxlan', 'vxlan']);
+  expect(desiredPodRoutes(nodes, { ...SELF, segments: [] }).map(({ how }) => how)).toEqual(['vxlan', 'vxlan']);
 });
 
 test("creates no route to itself, to a node with the same address, or to one without a CIDR or address", () => {
@@ -46,7 +46,7 @@ test("creates no route to itself, to a node with the same address, or to one wit
     aNode('new', undefined, '192.168.77.12'),
     { ...aNode('dumb', '10.244.3.0/24', ''), status: {} } as Node,
   ];
-  expect(routesWanted(nodes, SELF)).toEqual([]);
+  expect(desiredPodRoutes(nodes, SELF)).toEqual([]);
 });
 
 test("detects other machines with this node's address, and ignores nodes on the same machine", () => {
@@ -55,8 +55,8 @@ test("detects other machines with this node's address, and ignores nodes on the 
     return { ...node, status: { ...node.status, nodeInfo: { bootID } } } as Node;
   };
   const others = [booted('twin', 'a'), booted('double', 'b'), booted('other', 'b', '192.168.77.12')];
-  expect(doubles([booted('n1', 'a'), ...others, booted('new', undefined)], SELF)).toEqual(['double']);
-  expect(doubles([booted('n1', undefined), ...others], SELF)).toEqual([]);
+  expect(nodesWithSameAddress([booted('n1', 'a'), ...others, booted('new', undefined)], SELF)).toEqual(['double']);
+  expect(nodesWithSameAddress([booted('n1', undefined), ...others], SELF)).toEqual([]);
 });
 
 test("prefers the older of two nodes with the same CIDR, and ignores CIDRs that overlap its own", () => {
@@ -67,7 +67,7 @@ test("prefers the older of two nodes with the same CIDR, and ignores CIDRs that 
     aNode('b', '10.244.5.0/24', '192.168.77.22', { creationTimestamp: '2026-01-01T00:00:00Z' }),
     n1,
   ];
-  expect(routesWanted(nodes, SELF)).toEqual([
+  expect(desiredPodRoutes(nodes, SELF)).toEqual([
     { podCIDR: '10.244.5.0/24', via: '192.168.77.22', how: 'direct' },
   ]);
 });
@@ -83,7 +83,7 @@ test.each([
   ['10.244.1.0/24', '0x7f.0.0.1'],
   ['10.244.1.0/24', 'fe80::1'],
 ])("a node with the CIDR %j and the address %j gets no route", (podCIDR, address) => {
-  expect(routesWanted([n1, aNode('odd', podCIDR, address)], SELF)).toEqual([]);
+  expect(desiredPodRoutes([n1, aNode('odd', podCIDR, address)], SELF)).toEqual([]);
 });
 
 test("derives the VXLAN MAC, gateway, VNI and device name from addresses and names", () => {

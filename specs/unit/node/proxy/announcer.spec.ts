@@ -1,8 +1,8 @@
 // A node announces the load balancer IPs that are assigned to it, for as long as it is connected to the cluster.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { HELD_SECONDS, MemoryHeldAddresses } from '../../../../actors/node/drivers/network/held-addresses.ts';
+import { ADDRESS_LIFETIME_SECONDS, MemoryHeldAddresses } from '../../../../actors/node/drivers/network/held-addresses.ts';
 import { LIVENESS } from '../../../../actors/node/liveness.ts';
-import { stage } from '../../../support/fake-host.ts';
+import { agentFixture } from '../../../support/fake-host.ts';
 
 const { awayMs, backMs, heartbeatMs, packetsLookMs, addressAttempts } = AGENT_LIMITS;
 
@@ -15,28 +15,28 @@ const balancer = (name: string, announcedBy: string | undefined, ...ips: string[
     status: { loadBalancer: { announcedBy, ingress: ips.map((ip) => ({ ip })) } },
   }) as never;
 
-async function scene() {
-  const all = stage();
+async function setup() {
+  const fixture = agentFixture();
   const addressesHeld = new MemoryHeldAddresses();
   const start = async () => {
-    const agent = await all.start({ addressesHeld });
-    await all.clock.until(agent.ready);
+    const agent = await fixture.start({ addressesHeld });
+    await fixture.clock.until(agent.ready);
     return agent;
   };
-  all.host.show(balancer('one', 'n1', '192.0.2.7', 'no address'));
-  all.host.show(balancer('two', 'n2', '192.0.2.8'));
-  return { ...all, addressesHeld, start };
+  fixture.host.setServiceObject(balancer('one', 'n1', '192.0.2.7', 'no address'));
+  fixture.host.setServiceObject(balancer('two', 'n2', '192.0.2.8'));
+  return { ...fixture, addressesHeld, start };
 }
 
 test("announces only its assigned IPs, and follows reassignments", async () => {
-  const { clock, host, addressesHeld, start } = await scene();
+  const { clock, host, addressesHeld, start } = await setup();
   const agent = await start();
   await clock.advance(backMs);
   expect(addressesHeld.held).toEqual(['192.0.2.7']);
-  host.show(balancer('two', 'n1', '192.0.2.8'));
+  host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
   await clock.advance(10);
   expect(addressesHeld.held).toEqual(['192.0.2.7', '192.0.2.8']);
-  host.show(balancer('one', 'n3', '192.0.2.7'));
+  host.setServiceObject(balancer('one', 'n3', '192.0.2.7'));
   await clock.advance(10);
   expect(addressesHeld.held).toEqual(['192.0.2.8']);
   await agent.stop({ leavePods: true });
@@ -44,7 +44,7 @@ test("announces only its assigned IPs, and follows reassignments", async () => {
 });
 
 test("restores an address that another program removed", async () => {
-  const { clock, addressesHeld, start } = await scene();
+  const { clock, addressesHeld, start } = await setup();
   const agent = await start();
   await clock.advance(backMs);
   addressesHeld.held = [];
@@ -55,14 +55,14 @@ test("restores an address that another program removed", async () => {
 });
 
 test("a crashed agent's addresses expire before failover, but outlast a restart", () => {
-  const heldMs = HELD_SECONDS * 1_000;
+  const heldMs = ADDRESS_LIFETIME_SECONDS * 1_000;
   expect(heldMs).toBeLessThan(LIVENESS.silentMs - heartbeatMs);
   expect(heldMs).toBeGreaterThan(2 * packetsLookMs + backMs);
 });
 
 test("releases its addresses during a long partition, and restores those still assigned to it afterwards", async () => {
-  const { clock, host, addressesHeld, start, cut, mend } = await scene();
-  host.show(balancer('two', 'n1', '192.0.2.8'));
+  const { clock, host, addressesHeld, start, disconnect: cut, reconnect: mend } = await setup();
+  host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
   const agent = await start();
   await clock.advance(backMs);
   cut('agent-1');
@@ -73,7 +73,7 @@ test("releases its addresses during a long partition, and restores those still a
   cut('agent-1');
   await clock.advance(awayMs);
   expect(addressesHeld.held).toEqual([]);
-  host.show(balancer('one', 'n2', '192.0.2.7'));
+  host.setServiceObject(balancer('one', 'n2', '192.0.2.7'));
   const keep = jest.spyOn(addressesHeld, 'keep');
   mend('agent-1');
   await clock.advance(20_000);
@@ -83,11 +83,11 @@ test("releases its addresses during a long partition, and restores those still a
 });
 
 test("a restarted agent keeps its addresses until it has synced the assignments", async () => {
-  const { clock, host, addressesHeld, start } = await scene();
+  const { clock, host, addressesHeld, start } = await setup();
   const first = await start();
   await clock.advance(10_000);
   await first.stop({ leavePods: true });
-  host.show(balancer('one', 'n2', '192.0.2.7'));
+  host.setServiceObject(balancer('one', 'n2', '192.0.2.7'));
   const keep = jest.spyOn(addressesHeld, 'keep');
   const second = await start();
   await clock.advance(backMs - 500);
@@ -98,27 +98,27 @@ test("a restarted agent keeps its addresses until it has synced the assignments"
 });
 
 describe("when the machine cannot add an address", () => {
-  async function troubled() {
-    const all = await scene();
-    const { clock, host, addressesHeld } = all;
+  async function setupFailing() {
+    const fixture = await setup();
+    const { clock, host, addressesHeld } = fixture;
     const condition = () => {
       const { conditions } = host.descriptions.at(-1).status;
       return conditions.find(({ type }: { type: string }) => type === 'LoadBalancersUnavailable');
     };
-    const agent = await all.start();
+    const agent = await fixture.start();
     await clock.advance(backMs);
-    addressesHeld.trouble = 'no link';
+    addressesHeld.failure = 'no link';
     const keep = jest.spyOn(addressesHeld, 'keep');
     const stop = async () => {
       await agent.stop({ leavePods: true });
       expect(clock.armed).toBe(0);
     };
-    return { ...all, condition, keep, stop };
+    return { ...fixture, condition, keep, stop };
   }
 
   test("records a Service Event and a node condition after a few attempts, and clears the condition on success", async () => {
-    const { clock, host, notes, addressesHeld, condition, keep, stop } = await troubled();
-    host.show(balancer('two', 'n1', '192.0.2.8'));
+    const { clock, host, notes, addressesHeld, condition, keep, stop } = await setupFailing();
+    host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
     await clock.advance(10);
     expect([keep.mock.calls.length, condition()]).toEqual([1, undefined]);
     await clock.advance(20_000);
@@ -128,7 +128,7 @@ describe("when the machine cannot add an address", () => {
     expect(notes.filter(({ name }) => name === 'two')).toEqual([
       { name: 'two', reason: 'AddressNotAnnounced', message },
     ]);
-    addressesHeld.trouble = undefined;
+    addressesHeld.failure = undefined;
     await clock.advance(packetsLookMs);
     expect(condition()).toMatchObject({ status: 'False', reason: 'AddressesKept' });
     expect(addressesHeld.held).toEqual(['192.0.2.7', '192.0.2.8']);
@@ -136,16 +136,16 @@ describe("when the machine cannot add an address", () => {
   });
 
   test("releases reassigned addresses immediately, and recovers even with none assigned", async () => {
-    const { clock, host, addressesHeld, condition, stop } = await troubled();
-    host.show(balancer('two', 'n1', '192.0.2.8'));
+    const { clock, host, addressesHeld, condition, stop } = await setupFailing();
+    host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
     await clock.advance(60_000);
-    host.show(balancer('one', 'n2', '192.0.2.7'));
-    host.show(balancer('two', 'n2', '192.0.2.8'));
+    host.setServiceObject(balancer('one', 'n2', '192.0.2.7'));
+    host.setServiceObject(balancer('two', 'n2', '192.0.2.8'));
     await clock.advance(10);
     expect(addressesHeld.held).toEqual([]);
     await clock.advance(60_000);
     expect(condition()).toMatchObject({ status: 'True', message: 'no link' });
-    addressesHeld.trouble = undefined;
+    addressesHeld.failure = undefined;
     await clock.advance(packetsLookMs);
     expect([condition().status, addressesHeld.held]).toEqual(['False', []]);
     await stop();

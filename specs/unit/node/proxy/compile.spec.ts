@@ -1,6 +1,6 @@
 // Compiles a Service and its EndpointSlices into port routes: which endpoints get traffic, and which problems are
 // reported.
-import { routesOf } from '../../../../actors/node/agent/network/proxy/compile.ts';
+import { compileServiceRoutes } from '../../../../actors/node/agent/network/proxy/compile.ts';
 import { RouteTable } from '../../../../actors/node/agent/network/proxy/route-table.ts';
 import type { EndpointSlice } from '../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../schemas/service/kind.ts';
@@ -23,7 +23,7 @@ function service(
   };
 }
 
-interface End {
+interface EndpointSpec {
   ip: string;
   node?: string;
   ready?: boolean;
@@ -35,7 +35,7 @@ interface End {
 }
 
 function slice(
-  ends: End[],
+  endpoints: EndpointSpec[],
   ports: EndpointSlice['ports'] = [{ name: '', port: 8080, protocol: 'TCP' }],
 ): EndpointSlice {
   return {
@@ -43,7 +43,7 @@ function slice(
     kind: 'EndpointSlice',
     metadata: { name: 'web-1', namespace: 'default' },
     addressType: 'IPv4',
-    endpoints: ends.map(({ ip, node = 'n1', zone, forNode, ...conditions }) => ({
+    endpoints: endpoints.map(({ ip, node = 'n1', zone, forNode, ...conditions }) => ({
       addresses: [ip],
       nodeName: node,
       conditions,
@@ -56,13 +56,13 @@ function slice(
   };
 }
 
-const ips = (spec: Spec, ends: End[], zone?: string) => {
-  const [route] = routesOf(service(spec), [slice(ends)], 'n1', zone).routes;
+const ips = (spec: Spec, endpoints: EndpointSpec[], zone?: string) => {
+  const [route] = compileServiceRoutes(service(spec), [slice(endpoints)], 'n1', zone).routes;
   return { targets: route!.targets.map(({ ip }) => ip), local: route!.local.map(({ ip }) => ip) };
 };
 
 test("routes a Service port to the ready endpoints of all its slices, without duplicates", () => {
-  const { routes, problems } = routesOf(
+  const { routes, problems } = compileServiceRoutes(
     service(),
     [slice([{ ip: '10.244.1.3', node: 'n2' }, { ip: '10.244.1.2' }]), slice([{ ip: '10.244.1.2' }])],
     'n1',
@@ -102,7 +102,7 @@ test("matches ports by name and protocol, with a different port number per slice
       { name: 'dns', port: 53 },
     ],
   );
-  const { routes } = routesOf(service(spec), [first, second], 'n1');
+  const { routes } = compileServiceRoutes(service(spec), [first, second], 'n1');
   const found = routes.map(({ id, targets }) => [id, targets.map(({ ip, port }) => `${ip}:${port}`)]);
   expect(found).toEqual([
     ['default/web/tcp/80', ['10.244.1.2:8080', '10.244.1.3:9090']],
@@ -110,15 +110,15 @@ test("matches ports by name and protocol, with a different port number per slice
   ]);
 });
 
-test.each<[string, End[], string[]]>([
+test.each<[string, EndpointSpec[], string[]]>([
   ['ready', [{ ip: '10.244.1.2' }, { ip: '10.244.1.3', ready: false }], ['10.244.1.2']],
   [
-    'on its way out, while others are ready',
+    'terminating, while others are ready',
     [{ ip: '10.244.1.2' }, { ip: '10.244.1.3', ready: false, serving: true, terminating: true }],
     ['10.244.1.2'],
   ],
   [
-    'on its way out, when nobody is ready',
+    'terminating, when none is ready',
     [
       { ip: '10.244.1.2', ready: false, serving: false, terminating: true },
       { ip: '10.244.1.3', ready: false, serving: true, terminating: true },
@@ -126,36 +126,36 @@ test.each<[string, End[], string[]]>([
     ['10.244.1.3'],
   ],
   [
-    'called ready whatever it is, and on its way out, while others stay',
+    'published as ready but terminating, while others are not',
     [{ ip: '10.244.1.2' }, { ip: '10.244.1.3', ready: true, serving: true, terminating: true }],
     ['10.244.1.2'],
   ],
   [
-    'called ready whatever it is, when all are on their way out',
+    'published as ready, when all are terminating',
     [{ ip: '10.244.1.3', ready: true, serving: false, terminating: true }],
     ['10.244.1.3'],
   ],
-  ['not ready and staying', [{ ip: '10.244.1.2', ready: false, serving: true }], []],
-  ['at no address', [{ ip: 'rubbish' }, { ip: '10.244.1.2; flush ruleset' }, { ip: '::1' }], []],
-])("selects endpoints: %s", (_what, ends, targets) => {
-  expect(ips({}, ends).targets).toEqual(targets);
+  ['not ready and not terminating', [{ ip: '10.244.1.2', ready: false, serving: true }], []],
+  ['invalid addresses', [{ ip: 'rubbish' }, { ip: '10.244.1.2; flush ruleset' }, { ip: '::1' }], []],
+])("selects endpoints: %s", (_what, endpoints, targets) => {
+  expect(ips({}, endpoints).targets).toEqual(targets);
 });
 
 test("a Local policy falls back to terminating local pods independently of other nodes", () => {
-  const ends: End[] = [
+  const endpoints: EndpointSpec[] = [
     { ip: '10.244.1.2', ready: false, serving: true, terminating: true },
     { ip: '10.244.2.2', node: 'n2' },
   ];
-  expect(ips({ internalTrafficPolicy: 'Local' }, ends)).toEqual({
+  expect(ips({ internalTrafficPolicy: 'Local' }, endpoints)).toEqual({
     targets: ['10.244.2.2'],
     local: ['10.244.1.2'],
   });
-  expect(ips({ internalTrafficPolicy: 'Cluster' }, ends)).toEqual({ targets: ['10.244.2.2'], local: [] });
+  expect(ips({ internalTrafficPolicy: 'Cluster' }, endpoints)).toEqual({ targets: ['10.244.2.2'], local: [] });
 });
 
-test.each<[string, End[], string | undefined, string[]]>([
+test.each<[string, EndpointSpec[], string | undefined, string[]]>([
   [
-    'those of its zone',
+    'endpoints in its zone',
     [
       { ip: '10.244.1.2', zone: 'east' },
       { ip: '10.244.2.2', zone: 'west' },
@@ -164,7 +164,7 @@ test.each<[string, End[], string | undefined, string[]]>([
     ['10.244.1.2'],
   ],
   [
-    'its own before those of its zone',
+    'its own endpoints over those in its zone',
     [
       { ip: '10.244.1.2', zone: 'east', forNode: 'n1' },
       { ip: '10.244.2.2', zone: 'east', forNode: 'n2' },
@@ -173,7 +173,7 @@ test.each<[string, End[], string | undefined, string[]]>([
     ['10.244.1.2'],
   ],
   [
-    'those of its zone, having none of its own',
+    'endpoints in its zone if it has none itself',
     [
       { ip: '10.244.2.2', zone: 'east', forNode: 'n2' },
       { ip: '10.244.3.2', zone: 'west', forNode: 'n3' },
@@ -182,7 +182,7 @@ test.each<[string, End[], string | undefined, string[]]>([
     ['10.244.2.2'],
   ],
   [
-    'nobody, when those of its zone are not ready',
+    'no endpoint if those in its zone are not ready',
     [
       { ip: '10.244.1.2', zone: 'east', ready: false },
       { ip: '10.244.2.2', zone: 'west' },
@@ -191,13 +191,13 @@ test.each<[string, End[], string | undefined, string[]]>([
     ['10.244.2.2'],
   ],
   [
-    'nobody, when one is for everybody',
+    'no endpoint if one has no hints',
     [{ ip: '10.244.1.2', zone: 'east' }, { ip: '10.244.2.2' }],
     'east',
     ['10.244.1.2', '10.244.2.2'],
   ],
   [
-    'nobody, before it knows its zone',
+    'no endpoint before it knows its zone',
     [
       { ip: '10.244.1.2', zone: 'east' },
       { ip: '10.244.2.2', zone: 'west' },
@@ -205,8 +205,8 @@ test.each<[string, End[], string | undefined, string[]]>([
     undefined,
     ['10.244.1.2', '10.244.2.2'],
   ],
-])("with topology hints, a node prefers %s", (_what, ends, zone, targets) => {
-  expect(ips({}, ends, zone).targets).toEqual(targets);
+])("with topology hints, a node prefers %s", (_what, endpoints, zone, targets) => {
+  expect(ips({}, endpoints, zone).targets).toEqual(targets);
 });
 
 test("compiles external IPs, load balancer IPs, source ranges, affinity and node ports", () => {
@@ -221,7 +221,7 @@ test("compiles external IPs, load balancer IPs, source ranges, affinity and node
   };
   const ingress = [{ ip: '198.51.100.8' }, { ip: '198.51.100.9', ipMode: 'Proxy' }, { hostname: 'x' }];
   const status = { loadBalancer: { ingress } };
-  expect(routesOf(service(spec, { status }), [], 'n1').routes).toMatchObject([
+  expect(compileServiceRoutes(service(spec, { status }), [], 'n1').routes).toMatchObject([
     {
       externalIPs: ['198.51.100.7'],
       balancerIPs: ['198.51.100.8'],
@@ -233,11 +233,11 @@ test("compiles external IPs, load balancer IPs, source ranges, affinity and node
       targets: [],
     },
   ]);
-  expect(routesOf(service({ ...spec, type: 'ClusterIP' }, { status }), [], 'n1').routes[0]).toMatchObject({
+  expect(compileServiceRoutes(service({ ...spec, type: 'ClusterIP' }, { status }), [], 'n1').routes[0]).toMatchObject({
     balancerIPs: [],
     isRestricted: false,
   });
-  expect(routesOf(service({ ...spec, type: 'ClusterIP' }), [], 'n1').routes[0]).not.toHaveProperty(
+  expect(compileServiceRoutes(service({ ...spec, type: 'ClusterIP' }), [], 'n1').routes[0]).not.toHaveProperty(
     'nodePort',
   );
 });
@@ -245,10 +245,10 @@ test("compiles external IPs, load balancer IPs, source ranges, affinity and node
 test.each<[string, Spec, object?]>([
   ['headless', { clusterIP: 'None' }],
   ['ExternalName', { type: 'ExternalName', externalName: 'x.example' }],
-  ['with a proxy of its own', {}, { labels: { 'service.kubernetes.io/service-proxy-name': 'other' } }],
-  ['with a name that is none', {}, { name: 'web { }' }],
+  ['handled by another proxy', {}, { labels: { 'service.kubernetes.io/service-proxy-name': 'other' } }],
+  ['invalidly named', {}, { name: 'web { }' }],
 ])('a Service that is %s has no routes', (_what, spec, more = {}) => {
-  expect(routesOf(service(spec, more), [slice([{ ip: '10.244.1.2' }])], 'n1')).toEqual({
+  expect(compileServiceRoutes(service(spec, more), [slice([{ ip: '10.244.1.2' }])], 'n1')).toEqual({
     routes: [],
     problems: [],
   });
@@ -261,13 +261,13 @@ test("reports an SCTP port as unsupported", () => {
       { name: 'b', port: 81, protocol: 'SCTP' },
     ],
   };
-  const { routes, problems } = routesOf(service(spec), [], 'n1');
+  const { routes, problems } = compileServiceRoutes(service(spec), [], 'n1');
   expect(routes.map(({ id }) => id)).toEqual(['default/web/tcp/80']);
   expect(problems).toEqual(['spec.ports: port 81/SCTP is not routed to any pod: not supported']);
 });
 
 describe("route table", () => {
-  const compiled = (name: string, spec: Spec = {}) => routesOf(service(spec, { name }), [], 'n1');
+  const compiled = (name: string, spec: Spec = {}) => compileServiceRoutes(service(spec, { name }), [], 'n1');
 
   test("reports whether a Service's routes changed, and reuses unchanged routes", () => {
     const table = new RouteTable();
@@ -313,7 +313,7 @@ describe("route table", () => {
     const status = { loadBalancer: { ingress } };
     const other: Spec = { type: 'LoadBalancer', clusterIP: '10.96.0.67', ports };
     table.set('attic/evil', compiled('evil', evil));
-    table.set('attic/other', routesOf(service(other, { name: 'other', status }), [], 'n1'));
+    table.set('attic/other', compileServiceRoutes(service(other, { name: 'other', status }), [], 'n1'));
     table.set('default/web', compiled('web'));
     const at = (id: string) => table.routes().get(`default/${id}`)!;
     expect(at('web/tcp/80').clusterIP).toBe('10.96.0.20');
@@ -336,7 +336,7 @@ describe("route table", () => {
     table.set('default/a', compiled('a', { clusterIP: '10.96.0.21', externalIPs, ports }));
     const status = { loadBalancer: { ingress: [{ ip: '198.51.100.8' }] } };
     const spec: Spec = { type: 'LoadBalancer', externalIPs };
-    table.set('default/web', routesOf(service(spec, { status }), [], 'n1'));
+    table.set('default/web', compileServiceRoutes(service(spec, { status }), [], 'n1'));
     const routes = table.routes();
     expect(routes.get('default/web/tcp/80')).toMatchObject({ balancerIPs: externalIPs, externalIPs: [] });
     expect(routes.get('default/a/tcp/80')!.externalIPs).toEqual([]);

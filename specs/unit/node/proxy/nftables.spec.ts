@@ -1,10 +1,10 @@
 // The generated nftables input: a change to one of 1,000 Services touches only that Service. Also covers stale UDP
 // flows.
-import { changeText } from '../../../../actors/node/drivers/network/nftables/change.ts';
-import { contentOf, emptyContent } from '../../../../actors/node/drivers/network/nftables/content.ts';
+import { nftChangeScript } from '../../../../actors/node/drivers/network/nftables/change.ts';
+import { buildTableContent, emptyContent } from '../../../../actors/node/drivers/network/nftables/content.ts';
 import {
-  mayLeaveFlows,
-  placesOf,
+  mayLeaveStaleFlows,
+  udpFrontendsOf,
   staleFlows,
 } from '../../../../actors/node/drivers/network/nftables/flows.ts';
 import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
@@ -12,7 +12,7 @@ import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 
-const PLACE = { podNetwork: '10.244.0.0/16', own: '10.244.1.0/24' };
+const NETWORK = { podNetwork: '10.244.0.0/16', own: '10.244.1.0/24' };
 
 function route(index: number, more: Partial<PortRoute> = {}): PortRoute {
   const targets = Array.from({ length: 10 }, (_, pod) => ({
@@ -29,19 +29,19 @@ test.each([
   ['dnat ip to 10.244.2.71:80', {}],
   ['goto ep/default/s7/tcp/80/10.244.2.71/80', { affinitySeconds: 60 }],
 ])("routes a packet with a fallback rule when the map is empty: %s", (end, more) => {
-  const lines = changeText('t', emptyContent(), contentOf(routesById([route(7, more)]), PLACE)).split('\n');
-  const leading = lines.filter((line) => line.startsWith('add rule ip t svc/'));
-  expect(leading.at(-2)).toMatch(/ v?map \{ /);
-  expect(leading.at(-1)).toContain(` ${end} `);
+  const lines = nftChangeScript('t', emptyContent(), buildTableContent(routesById([route(7, more)]), NETWORK)).split('\n');
+  const routingRules = lines.filter((line) => line.startsWith('add rule ip t svc/'));
+  expect(routingRules.at(-2)).toMatch(/ v?map \{ /);
+  expect(routingRules.at(-1)).toContain(` ${end} `);
 });
 
 describe('one change among 1,000 Services of 10 endpoints', () => {
   const thousand = Array.from({ length: 1_000 }, (_, index) => route(index));
-  const before = contentOf(routesById(thousand), PLACE);
+  const before = buildTableContent(routesById(thousand), NETWORK);
   const change = (index: number, after: PortRoute | undefined) => {
     const routes = [...thousand];
     routes.splice(index, 1, ...(after ? [after] : []));
-    return changeText('t', before, contentOf(routesById(routes), PLACE))
+    return nftChangeScript('t', before, buildTableContent(routesById(routes), NETWORK))
       .split('\n')
       .filter(Boolean);
   };
@@ -77,9 +77,9 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
 
   test("changing the affinity timeout replaces the sets, which cannot be modified", () => {
     const targets = [{ ip: '10.244.1.9', port: 80, isLocal: true }];
-    const stay = (affinitySeconds: number) =>
-      contentOf(routesById([route(1, { targets, affinitySeconds })]), PLACE);
-    const lines = changeText('t', stay(10), stay(20)).split('\n');
+    const withAffinity = (affinitySeconds: number) =>
+      buildTableContent(routesById([route(1, { targets, affinitySeconds })]), NETWORK);
+    const lines = nftChangeScript('t', withAffinity(10), withAffinity(20)).split('\n');
     expect(lines[0]).toBe(
       'add set ip t stay/default/s1/tcp/80/10.244.1.9/80/20 { type ipv4_addr; flags dynamic,timeout; timeout 20s; size 65535; }',
     );
@@ -87,7 +87,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
   });
 
   test("splits a large change into statements of bounded length", () => {
-    const lines = changeText('t', emptyContent(), before).split('\n');
+    const lines = nftChangeScript('t', emptyContent(), before).split('\n');
     const elements = lines.filter((line) => line.startsWith('add element ip t service-ips'));
     expect(elements).toHaveLength(4);
   });
@@ -95,7 +95,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
 
 test("adds hairpin entries for pods in the node's CIDR, even if they are not marked local", () => {
   const targets = ['10.244.1.9', '10.244.3.9'].map((ip) => ({ ip, port: 80, isLocal: false }));
-  const { elements } = contentOf(routesById([route(1, { targets })]), PLACE);
+  const { elements } = buildTableContent(routesById([route(1, { targets })]), NETWORK);
   expect([...elements.hairpin.keys()]).toEqual(['10.244.1.9 . 10.244.1.9']);
 });
 
@@ -105,10 +105,10 @@ describe("stale UDP flows", () => {
   const replied = (line: string) => line.replace('[UNREPLIED] ', '');
   const targets = [{ ip: '10.244.1.2', port: 53, isLocal: true }];
   const udp = route(1, { protocol: 'udp', targets, nodePort: 30_053 });
-  const answerers = (line: string, before: readonly PortRoute[], now: readonly PortRoute[]) => {
+  const staleBackends = (line: string, before: readonly PortRoute[], now: readonly PortRoute[]) => {
     const change = {
-      before: placesOf(routesById(before)),
-      now: placesOf(routesById(now)),
+      before: udpFrontendsOf(routesById(before)),
+      now: udpFrontendsOf(routesById(now)),
       node: ['192.0.2.1'],
     };
     return staleFlows(`${line}\n`, change).map(({ answerer }) => answerer);
@@ -118,7 +118,7 @@ describe("stale UDP flows", () => {
     ['to a target', flow('10.96.0.2', 80, '10.244.1.2', 53), []],
     ['to a pod that is gone', flow('10.96.0.2', 80, '10.244.1.9', 53), ['10.244.1.9']],
     ['to a port that is gone', flow('10.96.0.2', 80, '10.244.1.2', 54), ['10.244.1.2']],
-    ['to nobody, from before the Service', flow('10.96.0.2', 80, '10.96.0.2', 80), ['10.96.0.2']],
+    ['without NAT, from before the Service', flow('10.96.0.2', 80, '10.96.0.2', 80), ['10.96.0.2']],
     ['by a node port to a pod that is gone', flow('192.0.2.1', 30_053, '10.244.1.9', 53), ['10.244.1.9']],
     [
       'to a node port, from before the Service',
@@ -126,14 +126,14 @@ describe("stale UDP flows", () => {
       ['192.0.2.1'],
     ],
     [
-      'through this machine to another’s node port, which answers',
+      'forwarded to a node port of another node',
       replied(flow('192.0.2.7', 30_053, '192.0.2.7', 30_053)),
       [],
     ],
-    ['of somebody else', flow('10.96.0.3', 80, '10.244.1.9', 53), []],
-    ['rubbish', 'conntrack v1.4.7 (conntrack-tools): 1 flow entries have been shown.', []],
+    ['to an unrelated address', flow('10.96.0.3', 80, '10.244.1.9', 53), []],
+    ['that cannot be parsed', 'conntrack v1.4.7 (conntrack-tools): 1 flow entries have been shown.', []],
   ])("checks a flow %s", (_what, line, expected) => {
-    expect(answerers(line, [], [udp, route(2)])).toEqual(expected);
+    expect(staleBackends(line, [], [udp, route(2)])).toEqual(expected);
   });
 
   test.each([
@@ -143,7 +143,7 @@ describe("stale UDP flows", () => {
     ['to another that has not changed', flow('10.96.0.4', 80, '10.244.1.9', 53), []],
   ])("checks a flow %s after the Service is deleted", (_what, line, expected) => {
     const other = route(3, { protocol: 'udp' });
-    expect(answerers(line, [udp, other], [other])).toEqual(expected);
+    expect(staleBackends(line, [udp, other], [other])).toEqual(expected);
   });
 
   test.each([
@@ -154,19 +154,19 @@ describe("stale UDP flows", () => {
     "checks a flow %s to a remote pod through a node port with a Local policy",
     (_what, from, expected) => {
       const all = [...targets, { ip: '10.244.3.2', port: 53, isLocal: false }];
-      const staying = { ...udp, targets: all, isOutsideLocal: true };
+      const localOnly = { ...udp, targets: all, isOutsideLocal: true };
       const line = flow('192.0.2.7', 30_053, '10.244.3.2', 53, from);
-      expect(answerers(line, [{ ...staying, isOutsideLocal: false }], [staying])).toEqual(expected);
+      expect(staleBackends(line, [{ ...localOnly, isOutsideLocal: false }], [localOnly])).toEqual(expected);
     },
   );
 
   test("scans flows only when a UDP route has changed or been removed", () => {
-    const before = placesOf(routesById([udp, route(2)]));
-    const may = (...now: PortRoute[]) => mayLeaveFlows(before, placesOf(routesById(now)));
-    expect(mayLeaveFlows(new Map(), before)).toBe(true);
-    expect(may(udp, { ...route(2) })).toBe(false);
-    expect(may({ ...udp }, route(2))).toBe(true);
-    expect(may(route(2))).toBe(true);
+    const before = udpFrontendsOf(routesById([udp, route(2)]));
+    const needsScan = (...now: PortRoute[]) => mayLeaveStaleFlows(before, udpFrontendsOf(routesById(now)));
+    expect(mayLeaveStaleFlows(new Map(), before)).toBe(true);
+    expect(needsScan(udp, { ...route(2) })).toBe(false);
+    expect(needsScan({ ...udp }, route(2))).toBe(true);
+    expect(needsScan(route(2))).toBe(true);
   });
 });
 
@@ -179,7 +179,7 @@ test("the in-memory rules expire session affinity after the timeout since the la
     addresses,
     podNetwork: '10.244.0.0/16',
   });
-  await rules.keep(PLACE.own, routesById([route(0, { affinitySeconds: 10 })]));
+  await rules.keep(NETWORK.own, routesById([route(0, { affinitySeconds: 10 })]));
   const packet = { from: '10.244.1.4', to: '10.96.0.1', port: 80, protocol: 'tcp' } as const;
   const target = () => (rules.verdict(packet) as { target: { ip: string } }).target.ip;
   const seen = new Set<string>();

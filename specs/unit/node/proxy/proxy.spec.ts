@@ -7,8 +7,8 @@ import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { stage } from '../../../support/fake-host.ts';
-import { ServiceScene, sliceOf } from '../../../support/service-scene.ts';
+import { agentFixture } from '../../../support/fake-host.ts';
+import { FakeServiceView, sliceOf } from '../../../support/service-scene.ts';
 
 const OWN = '10.244.1.0/24';
 const PORTS = [{ name: '', port: 8080, protocol: 'TCP' }];
@@ -26,36 +26,36 @@ const newRules = (clock: ManualClock) =>
 const targetsIn = (rules: MemoryPacketRules) =>
   Object.fromEntries([...rules.routes].map(([id, { targets }]) => [id, targets.map(({ ip }) => ip)]));
 
-function scene() {
+function setup() {
   const clock = new ManualClock();
-  const services = new ServiceScene();
+  const services = new FakeServiceView();
   const rules = newRules(clock);
   const keep = jest.spyOn(rules, 'keep');
-  const said: string[] = [];
-  const troubles: (string | undefined)[] = [];
-  const ending = new AbortController();
+  const events: string[] = [];
+  const errors: (string | undefined)[] = [];
+  const controller = new AbortController();
   const proxy = new ServiceProxy({
     scope: {
       node: 'n1',
       services: services.view,
       clock,
       trace: silentTrace,
-      note: ({ kind, name }, { reason, message }) => said.push(`${kind} ${name}: ${reason}: ${message}`),
+      note: ({ kind, name }, { reason, message }) => events.push(`${kind} ${name}: ${reason}: ${message}`),
       limits: AGENT_LIMITS,
-      signal: ending.signal,
+      signal: controller.signal,
     },
     rules,
-    onTrouble: (trouble) => troubles.push(trouble),
+    onFailure: (trouble) => errors.push(trouble),
   });
   const stop = () => {
     proxy.stop();
-    ending.abort();
+    controller.abort();
   };
-  return { clock, services, rules, keep, said, troubles, proxy, stop };
+  return { clock, services, rules, keep, events, errors, proxy, stop };
 }
 
 test("batches simultaneous changes into one write, and skips changes that affect no rule", async () => {
-  const { clock, services, rules, keep, proxy, stop } = scene();
+  const { clock, services, rules, keep, proxy, stop } = setup();
   services.service('web', WEB);
   services.slice(sliceOf('web', ['10.244.1.2'], { ports: PORTS }));
   proxy.open(OWN);
@@ -84,13 +84,13 @@ test("batches simultaneous changes into one write, and skips changes that affect
 });
 
 test("`settled` waits for the write in flight and for changes made since", async () => {
-  const { clock, services, rules, keep, proxy, stop } = scene();
+  const { clock, services, rules, keep, proxy, stop } = setup();
   services.service('web', WEB);
-  let end = () => {};
+  let finishWrite = () => {};
   keep.mockImplementationOnce(
     () =>
       new Promise((resolve) => {
-        end = () => resolve([]);
+        finishWrite = () => resolve([]);
       }),
   );
   proxy.open(OWN);
@@ -100,7 +100,7 @@ test("`settled` waits for the write in flight and for changes made since", async
   await clock.advance(100);
   expect(settled).not.toHaveBeenCalled();
   services.service('other', { ...WEB, clusterIP: '10.96.0.8' });
-  end();
+  finishWrite();
   await clock.advance(packetsSoonMs);
   expect(settled).toHaveBeenCalledTimes(1);
   expect([...rules.routes.keys()]).toEqual(['default/other/tcp/80', 'default/web/tcp/80']);
@@ -108,42 +108,42 @@ test("`settled` waits for the write in flight and for changes made since", async
 });
 
 test("routes to the new zone's pods when the node's zone changes", async () => {
-  const { clock, services, rules, keep, proxy, stop } = scene();
+  const { clock, services, rules, keep, proxy, stop } = setup();
   services.service('web', WEB);
   const inZone = (ip: string, name: string) => ({ addresses: [ip], hints: { forZones: [{ name }] } });
   const endpoints = [inZone('10.244.1.2', 'east'), inZone('10.244.2.2', 'west')];
   services.slice(sliceOf('web', endpoints, { ports: PORTS }));
-  proxy.place('east');
+  proxy.setZone('east');
   proxy.open(OWN);
   await clock.advance(0);
   expect(targetsIn(rules)).toEqual({ 'default/web/tcp/80': ['10.244.1.2'] });
-  proxy.place('west');
+  proxy.setZone('west');
   await clock.advance(packetsSoonMs);
   expect(targetsIn(rules)).toEqual({ 'default/web/tcp/80': ['10.244.2.2'] });
-  proxy.place('west');
+  proxy.setZone('west');
   await clock.advance(packetsSoonMs);
   expect(keep).toHaveBeenCalledTimes(2);
   stop();
 });
 
 test("leaves a previous agent's rules in place until the Services are synced", async () => {
-  const { clock, services, keep, proxy, stop } = scene();
-  let tell = () => {};
+  const { clock, services, keep, proxy, stop } = setup();
+  let markSynced = () => {};
   services.view.known = () =>
     new Promise((resolve) => {
-      tell = resolve;
+      markSynced = resolve;
     });
   proxy.open(OWN);
   await clock.advance(60_000);
   expect(keep).not.toHaveBeenCalled();
-  tell();
+  markSynced();
   await clock.advance(0);
   expect(keep).toHaveBeenCalledTimes(1);
   stop();
 });
 
 test("retries rejected rules with back-off, and records one Event", async () => {
-  const { clock, services, rules, keep, said, troubles, proxy, stop } = scene();
+  const { clock, services, rules, keep, events, errors, proxy, stop } = setup();
   services.service('web', WEB);
   keep.mockRejectedValue(new Error('no nftables here'));
   proxy.open(OWN);
@@ -153,19 +153,19 @@ test("retries rejected rules with back-off, and records one Event", async () => 
   const attempts = keep.mock.calls.length;
   expect(attempts).toBeGreaterThan(5);
   expect(attempts).toBeLessThan(15);
-  expect(troubles).toEqual(['no nftables here']);
-  expect(said).toEqual(['Node n1: ServiceRulesFailed: Cannot proxy Services: no nftables here']);
+  expect(errors).toEqual(['no nftables here']);
+  expect(events).toEqual(['Node n1: ServiceRulesFailed: Cannot proxy Services: no nftables here']);
   expect(settled).not.toHaveBeenCalled();
   keep.mockRestore();
   await clock.advance(10_000);
-  expect(troubles).toEqual(['no nftables here', undefined]);
+  expect(errors).toEqual(['no nftables here', undefined]);
   expect(settled).toHaveBeenCalledTimes(1);
   expect([...rules.routes.keys()]).toEqual(['default/web/tcp/80']);
   stop();
 });
 
 test("restores rules that another program removed within one check interval", async () => {
-  const { clock, services, rules, said, proxy, stop } = scene();
+  const { clock, services, rules, events, proxy, stop } = setup();
   services.service('web', WEB);
   proxy.open(OWN);
   await clock.advance(0);
@@ -173,50 +173,50 @@ test("restores rules that another program removed within one check interval", as
   await clock.advance(packetsLookMs);
   expect([...rules.routes.keys()]).toEqual(['default/web/tcp/80']);
   const message = 'Restoring pod and Service network rules that another program changed';
-  expect(said).toEqual([`Node n1: ServiceRulesRestored: ${message}`]);
+  expect(events).toEqual([`Node n1: ServiceRulesRestored: ${message}`]);
   await clock.advance(10 * packetsLookMs);
-  expect(said).toHaveLength(1);
+  expect(events).toHaveLength(1);
   stop();
 });
 
 test("records one Event on a Service with an unsupported port", async () => {
-  const { clock, services, said, proxy, stop } = scene();
+  const { clock, services, events, proxy, stop } = setup();
   const ports = [{ port: 9, protocol: 'SCTP' }];
   services.service('web', { ...WEB, ports });
   proxy.open(OWN);
   await clock.advance(0);
   services.slice(sliceOf('web', ['10.244.1.2'], { ports: PORTS }));
   await clock.advance(1_000);
-  expect(said).toEqual([
+  expect(events).toEqual([
     'Service web: PortNotLed: spec.ports: port 9/SCTP is not routed to any pod: not supported',
   ]);
   stop();
 });
 
 test("an agent routes from its cached Services during a partition, and reports rule failures as a condition", async () => {
-  const all = stage();
-  const { clock, host } = all;
+  const fixture = agentFixture();
+  const { clock, host } = fixture;
   const rules = newRules(clock);
   const metadata = { name: 'web', namespace: 'default' };
-  host.show({ apiVersion: 'v1', kind: 'Service', metadata, spec: WEB } as KubeObject);
-  host.show(sliceOf('web', ['10.244.1.2'], { ports: PORTS }));
-  const first = await all.start({ packets: rules });
+  host.setServiceObject({ apiVersion: 'v1', kind: 'Service', metadata, spec: WEB } as KubeObject);
+  host.setServiceObject(sliceOf('web', ['10.244.1.2'], { ports: PORTS }));
+  const first = await fixture.start({ packets: rules });
   await clock.until(first.ready);
   await clock.advance(5_000);
   expect(targetsIn(rules)).toEqual({ 'default/web/tcp/80': ['10.244.1.2'] });
   await first.stop({ leavePods: true });
   rules.flush();
-  all.cut('agent-2');
-  const second = await all.start({ packets: rules });
+  fixture.disconnect('agent-2');
+  const second = await fixture.start({ packets: rules });
   await clock.advance(1_000);
   expect(targetsIn(rules)).toEqual({ 'default/web/tcp/80': ['10.244.1.2'] });
-  all.mend('agent-2');
+  fixture.reconnect('agent-2');
   await clock.until(second.ready);
   const condition = () =>
     host.descriptions.at(-1).status.conditions.find((one: any) => one.type === 'ServicesUnavailable');
   expect(condition()).toBeUndefined();
   const keep = jest.spyOn(rules, 'keep').mockRejectedValue(new Error('no'));
-  host.show(sliceOf('web', ['10.244.1.3'], { ports: PORTS }));
+  host.setServiceObject(sliceOf('web', ['10.244.1.3'], { ports: PORTS }));
   await clock.advance(1_000);
   expect(condition()).toMatchObject({ status: 'True', reason: 'RulesRefused', message: 'no' });
   keep.mockRestore();
@@ -227,46 +227,46 @@ test("an agent routes from its cached Services during a partition, and reports r
 });
 
 test("an agent that starts during a partition still prefers pods in its zone", async () => {
-  const all = stage();
-  const { clock, host } = all;
+  const fixture = agentFixture();
+  const { clock, host } = fixture;
   const rules = newRules(clock);
-  const near = () => targetsIn(rules)['default/web/tcp/80'];
-  const place = (zone?: string) => {
+  const routedTargets = () => targetsIn(rules)['default/web/tcp/80'];
+  const setZone = (zone?: string) => {
     const labels = zone && { 'topology.kubernetes.io/zone': zone };
     host.nodeList = [{ metadata: { name: 'n1', labels }, spec: { podCIDR: OWN }, status: {} }];
   };
   const inZone = (ip: string, name: string) => ({ addresses: [ip], hints: { forZones: [{ name }] } });
   const metadata = { name: 'web', namespace: 'default' };
-  host.show({ apiVersion: 'v1', kind: 'Service', metadata, spec: WEB } as KubeObject);
-  host.show(sliceOf('web', [inZone('10.244.1.2', 'east'), inZone('10.244.2.2', 'west')], { ports: PORTS }));
+  host.setServiceObject({ apiVersion: 'v1', kind: 'Service', metadata, spec: WEB } as KubeObject);
+  host.setServiceObject(sliceOf('web', [inZone('10.244.1.2', 'east'), inZone('10.244.2.2', 'west')], { ports: PORTS }));
   /** Runs one agent on the previous agent's files. */
   const startAndStop = async (expected: readonly string[]) => {
-    const agent = await all.start({ packets: rules, routes: new MemoryPodRoutes() });
+    const agent = await fixture.start({ packets: rules, routes: new MemoryPodRoutes() });
     await clock.advance(10_000);
-    expect(near()).toEqual(expected);
+    expect(routedTargets()).toEqual(expected);
     await agent.stop({ leavePods: true });
     rules.flush();
   };
-  place('east');
+  setZone('east');
   await startAndStop(['10.244.1.2']);
-  all.cut('agent-2');
+  fixture.disconnect('agent-2');
   await startAndStop(['10.244.1.2']);
-  place();
+  setZone();
   await startAndStop(['10.244.1.2', '10.244.2.2']);
-  all.cut('agent-4');
+  fixture.disconnect('agent-4');
   await startAndStop(['10.244.1.2', '10.244.2.2']);
 });
 
 test("an agent that is stopped during network setup leaves no timers running", async () => {
-  const all = stage();
-  let isMade = () => {};
-  const making = new Promise<void>((resolve) => {
-    isMade = resolve;
+  const fixture = agentFixture();
+  let finishSetup = () => {};
+  const networkSetup = new Promise<void>((resolve) => {
+    finishSetup = resolve;
   });
-  const agent = await all.start({ routes: new MemoryPodRoutes(), onPodCIDR: () => making });
-  await all.clock.advance(1_000);
+  const agent = await fixture.start({ routes: new MemoryPodRoutes(), onPodCIDR: () => networkSetup });
+  await fixture.clock.advance(1_000);
   await agent.stop({ leavePods: true });
-  isMade();
-  await all.clock.advance(1_000);
-  expect(all.clock.armed).toBe(0);
+  finishSetup();
+  await fixture.clock.advance(1_000);
+  expect(fixture.clock.armed).toBe(0);
 });

@@ -37,13 +37,13 @@ async function run(runtime: SimulatedRuntime, name: string, image = 'nginx') {
 }
 
 async function collect(runtime: SimulatedRuntime, during: () => Promise<void>): Promise<RuntimeEvent[]> {
-  const ended = new AbortController();
+  const controller = new AbortController();
   const events: RuntimeEvent[] = [];
   const reading = (async () => {
-    for await (const event of runtime.events(ended.signal)) events.push(event);
+    for await (const event of runtime.events(controller.signal)) events.push(event);
   })();
   await during();
-  ended.abort();
+  controller.abort();
   await reading;
   return events;
 }
@@ -67,13 +67,13 @@ test.each([
 
 test("allocates pod IPs round-robin until the range is exhausted", () => {
   const addresses = new PodAddresses('192.168.7.8/29');
-  const all = [1, 2, 3, 4, 5].map(() => addresses.take());
+  const all = [1, 2, 3, 4, 5].map(() => addresses.allocate());
   expect(all).toEqual(['192.168.7.10', '192.168.7.11', '192.168.7.12', '192.168.7.13', '192.168.7.14']);
-  expect(addresses.take()).toBeUndefined();
-  addresses.give('192.168.6.11');
-  addresses.give('192.168.7.12');
-  addresses.give('192.168.7.10');
-  expect([addresses.take(), addresses.take(), addresses.take()]).toEqual([
+  expect(addresses.allocate()).toBeUndefined();
+  addresses.release('192.168.6.11');
+  addresses.release('192.168.7.12');
+  addresses.release('192.168.7.10');
+  expect([addresses.allocate(), addresses.allocate(), addresses.allocate()]).toEqual([
     '192.168.7.10',
     '192.168.7.12',
     undefined,

@@ -3,10 +3,10 @@
 import { Stepper } from '../../../../actors/kernel/activation/step.ts';
 import {
   type BudgetContext,
-  expectedOf,
+  expectedPodCount,
   stillDisrupted,
-  sumsOf,
-  verdictOn,
+  budgetTotals,
+  decideEviction,
 } from '../../../../actors/pod/disruption/budget.ts';
 import { budgetMachine } from '../../../../actors/pod/disruption/machine.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
@@ -55,7 +55,7 @@ test.each([
 ] as [object, number, number, number, number][])(
   "%j with %i healthy and %i unhealthy pods: desiredHealthy %i, disruptionsAllowed %i",
   (spec, healthy, unhealthy, desiredHealthy, disruptionsAllowed) => {
-    expect(sumsOf(context(spec, healthy, unhealthy))).toEqual({
+    expect(budgetTotals(context(spec, healthy, unhealthy))).toEqual({
       expectedPods: healthy + unhealthy,
       currentHealthy: healthy,
       desiredHealthy,
@@ -72,21 +72,21 @@ test("percentages and maxUnavailable use the controllers' replica counts", () =>
     { name: 'c', controller: controller('two', 2) },
   ];
   for (const spec of [{ maxUnavailable: 1 }, { maxUnavailable: '10%' }, { minAvailable: '10%' }]) {
-    expect(expectedOf(spec, pods)).toEqual({ expected: 6, fault: '' });
+    expect(expectedPodCount(spec, pods)).toEqual({ expected: 6, fault: '' });
     for (const bare of [{ name: 'd' }, { name: 'd', controller: controller('three') }]) {
       const fault = 'found no controllers for pod "d"';
-      expect(expectedOf(spec, [...pods, bare])).toEqual({ expected: 0, fault });
+      expect(expectedPodCount(spec, [...pods, bare])).toEqual({ expected: 0, fault });
     }
   }
-  expect(expectedOf({ minAvailable: 1 }, [...pods, { name: 'd' }])).toEqual({ expected: 4, fault: '' });
+  expect(expectedPodCount({ minAvailable: 1 }, [...pods, { name: 'd' }])).toEqual({ expected: 4, fault: '' });
 });
 
 test("a pod with a granted eviction is not counted as healthy, and a repeated request is granted again", () => {
   const granted = context({ minAvailable: 2 }, 3, 0, { p0: { uid: 'uid-p0', at: 1 } });
-  expect(sumsOf(granted)).toMatchObject({ currentHealthy: 2, disruptionsAllowed: 0 });
-  expect(verdictOn(claim('p0'), granted)).toEqual({ granted: true, free: true });
-  expect(verdictOn({ ...claim('p0'), uid: 'another' }, granted).granted).toBe(false);
-  expect(verdictOn(claim('p1'), granted)).toEqual({
+  expect(budgetTotals(granted)).toMatchObject({ currentHealthy: 2, disruptionsAllowed: 0 });
+  expect(decideEviction(claim('p0'), granted)).toEqual({ granted: true, free: true });
+  expect(decideEviction({ ...claim('p0'), uid: 'another' }, granted).granted).toBe(false);
+  expect(decideEviction(claim('p1'), granted)).toEqual({
     granted: false,
     free: true,
     cause: 'The disruption budget b needs 2 healthy pods and has 2 currently',
@@ -94,16 +94,16 @@ test("a pod with a granted eviction is not counted as healthy, and a repeated re
 });
 
 test("allows evicting an unready pod if the budget is met or the policy is AlwaysAllow", () => {
-  expect(verdictOn(claim('p2', false), context({ minAvailable: 2 }, 2, 1)).granted).toBe(true);
-  expect(verdictOn(claim('p2', false), context({ minAvailable: 3 }, 2, 1)).granted).toBe(false);
+  expect(decideEviction(claim('p2', false), context({ minAvailable: 2 }, 2, 1)).granted).toBe(true);
+  expect(decideEviction(claim('p2', false), context({ minAvailable: 3 }, 2, 1)).granted).toBe(false);
   const always = { minAvailable: 3, unhealthyPodEvictionPolicy: 'AlwaysAllow' };
-  expect(verdictOn(claim('p2', false), context(always, 2, 1))).toEqual({ granted: true, free: true });
-  expect(verdictOn(claim('p1'), context(always, 2, 1)).granted).toBe(false);
+  expect(decideEviction(claim('p2', false), context(always, 2, 1))).toEqual({ granted: true, free: true });
+  expect(decideEviction(claim('p1'), context(always, 2, 1)).granted).toBe(false);
 });
 
 test("refuses evictions until the budget's current generation has been counted", () => {
   const changed = { ...context({ minAvailable: 0 }, 3), object: budget({ minAvailable: 0 }, 2) };
-  expect(verdictOn(claim('p0'), changed)).toMatchObject({
+  expect(decideEviction(claim('p0'), changed)).toMatchObject({
     granted: false,
     cause: 'The disruption budget b is still being processed by the server.',
     retryAfterSeconds: 10,
@@ -119,8 +119,8 @@ test("a grant expires when the pod is deleted or replaced, or after two minutes"
 describe("budget state machine", () => {
   const stepper = new Stepper(budgetMachine);
   const start = () => {
-    const made = stepper.start({ object: budget({ minAvailable: 2 }), disrupted: {} } as never);
-    return stepper.step(made, { type: 'budget.counted', counted: counted(3), at: 1_000 } as never);
+    const initial = stepper.start({ object: budget({ minAvailable: 2 }), disrupted: {} } as never);
+    return stepper.step(initial, { type: 'budget.counted', counted: counted(3), at: 1_000 } as never);
   };
   const claimed = { type: 'budget.claim', ...claim('p0'), at: 2_000 };
 
@@ -130,13 +130,13 @@ describe("budget state machine", () => {
     expect(stepper.step(granted, claimed as never).changed).toBe(false);
     const other = { ...claimed, ...claim('p1') };
     expect(stepper.step(granted, other as never).changed).toBe(false);
-    const left = {
+    const remaining = {
       ...counted(2),
       present: { p1: 'uid-p1', p2: 'uid-p2' },
       healthy: ['p1', 'p2'],
       revision: 9,
     };
-    const after = stepper.step(granted, { type: 'budget.counted', counted: left, at: 3_000 } as never);
+    const after = stepper.step(granted, { type: 'budget.counted', counted: remaining, at: 3_000 } as never);
     expect([after.context as BudgetContext, after.disarm]).toMatchObject([
       { disrupted: {} },
       ['disruption.expired'],
@@ -166,7 +166,7 @@ describe("budget state machine", () => {
         },
       },
     ]);
-    expect(sumsOf(expired.context as BudgetContext).disruptionsAllowed).toBe(1);
+    expect(budgetTotals(expired.context as BudgetContext).disruptionsAllowed).toBe(1);
   });
 });
 
@@ -186,7 +186,7 @@ test.each([
     /spec.selector.matchExpressions\[0\].operator: Invalid/,
   ],
   [{ unhealthyPodEvictionPolicy: 'Never' }, /spec.unhealthyPodEvictionPolicy: Unsupported value: "Never"/],
-])("rejects the spec %j", (spec, words) => {
+])("rejects the spec %j", (spec, message) => {
   const outcome: any = validate(budget(spec), { strict: true });
-  expect(outcome.left?.message).toMatch(words);
+  expect(outcome.left?.message).toMatch(message);
 });

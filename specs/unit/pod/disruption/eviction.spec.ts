@@ -1,7 +1,7 @@
 // Evictions end to end: the API, the budget and pod actors, and the budget's recount from the view.
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { BeatingWorld, conditionOf } from '../../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../../support/beating-world.ts';
 import { podNamed } from '../../../support/kernel-world.ts';
 
 const budget = (spec: object): KubeObject => ({
@@ -11,15 +11,15 @@ const budget = (spec: object): KubeObject => ({
   spec: { selector: { matchLabels: { app: 'web' } }, ...spec },
 });
 
-async function scene(spec: object | undefined, pods = 3, hosts = 1) {
-  const world = await BeatingWorld.start(2, { hosts });
+async function setup(spec: object | undefined, pods = 3, hosts = 1) {
+  const world = await HeartbeatWorld.start(2, { hosts });
   if (spec) await world.clock.until(world.api.create(budget(spec)));
   for (let index = 0; index < pods; index += 1) {
     const pod = podNamed(`web-${index}`);
     pod.metadata.labels = { app: 'web' };
     await world.clock.until(world.api.create(pod));
   }
-  await world.pass(3);
+  await world.advanceSeconds(3);
   const status = async () => (await world.clock.until(world.api.get('pdb', 'web'))).status as any;
   const evict = (name: string, options = {}) =>
     world.clock.until(
@@ -32,7 +32,7 @@ async function scene(spec: object | undefined, pods = 3, hosts = 1) {
 }
 
 test("evicts pods gracefully up to the budget, and refuses further evictions with 429", async () => {
-  const { world, status, evict } = await scene({ minAvailable: 2 });
+  const { world, status, evict } = await setup({ minAvailable: 2 });
   expect(await status()).toMatchObject({
     expectedPods: 3,
     currentHealthy: 3,
@@ -53,7 +53,7 @@ test("evicts pods gracefully up to the budget, and refuses further evictions wit
       field: '',
     },
   ]);
-  await world.pass(3);
+  await world.advanceSeconds(3);
   expect(await world.exists('web-0')).toBe(false);
   expect(facts).toEqual(expect.arrayContaining(['pods.default.web-0.evicted', 'pods.default.web-0.deleted']));
   expect(await status()).toMatchObject({ expectedPods: 2, disruptionsAllowed: 0 });
@@ -63,17 +63,17 @@ test("evicts pods gracefully up to the budget, and refuses further evictions wit
 test.each([1, 3])(
   "concurrent evictions never share the last allowed disruption (%i hosts)",
   async (hosts) => {
-    const { world, evict, status } = await scene({ minAvailable: 3 }, 4, hosts);
+    const { world, evict, status } = await setup({ minAvailable: 3 }, 4, hosts);
     const outcomes = await Promise.all(['web-0', 'web-1', 'web-2', 'web-3'].map((name) => evict(name)));
     expect(outcomes.filter((outcome) => outcome === 'evicted')).toHaveLength(1);
-    await world.pass(5);
+    await world.advanceSeconds(5);
     expect(await status()).toMatchObject({ expectedPods: 3, desiredHealthy: 3, disruptionsAllowed: 0 });
   },
 );
 
 test("an eviction sets DisruptionTarget and applies its own grace period", async () => {
-  const { world, evict } = await scene(undefined, 1);
-  world.lose('n1', 'n2');
+  const { world, evict } = await setup(undefined, 1);
+  world.partition('n1', 'n2');
   expect(await evict('web-0', { gracePeriodSeconds: 7 })).toBe('evicted');
   const pod = await world.pod('web-0');
   expect(pod.metadata.deletionGracePeriodSeconds).toBe(7);
@@ -85,26 +85,26 @@ test("an eviction sets DisruptionTarget and applies its own grace period", async
 });
 
 test("does not use the budget for missing, replaced or pending pods, or for dry runs", async () => {
-  const { world, evict, status } = await scene({ minAvailable: 3 });
+  const { world, evict, status } = await setup({ minAvailable: 3 });
   expect(hasCode(await evict('nobody'), 'NOT_FOUND')).toBe(true);
   expect(hasCode(await evict('web-0', { preconditions: { uid: 'another' } }), 'CONFLICT')).toBe(true);
   expect(hasCode(await evict('web-0', { dryRun: true }), 'TOO_MANY_REQUESTS')).toBe(true);
   await world.clock.until(world.api.patch('pdb', 'web', { spec: { minAvailable: 1 } }));
-  await world.pass(2);
+  await world.advanceSeconds(2);
   expect(await evict('web-0', { dryRun: true })).toBe('evicted');
-  await world.pass(1);
+  await world.advanceSeconds(1);
   expect(await status()).toMatchObject({ expectedPods: 3, disruptionsAllowed: 2 });
   const waiting = podNamed('waiting', { nodeSelector: { no: 'where' } });
   waiting.metadata.labels = { app: 'web' };
   await world.clock.until(world.api.create(waiting));
   await world.clock.until(world.api.patch('pdb', 'web', { spec: { minAvailable: 9 } }));
-  await world.pass(2);
+  await world.advanceSeconds(2);
   expect(await evict('waiting')).toBe('evicted');
   expect(await world.exists('waiting')).toBe(false);
 });
 
 test("maxUnavailable allows no evictions for pods without a controller", async () => {
-  const { world, evict, status } = await scene({ maxUnavailable: 1 });
+  const { world, evict, status } = await setup({ maxUnavailable: 1 });
   expect(await status()).toMatchObject({
     disruptionsAllowed: 0,
     conditions: [{ status: 'False', reason: 'SyncFailed', message: 'found no controllers for pod "web-0"' }],
@@ -116,42 +116,42 @@ test("maxUnavailable allows no evictions for pods without a controller", async (
 });
 
 test("refuses to evict a pod that two budgets select", async () => {
-  const { world, evict } = await scene({ minAvailable: 1 });
+  const { world, evict } = await setup({ minAvailable: 1 });
   const second = { ...budget({ minAvailable: 1 }), metadata: { name: 'second', namespace: 'default' } };
   await world.clock.until(world.api.create(second));
-  await world.pass(1);
+  await world.advanceSeconds(1);
   expect(((await evict('web-0')) as any).message).toBe(
     'This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.',
   );
 });
 
 test("a budget keeps counting after its host fails", async () => {
-  const { world, status } = await scene({ minAvailable: 2 }, 3, 2);
+  const { world, status } = await setup({ minAvailable: 2 }, 3, 2);
   world.silent.add('h1');
-  world.lose();
-  await world.pass(10);
+  world.partition();
+  await world.advanceSeconds(10);
   await world.clock.until(world.api.delete('pods', 'web-0'));
-  await world.pass(5);
+  await world.advanceSeconds(5);
   expect(await status()).toMatchObject({ expectedPods: 2, currentHealthy: 2, disruptionsAllowed: 0 });
 });
 
 test("rejects an invalid Eviction, and evictions of kinds other than pods", async () => {
-  const { world } = await scene(undefined, 1);
+  const { world } = await setup(undefined, 1);
   const bus = world.network.bus('raw');
-  const ask = async (subject: string, body: object) => {
+  const evictRaw = async (subject: string, body: object) => {
     const data = new TextEncoder().encode(JSON.stringify(body));
-    const answer = await world.clock.until(
+    const reply = await world.clock.until(
       bus.request(`troupe.spec.api.evict.${subject}`, data, { timeoutMs: 5_000 }),
     );
-    return JSON.parse(new TextDecoder().decode(answer.data)).message;
+    return JSON.parse(new TextDecoder().decode(reply.data)).message;
   };
   const eviction = { apiVersion: 'policy/v1', kind: 'Eviction' };
-  expect(await ask('pods.default.web-0', { ...eviction, metadata: { name: 'web-1' } })).toBe(
+  expect(await evictRaw('pods.default.web-0', { ...eviction, metadata: { name: 'web-1' } })).toBe(
     'name in URL does not match name in Eviction object',
   );
-  expect(await ask('pods.default.web-0', { kind: 'Pod' })).toMatch(/must be an Eviction/);
-  expect(await ask('nodes._.n1', eviction)).toBe('nodes do not support evict');
-  expect(await ask('pods.default.web-0', { ...eviction, deleteOptions: { gracePeriodSeconds: -1 } })).toBe(
+  expect(await evictRaw('pods.default.web-0', { kind: 'Pod' })).toMatch(/must be an Eviction/);
+  expect(await evictRaw('nodes._.n1', eviction)).toBe('nodes do not support evict');
+  expect(await evictRaw('pods.default.web-0', { ...eviction, deleteOptions: { gracePeriodSeconds: -1 } })).toBe(
     'deleteOptions.gracePeriodSeconds: Invalid value: -1: must be greater than or equal to 0',
   );
 });

@@ -1,11 +1,11 @@
 // A property test of three hosts that schedule arbitrary pods in any order: no node is overcommitted, and required
 // affinity and spread rules hold in the end.
 import fc from 'fast-check';
-import { Promises } from '../../../../actors/node/agent/resources/promises.ts';
-import { requestsOf } from '../../../../actors/pod/requests.ts';
+import { Reservations } from '../../../../actors/node/agent/resources/promises.ts';
+import { podRequestsOf } from '../../../../actors/pod/requests.ts';
 import { PlacedPods } from '../../../../actors/pod/scheduling/placed-pods.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { HOSTS, PlacingHosts } from '../../../support/placing-hosts.ts';
+import { HOSTS, ConcurrentSchedulers } from '../../../support/placing-hosts.ts';
 import { nodeObject, podObject } from '../../../support/scene.ts';
 
 const GIB = 2 ** 30;
@@ -14,7 +14,7 @@ const ZONE = 'topology.kubernetes.io/zone';
 const NODES = 4;
 const RUNS = Number(process.env.RUNS ?? 60);
 
-const ROOM = {
+const CAPACITY = {
   cpuMillis: 2_000,
   memoryBytes: 4 * GIB,
   pods: 5,
@@ -40,7 +40,7 @@ const RULES = {
 };
 type Rule = keyof typeof RULES;
 
-interface Drawn {
+interface PodParams {
   readonly rule: Rule;
   readonly cpu: number;
   readonly memory: number;
@@ -49,7 +49,7 @@ interface Drawn {
   readonly port: number | undefined;
 }
 
-const drawn: fc.Arbitrary<Drawn> = fc.record({
+const podParams: fc.Arbitrary<PodParams> = fc.record({
   rule: fc.constantFrom<Rule>('none', 'far', 'spread'),
   cpu: fc.integer({ min: 0, max: 12 }),
   memory: fc.integer({ min: 0, max: 3 }),
@@ -58,7 +58,7 @@ const drawn: fc.Arbitrary<Drawn> = fc.record({
   port: fc.option(fc.integer({ min: 80, max: 82 }), { nil: undefined, freq: 3 }),
 });
 
-function podOf({ rule, cpu, memory, storage, gpus, port }: Drawn, index: number): KubeObject {
+function podOf({ rule, cpu, memory, storage, gpus, port }: PodParams, index: number): KubeObject {
   const requests = {
     cpu: `${cpu * 100}m`,
     memory: `${memory}Gi`,
@@ -78,29 +78,29 @@ const moves = fc.array(
   { maxLength: 120 },
 );
 
-const placing = fc.record({ pods: fc.array(drawn, { minLength: 2, maxLength: 12 }), moves });
+const placing = fc.record({ pods: fc.array(podParams, { minLength: 2, maxLength: 12 }), moves });
 
 type Move = { pod: number } | { host: number; shows: number };
 
 /** Plays the moves and then runs to completion, checking node capacity after each move. */
-async function played({ pods, moves: all }: { pods: Drawn[]; moves: Move[] }): Promise<PlacingHosts> {
-  const hosts = new PlacingHosts(nodes, Array(NODES).fill(ROOM), pods.map(podOf));
+async function play({ pods, moves: all }: { pods: PodParams[]; moves: Move[] }): Promise<ConcurrentSchedulers> {
+  const hosts = new ConcurrentSchedulers(nodes, Array(NODES).fill(CAPACITY), pods.map(podOf));
   for (const move of all) {
-    if ('shows' in move) hosts.show(move.host, move.shows);
+    if ('shows' in move) hosts.advanceView(move.host, move.shows);
     else await hosts.step(move.pod % pods.length);
-    expectNoneOversold(hosts);
+    expectNoOvercommit(hosts);
   }
   await hosts.finish();
-  expectNoneOversold(hosts);
+  expectNoOvercommit(hosts);
   return hosts;
 }
 
-const onNode = ({ pods }: PlacingHosts, node: string) =>
+const onNode = ({ pods }: ConcurrentSchedulers, node: string) =>
   pods.filter(({ object }) => (object.spec as { nodeName?: string }).nodeName === node);
 
-function expectNoneOversold(hosts: PlacingHosts): void {
+function expectNoOvercommit(hosts: ConcurrentSchedulers): void {
   for (const { metadata } of nodes) {
-    const all = onNode(hosts, metadata.name).map(({ object }) => requestsOf(object));
+    const all = onNode(hosts, metadata.name).map(({ object }) => podRequestsOf(object));
     const sum = (of: (one: (typeof all)[number]) => number) => all.reduce((total, one) => total + of(one), 0);
     const used = {
       cpuMillis: sum(({ cpuMillis }) => cpuMillis),
@@ -110,13 +110,13 @@ function expectNoneOversold(hosts: PlacingHosts): void {
       gpus: sum(({ extended = {} }) => extended[GPU] ?? 0),
     };
     const ports = all.flatMap(({ hostPorts }) => hostPorts.map(({ port }) => port));
-    const isOversold =
-      used.cpuMillis > ROOM.cpuMillis ||
-      used.memoryBytes > ROOM.memoryBytes ||
-      used.pods > ROOM.pods ||
-      used.storageBytes > ROOM.storageBytes ||
-      used.gpus > ROOM.extended[GPU]!;
-    expect({ node: metadata.name, isOversold: isOversold && used, ports }).toEqual({
+    const isOvercommitted =
+      used.cpuMillis > CAPACITY.cpuMillis ||
+      used.memoryBytes > CAPACITY.memoryBytes ||
+      used.pods > CAPACITY.pods ||
+      used.storageBytes > CAPACITY.storageBytes ||
+      used.gpus > CAPACITY.extended[GPU]!;
+    expect({ node: metadata.name, isOversold: isOvercommitted && used, ports }).toEqual({
       node: metadata.name,
       isOversold: false,
       ports: [...new Set(ports)],
@@ -127,7 +127,7 @@ function expectNoneOversold(hosts: PlacingHosts): void {
 const nodeOf = ({ spec }: KubeObject) => (spec as { nodeName?: string }).nodeName;
 
 /** Returns the final zones of the pods with this rule, in binding order. */
-function settled({ pods, log }: PlacingHosts, rule: Rule) {
+function settled({ pods, log }: ConcurrentSchedulers, rule: Rule) {
   return pods
     .filter(({ object, state }) => state === 'settled' && object.metadata.labels!.app === rule)
     .map(({ key, object }) => {
@@ -142,47 +142,47 @@ function settled({ pods, log }: PlacingHosts, rule: Rule) {
  * Counts the pods that were in the other zone at any time before this binding. A pod that has yielded since may still
  * have been observed there, so it is treated like a deleted pod.
  */
-function elsewhere({ log }: PlacingHosts, zone: string, before: number): number {
-  const there = log.slice(0, before).filter(({ object }) => {
+function countInOtherZone({ log }: ConcurrentSchedulers, zone: string, before: number): number {
+  const inOtherZone = log.slice(0, before).filter(({ object }) => {
     const node = nodeOf(object);
     return object.metadata.labels?.app === 'spread' && node !== undefined && zoneOf(node) !== zone;
   });
-  return new Set(there.map(({ key }) => key)).size;
+  return new Set(inOtherZone.map(({ key }) => key)).size;
 }
 
-function expectFaithful(hosts: PlacingHosts): void {
+function expectRulesHold(hosts: ConcurrentSchedulers): void {
   const far = settled(hosts, 'far').map(({ zone }) => zone);
   const spread = settled(hosts, 'spread');
   const uneven = spread.filter(({ zone, boundAt }, index) => {
-    const here = spread.slice(0, index + 1).filter((other) => other.zone === zone).length;
-    return here - elsewhere(hosts, zone, boundAt) > 1;
+    const inZone = spread.slice(0, index + 1).filter((other) => other.zone === zone).length;
+    return inZone - countInOtherZone(hosts, zone, boundAt) > 1;
   });
   expect({ far, uneven }).toEqual({ far: [...new Set(far)], uneven: [] });
 }
 
-const holds = fc.asyncProperty(placing, async (game) => expectFaithful(await played(game as never)));
+const property = fc.asyncProperty(placing, async (game) => expectRulesHold(await play(game as never)));
 
 test("never overcommits a node, and respects anti-affinity and maxSkew", async () => {
-  await fc.assert(holds, { numRuns: RUNS, seed: 1 });
+  await fc.assert(property, { numRuns: RUNS, seed: 1 });
 }, 60_000);
 
 test("the property fails if pods skip the conflict check after binding", async () => {
   const { get } = PlacedPods.prototype;
   PlacedPods.prototype.get = () => undefined;
   try {
-    expect((await fc.check(holds, { numRuns: 1_000, seed: 1 })).failed).toBe(true);
+    expect((await fc.check(property, { numRuns: 1_000, seed: 1 })).failed).toBe(true);
   } finally {
     PlacedPods.prototype.get = get;
   }
 }, 60_000);
 
 test("the property fails if nodes grant offers without checking capacity", async () => {
-  const promises = Promises.prototype as unknown as { refusal: () => readonly string[] };
-  const { refusal } = promises;
-  promises.refusal = () => [];
+  const reservations = Reservations.prototype as unknown as { refusalReasons: () => readonly string[] };
+  const { refusalReasons } = reservations;
+  reservations.refusalReasons = () => [];
   try {
-    expect((await fc.check(holds, { numRuns: 1_000, seed: 1 })).failed).toBe(true);
+    expect((await fc.check(property, { numRuns: 1_000, seed: 1 })).failed).toBe(true);
   } finally {
-    promises.refusal = refusal;
+    reservations.refusalReasons = refusalReasons;
   }
 }, 60_000);

@@ -1,6 +1,6 @@
 // Pods without spread constraints are spread over nodes and zones by their controller or their Services.
-import { wantedOf } from '../../../../actors/pod/scheduling/wanted.ts';
-import { nodeObject, type PodParts, podObject, SpecScene } from '../../../support/scene.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/wanted.ts';
+import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scene.ts';
 
 const requests = { cpu: '50m', memory: '64Mi' };
 const ownedBy = (kind: string, uid = 'owner') => ({
@@ -8,17 +8,17 @@ const ownedBy = (kind: string, uid = 'owner') => ({
 });
 
 /** By resources alone, n2 is the better node. */
-function uneven(): SpecScene {
-  const scene = new SpecScene(nodeObject('n1'), nodeObject('n2'));
-  scene.bind(podObject('tenant', { requests: { cpu: '300m', memory: '1Gi' } }), 'n1');
-  return scene;
+function uneven(): SchedulingFixture {
+  const fixture = new SchedulingFixture(nodeObject('n1'), nodeObject('n2'));
+  fixture.bind(podObject('tenant', { requests: { cpu: '300m', memory: '1Gi' } }), 'n1');
+  return fixture;
 }
 
-function place(scene: SpecScene, count: number, parts: PodParts): string[] {
+function place(fixture: SchedulingFixture, count: number, parts: PodParts): string[] {
   return Array.from({ length: count }, () => {
-    const pod = podObject(`web-${scene.revision}`, { requests, ...parts });
-    const [best] = scene.ranked(pod);
-    scene.bind(pod, best!);
+    const pod = podObject(`web-${fixture.revision}`, { requests, ...parts });
+    const [best] = fixture.ranked(pod);
+    fixture.bind(pod, best!);
     return best!;
   });
 }
@@ -35,32 +35,32 @@ test('does not spread the pods of a Job, or pods with constraints of their own',
 });
 
 test('spreads the backends of a Service while it exists', () => {
-  const scene = uneven();
+  const fixture = uneven();
   const labels = { app: 'web' };
   const metadata = { name: 'web', namespace: 'default' };
   const service = { apiVersion: 'v1', kind: 'Service', metadata, spec: { selector: labels } };
-  scene.show(service);
-  expect(place(scene, 3, { labels })).toEqual(['n2', 'n1', 'n2']);
-  scene.remove(service);
-  expect(place(scene, 1, { labels })).toEqual(['n2']);
+  fixture.add(service);
+  expect(place(fixture, 3, { labels })).toEqual(['n2', 'n1', 'n2']);
+  fixture.remove(service);
+  expect(place(fixture, 1, { labels })).toEqual(['n2']);
 });
 
 test('counts replicas that are being offered, but not terminating ones or those of other owners', () => {
-  const scene = uneven();
+  const fixture = uneven();
   const { metadata } = ownedBy('ReplicaSet');
-  const ending = { ...metadata, deletionTimestamp: '2026-01-01T00:00:00Z' };
-  scene.bind(podObject('ending', { requests, metadata: ending }), 'n2');
-  scene.bind(podObject('other', { requests, ...ownedBy('ReplicaSet', 'other') }), 'n2');
+  const terminating = { ...metadata, deletionTimestamp: '2026-01-01T00:00:00Z' };
+  fixture.bind(podObject('ending', { requests, metadata: terminating }), 'n2');
+  fixture.bind(podObject('other', { requests, ...ownedBy('ReplicaSet', 'other') }), 'n2');
   const [first, second] = ['first', 'second'].map((name) => podObject(name, { requests, metadata }));
-  expect(scene.ranked(second!)[0]).toBe('n2');
-  scene.table.expect({ namespace: 'default', name: 'first' }, wantedOf(first!), 'n2', scene.revision + 1);
-  expect(scene.ranked(second!)[0]).toBe('n1');
+  expect(fixture.ranked(second!)[0]).toBe('n2');
+  fixture.table.assume({ namespace: 'default', name: 'first' }, podInfoOf(first!), 'n2', fixture.revision + 1);
+  expect(fixture.ranked(second!)[0]).toBe('n1');
 });
 
 test('spreads over zones', () => {
   const nodes = ['a1', 'a2', 'a3', 'a4', 'a5', 'b1', 'c1'].map((name) =>
     nodeObject(name, { labels: { 'topology.kubernetes.io/zone': name[0]! } }),
   );
-  const placed = place(new SpecScene(...nodes), 3, ownedBy('ReplicaSet'));
+  const placed = place(new SchedulingFixture(...nodes), 3, ownedBy('ReplicaSet'));
   expect(placed.map((name) => name[0]).sort()).toEqual(['a', 'b', 'c']);
 });

@@ -1,7 +1,7 @@
 // Required and preferred node affinity, by labels and by name.
-import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
 
-const scene = new SpecScene(
+const fixture = new SchedulingFixture(
   nodeObject('a', { labels: { zone: 'east', size: '10' } }),
   nodeObject('b', { labels: { zone: 'west', size: '3' } }),
   nodeObject('c', { labels: { size: 'large' } }),
@@ -18,18 +18,18 @@ const label = (key: string, operator: string, ...values: string[]) => ({
 
 test.each([
   ['In', label('zone', 'In', 'east', 'north'), ['a']],
-  ['NotIn, which a node without the label meets', label('zone', 'NotIn', 'east'), ['b', 'c']],
+  ['NotIn, which matches a node without the label', label('zone', 'NotIn', 'east'), ['b', 'c']],
   ['Exists', label('zone', 'Exists'), ['a', 'b']],
   ['DoesNotExist', label('zone', 'DoesNotExist'), ['c']],
-  ['Gt, which no text meets', label('size', 'Gt', '5'), ['a']],
+  ['Gt, which never matches a non-numeric value', label('size', 'Gt', '5'), ['a']],
   ['Lt', label('size', 'Lt', '5'), ['b']],
   ['a name', { matchFields: [{ key: 'metadata.name', operator: 'In', values: ['c'] }] }, ['c']],
-  ['not a name', { matchFields: [{ key: 'metadata.name', operator: 'NotIn', values: ['c'] }] }, ['a', 'b']],
-  ['nothing, which no node meets', {}, []],
+  ['an excluded name', { matchFields: [{ key: 'metadata.name', operator: 'NotIn', values: ['c'] }] }, ['a', 'b']],
+  ['an empty term, which matches no node', {}, []],
 ])("required node affinity with %s", (_what, term, names) => {
   const pod = podObject('web', { spec: required(term) });
-  expect(scene.ranked(pod).sort()).toEqual(names);
-  for (const reasons of Object.values(scene.refused(pod))) {
+  expect(fixture.ranked(pod).sort()).toEqual(names);
+  for (const reasons of Object.values(fixture.refused(pod))) {
     expect(reasons).toEqual(["node(s) didn't match Pod's node affinity/selector"]);
   }
 });
@@ -42,10 +42,10 @@ test("terms are ORed, expressions in a term are ANDed, and nodeSelector must mat
     ],
   };
   expect(
-    scene.ranked(podObject('web', { spec: required(both, label('zone', 'In', 'east')) })).sort(),
+    fixture.ranked(podObject('web', { spec: required(both, label('zone', 'In', 'east')) })).sort(),
   ).toEqual(['a', 'b']);
   const spec = { ...required(label('zone', 'Exists')), nodeSelector: { size: '3' } };
-  expect(scene.ranked(podObject('web', { spec }))).toEqual(['b']);
+  expect(fixture.ranked(podObject('web', { spec }))).toEqual(['b']);
 });
 
 test("ranks nodes by the weights of preferred terms", () => {
@@ -64,5 +64,5 @@ test("ranks nodes by the weights of preferred terms", () => {
     [1, label('zone', 'Exists')],
     [50, label('size', 'In', 'large')],
   );
-  expect(scene.ranked(podObject('web', { spec }))).toEqual(['c', 'a', 'b']);
+  expect(fixture.ranked(podObject('web', { spec }))).toEqual(['c', 'a', 'b']);
 });

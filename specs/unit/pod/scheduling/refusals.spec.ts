@@ -1,29 +1,29 @@
-import { answered, explain, type Refusal, wontTake } from '../../../../actors/pod/scheduling/refusals.ts';
+import { refusalFromReply, unschedulableMessage, type Refusal, unresolvable } from '../../../../actors/pod/scheduling/refusals.ts';
 
 const refused = new Map<string, Refusal>([
   ['a', { reasons: ['Insufficient cpu', 'Insufficient memory'], isFull: true }],
-  ['b', wontTake('node(s) were unschedulable')],
-  ['c', answered(['Insufficient cpu'])],
+  ['b', unresolvable('node(s) were unschedulable')],
+  ['c', refusalFromReply(['Insufficient cpu'])],
 ]);
 const REASONS =
   '0/3 nodes are available: 1 Insufficient memory, 1 node(s) were unschedulable, 2 Insufficient cpu.';
 
 test("counts reasons over all nodes, and explains why preemption would not help", () => {
-  expect(explain(refused, {})).toBe(
+  expect(unschedulableMessage(refused, {})).toBe(
     `${REASONS} preemption: 0/3 nodes are available: 1 Preemption is not helpful for scheduling, ` +
       '2 No preemption victims found for incoming pod.',
   );
-  expect(explain(new Map([['a', wontTake('node(s) did not answer')]]), {})).toBe(
+  expect(unschedulableMessage(new Map([['a', unresolvable('node(s) did not answer')]]), {})).toBe(
     '0/1 nodes are available: 1 node(s) did not answer. ' +
       'preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling.',
   );
-  expect(explain(new Map(), {})).toBe('no nodes available to schedule pods');
+  expect(unschedulableMessage(new Map(), {})).toBe('no nodes available to schedule pods');
 });
 
 test("omits the preemption part for a nominated pod, and reports preemptionPolicy Never", () => {
-  expect(explain(refused, { nominated: 'a' })).toBe(REASONS);
+  expect(unschedulableMessage(refused, { nominated: 'a' })).toBe(REASONS);
   const words = 'not eligible due to preemptionPolicy=Never.';
-  expect(explain(refused, { words })).toBe(`${REASONS} preemption: ${words}`);
+  expect(unschedulableMessage(refused, { words })).toBe(`${REASONS} preemption: ${words}`);
 });
 
 test.each([
@@ -34,6 +34,6 @@ test.each([
   ['node(s) did not answer', false],
   ['the node is leaving', false],
 ])("a node's refusal \"%s\" can be resolved by preemption: %s", (reason, isFull) => {
-  expect(answered([reason])).toEqual({ reasons: [reason], isFull });
-  expect(answered([reason, 'the node is leaving']).isFull).toBe(false);
+  expect(refusalFromReply([reason])).toEqual({ reasons: [reason], isFull });
+  expect(refusalFromReply([reason, 'the node is leaving']).isFull).toBe(false);
 });

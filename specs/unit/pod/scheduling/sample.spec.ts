@@ -1,34 +1,34 @@
 // In a large cluster, a pod without preferences scores only a sample of the nodes that fit.
-import { choose } from '../../../../actors/pod/scheduling/choose.ts';
-import { wantedOf } from '../../../../actors/pod/scheduling/wanted.ts';
-import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
+import { rankNodes } from '../../../../actors/pod/scheduling/choose.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/wanted.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
 
 const NAMES = Array.from({ length: 600 }, (_, index) => `n${index}`);
-const scene = () => new SpecScene(...NAMES.map((name) => nodeObject(name)));
+const largeCluster = () => new SchedulingFixture(...NAMES.map((name) => nodeObject(name)));
 
 test('every node is filtered, about 100 are scored, and pods still spread over all of them', () => {
-  const large = scene();
+  const large = largeCluster();
   const used = new Set<string>();
   for (let index = 0; index < 500; index += 1) {
     const pod = podObject(`p${index}`);
-    const { ranked, fitting } = choose(wantedOf(pod), large.table, 5);
+    const { ranked, fitting } = rankNodes(podInfoOf(pod), large.table, 5);
     expect(fitting).toHaveLength(600);
     large.bind(pod, ranked[0]!.node.name);
     used.add(ranked[0]!.node.name);
   }
   expect(used.size).toBe(500);
   // 100 empty nodes are left, of which a sample holds about a sixth.
-  const { ranked } = choose(wantedOf(podObject('last')), large.table, 99);
+  const { ranked } = rankNodes(podInfoOf(podObject('last')), large.table, 99);
   expect(ranked.filter(({ node }) => !used.has(node.name)).length).toBeLessThan(40);
 });
 
 test('a preferred node is always found', () => {
-  const large = scene();
+  const large = largeCluster();
   for (const name of NAMES.slice(0, 20)) {
     const preference = { matchFields: [{ key: 'metadata.name', operator: 'In', values: [name] }] };
     const nodeAffinity = { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 1, preference }] };
     const pod = podObject(name);
-    const wanted = wantedOf({ ...pod, spec: { ...pod.spec, affinity: { nodeAffinity } } });
-    expect(choose(wanted, large.table, 5).ranked[0]!.node.name).toBe(name);
+    const podInfo = podInfoOf({ ...pod, spec: { ...pod.spec, affinity: { nodeAffinity } } });
+    expect(rankNodes(podInfo, large.table, 5).ranked[0]!.node.name).toBe(name);
   }
 });

@@ -1,10 +1,10 @@
 // Topology spread constraints: maxSkew, which nodes and pods are counted, and scoring.
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
 
 const ZONE = 'zone';
-const UNEVEN = "node(s) didn't match pod topology spread constraints";
-const NOWHERE = `${UNEVEN} (missing required label)`;
+const SKEW_REASON = "node(s) didn't match pod topology spread constraints";
+const MISSING_LABEL_REASON = `${SKEW_REASON} (missing required label)`;
 
 const nodes = () => [
   nodeObject('a1', { labels: { [ZONE]: 'a' } }),
@@ -27,53 +27,53 @@ function spread(name: string, constraint: object = {}, more: object = {}, labels
 }
 
 /** A cluster with these numbers of pods in the zones a, b and c. */
-function populated(a: number, b: number, c: number): SpecScene {
-  const scene = new SpecScene(...nodes());
+function populated(a: number, b: number, c: number): SchedulingFixture {
+  const fixture = new SchedulingFixture(...nodes());
   const put = (node: string, count: number) => {
     for (let n = 0; n < count; n += 1)
-      scene.bind(podObject(`${node}-${n}`, { labels: { app: 'web' } }), node);
+      fixture.bind(podObject(`${node}-${n}`, { labels: { app: 'web' } }), node);
   };
   put('a1', a);
   put('b1', b);
   put('c1', c);
-  return scene;
+  return fixture;
 }
 
 test.each([
-  ['all are equal', [1, 1, 1], {}, 'a1 a2 b1 c1'],
-  ['one is behind', [1, 1, 0], {}, 'c1'],
-  ['one is ahead', [2, 1, 1], {}, 'b1 c1'],
-  ['two may differ', [2, 1, 0], { maxSkew: 2 }, 'b1 c1'],
-  ['too few places', [1, 1, 1], { minDomains: 4 }, ''],
-  ['enough places', [1, 1, 1], { minDomains: 3 }, 'a1 a2 b1 c1'],
+  ['equal zones', [1, 1, 1], {}, 'a1 a2 b1 c1'],
+  ['one zone has fewer pods', [1, 1, 0], {}, 'c1'],
+  ['one zone has more pods', [2, 1, 1], {}, 'b1 c1'],
+  ['a maxSkew of 2', [2, 1, 0], { maxSkew: 2 }, 'b1 c1'],
+  ['fewer zones than minDomains', [1, 1, 1], { minDomains: 4 }, ''],
+  ['as many zones as minDomains', [1, 1, 1], { minDomains: 3 }, 'a1 a2 b1 c1'],
   [
-    'a pod that is not among those counted adds nothing',
+    'the selector does not match the pod itself',
     [1, 0, 0],
     { labelSelector: { matchLabels: { app: 'db' } } },
     'a1 a2 b1 c1',
   ],
 ])("feasible nodes under maxSkew: %s", (_what, [a, b, c], constraint, names) => {
-  const scene = populated(a!, b!, c!);
+  const fixture = populated(a!, b!, c!);
   const pod = spread('p', constraint);
-  expect(scene.ranked(pod).sort().join(' ')).toBe(names);
-  expect(scene.choose(pod).refused.get('x')).toEqual({ reasons: [NOWHERE], isFull: false });
+  expect(fixture.ranked(pod).sort().join(' ')).toBe(names);
+  expect(fixture.choose(pod).refused.get('x')).toEqual({ reasons: [MISSING_LABEL_REASON], isFull: false });
   const rest = ['a1', 'a2', 'b1', 'c1'].filter((name) => !names.split(' ').includes(name));
   for (const name of rest) {
-    expect(scene.choose(pod).refused.get(name)).toEqual({ reasons: [UNEVEN], isFull: true });
+    expect(fixture.choose(pod).refused.get(name)).toEqual({ reasons: [SKEW_REASON], isFull: true });
   }
 });
 
 test("does not count terminating pods or pods in other namespaces", () => {
-  const scene = populated(0, 0, 0);
-  const leaving = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
-  scene.bind(podObject('leaving', { labels: { app: 'web' }, ...leaving }), 'a1');
-  scene.bind(podObject('theirs', { labels: { app: 'web' }, namespace: 'other' }), 'b1');
-  expect(scene.ranked(spread('p'))).toHaveLength(4);
+  const fixture = populated(0, 0, 0);
+  const terminating = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
+  fixture.bind(podObject('leaving', { labels: { app: 'web' }, ...terminating }), 'a1');
+  fixture.bind(podObject('theirs', { labels: { app: 'web' }, namespace: 'other' }), 'b1');
+  expect(fixture.ranked(spread('p'))).toHaveLength(4);
 });
 
 test("counts only nodes that match the pod's node affinity, unless nodeAffinityPolicy is Ignore", () => {
-  const scene = populated(1, 1, 0);
-  const away = {
+  const fixture = populated(1, 1, 0);
+  const notZoneC = {
     affinity: {
       nodeAffinity: {
         requiredDuringSchedulingIgnoredDuringExecution: {
@@ -82,51 +82,51 @@ test("counts only nodes that match the pod's node affinity, unless nodeAffinityP
       },
     },
   };
-  expect(scene.ranked(spread('p', {}, away)).sort()).toEqual(['a1', 'a2', 'b1']);
-  expect(scene.ranked(spread('p', { nodeAffinityPolicy: 'Ignore' }, away))).toEqual([]);
+  expect(fixture.ranked(spread('p', {}, notZoneC)).sort()).toEqual(['a1', 'a2', 'b1']);
+  expect(fixture.ranked(spread('p', { nodeAffinityPolicy: 'Ignore' }, notZoneC))).toEqual([]);
 });
 
 test("counts nodes with untolerated taints, unless nodeTaintsPolicy is Honor", () => {
-  const scene = populated(1, 1, 0);
-  scene.show(
+  const fixture = populated(1, 1, 0);
+  fixture.add(
     nodeObject('c1', { labels: { [ZONE]: 'c' }, spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }),
   );
-  expect(scene.ranked(spread('p'))).toEqual([]);
-  expect(scene.ranked(spread('p', { nodeTaintsPolicy: 'Honor' })).sort()).toEqual(['a1', 'a2', 'b1']);
+  expect(fixture.ranked(spread('p'))).toEqual([]);
+  expect(fixture.ranked(spread('p', { nodeTaintsPolicy: 'Honor' })).sort()).toEqual(['a1', 'a2', 'b1']);
 });
 
 test("matchLabelKeys counts only pods with the same label values", () => {
-  const scene = populated(0, 0, 0);
-  scene.bind(podObject('old', { labels: { app: 'web', version: '1' } }), 'a1');
+  const fixture = populated(0, 0, 0);
+  fixture.bind(podObject('old', { labels: { app: 'web', version: '1' } }), 'a1');
   const pod = spread('p', { matchLabelKeys: ['version'] }, {}, { version: '2' });
-  expect(scene.ranked(pod)).toHaveLength(4);
+  expect(fixture.ranked(pod)).toHaveLength(4);
 });
 
 test("two constraints must both be satisfied", () => {
-  const scene = populated(1, 1, 0);
+  const fixture = populated(1, 1, 0);
   const hosts = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'DoNotSchedule' };
   const zones = { maxSkew: 2, topologyKey: ZONE, whenUnsatisfiable: 'DoNotSchedule' };
   const labelSelector = { matchLabels: { app: 'web' } };
   const topologySpreadConstraints = [hosts, zones].map((one) => ({ ...one, labelSelector }));
   const pod = podObject('p', { labels: { app: 'web' }, spec: { topologySpreadConstraints } });
-  expect(scene.ranked(pod).sort()).toEqual(['a2', 'c1']);
+  expect(fixture.ranked(pod).sort()).toEqual(['a2', 'c1']);
 });
 
 test("ScheduleAnyway ranks the emptiest zone first and rejects no node", () => {
-  const scene = populated(3, 1, 0);
+  const fixture = populated(3, 1, 0);
   const pod = spread('p', { whenUnsatisfiable: 'ScheduleAnyway' });
-  const [first, second] = scene.ranked(pod);
+  const [first, second] = fixture.ranked(pod);
   expect([first, second]).toEqual(['c1', 'b1']);
-  expect(scene.refused(pod)).toEqual({});
+  expect(fixture.refused(pod)).toEqual({});
 });
 
 test("100 pods scheduled in sequence never exceed maxSkew", () => {
-  const scene = populated(0, 0, 0);
+  const fixture = populated(0, 0, 0);
   for (let n = 0; n < 100; n += 1) {
     const pod = spread(`p${n}`);
-    scene.bind(pod, scene.ranked(pod)[0]!);
+    fixture.bind(pod, fixture.ranked(pod)[0]!);
     const counts = ['a', 'b', 'c'].map(
-      (zone) => [...scene.table.placed.all()].filter(({ node }) => node.startsWith(zone)).length,
+      (zone) => [...fixture.table.placed.all()].filter(({ node }) => node.startsWith(zone)).length,
     );
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1);
   }

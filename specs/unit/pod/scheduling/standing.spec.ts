@@ -1,6 +1,6 @@
-import { standingOf } from '../../../../actors/pod/bound-first.ts';
+import { verifyBinding } from '../../../../actors/pod/bound-first.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
-import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
 
 const clock = systemClock();
 const PODS = 200;
@@ -10,7 +10,7 @@ const PODS = 200;
  * conflicts.
  */
 function bound() {
-  const scene = new SpecScene(nodeObject('n0'), nodeObject('n1'));
+  const fixture = new SchedulingFixture(nodeObject('n0'), nodeObject('n1'));
   const labels = { app: 'web' };
   const constraint = {
     maxSkew: 1,
@@ -23,11 +23,11 @@ function bound() {
     const [name, nodeName] = [`p${index}`, `n${index % 2}`];
     const object = podObject(name, { labels, spec: { nodeName, topologySpreadConstraints: [constraint] } });
     const order = (attempts: number) => {
-      scene.deliver(`pods.default.${name}`, object, 'bound', scene.revision + 1, {
+      fixture.deliver(`pods.default.${name}`, object, 'bound', fixture.revision + 1, {
         scheduledAt: 7,
         attempts,
       });
-      return scene.revision;
+      return fixture.revision;
     };
     const self = { plural: 'pods', namespace: 'default', name };
     const scope = {
@@ -36,7 +36,7 @@ function bound() {
       object,
       fence: order(0),
       cluster: 'spec',
-      view: scene.view,
+      view: fixture.view,
       world,
     };
     return { scope: scope as never, nodeName, order };
@@ -45,22 +45,22 @@ function bound() {
 
 test("checks one binding per event loop turn, so that other work runs in between", async () => {
   const pods = bound();
-  let heard = 0;
-  let isOn = true;
-  const hear = () => {
-    heard += 1;
-    if (isOn) setImmediate(hear);
+  let turns = 0;
+  let isRunning = true;
+  const countTurn = () => {
+    turns += 1;
+    if (isRunning) setImmediate(countTurn);
   };
-  setImmediate(hear);
-  const all = await Promise.all(pods.map(({ scope, nodeName }) => standingOf(scope, nodeName, '7/0')));
-  isOn = false;
+  setImmediate(countTurn);
+  const all = await Promise.all(pods.map(({ scope, nodeName }) => verifyBinding(scope, nodeName, '7/0')));
+  isRunning = false;
   expect(new Set(all.map(({ verdict }) => verdict))).toEqual(new Set(['stays']));
-  expect(heard).toBeGreaterThanOrEqual(PODS);
+  expect(turns).toBeGreaterThanOrEqual(PODS);
 });
 
 test("skips the check for a run request that a later one has superseded", async () => {
   const { scope, nodeName, order } = bound()[0]!;
   order(1);
-  expect(await standingOf(scope, nodeName, '7/0')).toEqual({ verdict: 'overtaken' });
-  expect(await standingOf(scope, nodeName, '7/1')).toEqual({ verdict: 'stays' });
+  expect(await verifyBinding(scope, nodeName, '7/0')).toEqual({ verdict: 'overtaken' });
+  expect(await verifyBinding(scope, nodeName, '7/1')).toEqual({ verdict: 'stays' });
 });

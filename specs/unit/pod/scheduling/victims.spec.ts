@@ -1,36 +1,36 @@
 // Preemption victim selection: as few pods as possible, with the lowest priority, on the node where it costs least.
 import fc from 'fast-check';
-import { planOf } from '../../../../actors/pod/preemption.ts';
+import { planPreemption } from '../../../../actors/pod/preemption.ts';
 import { victimsOn } from '../../../../actors/pod/scheduling/victims.ts';
-import { wantedOf } from '../../../../actors/pod/scheduling/wanted.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/wanted.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { nodeObject, type PodParts, podObject, SpecScene } from '../../../support/scene.ts';
+import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scene.ts';
 
 const ranked = (name: string, priority: number, cpu: string, more: PodParts = {}): KubeObject =>
   podObject(name, { ...more, requests: { cpu }, spec: { priority, ...more.spec } });
 
 const startedAt = (hour: number) => ({ status: { startTime: `2026-01-01T0${hour}:00:00Z` } });
 
-function plan(scene: SpecScene, pod: KubeObject) {
-  const wanted = wantedOf(pod);
-  const { refused } = scene.choose(pod);
-  const { nominated, victims, words } = planOf(
-    wanted,
+function plan(fixture: SchedulingFixture, pod: KubeObject) {
+  const podInfo = podInfoOf(pod);
+  const { refused } = fixture.choose(pod);
+  const { nominated, victims, words } = planPreemption(
+    podInfo,
     { priority: 0, preemptionPolicy: 'PreemptLowerPriority', ...pod.spec },
     refused,
-    scene.table,
-    scene.view,
+    fixture.table,
+    fixture.view,
   );
   return { nominated, victims: victims?.map(({ uid }) => uid.slice(4)), words };
 }
 
 test("selects the fewest victims, with the lowest priorities", () => {
-  const scene = new SpecScene(nodeObject('n'));
-  scene.bind(ranked('a', 5, '1'), 'n');
-  scene.bind(ranked('b', 1, '1'), 'n');
-  scene.bind(ranked('c', 3, '1'), 'n');
-  scene.bind(ranked('d', 2, '1'), 'n');
-  expect(plan(scene, ranked('high', 10, '2'))).toEqual({
+  const fixture = new SchedulingFixture(nodeObject('n'));
+  fixture.bind(ranked('a', 5, '1'), 'n');
+  fixture.bind(ranked('b', 1, '1'), 'n');
+  fixture.bind(ranked('c', 3, '1'), 'n');
+  fixture.bind(ranked('d', 2, '1'), 'n');
+  expect(plan(fixture, ranked('high', 10, '2'))).toEqual({
     nominated: 'n',
     victims: ['d', 'b'],
     words: undefined,
@@ -38,19 +38,19 @@ test("selects the fewest victims, with the lowest priorities", () => {
 });
 
 test("preempts one large low-priority pod instead of also a higher-priority one", () => {
-  const scene = new SpecScene(nodeObject('n'));
-  scene.bind(ranked('large', 1, '3'), 'n');
-  scene.bind(ranked('small', 2, '1'), 'n');
-  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['large']);
+  const fixture = new SchedulingFixture(nodeObject('n'));
+  fixture.bind(ranked('large', 1, '3'), 'n');
+  fixture.bind(ranked('small', 2, '1'), 'n');
+  expect(plan(fixture, ranked('high', 10, '2')).victims).toEqual(['large']);
 });
 
 test.each([
-  ['equals', 5],
-  ['the more important', 6],
+  ['pods of equal priority', 5],
+  ['pods of higher priority', 6],
 ])("never preempts %s", (_what, priority) => {
-  const scene = new SpecScene(nodeObject('n'));
-  scene.bind(ranked('a', priority, '4'), 'n');
-  expect(plan(scene, ranked('high', 5, '2'))).toEqual({
+  const fixture = new SchedulingFixture(nodeObject('n'));
+  fixture.bind(ranked('a', priority, '4'), 'n');
+  expect(plan(fixture, ranked('high', 5, '2'))).toEqual({
     nominated: undefined,
     victims: undefined,
     words: undefined,
@@ -59,37 +59,37 @@ test.each([
 
 test("finds a victim on the last of many nodes when all other pods have a higher priority", () => {
   const names = Array.from({ length: 200 }, (_, index) => `n${index}`);
-  const scene = new SpecScene(...names.map((name) => nodeObject(name)));
-  for (const name of names) scene.bind(ranked(`on-${name}`, name === 'n199' ? 1 : 20, '4'), name);
-  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['on-n199']);
+  const fixture = new SchedulingFixture(...names.map((name) => nodeObject(name)));
+  for (const name of names) fixture.bind(ranked(`on-${name}`, name === 'n199' ? 1 : 20, '4'), name);
+  expect(plan(fixture, ranked('high', 10, '2')).victims).toEqual(['on-n199']);
 });
 
 test("does not preempt on a node that is too small or has an untolerated taint", () => {
-  const scene = new SpecScene(
+  const fixture = new SchedulingFixture(
     nodeObject('small', { allocatable: { cpu: '1' } }),
     nodeObject('tainted', { spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }),
   );
-  for (const node of ['small', 'tainted']) scene.bind(ranked(`on-${node}`, 1, '1'), node);
-  expect(plan(scene, ranked('high', 10, '2')).nominated).toBeUndefined();
+  for (const node of ['small', 'tainted']) fixture.bind(ranked(`on-${node}`, 1, '1'), node);
+  expect(plan(fixture, ranked('high', 10, '2')).nominated).toBeUndefined();
 });
 
 test("picks the node by the lowest victim priority, then the fewest victims, then the latest start", () => {
-  const scene = new SpecScene(...['x', 'y', 'z'].map((name) => nodeObject(name)));
-  scene.bind(ranked('x1', 3, '4'), 'x');
-  scene.bind(ranked('y1', 2, '2'), 'y');
-  scene.bind(ranked('y2', 2, '2'), 'y');
-  scene.bind(ranked('z1', 2, '4', startedAt(1)), 'z');
-  expect(plan(scene, ranked('high', 10, '4')).nominated).toBe('z');
-  scene.show(nodeObject('w'));
-  scene.bind(ranked('w1', 2, '4', startedAt(2)), 'w');
-  expect(plan(scene, ranked('high', 10, '4')).nominated).toBe('w');
+  const fixture = new SchedulingFixture(...['x', 'y', 'z'].map((name) => nodeObject(name)));
+  fixture.bind(ranked('x1', 3, '4'), 'x');
+  fixture.bind(ranked('y1', 2, '2'), 'y');
+  fixture.bind(ranked('y2', 2, '2'), 'y');
+  fixture.bind(ranked('z1', 2, '4', startedAt(1)), 'z');
+  expect(plan(fixture, ranked('high', 10, '4')).nominated).toBe('z');
+  fixture.add(nodeObject('w'));
+  fixture.bind(ranked('w1', 2, '4', startedAt(2)), 'w');
+  expect(plan(fixture, ranked('high', 10, '4')).nominated).toBe('w');
 });
 
 test("keeps the longer-running of two pods with equal priority", () => {
-  const scene = new SpecScene(nodeObject('n'));
-  scene.bind(ranked('old', 1, '2', startedAt(1)), 'n');
-  scene.bind(ranked('young', 1, '2', startedAt(2)), 'n');
-  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['young']);
+  const fixture = new SchedulingFixture(nodeObject('n'));
+  fixture.bind(ranked('old', 1, '2', startedAt(1)), 'n');
+  fixture.bind(ranked('young', 1, '2', startedAt(2)), 'n');
+  expect(plan(fixture, ranked('high', 10, '2')).victims).toEqual(['young']);
 });
 
 const budget = (app: string, disruptionsAllowed: number): KubeObject =>
@@ -102,52 +102,52 @@ const budget = (app: string, disruptionsAllowed: number): KubeObject =>
   }) as KubeObject;
 
 test("avoids violating a disruption budget if possible, and violates it otherwise", () => {
-  const scene = new SpecScene(nodeObject('n'), budget('kept', 0));
-  scene.bind(ranked('kept', 1, '2', { labels: { app: 'kept' } }), 'n');
-  scene.bind(ranked('free', 2, '2'), 'n');
-  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['free']);
-  expect(plan(scene, ranked('high', 10, '4')).victims).toEqual(['free', 'kept']);
-  scene.show(nodeObject('other'));
-  scene.bind(ranked('more', 5, '4'), 'other');
-  expect(plan(scene, ranked('high', 10, '4')).nominated).toBe('other');
-  scene.show(budget('kept', 1));
-  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['kept']);
+  const fixture = new SchedulingFixture(nodeObject('n'), budget('kept', 0));
+  fixture.bind(ranked('kept', 1, '2', { labels: { app: 'kept' } }), 'n');
+  fixture.bind(ranked('free', 2, '2'), 'n');
+  expect(plan(fixture, ranked('high', 10, '2')).victims).toEqual(['free']);
+  expect(plan(fixture, ranked('high', 10, '4')).victims).toEqual(['free', 'kept']);
+  fixture.add(nodeObject('other'));
+  fixture.bind(ranked('more', 5, '4'), 'other');
+  expect(plan(fixture, ranked('high', 10, '4')).nominated).toBe('other');
+  fixture.add(budget('kept', 1));
+  expect(plan(fixture, ranked('high', 10, '2')).victims).toEqual(['kept']);
 });
 
 test("preempts pods whose anti-affinity excludes the new pod", () => {
   const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'web' } } };
   const spec = { affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } };
-  const scene = new SpecScene(nodeObject('n'));
-  scene.bind(ranked('shy', 1, '1', { spec }), 'n');
-  scene.bind(ranked('other', 1, '1'), 'n');
-  expect(plan(scene, ranked('high', 10, '1', { labels: { app: 'web' } })).victims).toEqual(['shy']);
+  const fixture = new SchedulingFixture(nodeObject('n'));
+  fixture.bind(ranked('shy', 1, '1', { spec }), 'n');
+  fixture.bind(ranked('other', 1, '1'), 'n');
+  expect(plan(fixture, ranked('high', 10, '1', { labels: { app: 'web' } })).victims).toEqual(['shy']);
 });
 
 test("selects no more victims while they terminate, and reserves their resources against pods of no higher priority", () => {
-  const scene = new SpecScene(nodeObject('n'), nodeObject('m'));
-  scene.bind(ranked('a', 1, '4'), 'm');
-  scene.bind(ranked('b', 2, '4', { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }), 'n');
+  const fixture = new SchedulingFixture(nodeObject('n'), nodeObject('m'));
+  fixture.bind(ranked('a', 1, '4'), 'm');
+  fixture.bind(ranked('b', 2, '4', { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }), 'n');
   const high = ranked('high', 10, '3', { status: { nominatedNodeName: 'n' } });
-  scene.show(high);
-  expect(plan(scene, high)).toEqual({
+  fixture.add(high);
+  expect(plan(fixture, high)).toEqual({
     nominated: 'n',
     victims: ['b'],
     words: 'not eligible due to a terminating pod on the nominated node.',
   });
-  scene.remove(ranked('b', 2, '4'));
-  expect(scene.ranked(high)).toEqual(['n']);
-  expect(scene.refused(ranked('low', 1, '2'))).toMatchObject({ n: ['Insufficient cpu'] });
-  expect(scene.refused(ranked('equal', 10, '2'))).toMatchObject({ n: ['Insufficient cpu'] });
-  expect(scene.ranked(ranked('higher', 11, '2'))).toEqual(['n']);
-  scene.bind(high, 'n');
-  scene.remove(high);
-  expect(scene.ranked(ranked('low', 1, '2'))).toEqual(['n']);
+  fixture.remove(ranked('b', 2, '4'));
+  expect(fixture.ranked(high)).toEqual(['n']);
+  expect(fixture.refused(ranked('low', 1, '2'))).toMatchObject({ n: ['Insufficient cpu'] });
+  expect(fixture.refused(ranked('equal', 10, '2'))).toMatchObject({ n: ['Insufficient cpu'] });
+  expect(fixture.ranked(ranked('higher', 11, '2'))).toEqual(['n']);
+  fixture.bind(high, 'n');
+  fixture.remove(high);
+  expect(fixture.ranked(ranked('low', 1, '2'))).toEqual(['n']);
 });
 
 test("does not preempt with preemptionPolicy Never", () => {
-  const scene = new SpecScene(nodeObject('n'));
-  scene.bind(ranked('a', 1, '4'), 'n');
-  expect(plan(scene, ranked('high', 10, '2', { spec: { preemptionPolicy: 'Never' } }))).toMatchObject({
+  const fixture = new SchedulingFixture(nodeObject('n'));
+  fixture.bind(ranked('a', 1, '4'), 'n');
+  expect(plan(fixture, ranked('high', 10, '2', { spec: { preemptionPolicy: 'Never' } }))).toMatchObject({
     words: 'not eligible due to preemptionPolicy=Never.',
   });
 });
@@ -162,20 +162,20 @@ test("the victims are always sufficient and minimal", () => {
       pods,
       fc.integer({ min: 1, max: 40 }),
       fc.integer({ min: 1, max: 9 }),
-      (there, cpu, priority) => {
-        const scene = new SpecScene(nodeObject('n'));
+      (existing, cpu, priority) => {
+        const fixture = new SchedulingFixture(nodeObject('n'));
         let used = 0;
-        for (const [index, one] of there.entries()) {
+        for (const [index, one] of existing.entries()) {
           if (used + one.cpu > 40) continue;
           used += one.cpu;
-          scene.bind(ranked(`p${index}`, one.priority, `${one.cpu}00m`), 'n');
+          fixture.bind(ranked(`p${index}`, one.priority, `${one.cpu}00m`), 'n');
         }
-        const wanted = wantedOf(ranked('high', priority, `${cpu}00m`));
-        const found = victimsOn(wanted, scene.table, scene.table.node('n')!, [...scene.table.on('n')], []);
+        const podInfo = podInfoOf(ranked('high', priority, `${cpu}00m`));
+        const found = victimsOn(podInfo, fixture.table, fixture.table.node('n')!, [...fixture.table.on('n')], []);
         const sum = (some: readonly { requests: { cpuMillis: number } }[]) =>
           some.reduce((total, { requests }) => total + requests.cpuMillis, 0);
         const free = 4_000 - used * 100;
-        const lower = [...scene.table.on('n')].filter((one) => one.priority < priority);
+        const lower = [...fixture.table.on('n')].filter((one) => one.priority < priority);
         if (!found) {
           expect(cpu * 100 <= free || cpu * 100 > free + sum(lower)).toBe(true);
           return;
@@ -191,14 +191,14 @@ test("the victims are always sufficient and minimal", () => {
 });
 
 test("nominates another node when the nominated node becomes unreachable", () => {
-  const scene = new SpecScene(nodeObject('lost'), nodeObject('other'));
-  const leaving = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
-  scene.bind(ranked('gone', 1, '3', leaving), 'lost');
-  scene.bind(ranked('low', 2, '3'), 'other');
+  const fixture = new SchedulingFixture(nodeObject('lost'), nodeObject('other'));
+  const terminating = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
+  fixture.bind(ranked('gone', 1, '3', terminating), 'lost');
+  fixture.bind(ranked('low', 2, '3'), 'other');
   const high = ranked('high', 10, '3', { status: { nominatedNodeName: 'lost' } });
   const words = 'not eligible due to a terminating pod on the nominated node.';
-  expect(plan(scene, high)).toEqual({ nominated: 'lost', victims: ['gone'], words });
+  expect(plan(fixture, high)).toEqual({ nominated: 'lost', victims: ['gone'], words });
   const taints = [{ key: 'node.kubernetes.io/unreachable', effect: 'NoSchedule' }];
-  scene.show(nodeObject('lost', { spec: { taints } }));
-  expect(plan(scene, high)).toEqual({ nominated: 'other', victims: ['low'], words: undefined });
+  fixture.add(nodeObject('lost', { spec: { taints } }));
+  expect(plan(fixture, high)).toEqual({ nominated: 'other', victims: ['low'], words: undefined });
 });

@@ -1,6 +1,6 @@
 // An LRU cache of responses from upstream DNS servers. An entry expires with its TTL.
 import type { Clock } from '../../../../../messaging/ports.ts';
-import { age, lifetimeOf } from '../../../drivers/dns/bytes.ts';
+import { reduceTtls, cacheLifetimeOf } from '../../../drivers/dns/bytes.ts';
 
 export interface CacheLimits {
   readonly entries: number;
@@ -12,7 +12,7 @@ export interface CacheLimits {
 interface Entry {
   readonly message: Uint8Array;
   readonly storedMs: number;
-  readonly untilMs: number;
+  readonly expiresMs: number;
 }
 
 export class AnswerCache {
@@ -37,22 +37,22 @@ export class AnswerCache {
     if (!entry) return undefined;
     this.drop(key);
     const now = this.clock.monotonic();
-    if (now >= entry.untilMs) return undefined;
+    if (now >= entry.expiresMs) return undefined;
     this.put(key, entry);
     const message = entry.message.slice();
-    age(message, Math.floor((now - entry.storedMs) / 1_000));
+    reduceTtls(message, Math.floor((now - entry.storedMs) / 1_000));
     return message;
   }
 
   set(key: string, message: Uint8Array): void {
     const { longestSeconds, longestDenialSeconds, entries, bytes } = this.limits;
-    const lifetime = lifetimeOf(message);
+    const lifetime = cacheLifetimeOf(message);
     if (!lifetime) return;
     const seconds = Math.min(lifetime.seconds, lifetime.isDenial ? longestDenialSeconds : longestSeconds);
     if (seconds <= 0) return;
     this.drop(key);
     const storedMs = this.clock.monotonic();
-    this.put(key, { message: message.slice(), storedMs, untilMs: storedMs + seconds * 1_000 });
+    this.put(key, { message: message.slice(), storedMs, expiresMs: storedMs + seconds * 1_000 });
     for (const oldest of this.entries.keys()) {
       if (this.entries.size <= entries && this.bytes <= bytes) return;
       this.drop(oldest);

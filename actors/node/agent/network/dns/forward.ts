@@ -3,17 +3,17 @@
 // Requests are limited in number and duration. The forwarder skips its own addresses and accepts only responses that
 // match the query.
 import type { Clock, Random } from '../../../../../messaging/ports.ts';
-import { FLAG, isTruncated, questionEnd, viewOf } from '../../../drivers/dns/bytes.ts';
+import { FLAG, isTruncated, questionEnd, dataViewOf } from '../../../drivers/dns/bytes.ts';
 import type { DnsLimits } from '../../../drivers/dns/limits.ts';
-import { asked, type Query } from '../../../drivers/dns/message.ts';
+import { encodeUpstreamQuery, type Query } from '../../../drivers/dns/message.ts';
 import { RCODE } from '../../../drivers/dns/records.ts';
-import type { NameSockets, Place, Way } from '../../../ports/dns-sockets.ts';
+import type { DnsSockets, DnsEndpoint, Way } from '../../../ports/dns-sockets.ts';
 import { AnswerCache } from './cache.ts';
 
 export interface ForwarderOptions {
   readonly clock: Clock;
   readonly random: Random;
-  readonly sockets: NameSockets;
+  readonly sockets: DnsSockets;
   /** Returns the machine's current upstream servers. */
   readonly servers: () => readonly string[];
   /** Returns this server's own addresses. Forwarding to them would loop. */
@@ -26,7 +26,7 @@ const PORT = 53;
 export class Forwarder {
   private readonly options: ForwarderOptions;
   private readonly cache: AnswerCache;
-  private readonly underWay = new Map<string, Promise<Uint8Array | undefined>>();
+  private readonly inFlight = new Map<string, Promise<Uint8Array | undefined>>();
 
   constructor(options: ForwarderOptions) {
     this.options = options;
@@ -37,32 +37,32 @@ export class Forwarder {
    * Returns an upstream or cached response, or undefined if no server responded in time. The caller must rewrite its ID
    * and flags.
    */
-  async ask(query: Query, way: Way): Promise<Uint8Array | undefined> {
-    const key = keyOf(query);
-    const known = this.cache.get(key);
-    if (known) return known;
-    const mine = `${way} ${key}`;
-    const same = this.underWay.get(mine);
-    if (same) return (await same)?.slice();
-    if (this.underWay.size >= this.options.limits.forwards) return undefined;
-    const asking = this.askAndRemember(key, query, way);
-    this.underWay.set(mine, asking);
+  async ask(query: Query, transport: Way): Promise<Uint8Array | undefined> {
+    const key = cacheKeyOf(query);
+    const cached = this.cache.get(key);
+    if (cached) return cached;
+    const local = `${transport} ${key}`;
+    const inFlight = this.inFlight.get(local);
+    if (inFlight) return (await inFlight)?.slice();
+    if (this.inFlight.size >= this.options.limits.forwards) return undefined;
+    const request = this.queryAndCache(key, query, transport);
+    this.inFlight.set(local, request);
     try {
-      return (await asking)?.slice();
+      return (await request)?.slice();
     } finally {
-      this.underWay.delete(mine);
+      this.inFlight.delete(local);
     }
   }
 
-  private async askAndRemember(key: string, query: Query, way: Way): Promise<Uint8Array | undefined> {
+  private async queryAndCache(key: string, query: Query, transport: Way): Promise<Uint8Array | undefined> {
     // Yield, so that the request is registered as in flight before it is sent and can loop back.
     await Promise.resolve();
-    const message = await this.askAll(query, way);
-    if (message && !isTruncated(message)) this.remember(key, message);
+    const message = await this.queryUpstreams(query, transport);
+    if (message && !isTruncated(message)) this.cacheResponse(key, message);
     return message;
   }
 
-  private remember(key: string, message: Uint8Array): void {
+  private cacheResponse(key: string, message: Uint8Array): void {
     try {
       this.cache.set(key, message);
     } catch {
@@ -71,34 +71,34 @@ export class Forwarder {
   }
 
   /** Returns the first NOERROR or NXDOMAIN response, or else the first error response. */
-  private async askAll(query: Query, way: Way): Promise<Uint8Array | undefined> {
+  private async queryUpstreams(query: Query, transport: Way): Promise<Uint8Array | undefined> {
     const { clock, servers, own, limits } = this.options;
-    const mine = own();
-    const until = clock.monotonic() + limits.forwardMs;
-    let excuse: Uint8Array | undefined;
+    const local = own();
+    const deadline = clock.monotonic() + limits.forwardMs;
+    let errorResponse: Uint8Array | undefined;
     for (const address of servers()) {
-      const timeoutMs = Math.min(limits.serverMs, until - clock.monotonic());
-      if (mine.includes(address) || timeoutMs <= 0) continue;
-      const message = await this.askOne({ address, port: PORT }, query, way, timeoutMs).catch(
+      const timeoutMs = Math.min(limits.serverMs, deadline - clock.monotonic());
+      if (local.includes(address) || timeoutMs <= 0) continue;
+      const message = await this.queryUpstream({ address, port: PORT }, query, transport, timeoutMs).catch(
         () => undefined,
       );
       if (!message) continue;
-      const rcode = viewOf(message).getUint16(2) & 0xf;
+      const rcode = dataViewOf(message).getUint16(2) & 0xf;
       if (rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN) return message;
-      excuse ??= message;
+      errorResponse ??= message;
     }
-    return excuse;
+    return errorResponse;
   }
 
-  private askOne(server: Place, query: Query, way: Way, timeoutMs: number): Promise<Uint8Array> {
+  private queryUpstream(server: DnsEndpoint, query: Query, transport: Way, timeoutMs: number): Promise<Uint8Array> {
     const { sockets, random } = this.options;
     const id = random.below(0x10000);
     const isAnswer = (bytes: Uint8Array) => isAnswerTo(query, id, bytes);
-    return sockets.exchange({ server, bytes: asked(query, id), way, timeoutMs, isAnswer });
+    return sockets.exchange({ server, bytes: encodeUpstreamQuery(query, id), way: transport, timeoutMs, isAnswer });
   }
 }
 
-function keyOf({ rawQuestion, flags, edns }: Query): string {
+function cacheKeyOf({ rawQuestion, flags, edns }: Query): string {
   const question = Buffer.from(rawQuestion).toString('latin1').toLowerCase();
   return `${edns?.isDnssec === true} ${flags & FLAG.checkingOff} ${question}`;
 }
@@ -107,7 +107,7 @@ function keyOf({ rawQuestion, flags, edns }: Query): string {
 function isAnswerTo({ rawQuestion }: Query, id: number, bytes: Uint8Array): boolean {
   const lower = (part: Uint8Array) => Buffer.from(part).toString('latin1').toLowerCase();
   try {
-    const view = viewOf(bytes);
+    const view = dataViewOf(bytes);
     if (view.getUint16(0) !== id || (view.getUint16(2) & FLAG.response) === 0) return false;
     return lower(bytes.subarray(12, questionEnd(bytes))) === lower(rawQuestion);
   } catch {

@@ -5,25 +5,25 @@
 import type { Random } from '../../../../../messaging/ports.ts';
 import { backOff } from '../../../../../schemas/back-off.ts';
 import { DNS_LIMITS, type DnsLimits } from '../../../drivers/dns/limits.ts';
-import type { NameListener, NameSockets } from '../../../ports/dns-sockets.ts';
+import type { DnsListener, DnsSockets } from '../../../ports/dns-sockets.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
-import { NameDesk } from './desk.ts';
+import { DnsQueryHandler } from './desk.ts';
 import { Forwarder } from './forward.ts';
 import { Zone } from './zone.ts';
 
-type Surroundings = Pick<NodeScope, 'node' | 'services' | 'resolver' | 'clock' | 'trace' | 'note' | 'signal'>;
+type NameServerScope = Pick<NodeScope, 'node' | 'services' | 'resolver' | 'clock' | 'trace' | 'note' | 'signal'>;
 
 export class NameServer {
-  private readonly scope: Surroundings;
-  private readonly sockets: NameSockets;
+  private readonly scope: NameServerScope;
+  private readonly sockets: DnsSockets;
   private readonly limits: DnsLimits;
   private readonly zone: Zone;
-  private readonly desk: NameDesk;
+  private readonly handler: DnsQueryHandler;
   private address: string | undefined;
-  private listener: NameListener | undefined;
-  private told = '';
+  private listener: DnsListener | undefined;
+  private lastWarning = '';
 
-  constructor(scope: Surroundings, random: Random, sockets: NameSockets, limits: DnsLimits = DNS_LIMITS) {
+  constructor(scope: NameServerScope, random: Random, sockets: DnsSockets, limits: DnsLimits = DNS_LIMITS) {
     const { services: view, resolver, clock, trace } = scope;
     this.scope = scope;
     this.sockets = sockets;
@@ -33,7 +33,7 @@ export class NameServer {
     const servers = () => resolver.machine().servers;
     const shared = { clock, sockets, limits, servers, own: () => this.servers };
     const forwarder = new Forwarder({ ...shared, random: random.fork('names') });
-    this.desk = new NameDesk({ zone: this.zone, forwarder, trace });
+    this.handler = new DnsQueryHandler({ zone: this.zone, forwarder, trace });
   }
 
   /** The nameservers for pods' resolv.conf. Empty until the node has a pod CIDR. */
@@ -47,7 +47,7 @@ export class NameServer {
     this.address = address;
     await this.listener?.close();
     this.listener = undefined;
-    if (!(await this.listen(address))) void this.keepTrying(address);
+    if (!(await this.listen(address))) void this.retryListen(address);
   }
 
   /** Resolves when the port is released. */
@@ -58,16 +58,16 @@ export class NameServer {
     this.listener = undefined;
   }
 
-  private async keepTrying(address: string): Promise<void> {
+  private async retryListen(address: string): Promise<void> {
     const { clock, signal } = this.scope;
     const { listenFirstMs, listenMostMs } = this.limits;
-    for (let attempt = 0; this.isWanted(address); attempt += 1) {
+    for (let attempt = 0; this.shouldListenOn(address); attempt += 1) {
       await clock.sleep(backOff(attempt, listenFirstMs, listenMostMs), signal);
-      if (this.isWanted(address) && (await this.listen(address))) return;
+      if (this.shouldListenOn(address) && (await this.listen(address))) return;
     }
   }
 
-  private isWanted(address: string): boolean {
+  private shouldListenOn(address: string): boolean {
     return this.address === address && !this.scope.signal.aborted;
   }
 
@@ -75,33 +75,33 @@ export class NameServer {
     const { sockets } = this;
     const { trace } = this.scope;
     try {
-      const place = { address, port: this.limits.port };
+      const endpoint = { address, port: this.limits.port };
       const listener = await sockets.listen(
-        place,
-        (bytes, way) => this.desk.answer(bytes, way),
-        (why) => this.lost(address, why),
+        endpoint,
+        (bytes, way) => this.handler.answer(bytes, way),
+        (reason) => this.onListenerLost(address, reason),
       );
-      if (!this.isWanted(address)) await listener.close();
+      if (!this.shouldListenOn(address)) await listener.close();
       else this.listener = listener;
-      this.told = '';
+      this.lastWarning = '';
       trace.log('debug', 'serving cluster DNS', { address });
       return true;
     } catch (error) {
-      this.tell((error as Error).message);
+      this.reportFailure((error as Error).message);
       return false;
     }
   }
 
-  private lost(address: string, why: string): void {
-    this.tell(why);
-    void this.keepTrying(address);
+  private onListenerLost(address: string, reason: string): void {
+    this.reportFailure(reason);
+    void this.retryListen(address);
   }
 
-  private tell(why: string): void {
+  private reportFailure(reason: string): void {
     const { node, note, trace } = this.scope;
-    const message = `Cannot serve cluster DNS: ${why}`;
-    if (this.told === message) return;
-    this.told = message;
+    const message = `Cannot serve cluster DNS: ${reason}`;
+    if (this.lastWarning === message) return;
+    this.lastWarning = message;
     note(nodeReference(node), { type: 'Warning', reason: 'NameServerFailed', message });
     trace.log('warn', message, { node });
   }

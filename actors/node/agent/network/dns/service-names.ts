@@ -27,7 +27,7 @@ export interface ServiceNames {
 }
 
 /** Returns undefined if the Service has no DNS records: it has no cluster IP, or is headless without endpoints. */
-export function namesOf(
+export function serviceNamesOf(
   service: Service | undefined,
   slices: readonly EndpointSlice[],
 ): ServiceNames | undefined {
@@ -35,7 +35,7 @@ export function namesOf(
   if (!spec) return undefined;
   if (spec.type === 'ExternalName') {
     const external = spec.externalName?.replace(/\.$/, '');
-    return external && isName(external)
+    return external && fitsDnsLimits(external)
       ? { addresses: [], external, hosts: new Map(), ports: [], reverse: new Map() }
       : undefined;
   }
@@ -45,7 +45,7 @@ export function namesOf(
     if (addressType === 'FQDN') continue;
     for (const endpoint of endpoints) {
       const [address] = endpoint.addresses;
-      if (!address || !isNamed(endpoint, spec.publishNotReadyAddresses)) continue;
+      if (!address || !isPublished(endpoint, spec.publishNotReadyAddresses)) continue;
       const host = endpoint.hostname || address.replace(/[.:]/g, '-');
       add(hosts, host, address);
       for (const { name = '', port, protocol = 'TCP' } of slicePorts) {
@@ -65,19 +65,19 @@ export function namesOf(
   }
   const address = spec.clusterIP;
   if (!address || address.includes(':')) return undefined;
-  const own = (spec.ports ?? []).flatMap(({ name = '', port, protocol = 'TCP' }) =>
+  const servicePorts = (spec.ports ?? []).flatMap(({ name = '', port, protocol = 'TCP' }) =>
     name === '' ? [] : [{ name, port, protocol: protocol.toLowerCase() }],
   );
-  return { addresses: [address], hosts, ports: own, reverse: new Map([[address, ['']]]) };
+  return { addresses: [address], hosts, ports: servicePorts, reverse: new Map([[address, ['']]]) };
 }
 
 /** Checks DNS length limits, because Kubernetes accepts longer labels in an external name than DNS allows. */
-function isName(text: string): boolean {
+function fitsDnsLimits(text: string): boolean {
   return text.length <= 253 && text.split('.').every(({ length }) => length > 0 && length <= 63);
 }
 
-function isNamed({ conditions }: Endpoint, isUnreadyToo: boolean | undefined): boolean {
-  return isUnreadyToo === true || conditions?.ready !== false;
+function isPublished({ conditions }: Endpoint, publishNotReady: boolean | undefined): boolean {
+  return publishNotReady === true || conditions?.ready !== false;
 }
 
 function add(map: Map<string, string[]>, key: string, value: string): void {

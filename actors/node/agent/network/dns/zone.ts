@@ -4,20 +4,20 @@
 
 import {
   type Answer,
-  type Authority,
+  type SoaData,
   type Question,
   RCODE,
   type Record,
-  type Target,
+  type SrvData,
   TTL_SECONDS,
 } from '../../../drivers/dns/records.ts';
 import type { ServiceView } from '../../../ports/services.ts';
-import { namesOf, type ServiceNames } from './service-names.ts';
+import { serviceNamesOf, type ServiceNames } from './service-names.ts';
 
 const SPECIFICATION = '1.1.0';
 const REVERSE = '.arpa';
 /** Maximum length of a CNAME chain. */
-const MOST_ALIASES = 8;
+const MAX_CNAME_DEPTH = 8;
 
 export interface ZoneOptions {
   readonly view: ServiceView;
@@ -33,19 +33,19 @@ export interface ZoneAnswer extends Answer {
 }
 
 /** The records of one name, by type. */
-interface Content {
+interface RecordSet {
   readonly A?: readonly string[];
   readonly AAAA?: readonly string[];
   readonly CNAME?: readonly string[];
   readonly NS?: readonly string[];
   readonly PTR?: readonly string[];
-  readonly SOA?: readonly Authority[];
-  readonly SRV?: readonly Target[];
+  readonly SOA?: readonly SoaData[];
+  readonly SRV?: readonly SrvData[];
   readonly TXT?: readonly (readonly string[])[];
 }
 
 /** An empty non-terminal: a name that has subdomains but no records. */
-const BARE: Content = {};
+const EMPTY_NON_TERMINAL: RecordSet = {};
 
 export class Zone {
   private readonly options: ZoneOptions;
@@ -54,14 +54,14 @@ export class Zone {
   /** PTR targets by reverse name, such as `10.0.96.10.in-addr.arpa`. */
   private readonly reverse = new Map<string, Map<string, readonly string[]>>();
   private serial = 1;
-  private turn = 0;
+  private rotation = 0;
   private readonly stopListening: () => void;
 
   constructor(options: ZoneOptions) {
     this.options = options;
     const { view } = options;
-    this.stopListening = view.onChange((key) => this.take(key));
-    for (const key of view.keys()) this.take(key);
+    this.stopListening = view.onChange((key) => this.updateService(key));
+    for (const key of view.keys()) this.updateService(key);
   }
 
   stop(): void {
@@ -72,46 +72,46 @@ export class Zone {
   answer(question: Question): ZoneAnswer | undefined {
     const { domain } = this.options;
     const name = question.name.toLowerCase();
-    if (name.endsWith(REVERSE)) return this.pointers(question, name);
+    if (name.endsWith(REVERSE)) return this.resolveReverse(question, name);
     if (name !== domain && !name.endsWith(`.${domain}`)) return undefined;
     // NXDOMAIN could be wrong until the view has synced.
-    return this.options.view.isKnown ? this.found(question) : { rcode: RCODE.SERVFAIL };
+    return this.options.view.isKnown ? this.resolveName(question) : { rcode: RCODE.SERVFAIL };
   }
 
-  private take(key: string): void {
+  private updateService(key: string): void {
     const { view } = this.options;
     const [namespace = '', service = ''] = key.split('/');
     const before = this.services.get(namespace)?.get(service);
-    const now = namesOf(view.service(key), view.slices(key));
+    const now = serviceNamesOf(view.service(key), view.slices(key));
     for (const address of before?.reverse.keys() ?? []) {
-      const pointer = pointerOf(address);
+      const pointer = reverseNameOf(address);
       const names = this.reverse.get(pointer);
       names?.delete(key);
       if (names?.size === 0) this.reverse.delete(pointer);
     }
-    const mine = this.services.get(namespace) ?? new Map<string, ServiceNames>();
-    if (now) this.services.set(namespace, mine.set(service, now));
-    else if (mine.delete(service) && mine.size === 0) this.services.delete(namespace);
+    const inNamespace = this.services.get(namespace) ?? new Map<string, ServiceNames>();
+    if (now) this.services.set(namespace, inNamespace.set(service, now));
+    else if (inNamespace.delete(service) && inNamespace.size === 0) this.services.delete(namespace);
     for (const [address, hosts] of now?.reverse ?? []) {
-      const pointer = pointerOf(address);
+      const pointer = reverseNameOf(address);
       const names = this.reverse.get(pointer) ?? new Map<string, readonly string[]>();
-      const full = hosts.map((host) => this.nameOf(namespace, service, host));
+      const full = hosts.map((host) => this.qualifiedName(namespace, service, host));
       this.reverse.set(pointer, names.set(key, full));
     }
     this.serial = (this.serial + 1) >>> 0;
   }
 
-  private nameOf(namespace: string, service: string, host = ''): string {
+  private qualifiedName(namespace: string, service: string, host = ''): string {
     return `${host && `${host}.`}${service}.${namespace}.svc.${this.options.domain}`;
   }
 
-  private found(question: Question): ZoneAnswer {
+  private resolveName(question: Question): ZoneAnswer {
     const { domain } = this.options;
     const answers: Record[] = [];
     const additionals: Record[] = [];
     let { name } = question;
-    for (let aliases = 0; aliases <= MOST_ALIASES; aliases += 1) {
-      const content = this.contentOf(name.toLowerCase().slice(0, -domain.length - 1));
+    for (let aliases = 0; aliases <= MAX_CNAME_DEPTH; aliases += 1) {
+      const content = this.lookup(name.toLowerCase().slice(0, -domain.length - 1));
       const alias = content?.CNAME?.[0];
       if (alias === undefined || question.type === 'CNAME') {
         const here = content ? this.recordsOf(name, question.type, content) : [];
@@ -119,7 +119,7 @@ export class Zone {
         for (const one of here)
           if (one.type === 'SRV') additionals.push(...this.addressesOf(one.data.target));
         const rcode = content ? RCODE.NOERROR : RCODE.NXDOMAIN;
-        const authorities = here.length === 0 ? [this.authority(domain)] : [];
+        const authorities = here.length === 0 ? [this.soaRecord(domain)] : [];
         return { rcode, isOurs: true, answers, authorities, additionals };
       }
       answers.push({ name, type: 'CNAME', data: alias });
@@ -132,50 +132,50 @@ export class Zone {
     return { rcode: RCODE.SERVFAIL };
   }
 
-  private recordsOf(name: string, type: string, content: Content): Record[] {
-    const known = content[type as keyof Content] ?? [];
+  private recordsOf(name: string, type: string, content: RecordSet): Record[] {
+    const known = content[type as keyof RecordSet] ?? [];
     const records = known.map((data) => ({ name, type, data }) as Record);
     // Rotate the records round-robin, because many clients use only the first.
-    this.turn = (this.turn + 1) >>> 0;
-    const first = records.length > 1 ? this.turn % records.length : 0;
+    this.rotation = (this.rotation + 1) >>> 0;
+    const first = records.length > 1 ? this.rotation % records.length : 0;
     return [...records.slice(first), ...records.slice(0, first)];
   }
 
   private addressesOf(name: string): Record[] {
-    const content = this.contentOf(name.slice(0, -this.options.domain.length - 1));
+    const content = this.lookup(name.slice(0, -this.options.domain.length - 1));
     return (['A', 'AAAA'] as const).flatMap((type) =>
       (content?.[type] ?? []).map((data) => ({ name, type, data })),
     );
   }
 
-  private pointers(question: Question, name: string): ZoneAnswer | undefined {
+  private resolveReverse(question: Question, name: string): ZoneAnswer | undefined {
     const names = this.reverse.get(name);
     if (!names) return undefined;
     const known = [...names.values()].flat();
     const answers = this.recordsOf(question.name, question.type, { PTR: known });
-    const authorities = answers.length === 0 ? [this.authority(name.split('.').slice(-2).join('.'))] : [];
+    const authorities = answers.length === 0 ? [this.soaRecord(name.split('.').slice(-2).join('.'))] : [];
     return { rcode: RCODE.NOERROR, isOurs: true, answers, authorities };
   }
 
   /** Returns the records of a name relative to the cluster domain, or undefined if the name does not exist. */
-  private contentOf(name: string): Content | undefined {
+  private lookup(name: string): RecordSet | undefined {
     const { domain, address } = this.options;
     const server = `ns.dns.${domain}`;
-    if (name === '') return { SOA: [this.authority(domain).data], NS: [server] };
+    if (name === '') return { SOA: [this.soaRecord(domain).data], NS: [server] };
     if (name === 'dns-version') return { TXT: [[SPECIFICATION]] };
-    if (name === 'dns') return BARE;
+    if (name === 'dns') return EMPTY_NON_TERMINAL;
     if (name === 'ns.dns') return { A: [address()].filter((one) => one !== undefined) };
     const [family, namespace, ...path] = name.split('.').reverse();
-    if (family === 'pod') return podContent(namespace, path);
-    return family === 'svc' ? this.serviceContent(namespace, path) : undefined;
+    if (family === 'pod') return podRecords(namespace, path);
+    return family === 'svc' ? this.serviceRecords(namespace, path) : undefined;
   }
 
   /** `path` holds the labels in reverse order, starting with the Service name. */
-  private serviceContent(namespace: string | undefined, path: readonly string[]): Content | undefined {
-    if (namespace === undefined) return BARE;
+  private serviceRecords(namespace: string | undefined, path: readonly string[]): RecordSet | undefined {
+    if (namespace === undefined) return EMPTY_NON_TERMINAL;
     const services = this.services.get(namespace);
     const [service, below, deeper, ...more] = path;
-    if (service === undefined) return services && BARE;
+    if (service === undefined) return services && EMPTY_NON_TERMINAL;
     const names = services?.get(service);
     if (!names || more.length > 0) return undefined;
     if (below === undefined) return names.external ? { CNAME: [names.external] } : byFamily(names.addresses);
@@ -184,18 +184,18 @@ export class Zone {
       return addresses && byFamily(addresses);
     }
     const ports = names.ports.filter(({ protocol }) => below === `_${protocol}`);
-    if (ports.length === 0 || deeper === undefined) return ports.length > 0 ? BARE : undefined;
+    if (ports.length === 0 || deeper === undefined) return ports.length > 0 ? EMPTY_NON_TERMINAL : undefined;
     const targets = ports
       .filter(({ name }) => deeper === `_${name}`)
       .flatMap(({ port, hosts = [''] }) =>
-        hosts.map((host) => ({ port, target: this.nameOf(namespace, service, host) })),
+        hosts.map((host) => ({ port, target: this.qualifiedName(namespace, service, host) })),
       );
     if (targets.length === 0) return undefined;
     const weight = Math.max(1, Math.floor(100 / targets.length));
     return { SRV: targets.map((one) => ({ priority: 0, weight, ...one })) };
   }
 
-  private authority(name: string): Extract<Record, { type: 'SOA' }> {
+  private soaRecord(name: string): Extract<Record, { type: 'SOA' }> {
     const { domain } = this.options;
     const { serial } = this;
     const times = { refresh: 7_200, retry: 1_800, expire: 86_400, minimum: TTL_SECONDS };
@@ -207,13 +207,13 @@ export class Zone {
   }
 }
 
-function byFamily(addresses: readonly string[]): Content {
-  const isNewer = (address: string) => address.includes(':');
-  return { A: addresses.filter((one) => !isNewer(one)), AAAA: addresses.filter(isNewer) };
+function byFamily(addresses: readonly string[]): RecordSet {
+  const isIPv6 = (address: string) => address.includes(':');
+  return { A: addresses.filter((one) => !isIPv6(one)), AAAA: addresses.filter(isIPv6) };
 }
 
 /** `10.96.0.10` → `10.0.96.10.in-addr.arpa`. An IPv6 address expands to all 32 nibbles. */
-function pointerOf(address: string): string {
+function reverseNameOf(address: string): string {
   if (!address.includes(':')) return `${address.split('.').reverse().join('.')}.in-addr.arpa`;
   const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean));
   const missing = Math.max(0, 8 - head.length - tail.length);
@@ -223,11 +223,11 @@ function pointerOf(address: string): string {
 }
 
 /** Resolves any dashed IP address without checking that the pod exists, like CoreDNS' `pods insecure`. */
-function podContent(
+function podRecords(
   namespace: string | undefined,
   [dashed, ...more]: readonly string[],
-): Content | undefined {
-  if (namespace === undefined || dashed === undefined) return BARE;
+): RecordSet | undefined {
+  if (namespace === undefined || dashed === undefined) return EMPTY_NON_TERMINAL;
   const numbers = /^(\d{1,3})-(\d{1,3})-(\d{1,3})-(\d{1,3})$/.exec(dashed)?.slice(1);
   if (more.length > 0 || !numbers?.every((part) => Number(part) < 256 && String(Number(part)) === part)) {
     return undefined;

@@ -1,48 +1,48 @@
 // Serves each Service's healthCheckNodePort in kube-proxy's format, so that external load balancers know whether this
 // node has local endpoints. Responses are computed per request; only the set of open ports is reconciled.
 import { hasHealthPort } from '../../../../../schemas/service/defaults.ts';
-import { isStaying } from '../../../../../schemas/service/endpoint-slice.ts';
+import { isReadyAndNotTerminating } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
-import type { HealthAnswer, HealthDoor, HealthDoors } from '../../../ports/health-check.ts';
+import type { HealthResponse, HealthServer, HealthServers } from '../../../ports/health-check.ts';
 import { Delivery } from '../../api/delivery.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
 
-type Surroundings = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits'>;
+type HealthCheckScope = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits'>;
 
 export class HealthChecks {
-  private readonly scope: Surroundings;
-  private readonly doors: HealthDoors;
+  private readonly scope: HealthCheckScope;
+  private readonly listeners: HealthServers;
   private readonly delivery: Delivery;
   /** Service keys by port. */
   private readonly wanted = new Map<number, string>();
   private readonly ports = new Map<string, number>();
-  private readonly open = new Map<number, HealthDoor>();
+  private readonly open = new Map<number, HealthServer>();
   private stopListening: () => void = () => {};
-  private told = '';
+  private lastFailure = '';
 
-  constructor(scope: Surroundings, doors: HealthDoors) {
+  constructor(scope: HealthCheckScope, listeners: HealthServers) {
     const { clock, limits } = scope;
     this.scope = scope;
-    this.doors = doors;
-    this.delivery = new Delivery({ clock, limits, send: () => this.follow() });
+    this.listeners = listeners;
+    this.delivery = new Delivery({ clock, limits, send: () => this.reconcile() });
   }
 
   start(): void {
     const { services } = this.scope;
-    this.stopListening = services.onChange((key) => this.look(key));
-    for (const key of [...services.keys()]) this.look(key);
+    this.stopListening = services.onChange((key) => this.onServiceChange(key));
+    for (const key of [...services.keys()]) this.onServiceChange(key);
   }
 
   async stop(): Promise<void> {
     this.stopListening();
     this.delivery.stop();
     this.wanted.clear();
-    await Promise.all([...this.open.values()].map((door) => door.close()));
+    await Promise.all([...this.open.values()].map((listener) => listener.close()));
     this.open.clear();
   }
 
-  private look(key: string): void {
-    const port = portOf(this.scope.services.service(key));
+  private onServiceChange(key: string): void {
+    const port = healthCheckPortOf(this.scope.services.service(key));
     const before = this.ports.get(key);
     if (port === before) return;
     if (before !== undefined && this.wanted.get(before) === key) this.wanted.delete(before);
@@ -54,33 +54,33 @@ export class HealthChecks {
     this.delivery.changed(0);
   }
 
-  private async follow(): Promise<void> {
-    for (const [port, door] of this.open) {
+  private async reconcile(): Promise<void> {
+    for (const [port, listener] of this.open) {
       if (this.wanted.has(port)) continue;
       this.open.delete(port);
-      await door.close();
+      await listener.close();
     }
     const failures: string[] = [];
     for (const port of [...this.wanted.keys()]) {
       if (this.open.has(port)) continue;
       try {
-        this.open.set(port, await this.doors.open(port, () => this.answer(this.wanted.get(port))));
+        this.open.set(port, await this.listeners.open(port, () => this.buildResponse(this.wanted.get(port))));
       } catch (error) {
         failures.push((error as Error).message);
       }
     }
-    this.tell(failures.join('; '));
-    if (failures.length > 0) throw new Error(this.told);
+    this.reportFailure(failures.join('; '));
+    if (failures.length > 0) throw new Error(this.lastFailure);
   }
 
-  private answer(key = ''): HealthAnswer {
+  private buildResponse(key = ''): HealthResponse {
     const { services, node } = this.scope;
     const [namespace = '', name = ''] = key.split('/');
-    const here = services
+    const local = services
       .slices(key)
       .flatMap(({ endpoints }) => endpoints)
-      .filter((endpoint) => endpoint.nodeName === node && isStaying(endpoint));
-    const localEndpoints = new Set(here.map(({ addresses }) => addresses[0])).size;
+      .filter((endpoint) => endpoint.nodeName === node && isReadyAndNotTerminating(endpoint));
+    const localEndpoints = new Set(local.map(({ addresses }) => addresses[0])).size;
     return {
       status: localEndpoints > 0 ? 200 : 503,
       headers: {
@@ -92,10 +92,10 @@ export class HealthChecks {
     };
   }
 
-  private tell(failure: string): void {
+  private reportFailure(failure: string): void {
     const { node, note, trace } = this.scope;
-    if (this.told === failure) return;
-    this.told = failure;
+    if (this.lastFailure === failure) return;
+    this.lastFailure = failure;
     if (failure === '') return;
     const message = `Cannot serve load balancer health checks: ${failure}`;
     note(nodeReference(node), { type: 'Warning', reason: 'HealthPortFailed', message });
@@ -103,7 +103,7 @@ export class HealthChecks {
   }
 }
 
-function portOf(service: Service | undefined): number | undefined {
+function healthCheckPortOf(service: Service | undefined): number | undefined {
   const spec = service?.spec;
   return spec && hasHealthPort(spec) ? spec.healthCheckNodePort || undefined : undefined;
 }

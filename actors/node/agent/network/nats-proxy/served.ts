@@ -3,39 +3,39 @@
 import {
   type Endpoint,
   type EndpointSlice,
-  isStaying,
+  isReadyAndNotTerminating,
 } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
-import { type SubjectWay, subjectPort, subjectWay } from '../../../../../schemas/service/subject.ts';
+import { type SubjectProtocol, subjectPort, subjectProtocolOf } from '../../../../../schemas/service/subject.ts';
 
-export interface Served {
-  readonly way: SubjectWay;
+export interface SubjectBackend {
+  readonly way: SubjectProtocol;
   readonly uid: string;
   readonly pod: string;
   readonly host: string;
   readonly port: number;
 }
 
-export function servedOn(
+export function subjectBackendsOn(
   node: string,
   service: Service | undefined,
   slices: readonly EndpointSlice[],
-): Served[] {
+): SubjectBackend[] {
   const port = service && subjectPort(service);
-  const way = service && subjectWay(service);
+  const way = service && subjectProtocolOf(service);
   if (!port || !way || service.metadata.deletionTimestamp) return [];
   return slices.flatMap(({ endpoints, ports = [] }) => {
     const number = ports.find((one) => (one.name ?? '') === (port.name ?? ''))?.port;
     if (number === undefined) return [];
-    return endpoints.filter(isAnswering).flatMap(({ addresses, nodeName, targetRef }) => {
-      const isHere = nodeName === node && targetRef?.kind === 'Pod';
-      if (!isHere || !targetRef.uid || !targetRef.name) return [];
+    return endpoints.filter(isServing).flatMap(({ addresses, nodeName, targetRef }) => {
+      const isLocal = nodeName === node && targetRef?.kind === 'Pod';
+      if (!isLocal || !targetRef.uid || !targetRef.name) return [];
       return [{ way, uid: targetRef.uid, pod: targetRef.name, host: addresses[0]!, port: number }];
     });
   });
 }
 
 /** Requests are not retried, so pods that are only ready because of `publishNotReadyAddresses` get none. */
-function isAnswering(endpoint: Endpoint): boolean {
-  return isStaying(endpoint) && endpoint.conditions?.serving !== false;
+function isServing(endpoint: Endpoint): boolean {
+  return isReadyAndNotTerminating(endpoint) && endpoint.conditions?.serving !== false;
 }

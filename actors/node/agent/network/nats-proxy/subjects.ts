@@ -3,15 +3,15 @@
 // replies after a pod stops being ready.
 import { asTroupeError, HEADER, respondError } from '../../../../../messaging/envelope.ts';
 import type { Message, Subscription, World } from '../../../../../messaging/ports.ts';
-import { serveOver } from '../../../../../messaging/service.ts';
+import { serveMicroService } from '../../../../../messaging/service.ts';
 import type { Subjects } from '../../../../../messaging/subjects.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { VERSION } from '../../../../../schemas/version.ts';
 import type { PodRequests } from '../../../ports/pod-requests.ts';
 import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
-import { answerHeaders, MOST_HEADER_BYTES, messageOf, requestOf } from './http.ts';
-import { type Served, servedOn } from './served.ts';
+import { podResponseHeaders, MAX_HEADER_BYTES, toPodMessage, toPodRequest } from './http.ts';
+import { type SubjectBackend, subjectBackendsOn } from './served.ts';
 
 export interface ServiceSubjectsOptions {
   readonly world: Pick<World, 'bus' | 'clock' | 'random' | 'trace'>;
@@ -29,7 +29,7 @@ export class ServiceSubjects {
   /** By Service key, then by backend. */
   private readonly open = new Map<string, Map<string, Subscription>>();
   private stopListening: () => void = () => {};
-  private underWay = 0;
+  private inFlight = 0;
 
   constructor(options: ServiceSubjectsOptions) {
     this.options = options;
@@ -37,8 +37,8 @@ export class ServiceSubjects {
 
   start(): void {
     const { services } = this.options;
-    this.stopListening = services.onChange((key) => this.look(key));
-    for (const key of [...services.keys()]) this.look(key);
+    this.stopListening = services.onChange((key) => this.reconcile(key));
+    for (const key of [...services.keys()]) this.reconcile(key);
   }
 
   stop(): void {
@@ -47,10 +47,10 @@ export class ServiceSubjects {
     this.open.clear();
   }
 
-  private look(key: string): void {
+  private reconcile(key: string): void {
     const { services, node } = this.options;
     const wanted = new Map(
-      servedOn(node, services.service(key), services.slices(key)).map((one) => [JSON.stringify(one), one]),
+      subjectBackendsOn(node, services.service(key), services.slices(key)).map((one) => [JSON.stringify(one), one]),
     );
     const members = this.open.get(key) ?? new Map<string, Subscription>();
     for (const [name, member] of members) {
@@ -63,49 +63,49 @@ export class ServiceSubjects {
     else this.open.delete(key);
   }
 
-  private serve(key: string, served: Served): Subscription {
+  private serve(key: string, backend: SubjectBackend): Subscription {
     const { world, subjects, node } = this.options;
     const [namespace = '', name = ''] = key.split('/');
     const root = subjects.service(namespace, name);
     const description = {
       name: `svc_${namespace}_${name}`,
       version: VERSION,
-      description: `The Service ${key} over ${served.way.toUpperCase()}, as pod ${served.pod} on node ${node}`,
-      metadata: { service: key, pod: served.pod, node },
+      description: `The Service ${key} over ${backend.way.toUpperCase()}, as pod ${backend.pod} on node ${node}`,
+      metadata: { service: key, pod: backend.pod, node },
       endpoints: [
         { name: 'root', subject: root },
         { name: 'path', subject: `${root}.>` },
       ],
     };
-    return serveOver(world.bus, world, description, (message) => void this.answer(message, root, served));
+    return serveMicroService(world.bus, world, description, (message) => void this.forward(message, root, backend));
   }
 
-  private async answer(message: Message, root: string, served: Served): Promise<void> {
+  private async forward(message: Message, root: string, backend: SubjectBackend): Promise<void> {
     const { requests, limits, addressOf, world } = this.options;
     const { bus, trace } = world;
     let isCounted = false;
     try {
-      if (this.underWay >= limits.subjectRequests) {
+      if (this.inFlight >= limits.subjectRequests) {
         const text = `node ${this.options.node} already has ${limits.subjectRequests} requests in flight`;
         throw new TroupeError('TOO_MANY_REQUESTS', text);
       }
-      this.underWay += 1;
+      this.inFlight += 1;
       isCounted = true;
-      if (addressOf(served.uid) !== served.host) {
+      if (addressOf(backend.uid) !== backend.host) {
         throw new TroupeError(
           'UNAVAILABLE',
-          `pod "${served.pod}" is not running on this node at ${served.host}`,
+          `pod "${backend.pod}" is not running on this node at ${backend.host}`,
         );
       }
-      const mostBytes = bus.maxPayloadBytes - MOST_HEADER_BYTES - 1_024;
-      const place = { host: served.host, port: served.port, timeoutMs: this.timeoutOf(message), mostBytes };
-      if (served.way === 'nats') {
-        const { body, headers } = await requests.ask({ ...messageOf(message, root), ...place });
+      const mostBytes = bus.maxPayloadBytes - MAX_HEADER_BYTES - 1_024;
+      const target = { host: backend.host, port: backend.port, timeoutMs: this.timeoutOf(message), mostBytes };
+      if (backend.way === 'nats') {
+        const { body, headers } = await requests.ask({ ...toPodMessage(message, root), ...target });
         message.respond(body, headers);
         return;
       }
-      const answer = await requests.request({ ...requestOf(message, root), ...place });
-      message.respond(answer.body, answerHeaders(answer));
+      const response = await requests.request({ ...toPodRequest(message, root), ...target });
+      message.respond(response.body, podResponseHeaders(response));
     } catch (error) {
       try {
         respondError(message, asTroupeError(error));
@@ -113,14 +113,14 @@ export class ServiceSubjects {
         trace.log('warn', 'failed to reply to a Service request', { error: String(cause) });
       }
     } finally {
-      if (isCounted) this.underWay -= 1;
+      if (isCounted) this.inFlight -= 1;
     }
   }
 
   /** The sender's timeout if it sets one, capped at `subjectMs`. */
   private timeoutOf({ headers }: Message): number {
     const { subjectMs } = this.options.limits;
-    const said = Number(headers[HEADER.timeout]);
-    return Number.isFinite(said) && said >= 1 ? Math.min(said, subjectMs) : subjectMs;
+    const requestedMs = Number(headers[HEADER.timeout]);
+    return Number.isFinite(requestedMs) && requestedMs >= 1 ? Math.min(requestedMs, subjectMs) : subjectMs;
   }
 }

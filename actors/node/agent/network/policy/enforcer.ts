@@ -10,7 +10,7 @@ import { sameJson } from '../../../../../schemas/same-json.ts';
 import type { Firewall, FirewallRules } from '../../../ports/firewall.ts';
 import { Delivery } from '../../api/delivery.ts';
 import type { Wire } from '../../api/wire.ts';
-import type { Roster } from '../../pod/roster.ts';
+import type { PodWorkers } from '../../pod/roster.ts';
 import type { PodWorker } from '../../pod/worker.ts';
 import type { NodeScope } from '../../scope.ts';
 import { coalesce } from './coalesce.ts';
@@ -25,10 +25,10 @@ export interface EnforcerOptions {
   readonly scope: NodeScope;
   readonly wire: Wire;
   readonly bus: Bus;
-  readonly roster: Roster;
+  readonly podWorkers: PodWorkers;
   readonly firewall: Firewall;
   /** Called with the reason why policies are not enforced, or with undefined when they are enforced again. */
-  readonly onTrouble: (trouble: string | undefined) => void;
+  readonly onFailure: (failure: string | undefined) => void;
 }
 
 export class PolicyEnforcer {
@@ -43,8 +43,8 @@ export class PolicyEnforcer {
   private saved: NodePolicies | undefined;
   private applied: FirewallRules | undefined;
   private isCheckDue = false;
-  private fetchTrouble: string | undefined;
-  private applyTrouble: string | undefined;
+  private fetchError: string | undefined;
+  private applyError: string | undefined;
   private reported: string | undefined;
 
   constructor(options: EnforcerOptions) {
@@ -57,7 +57,7 @@ export class PolicyEnforcer {
   start(adopted: Promise<void>): void {
     this.starting = Promise.all([adopted, this.load()]).then(() => {
       this.starting = undefined;
-      void this.follow();
+      void this.syncLoop();
     });
     // The agent reports a failed adoption.
     this.starting.catch(() => {});
@@ -67,7 +67,7 @@ export class PolicyEnforcer {
   protect(worker: PodWorker): Promise<void> | undefined {
     if (this.starting) return this.starting.then(() => this.protect(worker));
     if (worker.pod.spec?.hostNetwork) return undefined;
-    const isStale = (worker.kept.policyRevision ?? 0) > (this.policies?.revision ?? 0);
+    const isStale = (worker.checkpoint.policyRevision ?? 0) > (this.policies?.revision ?? 0);
     if (!isStale && !this.isolationOf(worker)) return undefined;
     return (isStale ? this.fetch() : Promise.resolve())
       .then(() => this.isolationOf(worker) && this.apply())
@@ -76,13 +76,13 @@ export class PolicyEnforcer {
       });
   }
 
-  private async follow(): Promise<void> {
+  private async syncLoop(): Promise<void> {
     const { scope, bus, wire } = this.options;
     const { clock, limits, signal, node } = scope;
     if (signal.aborted) return;
     const update = () => {
       this.updates.changed(0);
-      this.updates.hurry();
+      this.updates.retryNow();
     };
     const notifications = bus.subscribe(wire.subjects.policiesChanged(node), update);
     const offStatus = bus.onStatus((status) => status === 'connected' && update());
@@ -110,19 +110,19 @@ export class PolicyEnforcer {
 
   private async fetchOnce(): Promise<void> {
     const { scope, wire } = this.options;
-    const answer = await wire.policies().catch((error: Error) => {
+    const response = await wire.policies().catch((error: Error) => {
       const { message } = error;
       // An unreachable cluster is expected. Other failures, such as an oversized response, will persist and are
       // reported.
-      this.fetchTrouble = hasCode(error, 'UNAVAILABLE', 'TIMEOUT')
+      this.fetchError = hasCode(error, 'UNAVAILABLE', 'TIMEOUT')
         ? undefined
         : `cannot update the rules: ${message}`;
       this.updateCondition();
       throw error;
     });
-    this.fetchTrouble = undefined;
+    this.fetchError = undefined;
     this.updateCondition();
-    const policies = decodeOrThrow(NodePolicies, answer, "a node's NetworkPolicies");
+    const policies = decodeOrThrow(NodePolicies, response, "a node's NetworkPolicies");
     this.policies = policies;
     if (scope.signal.aborted || sameJson({ ...this.saved, revision: policies.revision }, policies)) return;
     try {
@@ -141,13 +141,13 @@ export class PolicyEnforcer {
   }
 
   private async applyOnce(): Promise<void> {
-    const { scope, firewall, roster } = this.options;
+    const { scope, firewall, podWorkers } = this.options;
     if (this.isCheckDue) {
       this.isCheckDue = false;
       if (!(await firewall.isIntact())) this.applied = undefined;
     }
     if (!this.policies || scope.signal.aborted) return;
-    const isolated = [...addressHolders(roster)].filter(([, worker]) => this.isolationOf(worker));
+    const isolated = [...addressHolders(podWorkers)].filter(([, worker]) => this.isolationOf(worker));
     const pods = isolated.map(([ip, worker]) => ({ ip, ...this.isolationOf(worker) }));
     const rules = { pods, addressSets: this.policies.addressSets };
     if (sameJson(rules, this.applied)) return;
@@ -163,31 +163,31 @@ export class PolicyEnforcer {
   }
 
   private updateCondition(): void {
-    const trouble = this.applyTrouble ?? this.fetchTrouble;
-    if (trouble !== this.reported) this.options.onTrouble(trouble);
-    this.reported = trouble;
+    const failure = this.applyError ?? this.fetchError;
+    if (failure !== this.reported) this.options.onFailure(failure);
+    this.reported = failure;
   }
 
-  private report(trouble: string | undefined, workers: readonly PodWorker[]): void {
+  private report(failure: string | undefined, workers: readonly PodWorker[]): void {
     const { scope } = this.options;
-    this.applyTrouble = trouble;
+    this.applyError = failure;
     this.updateCondition();
-    if (trouble === undefined) return;
+    if (failure === undefined) return;
     for (const worker of workers.filter((one) => !this.warned.has(one))) {
       this.warned.add(worker);
       worker.note(
         'Warning',
         'NetworkPolicyNotEnforced',
-        `Node ${scope.node} cannot enforce NetworkPolicies: ${trouble}`,
+        `Node ${scope.node} cannot enforce NetworkPolicies: ${failure}`,
       );
     }
   }
 }
 
 /** Maps each address to its pod. A reused address belongs to the newer sandbox. */
-function addressHolders(roster: Roster): Map<string, PodWorker> {
+function addressHolders(podWorkers: PodWorkers): Map<string, PodWorker> {
   const sandboxOf = ({ state }: PodWorker) => state.context.sandbox;
-  const live = [...roster.workers()].filter(
+  const live = [...podWorkers.workers()].filter(
     (worker) => sandboxOf(worker)?.ips[0] && !worker.isGone && worker.state.value !== 'ended',
   );
   live.sort((a, b) => sandboxOf(a)!.createdAt - sandboxOf(b)!.createdAt);

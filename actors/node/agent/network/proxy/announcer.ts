@@ -15,26 +15,26 @@ export interface AnnouncerOptions {
   readonly bus: Bus;
   readonly addresses: HeldAddresses;
   /** Called with the reason why the machine cannot announce addresses, or with undefined when it can again. */
-  readonly onTrouble: (trouble: string | undefined) => void;
+  readonly onFailure: (failure: string | undefined) => void;
 }
 
-export class Announcer {
+export class LoadBalancerAnnouncer {
   private readonly options: AnnouncerOptions;
   private readonly delivery: Delivery;
   private readonly closers: (() => void)[] = [];
   /** The assigned addresses by Service key. */
-  private readonly given = new Map<string, readonly string[]>();
+  private readonly assigned = new Map<string, readonly string[]>();
   /** Undefined at first, so that the previous agent's addresses stay until the assignments are known. */
   private isMember: boolean | undefined;
   private timer: Timer | undefined;
   private failures = 0;
-  private trouble: string | undefined;
-  private isToCheck = false;
+  private failure: string | undefined;
+  private isCheckDue = false;
 
   constructor(options: AnnouncerOptions) {
     const { clock, limits } = options.scope;
     this.options = options;
-    this.delivery = new Delivery({ clock, limits, send: () => this.keep() });
+    this.delivery = new Delivery({ clock, limits, send: () => this.sync() });
   }
 
   async start(): Promise<void> {
@@ -44,16 +44,16 @@ export class Announcer {
     if (signal.aborted) return;
     this.closers.push(
       services.onChange((key) => {
-        if (this.take(key)) this.follow(limits.packetsSoonMs);
+        if (this.updateService(key)) this.scheduleSync(limits.packetsSoonMs);
       }),
-      bus.onStatus(() => this.hear()),
+      bus.onStatus(() => this.onConnectionChange()),
     );
-    for (const key of services.keys()) this.take(key);
-    this.hear();
+    for (const key of services.keys()) this.updateService(key);
+    this.onConnectionChange();
     while (!signal.aborted) {
       await clock.sleep(limits.packetsLookMs, signal);
-      this.isToCheck = this.trouble !== undefined;
-      if (this.isMember && (this.given.size > 0 || this.isToCheck)) this.delivery.changed(0);
+      this.isCheckDue = this.failure !== undefined;
+      if (this.isMember && (this.assigned.size > 0 || this.isCheckDue)) this.delivery.changed(0);
     }
   }
 
@@ -65,18 +65,18 @@ export class Announcer {
   }
 
   /** Updates the addresses of one Service. Returns true if they changed. */
-  private take(key: string): boolean {
+  private updateService(key: string): boolean {
     const { services, node } = this.options.scope;
-    const now = addressesOf(services.service(key), node);
-    const before = this.given.get(key) ?? [];
+    const now = assignedAddresses(services.service(key), node);
+    const before = this.assigned.get(key) ?? [];
     if (now.join() === before.join()) return false;
-    if (now.length > 0) this.given.set(key, now);
-    else this.given.delete(key);
+    if (now.length > 0) this.assigned.set(key, now);
+    else this.assigned.delete(key);
     return true;
   }
 
   /** Acts on a disconnection or reconnection once it has lasted long enough. */
-  private hear(): void {
+  private onConnectionChange(): void {
     const { scope, bus } = this.options;
     const { clock, limits } = scope;
     const isMember = bus.status === 'connected';
@@ -84,25 +84,25 @@ export class Announcer {
     if (isMember === this.isMember) return;
     this.timer = clock.after(isMember ? limits.backMs : limits.awayMs, () => {
       this.isMember = isMember;
-      this.follow(0);
+      this.scheduleSync(0);
     });
   }
 
   /** Skips any retry back-off, because addresses that were reassigned must be released promptly. */
-  private follow(withinMs: number): void {
+  private scheduleSync(withinMs: number): void {
     this.delivery.changed(withinMs);
-    this.delivery.hurry();
+    this.delivery.retryNow();
   }
 
-  private async keep(): Promise<void> {
+  private async sync(): Promise<void> {
     const { addresses } = this.options;
     if (this.isMember === undefined) return;
-    const wanted = this.isMember ? [...new Set([...this.given.values()].flat())].sort() : [];
+    const wanted = this.isMember ? [...new Set([...this.assigned.values()].flat())].sort() : [];
     try {
       await addresses.keep(wanted);
-      if (this.trouble !== undefined && wanted.length === 0) {
-        if (!this.isToCheck) return;
-        this.isToCheck = false;
+      if (this.failure !== undefined && wanted.length === 0) {
+        if (!this.isCheckDue) return;
+        this.isCheckDue = false;
         await addresses.check();
       }
     } catch (error) {
@@ -110,34 +110,34 @@ export class Announcer {
       throw error;
     }
     this.failures = 0;
-    this.tell(undefined);
+    this.reportFailure(undefined);
   }
 
   private fail({ message }: Error): void {
     const { trace, limits } = this.options.scope;
     trace.log('warn', 'failed to announce load balancer IPs', { error: message });
     this.failures += 1;
-    if (this.failures >= limits.addressAttempts) this.tell(message);
+    if (this.failures >= limits.addressAttempts) this.reportFailure(message);
   }
 
-  private tell(trouble: string | undefined): void {
-    const { scope, onTrouble } = this.options;
+  private reportFailure(failure: string | undefined): void {
+    const { scope, onFailure } = this.options;
     const { node, services, note, signal } = scope;
-    const before = this.trouble;
-    if (before === trouble || signal.aborted) return;
-    this.trouble = trouble;
-    onTrouble(trouble);
+    const before = this.failure;
+    if (before === failure || signal.aborted) return;
+    this.failure = failure;
+    onFailure(failure);
     if (before !== undefined) return;
-    for (const [key, ips] of this.given) {
+    for (const [key, ips] of this.assigned) {
       const { name, namespace = 'default', uid = '' } = services.service(key)!.metadata;
-      const message = `Node ${node} cannot announce ${ips.join(', ')}: ${trouble}`;
-      const about = { kind: 'Service', apiVersion: 'v1', namespace, name, uid };
-      note(about, { type: 'Warning', reason: 'AddressNotAnnounced', message });
+      const message = `Node ${node} cannot announce ${ips.join(', ')}: ${failure}`;
+      const involvedObject = { kind: 'Service', apiVersion: 'v1', namespace, name, uid };
+      note(involvedObject, { type: 'Warning', reason: 'AddressNotAnnounced', message });
     }
   }
 }
 
-function addressesOf(service: Service | undefined, node: string): string[] {
+function assignedAddresses(service: Service | undefined, node: string): string[] {
   const { announcedBy, ingress = [] } = service?.status?.loadBalancer ?? {};
   if (service?.spec?.type !== 'LoadBalancer' || announcedBy !== node) return [];
   return ingress.map(({ ip = '' }) => ip).filter(isAddress);

@@ -3,34 +3,34 @@
 // drop them.
 
 import type { Clock } from '../../../../../messaging/ports.ts';
-import type { Arrival, Arrivals } from '../../../ports/arrivals.ts';
+import type { PodNetworkRef, Arrivals } from '../../../ports/arrivals.ts';
 
 const FIRST_PAUSE_MS = 20;
-const LONGEST_PAUSE_MS = 1_000;
+const MAX_PAUSE_MS = 1_000;
 
-export interface TakenOptions {
+export interface AcceptWaitOptions {
   readonly clock: Clock;
-  readonly mostMs: number;
+  readonly maxMs: number;
   /** Aborts the wait. */
   readonly signal: AbortSignal;
 }
 
-/** Resolves when the pod has accepted all pending connections, or after `mostMs`. */
-export async function untilTaken(
-  arrivals: Arrivals,
-  pod: Arrival,
-  { clock, mostMs, signal }: TakenOptions,
+/** Resolves when the pod has accepted all pending connections, or after `maxMs`. */
+export async function waitUntilAccepted(
+  connections: Arrivals,
+  pod: PodNetworkRef,
+  { clock, maxMs, signal }: AcceptWaitOptions,
 ): Promise<void> {
-  const over = new AbortController();
-  const end = () => over.abort();
-  const look = async () => {
-    for (let pauseMs = FIRST_PAUSE_MS; !over.signal.aborted; pauseMs *= 2) {
-      if (!(await arrivals.areAwaited(pod))) return;
-      await clock.sleep(Math.min(pauseMs, LONGEST_PAUSE_MS), over.signal);
+  const done = new AbortController();
+  const end = () => done.abort();
+  const poll = async () => {
+    for (let pauseMs = FIRST_PAUSE_MS; !done.signal.aborted; pauseMs *= 2) {
+      if (!(await connections.areAwaited(pod))) return;
+      await clock.sleep(Math.min(pauseMs, MAX_PAUSE_MS), done.signal);
     }
   };
   signal.addEventListener('abort', end);
-  await Promise.race([look(), clock.sleep(mostMs, over.signal)]);
+  await Promise.race([poll(), clock.sleep(maxMs, done.signal)]);
   signal.removeEventListener('abort', end);
   end();
 }

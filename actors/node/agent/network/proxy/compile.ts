@@ -5,40 +5,40 @@ import { hasAddress, hasNodePorts } from '../../../../../schemas/service/default
 import {
   type Endpoint,
   type EndpointSlice,
-  isStaying,
+  isReadyAndNotTerminating,
 } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../../../../schemas/service/spec.ts';
 import type { PortRoute, Target } from '../../../ports/proxy.ts';
-import { type Hinted, near } from './near.ts';
+import { type Hinted, preferByHints } from './near.ts';
 
 /** A Service with this label is handled by another proxy. */
-const OTHER_PROXY = 'service.kubernetes.io/service-proxy-name';
+const PROXY_NAME_LABEL = 'service.kubernetes.io/service-proxy-name';
 const NAME = /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/;
 const AFFINITY_SECONDS = 10_800;
 
-export interface Compiled {
+export interface CompiledService {
   readonly routes: readonly PortRoute[];
   /** Messages for the user about ports that are not routed. */
   readonly problems: readonly string[];
 }
 
-const NOTHING: Compiled = { routes: [], problems: [] };
+const NO_SERVICE_ROUTES: CompiledService = { routes: [], problems: [] };
 
 /** `zone` is the node's zone, if known. `fallback` is the target of a port without endpoints. */
-export function routesOf(
+export function compileServiceRoutes(
   service: Service,
   slices: readonly EndpointSlice[],
   node: string,
   zone?: string,
   fallback?: Target,
-): Compiled {
+): CompiledService {
   const { metadata, spec } = service;
   const { namespace = 'default', name, labels = {} } = metadata;
-  if (!spec || !hasAddress(spec) || labels[OTHER_PROXY] !== undefined) return NOTHING;
-  if (!NAME.test(namespace) || !NAME.test(name)) return NOTHING;
+  if (!spec || !hasAddress(spec) || labels[PROXY_NAME_LABEL] !== undefined) return NO_SERVICE_ROUTES;
+  if (!NAME.test(namespace) || !NAME.test(name)) return NO_SERVICE_ROUTES;
   const problems: string[] = [];
-  const ways = waysOf(service, spec);
+  const shared = sharedRouteSettings(service, spec);
   const routes = (spec.ports ?? []).flatMap((port): PortRoute[] => {
     const { protocol = 'TCP' } = port;
     if (protocol !== 'TCP' && protocol !== 'UDP') {
@@ -53,10 +53,10 @@ export function routesOf(
         id: `${namespace}/${name}/${lower}/${port.port}`,
         protocol: lower,
         port: port.port,
-        ...ways,
+        ...shared,
         ...(hasNodePorts(spec) && isPort(port.nodePort) && { nodePort: port.nodePort }),
-        targets: fallback && all.length === 0 ? [fallback] : usable(all, (ready) => near(ready, node, zone)),
-        local: ways.isInsideLocal || ways.isOutsideLocal ? usable(all.filter(isLocal)) : [],
+        targets: fallback && all.length === 0 ? [fallback] : selectTargets(all, (ready) => preferByHints(ready, node, zone)),
+        local: shared.isInsideLocal || shared.isOutsideLocal ? selectTargets(all.filter(isLocal)) : [],
       },
     ];
   });
@@ -64,7 +64,7 @@ export function routesOf(
 }
 
 /** The settings that all ports of a Service share. */
-function waysOf({ status }: Service, spec: ServiceSpec) {
+function sharedRouteSettings({ status }: Service, spec: ServiceSpec) {
   const { clusterIP = '', externalIPs = [], loadBalancerSourceRanges: ranges = [] } = spec;
   const isBalanced = spec.type === 'LoadBalancer';
   const ingress = isBalanced ? (status?.loadBalancer?.ingress ?? []) : [];
@@ -86,49 +86,49 @@ function waysOf({ status }: Service, spec: ServiceSpec) {
   };
 }
 
-interface Found extends Target, Hinted {
+interface CandidateEndpoint extends Target, Hinted {
   /** Ready and not terminating. */
   readonly isReady: boolean;
   /** Terminating but still serving. */
-  readonly isLast: boolean;
+  readonly isServingTerminating: boolean;
 }
 
-const isLocal = (one: Found) => one.isLocal;
+const isLocal = (one: CandidateEndpoint) => one.isLocal;
 
 function endpointsOf(
   slices: readonly EndpointSlice[],
   { name = '' }: ServicePort,
   wanted: 'TCP' | 'UDP',
   node: string,
-): Found[] {
+): CandidateEndpoint[] {
   return slices.flatMap(({ addressType, endpoints, ports = [] }) => {
     const port = ports.find((one) => (one.name ?? '') === name && (one.protocol ?? 'TCP') === wanted)?.port;
     if (addressType !== 'IPv4' || !isPort(port)) return [];
-    return endpoints.flatMap((endpoint) => foundAt(endpoint, port, node));
+    return endpoints.flatMap((endpoint) => toCandidates(endpoint, port, node));
   });
 }
 
-function foundAt(endpoint: Endpoint, port: number, node: string): Found[] {
+function toCandidates(endpoint: Endpoint, port: number, node: string): CandidateEndpoint[] {
   const { addresses, conditions = {}, hints = {}, nodeName } = endpoint;
   // All addresses of an endpoint belong to the same pod.
   const [ip = ''] = addresses;
   if (!isAddress(ip)) return [];
   const { ready = true, serving = true, terminating = false } = conditions;
-  const isLast = (ready || serving) && terminating;
-  return [{ ip, port, hints, isLocal: nodeName === node, isReady: isStaying(endpoint), isLast }];
+  const isServingTerminating = (ready || serving) && terminating;
+  return [{ ip, port, hints, isLocal: nodeName === node, isReady: isReadyAndNotTerminating(endpoint), isServingTerminating }];
 }
 
 /**
  * The preferred ready endpoints or, if none is ready, those that are terminating but still serving. Deduplicated and
  * sorted.
  */
-function usable(all: readonly Found[], preferred = (ready: readonly Found[]) => ready): Target[] {
+function selectTargets(all: readonly CandidateEndpoint[], preferred = (ready: readonly CandidateEndpoint[]) => ready): Target[] {
   const ready = all.filter(({ isReady }) => isReady);
-  const chosen = ready.length > 0 ? preferred(ready) : all.filter(({ isLast }) => isLast);
-  const once = new Map(
+  const chosen = ready.length > 0 ? preferred(ready) : all.filter(({ isServingTerminating }) => isServingTerminating);
+  const unique = new Map(
     chosen.map(({ ip, port, isLocal }) => [`${ip}:${port}`, { ip, port, isLocal }] as const),
   );
-  return [...once].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, target]) => target);
+  return [...unique].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, target]) => target);
 }
 
 export function isAddress(text: string): boolean {

@@ -14,10 +14,10 @@
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../../../messaging/ports.ts';
 import { parseDrain, type Subjects } from '../../../../../messaging/subjects.ts';
-import { type EndpointSlice, isStaying } from '../../../../../schemas/service/endpoint-slice.ts';
+import { type EndpointSlice, isReadyAndNotTerminating } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
-import { routesOf } from './compile.ts';
+import { compileServiceRoutes } from './compile.ts';
 
 export interface DrainOptions {
   readonly node: string;
@@ -33,13 +33,13 @@ export interface DrainOptions {
   readonly settled: () => Promise<void>;
 }
 
-export class Drain {
+export class ServiceDrainer {
   private readonly options: DrainOptions;
-  private readonly listening: Subscription[] = [];
+  private readonly subscriptions: Subscription[] = [];
   /** By pod UID, the callback for a node's confirmation. */
-  private readonly asking = new Map<string, (node: string) => void>();
+  private readonly confirmCallbacks = new Map<string, (node: string) => void>();
   /** Drain requests that this node is handling, keyed by requesting node and pod UID. */
-  private readonly answering = new Set<string>();
+  private readonly pendingRequests = new Set<string>();
   /** Nodes that missed the timeout and have sent nothing since. */
   private readonly silent = new Set<string>();
 
@@ -49,106 +49,106 @@ export class Drain {
 
   start(): void {
     const { bus, subjects, node } = this.options;
-    this.listening.push(
-      bus.subscribe(subjects.fromNodes.drain, (message) => void this.answer(message)),
+    this.subscriptions.push(
+      bus.subscribe(subjects.fromNodes.drain, (message) => void this.handleRequest(message)),
       bus.subscribe(subjects.fromNodes.drained(node), ({ subject }) => {
         const { node: other, uid } = parseDrain(subject);
         this.silent.delete(other);
-        this.asking.get(uid)?.(other);
+        this.confirmCallbacks.get(uid)?.(other);
       }),
     );
   }
 
   /** Stops sending and handling drain requests. */
   stop(): void {
-    for (const one of this.listening.splice(0)) one.unsubscribe();
+    for (const one of this.subscriptions.splice(0)) one.unsubscribe();
   }
 
   /**
-   * Resolves when no node routes new connections to the pod, or after `mostMs` or `drainMs`, whichever is shorter.
+   * Resolves when no node routes new connections to the pod, or after `maxMs` or `drainMs`, whichever is shorter.
    * Resolves to false immediately if the pod is in no Service.
    */
-  async leave(namespace: string, uid: string, mostMs: number): Promise<boolean> {
+  async leave(namespace: string, uid: string, maxMs: number): Promise<boolean> {
     const { node, bus, clock, trace, subjects, limits, others } = this.options;
     const services = this.servicesOf(namespace, uid);
-    if (services.length === 0 || this.listening.length === 0) return false;
-    const withinMs = Math.min(mostMs, limits.drainMs);
+    if (services.length === 0 || this.subscriptions.length === 0) return false;
+    const withinMs = Math.min(maxMs, limits.drainMs);
     const since = clock.monotonic();
-    const open = new Set([node, ...others()]);
-    const leftMs = () => {
-      const isSilent = [...open].every((other) => this.silent.has(other));
+    const unconfirmed = new Set([node, ...others()]);
+    const remainingMs = () => {
+      const isSilent = [...unconfirmed].every((other) => this.silent.has(other));
       return since + (isSilent ? Math.min(withinMs, limits.drainSilentMs) : withinMs) - clock.monotonic();
     };
     const done = new AbortController();
     const confirm = (by: string) => {
-      open.delete(by);
-      if (open.size === 0 || leftMs() <= 0) done.abort();
+      unconfirmed.delete(by);
+      if (unconfirmed.size === 0 || remainingMs() <= 0) done.abort();
     };
-    this.asking.set(uid, confirm);
-    void this.isLeft(services, uid, withinMs).then((isLeft) => isLeft && confirm(node));
-    while (!done.signal.aborted && leftMs() > 0) {
+    this.confirmCallbacks.set(uid, confirm);
+    void this.awaitLocalDrain(services, uid, withinMs).then((isDrained) => isDrained && confirm(node));
+    while (!done.signal.aborted && remainingMs() > 0) {
       if (bus.status === 'connected') bus.publish(subjects.fromNode(node).drain(uid), encode({ services }));
-      await clock.sleep(Math.min(limits.drainAgainMs, leftMs()), done.signal);
+      await clock.sleep(Math.min(limits.drainAgainMs, remainingMs()), done.signal);
     }
-    if (this.asking.get(uid) === confirm) this.asking.delete(uid);
-    if (open.size === 0) return true;
+    if (this.confirmCallbacks.get(uid) === confirm) this.confirmCallbacks.delete(uid);
+    if (unconfirmed.size === 0) return true;
     // If this node has not seen the change either, as with unmanaged endpoints, the other nodes are not marked as
     // silent.
-    const isSilence = !open.has(node) && withinMs >= limits.drainMs;
-    if (isSilence) for (const other of open) this.silent.add(other);
+    const isSilence = !unconfirmed.has(node) && withinMs >= limits.drainMs;
+    if (isSilence) for (const other of unconfirmed) this.silent.add(other);
     trace.log('warn', 'terminating a pod that may still receive Service traffic', {
       pod: uid,
-      by: [...open].join(),
+      by: [...unconfirmed].join(),
     });
     return true;
   }
 
-  private async answer({ subject, data }: Message): Promise<void> {
+  private async handleRequest({ subject, data }: Message): Promise<void> {
     const { node, bus, subjects, limits } = this.options;
-    const { node: asker, uid } = parseDrain(subject);
-    const key = `${asker} ${uid}`;
-    this.silent.delete(asker);
-    if (asker === node || this.answering.has(key) || this.answering.size >= limits.drains) return;
-    this.answering.add(key);
-    const isLeft = await this.isLeft(servicesIn(data), uid, limits.drainMs);
-    this.answering.delete(key);
-    if (!isLeft || bus.status !== 'connected' || this.listening.length === 0) return;
-    bus.publish(subjects.fromNode(node).drained(asker, uid), new Uint8Array());
+    const { node: requester, uid } = parseDrain(subject);
+    const key = `${requester} ${uid}`;
+    this.silent.delete(requester);
+    if (requester === node || this.pendingRequests.has(key) || this.pendingRequests.size >= limits.drains) return;
+    this.pendingRequests.add(key);
+    const isDrained = await this.awaitLocalDrain(parseServiceKeys(data), uid, limits.drainMs);
+    this.pendingRequests.delete(key);
+    if (!isDrained || bus.status !== 'connected' || this.subscriptions.length === 0) return;
+    bus.publish(subjects.fromNode(node).drained(requester, uid), new Uint8Array());
   }
 
   /** Waits until this node no longer routes to the pod. Returns false on timeout. */
-  private async isLeft(services: readonly string[], uid: string, withinMs: number): Promise<boolean> {
+  private async awaitLocalDrain(services: readonly string[], uid: string, withinMs: number): Promise<boolean> {
     const { clock, settled } = this.options;
-    const over = new AbortController();
+    const finished = new AbortController();
     const leave = async () => {
-      await this.untilLeft(services, uid, over.signal);
+      await this.untilUnrouted(services, uid, finished.signal);
       await settled();
       return true;
     };
-    const late = clock.sleep(withinMs, over.signal).then(() => false);
-    const isLeft = await Promise.race([leave(), late]);
-    over.abort();
-    return isLeft;
+    const timeout = clock.sleep(withinMs, finished.signal).then(() => false);
+    const isDrained = await Promise.race([leave(), timeout]);
+    finished.abort();
+    return isDrained;
   }
 
   /** Whether this node routes the Service's new connections to the pod although another endpoint could serve them. */
-  private isLedTo(key: string, uid: string): boolean {
+  private routesTo(key: string, uid: string): boolean {
     const { services: view, node } = this.options;
     const slices = view.slices(key);
     const own = slices.flatMap((slice) => endpointsOf(slice, uid));
-    if (own.some(isStaying)) return true;
+    if (own.some(isReadyAndNotTerminating)) return true;
     const service = view.service(key);
-    if (!service || !slices.some(({ endpoints }) => endpoints.some(isStaying))) return false;
+    if (!service || !slices.some(({ endpoints }) => endpoints.some(isReadyAndNotTerminating))) return false;
     const addresses = new Set(own.flatMap((one) => one.addresses));
-    return routesOf(service, slices, node).routes.some(({ targets, local }) =>
+    return compileServiceRoutes(service, slices, node).routes.some(({ targets, local }) =>
       [...targets, ...local].some(({ ip }) => addresses.has(ip)),
     );
   }
 
   /** A pod can be in a thousand Services, so only the Service that changed is rechecked. */
-  private async untilLeft(services: readonly string[], uid: string, signal: AbortSignal): Promise<void> {
-    const led = new Set(services.filter((key) => this.isLedTo(key, uid)));
-    if (led.size === 0) return;
+  private async untilUnrouted(services: readonly string[], uid: string, signal: AbortSignal): Promise<void> {
+    const routed = new Set(services.filter((key) => this.routesTo(key, uid)));
+    if (routed.size === 0) return;
     const all = new Set(services);
     await new Promise<void>((resolve) => {
       const end = () => {
@@ -158,9 +158,9 @@ export class Drain {
       };
       const stopListening = this.options.services.onChange((key) => {
         if (!all.has(key)) return;
-        if (this.isLedTo(key, uid)) led.add(key);
-        else led.delete(key);
-        if (led.size === 0) end();
+        if (this.routesTo(key, uid)) routed.add(key);
+        else routed.delete(key);
+        if (routed.size === 0) end();
       });
       signal.addEventListener('abort', end);
     });
@@ -178,7 +178,7 @@ function endpointsOf({ endpoints }: EndpointSlice, uid: string) {
 }
 
 /** Parses a drain request. Messages from other nodes are untrusted. */
-function servicesIn(data: Uint8Array): string[] {
+function parseServiceKeys(data: Uint8Array): string[] {
   try {
     const { services } = decode(data) as { services?: unknown };
     return Array.isArray(services) ? services.filter((one) => typeof one === 'string') : [];

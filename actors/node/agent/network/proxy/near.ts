@@ -6,7 +6,7 @@ export interface Hinted {
   readonly hints: NonNullable<Endpoint['hints']>;
 }
 
-export function near<T extends Hinted>(
+export function preferByHints<T extends Hinted>(
   ready: readonly T[],
   node: string,
   zone: string | undefined,
@@ -16,8 +16,8 @@ export function near<T extends Hinted>(
     ['forZones', zone],
   ] as const) {
     const isHinted = ready.every(({ hints }) => (hints[kind] ?? []).length > 0);
-    const meant = ready.filter(({ hints }) => hints[kind]?.some((one) => one.name === name));
-    if (isHinted && meant.length > 0) return meant;
+    const matching = ready.filter(({ hints }) => hints[kind]?.some((one) => one.name === name));
+    if (isHinted && matching.length > 0) return matching;
   }
   return ready;
 }

@@ -6,23 +6,23 @@ import type { Files } from '../../../ports/machine.ts';
 
 const FILE = 'zone.json';
 
-export interface OwnZoneOptions {
+export interface NodeZoneOptions {
   readonly files: Files;
   readonly trace: Trace;
   readonly onChange: (zone: string | undefined) => void;
 }
 
-export class OwnZone {
-  private readonly options: OwnZoneOptions;
+export class NodeZone {
+  private readonly options: NodeZoneOptions;
   private zone: string | undefined;
   private isRead = false;
 
-  constructor(options: OwnZoneOptions) {
+  constructor(options: NodeZoneOptions) {
     this.options = options;
   }
 
   /** Loads the cached zone. Call it before `learn`. */
-  async recall(): Promise<void> {
+  async load(): Promise<void> {
     if (this.isRead) return;
     this.isRead = true;
     const { files, trace, onChange } = this.options;
@@ -38,7 +38,7 @@ export class OwnZone {
     }
   }
 
-  learn(zone: string | undefined): void {
+  update(zone: string | undefined): void {
     if (zone === this.zone) return;
     const { files, trace, onChange } = this.options;
     this.zone = zone;

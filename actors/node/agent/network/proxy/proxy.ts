@@ -6,20 +6,20 @@
 import type { PacketRules, Target } from '../../../ports/proxy.ts';
 import { Delivery } from '../../api/delivery.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
-import { routesOf } from './compile.ts';
+import { compileServiceRoutes } from './compile.ts';
 import { RouteTable } from './route-table.ts';
 
-type Surroundings = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits' | 'signal'>;
+type ProxyScope = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits' | 'signal'>;
 
 /** Integrity checks take at most 1/50 of the time, because reading thousands of rules is slow. */
-const LOOKS_SHARE = 50;
+const CHECK_INTERVAL_FACTOR = 50;
 const API_SERVICE = 'default/kubernetes';
 
 export interface ServiceProxyOptions {
-  readonly scope: Surroundings;
+  readonly scope: ProxyScope;
   readonly rules: PacketRules;
   /** Called with the reason why Services are not proxied correctly, or with undefined when they are again. */
-  readonly onTrouble: (trouble: string | undefined) => void;
+  readonly onFailure: (failure: string | undefined) => void;
 }
 
 export class ServiceProxy {
@@ -31,37 +31,37 @@ export class ServiceProxy {
   /** Callers of `settled` that wait for the next write. */
   private waiting: (() => void)[] = [];
   /** This node's pod CIDR. Undefined until it is allocated. */
-  private own: string | undefined;
+  private podCIDR: string | undefined;
   private apiRelay: Target | undefined;
   private zone: string | undefined;
   private stopListening: (() => void) | undefined;
-  private isToWrite = true;
-  private isToLook = false;
-  private lookedMs = 0;
-  private isKept = false;
-  private trouble: string | undefined;
-  private undone = '';
+  private isWriteDue = true;
+  private isCheckDue = false;
+  private lastCheckMs = 0;
+  private isApplied = false;
+  private failure: string | undefined;
+  private unapplied = '';
 
   constructor(options: ServiceProxyOptions) {
     const { clock, limits } = options.scope;
     this.options = options;
-    this.delivery = new Delivery({ clock, limits, send: () => this.follow() });
+    this.delivery = new Delivery({ clock, limits, send: () => this.sync() });
   }
 
   /** Starts proxying. `podCIDR` is this node's pod CIDR. */
   open(podCIDR: string, apiRelay?: Target): void {
-    const isFirst = this.own === undefined;
-    if (this.own === podCIDR) return;
-    this.own = podCIDR;
+    const isFirst = this.podCIDR === undefined;
+    if (this.podCIDR === podCIDR) return;
+    this.podCIDR = podCIDR;
     this.apiRelay = apiRelay;
     if (apiRelay) this.changed.add(API_SERVICE);
-    this.isToWrite = true;
+    this.isWriteDue = true;
     if (isFirst) void this.begin();
     else if (this.stopListening) this.delivery.changed(0);
   }
 
   /** Sets the node's zone, which topology hints are matched against. */
-  place(zone: string | undefined): void {
+  setZone(zone: string | undefined): void {
     if (this.zone === zone) return;
     this.zone = zone;
     if (!this.stopListening) return;
@@ -78,7 +78,7 @@ export class ServiceProxy {
 
   /** Resolves when the rules reflect all changes known so far. */
   async settled(): Promise<void> {
-    if (this.isKept && !this.isToWrite && this.changed.size === 0) return;
+    if (this.isApplied && !this.isWriteDue && this.changed.size === 0) return;
     await new Promise<void>((resolve) => {
       this.waiting.push(resolve);
       // A write that is in progress may not include the latest changes.
@@ -97,26 +97,26 @@ export class ServiceProxy {
     for (const key of services.keys()) this.changed.add(key);
     this.delivery.changed(0);
     while (!signal.aborted) {
-      await clock.sleep(Math.max(limits.packetsLookMs, LOOKS_SHARE * this.lookedMs), signal);
-      this.isToLook = true;
+      await clock.sleep(Math.max(limits.packetsLookMs, CHECK_INTERVAL_FACTOR * this.lastCheckMs), signal);
+      this.isCheckDue = true;
       this.delivery.changed(0);
     }
   }
 
-  private async follow(): Promise<void> {
+  private async sync(): Promise<void> {
     const { waiting } = this;
     this.waiting = [];
     this.compile();
     try {
-      await this.look();
+      await this.checkIntegrity();
       await this.write();
     } catch (error) {
-      this.isToWrite = true;
+      this.isWriteDue = true;
       this.waiting.push(...waiting);
-      this.tell((error as Error).message);
+      this.reportFailure((error as Error).message);
       throw error;
     }
-    this.tell(undefined);
+    this.reportFailure(undefined);
     for (const resolve of waiting) resolve();
   }
 
@@ -125,7 +125,7 @@ export class ServiceProxy {
     for (const key of this.changed) {
       const service = services.service(key);
       const compiled = service
-        ? routesOf(
+        ? compileServiceRoutes(
             service,
             services.slices(key),
             node,
@@ -134,47 +134,47 @@ export class ServiceProxy {
           )
         : { routes: [], problems: [] };
       const before = this.table.problems(key);
-      if (this.table.set(key, compiled)) this.isToWrite = true;
+      if (this.table.set(key, compiled)) this.isWriteDue = true;
       for (const message of compiled.problems.filter((problem) => !before.includes(problem))) {
         const { name, namespace = 'default', uid = '' } = service!.metadata;
-        const about = { kind: 'Service', apiVersion: 'v1', namespace, name, uid };
-        note(about, { type: 'Warning', reason: 'PortNotLed', message });
+        const involvedObject = { kind: 'Service', apiVersion: 'v1', namespace, name, uid };
+        note(involvedObject, { type: 'Warning', reason: 'PortNotLed', message });
       }
     }
     this.changed.clear();
   }
 
   /** Checks whether another program has changed the rules. */
-  private async look(): Promise<void> {
-    if (!this.isToLook || !this.isKept) return;
-    this.isToLook = false;
+  private async checkIntegrity(): Promise<void> {
+    if (!this.isCheckDue || !this.isApplied) return;
+    this.isCheckDue = false;
     const { clock } = this.options.scope;
     const since = clock.monotonic();
     const isIntact = await this.options.rules.isIntact();
-    this.lookedMs = clock.monotonic() - since;
+    this.lastCheckMs = clock.monotonic() - since;
     if (isIntact) return;
-    this.isToWrite = true;
-    this.say('ServiceRulesRestored', 'Restoring pod and Service network rules that another program changed');
+    this.isWriteDue = true;
+    this.recordWarning('ServiceRulesRestored', 'Restoring pod and Service network rules that another program changed');
   }
 
   private async write(): Promise<void> {
-    if (!this.isToWrite) return;
-    this.isToWrite = false;
-    this.isKept = false;
-    const undone = (await this.options.rules.keep(this.own!, this.table.routes())).join('; ');
-    this.isKept = true;
-    if (undone !== '' && undone !== this.undone) this.say('ServiceRulesIncomplete', undone);
-    this.undone = undone;
+    if (!this.isWriteDue) return;
+    this.isWriteDue = false;
+    this.isApplied = false;
+    const unapplied = (await this.options.rules.keep(this.podCIDR!, this.table.routes())).join('; ');
+    this.isApplied = true;
+    if (unapplied !== '' && unapplied !== this.unapplied) this.recordWarning('ServiceRulesIncomplete', unapplied);
+    this.unapplied = unapplied;
   }
 
-  private tell(trouble: string | undefined): void {
-    if (this.trouble === trouble || this.options.scope.signal.aborted) return;
-    this.trouble = trouble;
-    this.options.onTrouble(trouble);
-    if (trouble !== undefined) this.say('ServiceRulesFailed', `Cannot proxy Services: ${trouble}`);
+  private reportFailure(failure: string | undefined): void {
+    if (this.failure === failure || this.options.scope.signal.aborted) return;
+    this.failure = failure;
+    this.options.onFailure(failure);
+    if (failure !== undefined) this.recordWarning('ServiceRulesFailed', `Cannot proxy Services: ${failure}`);
   }
 
-  private say(reason: string, message: string): void {
+  private recordWarning(reason: string, message: string): void {
     const { node, note, trace } = this.options.scope;
     note(nodeReference(node), { type: 'Warning', reason, message });
     trace.log('warn', message, { node });

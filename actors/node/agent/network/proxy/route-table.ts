@@ -5,15 +5,15 @@
 // IP, and ties go to the first Service by name.
 import { sameJson } from '../../../../../schemas/same-json.ts';
 import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
-import type { Compiled } from './compile.ts';
+import type { CompiledService } from './compile.ts';
 
 export class RouteTable {
   /** By Service key. */
-  private readonly compiled = new Map<string, Compiled>();
-  private settled: ReadonlyMap<string, PortRoute> = new Map();
+  private readonly compiled = new Map<string, CompiledService>();
+  private resolved: ReadonlyMap<string, PortRoute> = new Map();
 
   /** Sets the routes of one Service. Returns true if they changed. */
-  set(service: string, compiled: Compiled): boolean {
+  set(service: string, compiled: CompiledService): boolean {
     const before = this.compiled.get(service);
     if (sameJson(before ?? { routes: [], problems: [] }, compiled)) return false;
     if (compiled.routes.length + compiled.problems.length > 0) this.compiled.set(service, compiled);
@@ -32,29 +32,29 @@ export class RouteTable {
   /** All routes after conflict resolution. Unchanged routes keep their object identity. */
   routes(): PortRoutes {
     const inOrder = [...this.compiled].sort(([left], [right]) => (left < right ? -1 : 1));
-    const asked = inOrder.flatMap(([, { routes }]) => routes);
-    const owned = ownedBy(asked);
-    const settled = new Map<string, PortRoute>();
-    asked.forEach((route, i) => {
-      const own = only(route, owned[i]!);
-      const before = this.settled.get(route.id);
-      settled.set(route.id, before && sameRoute(before, own) ? before : own);
+    const requested = inOrder.flatMap(([, { routes }]) => routes);
+    const owned = resolveOwnership(requested);
+    const resolved = new Map<string, PortRoute>();
+    requested.forEach((route, i) => {
+      const own = restrictTo(route, owned[i]!);
+      const before = this.resolved.get(route.id);
+      resolved.set(route.id, before && sameRoute(before, own) ? before : own);
     });
-    this.settled = settled;
-    return settled;
+    this.resolved = resolved;
+    return resolved;
   }
 }
 
 type Owned = Pick<PortRoute, 'clusterIP' | 'balancerIPs' | 'externalIPs' | 'nodePort'>;
 
 /** For each route, the requested addresses and node port that it wins. */
-function ownedBy(routes: readonly PortRoute[]): Owned[] {
+function resolveOwnership(routes: readonly PortRoute[]): Owned[] {
   const taken = new Set<string>();
-  const take = (place: string) => !taken.has(place) && taken.add(place) !== undefined;
+  const take = (key: string) => !taken.has(key) && taken.add(key) !== undefined;
   const takeAt = (address: string, { protocol, port }: PortRoute) => take(`${address} ${protocol} ${port}`);
-  const given = new Set(routes.map(({ clusterIP }) => clusterIP));
+  const clusterIPs = new Set(routes.map(({ clusterIP }) => clusterIP));
   const outside = (addresses: readonly string[], route: PortRoute) =>
-    addresses.filter((address) => !given.has(address) && takeAt(address, route));
+    addresses.filter((address) => !clusterIPs.has(address) && takeAt(address, route));
   // Load balancer IPs are assigned for all routes before external IPs.
   const balancerIPs = routes.map((route) => outside(route.balancerIPs, route));
   const externalIPs = routes.map((route) => outside(route.externalIPs, route));
@@ -70,7 +70,7 @@ function ownedBy(routes: readonly PortRoute[]): Owned[] {
 }
 
 /** The route restricted to what it owns. Returns the same object if it owns everything. */
-function only(route: PortRoute, owned: Owned): PortRoute {
+function restrictTo(route: PortRoute, owned: Owned): PortRoute {
   const isAll =
     owned.clusterIP === route.clusterIP &&
     owned.nodePort === route.nodePort &&

@@ -15,11 +15,11 @@ import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
 import { objectKey, type ServicePlural, ServiceTable } from './table.ts';
 
-const KEPT_FILE = 'services.json';
+const CACHE_FILE = 'services.json';
 const INITIAL_END = 'k8s.io/initial-events-end';
 const PLURALS: readonly ServicePlural[] = ['services', 'endpointslices'];
 
-export interface FollowedServicesOptions {
+export interface ServiceInformerOptions {
   readonly world: World;
   readonly subjects: Subjects;
   readonly node: string;
@@ -29,18 +29,18 @@ export interface FollowedServicesOptions {
   readonly signal: AbortSignal;
 }
 
-export class FollowedServices implements ServiceView {
-  private readonly options: FollowedServicesOptions;
+export class ServiceInformer implements ServiceView {
+  private readonly options: ServiceInformerOptions;
   private readonly table = new ServiceTable();
   private readonly listeners = new Set<(key: string) => void>();
   private readonly waiting = new Set<() => void>();
   /** Resources whose initial list is complete. */
-  private readonly current = new Set<ServicePlural>();
-  private isRead = false;
-  private isToKeep = false;
+  private readonly synced = new Set<ServicePlural>();
+  private isCacheLoaded = false;
+  private isSaveScheduled = false;
   private readonly random: Random;
 
-  constructor(options: FollowedServicesOptions) {
+  constructor(options: ServiceInformerOptions) {
     this.options = options;
     this.random = options.world.random.fork('services');
   }
@@ -50,7 +50,7 @@ export class FollowedServices implements ServiceView {
   }
 
   get isKnown(): boolean {
-    return this.isRead || this.current.size === PLURALS.length;
+    return this.isCacheLoaded || this.synced.size === PLURALS.length;
   }
 
   async known(signal: AbortSignal): Promise<void> {
@@ -80,13 +80,13 @@ export class FollowedServices implements ServiceView {
 
   onChange(listener: (key: string) => void): () => void {
     // Wraps the listener, so that registering it twice gives two independent subscriptions.
-    const own = (key: string) => listener(key);
-    this.listeners.add(own);
-    return () => this.listeners.delete(own);
+    const wrapper = (key: string) => listener(key);
+    this.listeners.add(wrapper);
+    return () => this.listeners.delete(wrapper);
   }
 
   private async run(): Promise<void> {
-    await this.read();
+    await this.loadCache();
     await Promise.all(PLURALS.map((plural) => this.watch(plural)));
   }
 
@@ -122,72 +122,72 @@ export class FollowedServices implements ServiceView {
       signal,
     };
     // Cached objects that are missing from the initial list have been deleted.
-    let met: Set<string> | undefined = new Set();
+    let listed: Set<string> | undefined = new Set();
     for await (const { type, object } of watchObjects(requester, { plural, namespace: '', name: '' }, {})) {
       onEvent();
       if (type === 'BOOKMARK') {
-        if (met && object.metadata.annotations?.[INITIAL_END] === 'true') {
-          this.sweep(plural, met);
-          met = undefined;
+        if (listed && object.metadata.annotations?.[INITIAL_END] === 'true') {
+          this.sweep(plural, listed);
+          listed = undefined;
         }
         continue;
       }
-      met?.add(objectKey(plural, object));
-      this.tell(type === 'DELETED' ? this.table.delete(plural, object) : this.table.set(plural, object));
+      listed?.add(objectKey(plural, object));
+      this.notify(type === 'DELETED' ? this.table.delete(plural, object) : this.table.set(plural, object));
     }
   }
 
-  private sweep(plural: ServicePlural, met: ReadonlySet<string>): void {
+  private sweep(plural: ServicePlural, listed: ReadonlySet<string>): void {
     for (const object of this.table.all(plural)) {
-      if (!met.has(objectKey(plural, object))) this.tell(this.table.delete(plural, object));
+      if (!listed.has(objectKey(plural, object))) this.notify(this.table.delete(plural, object));
     }
-    const wasCurrent = this.current.size === PLURALS.length;
-    this.current.add(plural);
-    if (wasCurrent) this.keepSoon();
-    else if (this.current.size === PLURALS.length) void this.keep();
-    this.knows();
+    const wasCurrent = this.synced.size === PLURALS.length;
+    this.synced.add(plural);
+    if (wasCurrent) this.scheduleSave();
+    else if (this.synced.size === PLURALS.length) void this.save();
+    this.resolveWaiters();
   }
 
-  private knows(): void {
+  private resolveWaiters(): void {
     if (this.isKnown) for (const end of [...this.waiting]) end();
   }
 
-  private tell(keys: readonly string[]): void {
+  private notify(keys: readonly string[]): void {
     if (keys.length === 0) return;
     for (const key of keys) for (const listener of [...this.listeners]) listener(key);
-    this.keepSoon();
+    this.scheduleSave();
   }
 
   /** Batches changes into one write. */
-  private keepSoon(): void {
+  private scheduleSave(): void {
     const { world, limits, signal } = this.options;
-    if (this.isToKeep || this.current.size < PLURALS.length || signal.aborted) return;
-    this.isToKeep = true;
+    if (this.isSaveScheduled || this.synced.size < PLURALS.length || signal.aborted) return;
+    this.isSaveScheduled = true;
     void world.clock.sleep(limits.servicesKeptMs, signal).then(() => {
-      this.isToKeep = false;
-      if (!signal.aborted) void this.keep();
+      this.isSaveScheduled = false;
+      if (!signal.aborted) void this.save();
     });
   }
 
-  private async keep(): Promise<void> {
+  private async save(): Promise<void> {
     const { files, world } = this.options;
-    const kept = Object.fromEntries(PLURALS.map((plural) => [plural, this.table.all(plural)]));
+    const cached = Object.fromEntries(PLURALS.map((plural) => [plural, this.table.all(plural)]));
     try {
-      await files.write(KEPT_FILE, encode(kept));
+      await files.write(CACHE_FILE, encode(cached));
     } catch (error) {
       world.trace.log('warn', 'failed to save the Service cache', { error: String(error) });
     }
   }
 
-  private async read(): Promise<void> {
+  private async loadCache(): Promise<void> {
     try {
-      const content = await this.options.files.read(KEPT_FILE);
+      const content = await this.options.files.read(CACHE_FILE);
       if (!content) return;
-      const kept = decode(content) as Partial<Record<ServicePlural, KubeObject[]>>;
+      const cached = decode(content) as Partial<Record<ServicePlural, KubeObject[]>>;
       for (const plural of PLURALS)
-        for (const object of kept[plural]!) this.tell(this.table.set(plural, object));
-      this.isRead = true;
-      this.knows();
+        for (const object of cached[plural]!) this.notify(this.table.set(plural, object));
+      this.isCacheLoaded = true;
+      this.resolveWaiters();
     } catch (error) {
       // The watches will supply the objects.
       this.options.world.trace.log('debug', 'failed to read the Service cache', {

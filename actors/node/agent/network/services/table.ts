@@ -34,14 +34,14 @@ export class ServiceTable {
     const key = objectKey(plural, object);
     const before = this.objects.get(key);
     if (before && isSame(before, object)) return [];
-    const touched = before ? this.take(plural, key, before) : [];
+    const touched = before ? this.remove(plural, key, before) : [];
     this.objects.set(key, object);
     const service = serviceOf(plural, object);
     if (service === undefined) return touched;
     if (plural === 'services') this.services.set(service, object as Service);
     else {
-      const mine = this.slices.get(service) ?? new Map<string, EndpointSlice>();
-      this.slices.set(service, mine.set(key, object as EndpointSlice));
+      const serviceSlices = this.slices.get(service) ?? new Map<string, EndpointSlice>();
+      this.slices.set(service, serviceSlices.set(key, object as EndpointSlice));
     }
     return [...new Set([...touched, service])];
   }
@@ -49,18 +49,18 @@ export class ServiceTable {
   delete(plural: ServicePlural, object: KubeObject): string[] {
     const key = objectKey(plural, object);
     const before = this.objects.get(key);
-    return before ? this.take(plural, key, before) : [];
+    return before ? this.remove(plural, key, before) : [];
   }
 
-  private take(plural: ServicePlural, key: string, before: KubeObject): string[] {
+  private remove(plural: ServicePlural, key: string, before: KubeObject): string[] {
     this.objects.delete(key);
     const service = serviceOf(plural, before);
     if (service === undefined) return [];
     if (plural === 'services') this.services.delete(service);
     else {
-      const mine = this.slices.get(service);
-      mine?.delete(key);
-      if (mine?.size === 0) this.slices.delete(service);
+      const serviceSlices = this.slices.get(service);
+      serviceSlices?.delete(key);
+      if (serviceSlices?.size === 0) this.slices.delete(service);
     }
     return [service];
   }

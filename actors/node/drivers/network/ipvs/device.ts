@@ -2,7 +2,7 @@
 // No traffic is sent through it. Pure.
 
 /** Interface names are limited to 15 bytes: `troupe0123456ab` → `trou0123456abvs`. */
-export function deviceOf(bridge: string): string {
+export function ipvsDeviceName(bridge: string): string {
   return bridge.length <= 13 ? `${bridge}vs` : `${bridge.slice(0, 4)}${bridge.slice(-9)}vs`;
 }
 
@@ -13,7 +13,7 @@ export function isServiceDevice(name: string): boolean {
   return DEVICE.test(name);
 }
 
-export interface Addresses {
+export interface InterfaceAddresses {
   /** The Service IPs on the dummy interface. */
   readonly services: ReadonlySet<string>;
   /** The addresses of all other interfaces, which serve node ports. */
@@ -27,7 +27,7 @@ interface Link {
 }
 
 /** Parses the JSON output of `ip -4 address show`. Throws on invalid JSON. */
-export function addressesFrom(text: string, device: string): Addresses {
+export function parseInterfaceAddresses(text: string, device: string): InterfaceAddresses {
   const links = JSON.parse(text || '[]') as readonly Link[];
   const on = (chosen: readonly Link[]) =>
     chosen.flatMap(({ addr_info = [] }) => addr_info.map(({ local = '' }) => local)).filter(Boolean);
@@ -41,7 +41,7 @@ export function addressesFrom(text: string, device: string): Addresses {
 }
 
 /** Returns the oldest IPVS device of any node, given the JSON output of `ip link show`. */
-export function firstDevice(text: string): string | undefined {
+export function oldestIpvsDevice(text: string): string | undefined {
   const links = JSON.parse(text || '[]') as readonly Link[];
   const [first] = links
     .filter(({ ifname = '' }) => isServiceDevice(ifname))
@@ -50,8 +50,8 @@ export function firstDevice(text: string): string | undefined {
 }
 
 /** Returns the `ip -batch` commands that update the device's addresses, or an empty string if nothing differs. */
-export function addressText(device: string, is: ReadonlySet<string>, wanted: ReadonlySet<string>): string {
-  const made = [...wanted].filter((ip) => !is.has(ip)).map((ip) => `address add ${ip}/32 dev ${device}\n`);
-  const gone = [...is].filter((ip) => !wanted.has(ip)).map((ip) => `address delete ${ip}/32 dev ${device}\n`);
-  return [...made, ...gone].join('');
+export function addressChangeScript(device: string, current: ReadonlySet<string>, desired: ReadonlySet<string>): string {
+  const additions = [...desired].filter((ip) => !current.has(ip)).map((ip) => `address add ${ip}/32 dev ${device}\n`);
+  const removals = [...current].filter((ip) => !desired.has(ip)).map((ip) => `address delete ${ip}/32 dev ${device}\n`);
+  return [...additions, ...removals].join('');
 }

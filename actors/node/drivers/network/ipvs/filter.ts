@@ -3,14 +3,14 @@
 // virtual services belong to this node, because the IPVS table is shared by the whole machine. The table is rewritten
 // whole on every change. Pure.
 import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
-import { fromOthers, tableOf } from '../nftables/frame.ts';
-import { serviceAddresses, type Virtuals } from './virtual.ts';
+import { matchOtherBridges, serviceTableName } from '../nftables/frame.ts';
+import { serviceAddresses, type VirtualServices } from './virtual.ts';
 
 /** Marks packets for masquerading, as in kube-proxy. */
 const MARK = '0x4000';
-const PLACE = 'ipv4_addr . inet_proto . inet_service';
+const SERVICE_KEY_TYPE = 'ipv4_addr . inet_proto . inet_service';
 /** The name of the set that lists this node's virtual services. */
-export const OWNED = 'virtual-services';
+export const OWNED_SET = 'virtual-services';
 
 export interface FilterOptions {
   readonly bridge: string;
@@ -22,22 +22,22 @@ export interface FilterOptions {
   readonly seesBridged: boolean;
 }
 
-export interface Led {
+export interface IpvsFilterInput {
   readonly routes: PortRoutes;
-  readonly virtuals: Virtuals;
+  readonly virtuals: VirtualServices;
   /** The Service IPs that the node accepts packets for. */
   readonly addresses: ReadonlySet<string>;
 }
 
 /** Returns the script that replaces the whole table. */
-export function filterText(options: FilterOptions, { routes, virtuals, addresses }: Led): string {
+export function ipvsFilterScript(options: FilterOptions, { routes, virtuals, addresses }: IpvsFilterInput): string {
   const { bridge, podNetwork } = options;
-  const table = tableOf(bridge);
+  const table = serviceTableName(bridge);
   const all = [...routes.values()];
   const current = serviceAddresses(routes);
-  const here = all.flatMap(({ targets }) => targets.filter(({ isLocal }) => isLocal));
+  const localTargets = all.flatMap(({ targets }) => targets.filter(({ isLocal }) => isLocal));
   const parts = [
-    collection(`set ${OWNED}`, PLACE, [...virtuals.keys()].map(placeOf)),
+    collection(`set ${OWNED_SET}`, SERVICE_KEY_TYPE, [...virtuals.keys()].map(toSetElement)),
     collection(
       'set addresses',
       'ipv4_addr',
@@ -48,7 +48,7 @@ export function filterText(options: FilterOptions, { routes, virtuals, addresses
       'ipv4_addr',
       [...addresses].filter((ip) => !current.has(ip)),
     ),
-    collection('set hairpin', 'ipv4_addr . ipv4_addr', [...new Set(here.map(({ ip }) => `${ip} . ${ip}`))]),
+    collection('set hairpin', 'ipv4_addr . ipv4_addr', [...new Set(localTargets.map(({ ip }) => `${ip} . ${ip}`))]),
     chain('refuse', ['reject']),
     chain('bear-own', [`meta mark set meta mark | ${MARK} accept`]),
     chain('inside', [`ip saddr ${podNetwork} accept`, 'goto bear-own']),
@@ -59,9 +59,9 @@ export function filterText(options: FilterOptions, { routes, virtuals, addresses
         verdict === 'accept' ? verdict : `goto ${verdict}`,
       ]),
     ),
-    ...all.filter(isGuarded).map((route) => chain(`lb/${route.id}`, guarding(route))),
-    collection('map services', `${PLACE} : verdict`, all.flatMap(verdictsOn)),
-    collection('map node-ports', 'inet_proto . inet_service : verdict', all.flatMap(verdictsOnNode)),
+    ...all.filter(hasSourceRanges).map((route) => chain(`lb/${route.id}`, sourceRangeRules(route))),
+    collection('map services', `${SERVICE_KEY_TYPE} : verdict`, all.flatMap(serviceVerdicts)),
+    collection('map node-ports', 'inet_proto . inet_service : verdict', all.flatMap(nodePortVerdicts)),
     chain('services', [
       'ip daddr . meta l4proto . th dport vmap @services',
       // Reject ports that the Service does not expose.
@@ -76,7 +76,7 @@ export function filterText(options: FilterOptions, { routes, virtuals, addresses
 }
 
 function hooks({ bridge, own, seesBridged }: FilterOptions): string[] {
-  const begins = ['ct state new jump services'];
+  const newConnections = ['ct state new jump services'];
   return [
     // Pods of another cluster on this machine were already routed by that cluster's rules. Their remaining packets must
     // not reach IPVS, which ignores the source.
@@ -86,11 +86,11 @@ function hooks({ bridge, own, seesBridged }: FilterOptions): string[] {
     ]),
     chain('lead-incoming', [
       'type filter hook prerouting priority -90; policy accept;',
-      `ct state new ${fromOthers(bridge)} goto leave-to-others`,
-      ...begins,
+      `ct state new ${matchOtherBridges(bridge)} goto leave-to-others`,
+      ...newConnections,
     ]),
     // IPVS handles locally generated packets at priority -99.
-    chain('lead-own', ['type filter hook output priority -150; policy accept;', ...begins]),
+    chain('lead-own', ['type filter hook output priority -150; policy accept;', ...newConnections]),
     chain('translate-sources', [
       'type nat hook postrouting priority 100; policy accept;',
       ...(seesBridged ? [] : [`ip saddr ${own} ip daddr ${own} masquerade fully-random`]),
@@ -100,54 +100,54 @@ function hooks({ bridge, own, seesBridged }: FilterOptions): string[] {
   ];
 }
 
-function verdictsOn(route: PortRoute): string[] {
+function serviceVerdicts(route: PortRoute): string[] {
   const { protocol, port, clusterIP, externalIPs, balancerIPs, targets, local, isInsideLocal } = route;
   const at = (ip: string, verdict: string) => `${ip} . ${protocol} . ${port} : goto ${verdict}`;
   const inside = (isInsideLocal ? local : targets).length === 0 ? 'refuse' : 'inside';
   return [
     ...(clusterIP === undefined ? [] : [at(clusterIP, inside)]),
-    ...externalIPs.map((ip) => at(ip, outside(route))),
-    ...balancerIPs.map((ip) => at(ip, isGuarded(route) ? `lb/${route.id}` : outside(route))),
+    ...externalIPs.map((ip) => at(ip, externalVerdict(route))),
+    ...balancerIPs.map((ip) => at(ip, hasSourceRanges(route) ? `lb/${route.id}` : externalVerdict(route))),
   ];
 }
 
-function verdictsOnNode(route: PortRoute): string[] {
+function nodePortVerdicts(route: PortRoute): string[] {
   const { protocol, nodePort } = route;
-  return nodePort === undefined ? [] : [`${protocol} . ${nodePort} : goto ${outside(route)}`];
+  return nodePort === undefined ? [] : [`${protocol} . ${nodePort} : goto ${externalVerdict(route)}`];
 }
 
-function outside({ targets, local, isOutsideLocal }: PortRoute): string {
+function externalVerdict({ targets, local, isOutsideLocal }: PortRoute): string {
   if (targets.length === 0) return 'refuse';
   if (!isOutsideLocal) return 'bear-own';
   return local.length > 0 ? 'local-accept' : 'local-refuse';
 }
 
-function isGuarded({ isRestricted, balancerIPs, targets }: PortRoute): boolean {
+function hasSourceRanges({ isRestricted, balancerIPs, targets }: PortRoute): boolean {
   return isRestricted && balancerIPs.length > 0 && targets.length > 0;
 }
 
-function guarding(route: PortRoute): string[] {
-  return [...route.sourceRanges.map((range) => `ip saddr ${range} goto ${outside(route)}`), 'drop'];
+function sourceRangeRules(route: PortRoute): string[] {
+  return [...route.sourceRanges.map((range) => `ip saddr ${range} goto ${externalVerdict(route)}`), 'drop'];
 }
 
 /** Returns the script that records virtual services as owned by this node, before they are created. */
-export function owningText(bridge: string, keys: readonly string[]): string {
-  const set = `ip ${tableOf(bridge)} ${OWNED}`;
-  return `add table ip ${tableOf(bridge)}
-add set ${set} { type ${PLACE}; }
-add element ${set} { ${keys.map(placeOf).join(', ')} }
+export function markOwnedScript(bridge: string, keys: readonly string[]): string {
+  const set = `ip ${serviceTableName(bridge)} ${OWNED_SET}`;
+  return `add table ip ${serviceTableName(bridge)}
+add set ${set} { type ${SERVICE_KEY_TYPE}; }
+add element ${set} { ${keys.map(toSetElement).join(', ')} }
 `;
 }
 
 /** Parses this node's virtual services from nft's listing of the set. */
-export function ownedFrom(listing: string): Set<string> {
+export function parseOwnedServices(listing: string): Set<string> {
   const found = listing.matchAll(/(\d+(?:\.\d+){3}) \. (tcp|udp|6|17) \. (\d+)/g);
   const protocols: Readonly<Record<string, string>> = { 6: 'tcp', 17: 'udp' };
   return new Set([...found].map(([, ip, name, port]) => `${protocols[name!] ?? name} ${ip}:${port}`));
 }
 
 /** `tcp 10.96.0.20:80` → `10.96.0.20 . tcp . 80`. */
-function placeOf(key: string): string {
+function toSetElement(key: string): string {
   const [, protocol, ip, port] = /^(\w+) (.+):(\d+)$/.exec(key)!;
   return `${ip} . ${protocol} . ${port}`;
 }

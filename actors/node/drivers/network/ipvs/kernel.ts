@@ -2,26 +2,26 @@
 // nft(8). The caller decides what to write.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
-import { tableOf } from '../nftables/frame.ts';
+import { serviceTableName } from '../nftables/frame.ts';
 import type { Run } from '../real-routes.ts';
-import { changeText } from './change.ts';
-import { type Addresses, addressesFrom, addressText, deviceOf, firstDevice } from './device.ts';
-import { OWNED, ownedFrom, owningText } from './filter.ts';
-import { ipvsLack, type Lack, lackError } from './lack.ts';
-import { isUsed, type Listed, listed } from './listing.ts';
-import { ALWAYS, hasSettings, keepSettings, type Setting } from './settings.ts';
+import { ipvsChangeScript } from './change.ts';
+import { type InterfaceAddresses, parseInterfaceAddresses, addressChangeScript, ipvsDeviceName, oldestIpvsDevice } from './device.ts';
+import { OWNED_SET, parseOwnedServices, markOwnedScript } from './filter.ts';
+import { checkIpvsPrerequisites, type IpvsProblem, ipvsProblemError } from './lack.ts';
+import { hasVirtualServices, type IpvsListing, parseIpvsListing } from './listing.ts';
+import { REQUIRED_SETTINGS, hasIpvsSettings, applyIpvsSettings, type IpvsSetting } from './settings.ts';
 
-const SEES_BRIDGED = '/proc/sys/net/bridge/bridge-nf-call-iptables';
-const LED_BY_ANOTHER: Lack = {
+const BRIDGE_NETFILTER_SYSCTL = '/proc/sys/net/bridge/bridge-nf-call-iptables';
+const USED_BY_ANOTHER_NODE: IpvsProblem = {
   found: 'another node on this machine proxies Services with ip_vs, whose table is shared',
   cure: 'use --proxy-mode nftables for one of them',
 };
-const USED_BY_OTHERS: Lack = {
+const USED_BY_ANOTHER_PROGRAM: IpvsProblem = {
   found: 'another program on this machine uses ip_vs',
   cure: 'use --proxy-mode ipvs to share ip_vs with it',
 };
 
-export interface Filter {
+export interface AppliedFilter {
   /** The script that was applied. */
   readonly text: string;
   /** nft's listing of the table right after the write. */
@@ -36,8 +36,8 @@ export class IpvsKernel {
 
   constructor(bridge: string, run: Run = runProgram) {
     this.bridge = bridge;
-    this.table = tableOf(bridge);
-    this.device = deviceOf(bridge);
+    this.table = serviceTableName(bridge);
+    this.device = ipvsDeviceName(bridge);
     this.run = run;
   }
 
@@ -45,68 +45,68 @@ export class IpvsKernel {
    * Acquires the machine's single IPVS table for this node, unless another node has an older device. Resolves to the
    * problem if that fails. `isShared` allows virtual services of programs other than Troupe.
    */
-  async claim({ isShared }: { readonly isShared: boolean }): Promise<Lack | undefined> {
-    const lack = await ipvsLack(this.run);
-    if (lack) return lack;
+  async acquire({ isShared }: { readonly isShared: boolean }): Promise<IpvsProblem | undefined> {
+    const problem = await checkIpvsPrerequisites(this.run);
+    if (problem) return problem;
     if (!(await this.hasDevice())) {
-      if (!isShared && isUsed(await this.must('ipvsadm', ['-L', '-n']))) return USED_BY_OTHERS;
-      await this.must('ip', ['link', 'add', this.device, 'type', 'dummy']);
+      if (!isShared && hasVirtualServices(await this.mustRun('ipvsadm', ['-L', '-n']))) return USED_BY_ANOTHER_PROGRAM;
+      await this.mustRun('ip', ['link', 'add', this.device, 'type', 'dummy']);
     }
-    const links = await this.must('ip', ['-j', 'link', 'show', 'type', 'dummy']);
-    return firstDevice(links) === this.device ? undefined : LED_BY_ANOTHER;
+    const links = await this.mustRun('ip', ['-j', 'link', 'show', 'type', 'dummy']);
+    return oldestIpvsDevice(links) === this.device ? undefined : USED_BY_ANOTHER_NODE;
   }
 
   /** Sets up what all Services share. Resolves to whether the kernel passes bridged packets to netfilter. */
   async prepare(): Promise<boolean> {
-    const lack = await this.claim({ isShared: true });
-    if (lack) throw lackError(lack);
-    return (await this.run('cat', [SEES_BRIDGED])).stdout.trim() === '1';
+    const problem = await this.acquire({ isShared: true });
+    if (problem) throw ipvsProblemError(problem);
+    return (await this.run('cat', [BRIDGE_NETFILTER_SYSCTL])).stdout.trim() === '1';
   }
 
-  /** Applies the required kernel settings. `isAsked` means that neighbours may send ARP requests for Service IPs. */
-  async set(isAsked: boolean): Promise<void> {
-    await this.keepSettings(settingsFor(isAsked));
+  /** Applies the required kernel settings. `hasExternalIPs` means that neighbours may send ARP requests for Service IPs. */
+  async configure(hasExternalIPs: boolean): Promise<void> {
+    await this.applySettings(settingsFor(hasExternalIPs));
   }
 
-  isSet(isAsked: boolean): Promise<boolean> {
-    return hasSettings(settingsFor(isAsked), (...what) => this.must(...what));
+  isConfigured(hasExternalIPs: boolean): Promise<boolean> {
+    return hasIpvsSettings(settingsFor(hasExternalIPs), (...command) => this.mustRun(...command));
   }
 
-  async addresses(): Promise<Addresses> {
-    return addressesFrom(await this.must('ip', ['-j', '-4', 'address', 'show']), this.device);
+  async addresses(): Promise<InterfaceAddresses> {
+    return parseInterfaceAddresses(await this.mustRun('ip', ['-j', '-4', 'address', 'show']), this.device);
   }
 
-  async bind(is: ReadonlySet<string>, wanted: ReadonlySet<string>): Promise<void> {
-    const text = addressText(this.device, is, wanted);
-    if (text !== '') await this.must('ip', ['-batch', '-'], text);
+  async bind(current: ReadonlySet<string>, desired: ReadonlySet<string>): Promise<void> {
+    const text = addressChangeScript(this.device, current, desired);
+    if (text !== '') await this.mustRun('ip', ['-batch', '-'], text);
   }
 
   /** Returns the keys of the virtual services that this node created. */
-  async owned(): Promise<Set<string>> {
-    const { stdout } = await this.run('nft', ['-n', 'list', 'set', 'ip', this.table, OWNED]);
-    return ownedFrom(stdout);
+  async listOwned(): Promise<Set<string>> {
+    const { stdout } = await this.run('nft', ['-n', 'list', 'set', 'ip', this.table, OWNED_SET]);
+    return parseOwnedServices(stdout);
   }
 
   /** Records ownership before the virtual services are created, so that a crash cannot orphan them. */
-  async own(keys: readonly string[]): Promise<void> {
-    if (keys.length > 0) await this.must('nft', ['-f', '-'], owningText(this.bridge, keys));
+  async markOwned(keys: readonly string[]): Promise<void> {
+    if (keys.length > 0) await this.mustRun('nft', ['-f', '-'], markOwnedScript(this.bridge, keys));
   }
 
   /** Lists the existing virtual services among these keys. */
-  async listed(keys: ReadonlySet<string>): Promise<Listed> {
-    const { virtuals, busy } = listed(await this.must('ipvsadm', ['-L', '-n']));
+  async listServices(keys: ReadonlySet<string>): Promise<IpvsListing> {
+    const { virtuals, busy } = parseIpvsListing(await this.mustRun('ipvsadm', ['-L', '-n']));
     return { virtuals: new Map([...virtuals].filter(([key]) => keys.has(key))), busy };
   }
 
-  async lead(change: string): Promise<void> {
+  async applyChanges(change: string): Promise<void> {
     if (change === '') return;
     const result = await this.run('ipvsadm', ['-R'], change);
     // `ipvsadm -R` continues after a rejected line and still exits with 0.
-    if (result.exitCode !== 0 || result.stderr.trim() !== '') throw refusal('ipvsadm', result);
+    if (result.exitCode !== 0 || result.stderr.trim() !== '') throw commandError('ipvsadm', result);
   }
 
-  async writeFilter(text: string): Promise<Filter> {
-    await this.must('nft', ['-f', '-'], text);
+  async writeFilter(text: string): Promise<AppliedFilter> {
+    await this.mustRun('nft', ['-f', '-'], text);
     return { text, listing: await this.filterListing() };
   }
 
@@ -118,33 +118,33 @@ export class IpvsKernel {
   /** Removes everything except the filter table. Idempotent. */
   async remove(): Promise<void> {
     if (!(await this.hasDevice())) return;
-    const { virtuals } = await this.listed(await this.owned());
-    await this.lead(changeText(virtuals, new Map()));
-    await this.keepSettings([]);
-    await this.must('ip', ['link', 'delete', this.device]);
+    const { virtuals } = await this.listServices(await this.listOwned());
+    await this.applyChanges(ipvsChangeScript(virtuals, new Map()));
+    await this.applySettings([]);
+    await this.mustRun('ip', ['link', 'delete', this.device]);
   }
 
   private async hasDevice(): Promise<boolean> {
     return (await this.run('ip', ['link', 'show', 'dev', this.device])).exitCode === 0;
   }
 
-  private keepSettings(wanted: readonly Setting[]): Promise<void> {
-    return keepSettings(this.device, wanted, (...what) => this.must(...what));
+  private applySettings(desired: readonly IpvsSetting[]): Promise<void> {
+    return applyIpvsSettings(this.device, desired, (...command) => this.mustRun(...command));
   }
 
-  private async must(program: string, args: readonly string[], input?: string): Promise<string> {
+  private async mustRun(program: string, args: readonly string[], input?: string): Promise<string> {
     const result = await this.run(program, args, input);
     if (result.exitCode === 0) return result.stdout;
-    throw refusal(program, result);
+    throw commandError(program, result);
   }
 }
 
-function settingsFor(isAsked: boolean): readonly Setting[] {
-  return isAsked ? [...ALWAYS, 'arp_ignore'] : ALWAYS;
+function settingsFor(hasExternalIPs: boolean): readonly IpvsSetting[] {
+  return hasExternalIPs ? [...REQUIRED_SETTINGS, 'arp_ignore'] : REQUIRED_SETTINGS;
 }
 
-function refusal(program: string, { exitCode, stderr }: ProgramResult): TroupeError {
+function commandError(program: string, { exitCode, stderr }: ProgramResult): TroupeError {
   const [first = ''] = stderr.trim().split('\n');
-  const why = first || `exit code ${exitCode}`;
-  return new TroupeError('SETUP', `${program} rejected the Service rules: ${why}`);
+  const reason = first || `exit code ${exitCode}`;
+  return new TroupeError('SETUP', `${program} rejected the Service rules: ${reason}`);
 }

@@ -2,31 +2,31 @@
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { Run } from '../real-routes.ts';
 
-export interface Lack {
+export interface IpvsProblem {
   readonly found: string;
   readonly cure: string;
 }
 
 const LISTING = '/proc/net/ip_vs';
 
-const NO_KERNEL: Lack = {
+const NO_KERNEL: IpvsProblem = {
   found: 'the kernel has no ip_vs',
   cure: 'boot one with CONFIG_IP_VS, or use --proxy-mode nftables',
 };
-const NO_PROGRAM: Lack = { found: 'ipvsadm is not installed', cure: 'apt-get install ipvsadm' };
+const NO_PROGRAM: IpvsProblem = { found: 'ipvsadm is not installed', cure: 'apt-get install ipvsadm' };
 
 /** Returns the missing prerequisite, or undefined if there is none. Loads the ip_vs module if ipvsadm is installed. */
-export async function ipvsLack(run: Run): Promise<Lack | undefined> {
-  const isThere = async () => (await run('cat', [LISTING])).exitCode === 0;
+export async function checkIpvsPrerequisites(run: Run): Promise<IpvsProblem | undefined> {
+  const isLoaded = async () => (await run('cat', [LISTING])).exitCode === 0;
   const hasProgram = (await run('ipvsadm', ['--version'])).exitCode !== 127;
-  if (!(await isThere())) {
-    const only = hasProgram ? [] : ['--dry-run'];
-    const { exitCode } = await run('modprobe', ['--quiet', ...only, 'ip_vs']);
-    if (exitCode !== 0 || (hasProgram && !(await isThere()))) return NO_KERNEL;
+  if (!(await isLoaded())) {
+    const dryRun = hasProgram ? [] : ['--dry-run'];
+    const { exitCode } = await run('modprobe', ['--quiet', ...dryRun, 'ip_vs']);
+    if (exitCode !== 0 || (hasProgram && !(await isLoaded()))) return NO_KERNEL;
   }
   return hasProgram ? undefined : NO_PROGRAM;
 }
 
-export function lackError({ found, cure }: Lack): TroupeError {
+export function ipvsProblemError({ found, cure }: IpvsProblem): TroupeError {
   return new TroupeError('SETUP', `Cannot proxy Services with ip_vs: ${found}. Fix: ${cure}`);
 }

@@ -1,8 +1,8 @@
 // Parses the output of `ipvsadm -L -n`: virtual services, their targets and each target's connection count. Pure.
-import type { Virtual } from './virtual.ts';
+import type { VirtualService } from './virtual.ts';
 
-export interface Listed {
-  readonly virtuals: ReadonlyMap<string, Virtual>;
+export interface IpvsListing {
+  readonly virtuals: ReadonlyMap<string, VirtualService>;
   /** Targets that have connections, as `tcp 10.96.0.20:80 10.244.1.2:8080`. */
   readonly busy: ReadonlySet<string>;
 }
@@ -11,13 +11,13 @@ const SERVICE = /^(TCP|UDP) +(\S+) (.+?) *$/;
 const TARGET = /^ +-> (\S+) +Masq +(\d+) +(\d+) +(\d+)/;
 
 /** Whether any virtual service exists, regardless of its owner. */
-export function isUsed(text: string): boolean {
+export function hasVirtualServices(text: string): boolean {
   return /^(TCP|UDP|SCTP|FWM) /m.test(text);
 }
 
 /** Ignores firewall-mark services and targets that do not use NAT, since Troupe creates neither. */
-export function listed(text: string): Listed {
-  const virtuals = new Map<string, Virtual>();
+export function parseIpvsListing(text: string): IpvsListing {
+  const virtuals = new Map<string, VirtualService>();
   const busy = new Set<string>();
   let key = '';
   let targets = new Map<string, number>();

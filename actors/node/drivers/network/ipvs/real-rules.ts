@@ -7,13 +7,13 @@
 import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import type { PacketRules, PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { runProgram } from '../../runtime/programs.ts';
-import { Flows } from '../nftables/forget-flows.ts';
+import { UdpFlowCleaner } from '../nftables/forget-flows.ts';
 import type { Run } from '../real-routes.ts';
-import { changeText, settled } from './change.ts';
-import { type Addresses, addressText } from './device.ts';
-import { filterText } from './filter.ts';
-import { type Filter, IpvsKernel } from './kernel.ts';
-import { addressesOf, ledOverUdp, type Scheduler, type Virtuals, virtualsOf } from './virtual.ts';
+import { ipvsChangeScript, withDrainingTargets } from './change.ts';
+import { type InterfaceAddresses, addressChangeScript } from './device.ts';
+import { ipvsFilterScript } from './filter.ts';
+import { type AppliedFilter, IpvsKernel } from './kernel.ts';
+import { addressesToBind, ipvsUdpFrontends, type Scheduler, type VirtualServices, buildVirtualServices } from './virtual.ts';
 
 export interface IpvsRulesOptions {
   /** The node's bridge. The device and table names are derived from it. */
@@ -25,100 +25,100 @@ export interface IpvsRulesOptions {
   readonly run?: Run;
 }
 
-interface Known extends Pick<Addresses, 'services' | 'node'> {
+interface AppliedState extends Pick<InterfaceAddresses, 'services' | 'node'> {
   readonly own: string;
   readonly routes: PortRoutes;
-  readonly virtuals: Virtuals;
-  readonly filter: Filter;
+  readonly virtuals: VirtualServices;
+  readonly filter: AppliedFilter;
   /** Neighbours may send ARP requests for Service IPs. */
-  readonly isAsked: boolean;
+  readonly hasExternalIPs: boolean;
 }
 
 export class IpvsPacketRules implements PacketRules {
   private readonly options: IpvsRulesOptions;
   private readonly kernel: IpvsKernel;
-  private readonly flows: Flows;
+  private readonly flows: UdpFlowCleaner;
   private seesBridged = false;
   /** The cached kernel state. Undefined if it must be read again. */
-  private known: Known | undefined;
+  private applied: AppliedState | undefined;
 
   constructor(options: IpvsRulesOptions) {
     this.options = options;
     this.kernel = new IpvsKernel(options.bridge, options.run);
-    this.flows = new Flows(options.run ?? runProgram, options.podNetwork);
+    this.flows = new UdpFlowCleaner(options.run ?? runProgram, options.podNetwork);
   }
 
   async keep(own: string, routes: PortRoutes): Promise<readonly string[]> {
-    const { kernel, known } = this;
+    const { kernel, applied } = this;
     // If a step below fails, the next call reads the kernel's state.
-    this.known = undefined;
-    if (!known) this.seesBridged = await kernel.prepare();
-    const isAsked = [...routes.values()].some(isOutside);
-    if (isAsked !== known?.isAsked) await kernel.set(isAsked);
-    const { node, services } = known ?? (await kernel.addresses());
-    const wanted = virtualsOf(routes, { nodeAddresses: node, scheduler: this.options.scheduler });
-    const owned = new Set(known ? known.virtuals.keys() : await kernel.owned());
-    this.flows.found(ledOverUdp(owned, node));
-    const virtuals = await this.lead(owned, known?.virtuals, wanted);
-    const addresses = addressesOf(routes, virtuals, node);
-    const place = {
+    this.applied = undefined;
+    if (!applied) this.seesBridged = await kernel.prepare();
+    const hasExternalIPs = [...routes.values()].some(hasExternalAddress);
+    if (hasExternalIPs !== applied?.hasExternalIPs) await kernel.configure(hasExternalIPs);
+    const { node, services } = applied ?? (await kernel.addresses());
+    const desired = buildVirtualServices(routes, { nodeAddresses: node, scheduler: this.options.scheduler });
+    const owned = new Set(applied ? applied.virtuals.keys() : await kernel.listOwned());
+    this.flows.adoptFrontends(ipvsUdpFrontends(owned, node));
+    const virtuals = await this.syncVirtualServices(owned, applied?.virtuals, desired);
+    const addresses = addressesToBind(routes, virtuals, node);
+    const filterOptions = {
       bridge: this.options.bridge,
       podNetwork: this.options.podNetwork ?? POD_NETWORK,
       own,
       seesBridged: this.seesBridged,
     };
-    const text = filterText(place, { routes, virtuals, addresses });
-    const filter = text === known?.filter.text ? known.filter : await kernel.writeFilter(text);
+    const text = ipvsFilterScript(filterOptions, { routes, virtuals, addresses });
+    const filter = text === applied?.filter.text ? applied.filter : await kernel.writeFilter(text);
     await kernel.bind(services, addresses);
-    this.known = { own, routes, virtuals, filter, node, services: addresses, isAsked };
+    this.applied = { own, routes, virtuals, filter, node, services: addresses, hasExternalIPs };
     // IPVS routes every packet, but conntrack does not change the source translation of an existing flow.
-    return this.flows.follow(routes);
+    return this.flows.deleteStale(routes);
   }
 
   async isIntact(): Promise<boolean> {
-    const { kernel, known } = this;
-    if (!known) return false;
+    const { kernel, applied } = this;
+    if (!applied) return false;
     const { node, services } = await kernel.addresses();
-    if (node.join() !== known.node.join()) {
+    if (node.join() !== applied.node.join()) {
       // The node's addresses changed. That is not drift: move the node ports to the new addresses.
-      this.known = undefined;
-      await this.keep(known.own, known.routes);
+      this.applied = undefined;
+      await this.keep(applied.own, applied.routes);
       return true;
     }
-    const { virtuals } = await kernel.listed(new Set(known.virtuals.keys()));
-    const isWhole =
-      changeText(virtuals, known.virtuals) === '' &&
-      (await kernel.filterListing()) === known.filter.listing &&
-      addressText('', services, known.services) === '' &&
-      (await kernel.isSet(known.isAsked));
-    if (!isWhole) this.known = undefined;
-    return isWhole;
+    const { virtuals } = await kernel.listServices(new Set(applied.virtuals.keys()));
+    const matches =
+      ipvsChangeScript(virtuals, applied.virtuals) === '' &&
+      (await kernel.filterListing()) === applied.filter.listing &&
+      addressChangeScript('', services, applied.services) === '' &&
+      (await kernel.isConfigured(applied.hasExternalIPs));
+    if (!matches) this.applied = undefined;
+    return matches;
   }
 
   /** Updates the virtual services and resolves to the resulting state. */
-  private async lead(
+  private async syncVirtualServices(
     owned: ReadonlySet<string>,
-    known: Virtuals | undefined,
-    wanted: Virtuals,
-  ): Promise<Virtuals> {
+    applied: VirtualServices | undefined,
+    desired: VirtualServices,
+  ): Promise<VirtualServices> {
     const { kernel } = this;
-    const { virtuals: is, busy } =
-      known && !isLeaving(known, wanted)
-        ? { virtuals: known, busy: new Set<string>() }
-        : await kernel.listed(new Set([...owned, ...wanted.keys()]));
-    const virtuals = settled(is, wanted, busy);
-    await kernel.own([...wanted.keys()].filter((key) => !owned.has(key)));
-    await kernel.lead(changeText(is, virtuals));
+    const { virtuals: current, busy } =
+      applied && !needsConnectionCounts(applied, desired)
+        ? { virtuals: applied, busy: new Set<string>() }
+        : await kernel.listServices(new Set([...owned, ...desired.keys()]));
+    const virtuals = withDrainingTargets(current, desired, busy);
+    await kernel.markOwned([...desired.keys()].filter((key) => !owned.has(key)));
+    await kernel.applyChanges(ipvsChangeScript(current, virtuals));
     return virtuals;
   }
 }
 
 /** Whether the route has external IPs or load balancer IPs. */
-function isOutside({ externalIPs, balancerIPs }: PortRoute): boolean {
+function hasExternalAddress({ externalIPs, balancerIPs }: PortRoute): boolean {
   return externalIPs.length + balancerIPs.length > 0;
 }
 
 /** Whether a target is draining or a virtual service is being removed, so that connection counts are needed. */
-function isLeaving(known: Virtuals, wanted: Virtuals): boolean {
-  return [...known].some(([key, { targets }]) => !wanted.has(key) || [...targets.values()].includes(0));
+function needsConnectionCounts(applied: VirtualServices, desired: VirtualServices): boolean {
+  return [...applied].some(([key, { targets }]) => !desired.has(key) || [...targets.values()].includes(0));
 }

@@ -17,7 +17,7 @@ const PATHS = {
 } as const;
 
 /** The minimum value of each setting. */
-const LEAST = {
+const MIN_VALUES = {
   conntrack: 1,
   expire_nodest_conn: 1,
   expire_quiescent_template: 1,
@@ -25,55 +25,55 @@ const LEAST = {
   /** The idle timeout of TCP connections in seconds, the same as in nf_conntrack. The IPVS default is 900. */
   tcp: 432_000,
 } as const;
-export type Setting = keyof typeof LEAST;
-type Values = ReadonlyMap<Setting, number>;
+export type IpvsSetting = keyof typeof MIN_VALUES;
+type Values = ReadonlyMap<IpvsSetting, number>;
 /** Runs a program; throws when it fails. */
-type Must = (...what: Parameters<Run>) => Promise<string>;
+type MustRun = (...command: Parameters<Run>) => Promise<string>;
 
-export const ALWAYS = ['conntrack', 'expire_nodest_conn', 'expire_quiescent_template', 'tcp'] as const;
+export const REQUIRED_SETTINGS = ['conntrack', 'expire_nodest_conn', 'expire_quiescent_template', 'tcp'] as const;
 
 const ALIAS = 'before:';
 
 /** Parses the saved original values from the device's `ip link show` output. */
-export function formerValues(link: string): Values {
+export function parseOriginalValues(link: string): Values {
   const [, text = ''] = new RegExp(`alias ${ALIAS}(.*)`).exec(link) ?? [];
   const pairs = text.matchAll(/(\w+)=(\d+)/g);
-  return new Map([...pairs].map(([, name, value]) => [name as Setting, Number(value)]));
+  return new Map([...pairs].map(([, name, value]) => [name as IpvsSetting, Number(value)]));
 }
 
 /** Raises the given settings to their minimums and restores all others to their original values. */
-export async function keepSettings(device: string, wanted: readonly Setting[], must: Must): Promise<void> {
-  const former = formerValues(await must('ip', ['link', 'show', 'dev', device]));
-  const is = await currentValues(must);
-  const remember = (values: Values) => {
+export async function applyIpvsSettings(device: string, wanted: readonly IpvsSetting[], mustRun: MustRun): Promise<void> {
+  const original = parseOriginalValues(await mustRun('ip', ['link', 'show', 'dev', device]));
+  const current = await currentValues(mustRun);
+  const save = (values: Values) => {
     const text = [...values].map(([name, value]) => ` ${name}=${value}`).join('');
-    return must('ip', ['link', 'set', 'dev', device, 'alias', text && `${ALIAS}${text}`]);
+    return mustRun('ip', ['link', 'set', 'dev', device, 'alias', text && `${ALIAS}${text}`]);
   };
-  const low = wanted.filter((name) => is.get(name)! < LEAST[name]);
-  const known = new Map([...low.map((name) => [name, is.get(name)!] as const), ...former]);
+  const low = wanted.filter((name) => current.get(name)! < MIN_VALUES[name]);
+  const saved = new Map([...low.map((name) => [name, current.get(name)!] as const), ...original]);
   // Save the original values first, in case the agent crashes midway.
-  if (known.size > former.size) await remember(known);
-  for (const name of low) await write(name, LEAST[name], must);
-  const unneeded = [...known].filter(([name]) => !wanted.includes(name));
-  for (const [name, value] of unneeded) await write(name, value, must);
-  if (unneeded.length > 0) await remember(new Map([...known].filter(([name]) => wanted.includes(name))));
+  if (saved.size > original.size) await save(saved);
+  for (const name of low) await write(name, MIN_VALUES[name], mustRun);
+  const unneeded = [...saved].filter(([name]) => !wanted.includes(name));
+  for (const [name, value] of unneeded) await write(name, value, mustRun);
+  if (unneeded.length > 0) await save(new Map([...saved].filter(([name]) => wanted.includes(name))));
 }
 
 /** Whether the given settings meet their minimums. */
-export async function hasSettings(wanted: readonly Setting[], must: Must): Promise<boolean> {
-  const is = await currentValues(must);
-  return wanted.every((name) => is.get(name)! >= LEAST[name]);
+export async function hasIpvsSettings(wanted: readonly IpvsSetting[], mustRun: MustRun): Promise<boolean> {
+  const current = await currentValues(mustRun);
+  return wanted.every((name) => current.get(name)! >= MIN_VALUES[name]);
 }
 
-async function currentValues(must: Must): Promise<Values> {
-  const lines = (await must('cat', Object.values(PATHS))).split('\n');
-  const switches = Object.keys(PATHS).map((name, index) => [name as Setting, Number(lines[index])] as const);
-  const [, tcp] = /: (\d+) \d+ \d+/.exec(await must('ipvsadm', ['-L', '--timeout'])) ?? [];
+async function currentValues(mustRun: MustRun): Promise<Values> {
+  const lines = (await mustRun('cat', Object.values(PATHS))).split('\n');
+  const switches = Object.keys(PATHS).map((name, index) => [name as IpvsSetting, Number(lines[index])] as const);
+  const [, tcp] = /: (\d+) \d+ \d+/.exec(await mustRun('ipvsadm', ['-L', '--timeout'])) ?? [];
   return new Map([...switches, ['tcp', Number(tcp)]]);
 }
 
-function write(name: Setting, value: number, must: Must): Promise<string> {
+function write(name: IpvsSetting, value: number, mustRun: MustRun): Promise<string> {
   // 0 leaves the other timeouts unchanged.
-  if (name === 'tcp') return must('ipvsadm', ['--set', String(value), '0', '0']);
-  return must('tee', [PATHS[name]], `${value}\n`);
+  if (name === 'tcp') return mustRun('ipvsadm', ['--set', String(value), '0', '0']);
+  return mustRun('tee', [PATHS[name]], `${value}\n`);
 }

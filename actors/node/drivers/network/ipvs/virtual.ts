@@ -6,7 +6,7 @@ import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 export const SCHEDULERS = ['rr', 'wrr', 'lc', 'wlc', 'sh', 'dh', 'sed', 'nq'] as const;
 export type Scheduler = (typeof SCHEDULERS)[number];
 
-export interface Virtual {
+export interface VirtualService {
   /** The scheduler and its options as ipvsadm(8) lists them: `rr persistent 600`. */
   readonly how: string;
   /**
@@ -16,28 +16,28 @@ export interface Virtual {
 }
 
 /** Keyed by protocol, address and port: `tcp 10.96.0.20:80`. */
-export type Virtuals = ReadonlyMap<string, Virtual>;
+export type VirtualServices = ReadonlyMap<string, VirtualService>;
 
-export interface VirtualPlace {
+export interface VirtualServiceOptions {
   /** The addresses that serve node ports. */
   readonly nodeAddresses: readonly string[];
   readonly scheduler: Scheduler;
 }
 
-export function virtualsOf(routes: PortRoutes, place: VirtualPlace): Virtuals {
-  const virtuals = new Map<string, Virtual>();
+export function buildVirtualServices(routes: PortRoutes, options: VirtualServiceOptions): VirtualServices {
+  const virtuals = new Map<string, VirtualService>();
   for (const route of routes.values()) {
     const { protocol, port, clusterIP, externalIPs, balancerIPs, nodePort } = route;
-    const how = howOf(place.scheduler, route.affinitySeconds);
+    const how = schedulingOf(options.scheduler, route.affinitySeconds);
     const add = (ip: string, at: number, chosen: readonly Target[]) => {
       if (chosen.length === 0) return;
       const targets = new Map(chosen.map((target) => [`${target.ip}:${target.port}`, 1]));
       virtuals.set(`${protocol} ${ip}:${at}`, { how, targets });
     };
     if (clusterIP !== undefined) add(clusterIP, port, route.isInsideLocal ? route.local : route.targets);
-    const outside = targetsOutside(route);
+    const outside = externalTargets(route);
     for (const ip of [...externalIPs, ...balancerIPs]) add(ip, port, outside);
-    if (nodePort !== undefined) for (const ip of place.nodeAddresses) add(ip, nodePort, outside);
+    if (nodePort !== undefined) for (const ip of options.nodeAddresses) add(ip, nodePort, outside);
   }
   return virtuals;
 }
@@ -46,13 +46,13 @@ export function virtualsOf(routes: PortRoutes, place: VirtualPlace): Virtuals {
  * Returns the addresses for the dummy interface: all Service IPs, and those with draining connections. The node's own
  * addresses are excluded even if a Service lists one as an external IP, so their other ports are unaffected.
  */
-export function addressesOf(
+export function addressesToBind(
   routes: PortRoutes,
-  virtuals: Virtuals,
+  virtuals: VirtualServices,
   nodeAddresses: readonly string[],
 ): ReadonlySet<string> {
-  const led = [...virtuals.keys()].map((key) => key.slice(key.indexOf(' ') + 1, key.lastIndexOf(':')));
-  return new Set([...serviceAddresses(routes), ...led].filter((ip) => !nodeAddresses.includes(ip)));
+  const virtualIPs = [...virtuals.keys()].map((key) => key.slice(key.indexOf(' ') + 1, key.lastIndexOf(':')));
+  return new Set([...serviceAddresses(routes), ...virtualIPs].filter((ip) => !nodeAddresses.includes(ip)));
 }
 
 /** Returns the cluster IPs, external IPs and load balancer IPs of all Services. */
@@ -66,7 +66,7 @@ export function serviceAddresses(routes: PortRoutes): ReadonlySet<string> {
 }
 
 /** Yields the UDP frontends among these virtual service keys, in the format of nftables/flows.ts. */
-export function* ledOverUdp(keys: Iterable<string>, nodeAddresses: readonly string[]): Iterable<string> {
+export function* ipvsUdpFrontends(keys: Iterable<string>, nodeAddresses: readonly string[]): Iterable<string> {
   for (const key of keys) {
     const [, ip = '', port] = /^udp (.+):(\d+)$/.exec(key) ?? [];
     if (port !== undefined) yield `${nodeAddresses.includes(ip) ? '' : ip}:${port}`;
@@ -74,11 +74,11 @@ export function* ledOverUdp(keys: Iterable<string>, nodeAddresses: readonly stri
 }
 
 /** Falls back to all targets if none is local. The filter then admits only clients that may use remote endpoints. */
-function targetsOutside({ isOutsideLocal, local, targets }: PortRoute): readonly Target[] {
+function externalTargets({ isOutsideLocal, local, targets }: PortRoute): readonly Target[] {
   return isOutsideLocal && local.length > 0 ? local : targets;
 }
 
-function howOf(scheduler: Scheduler, affinitySeconds: number | undefined): string {
+function schedulingOf(scheduler: Scheduler, affinitySeconds: number | undefined): string {
   // Without this flag, `sh` rejects the clients of a draining target.
   const flags = scheduler === 'sh' ? ' (sh-fallback)' : '';
   return `${scheduler}${flags}${affinitySeconds === undefined ? '' : ` persistent ${affinitySeconds}`}`;

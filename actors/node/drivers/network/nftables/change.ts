@@ -1,18 +1,18 @@
 // Computes the nftables transaction that turns a table's current content into the desired content, touching only the
 // differences. Pure.
-import { type Content, MAPS } from './content.ts';
+import { type TableContent, MAPS } from './content.ts';
 
 /** Maximum elements per line of the transaction. */
-const MOST_ELEMENTS = 256;
+const MAX_ELEMENTS_PER_LINE = 256;
 
 /** Returns an empty string if nothing differs. Objects are created before their references and deleted after them. */
-export function changeText(table: string, is: Content, wanted: Content): string {
-  const newChains = [...wanted.chains].filter(([name, { mark }]) => is.chains.get(name)?.mark !== mark);
-  const goneChains = [...is.chains.keys()].filter((name) => !wanted.chains.has(name));
-  const newSets = [...wanted.sets].filter(([name, seconds]) => is.sets.get(name) !== seconds);
-  const goneSets = [...is.sets].filter(([name, seconds]) => wanted.sets.get(name) !== seconds);
+export function nftChangeScript(table: string, current: TableContent, desired: TableContent): string {
+  const newChains = [...desired.chains].filter(([name, { mark }]) => current.chains.get(name)?.mark !== mark);
+  const staleChains = [...current.chains.keys()].filter((name) => !desired.chains.has(name));
+  const newSets = [...desired.sets].filter(([name, seconds]) => current.sets.get(name) !== seconds);
+  const staleSets = [...current.sets].filter(([name, seconds]) => desired.sets.get(name) !== seconds);
   const elements = MAPS.map((map) => {
-    const [before, after] = [is.elements[map], wanted.elements[map]];
+    const [before, after] = [current.elements[map], desired.elements[map]];
     return {
       map,
       gone: [...before].filter(([key, value]) => after.get(key) !== value).map(([key]) => key),
@@ -21,18 +21,18 @@ export function changeText(table: string, is: Content, wanted: Content): string 
   });
   const lines = [
     ...newSets.map(([name, seconds]) => `add set ip ${table} ${name} ${setText(seconds)}`),
-    ...newChains.filter(([name]) => !is.chains.has(name)).map(([name]) => `add chain ip ${table} ${name}`),
-    ...newChains.filter(([name]) => is.chains.has(name)).map(([name]) => `flush chain ip ${table} ${name}`),
+    ...newChains.filter(([name]) => !current.chains.has(name)).map(([name]) => `add chain ip ${table} ${name}`),
+    ...newChains.filter(([name]) => current.chains.has(name)).map(([name]) => `flush chain ip ${table} ${name}`),
     ...newChains.flatMap(([name, { rules }]) => rules!.map((rule) => `add rule ip ${table} ${name} ${rule}`)),
     ...elements.flatMap(({ map, gone, made }) => [
-      ...inParts(gone).map((keys) => `delete element ip ${table} ${map} { ${keys.join(', ')} }`),
-      ...inParts(made.map(([key, value]) => (value ? `${key} : ${value}` : key))).map(
-        (some) => `add element ip ${table} ${map} { ${some.join(', ')} }`,
+      ...inBatches(gone).map((keys) => `delete element ip ${table} ${map} { ${keys.join(', ')} }`),
+      ...inBatches(made.map(([key, value]) => (value ? `${key} : ${value}` : key))).map(
+        (batch) => `add element ip ${table} ${map} { ${batch.join(', ')} }`,
       ),
     ]),
-    ...goneChains.map((name) => `flush chain ip ${table} ${name}`),
-    ...goneChains.map((name) => `delete chain ip ${table} ${name}`),
-    ...goneSets.map(([name]) => `delete set ip ${table} ${name}`),
+    ...staleChains.map((name) => `flush chain ip ${table} ${name}`),
+    ...staleChains.map((name) => `delete chain ip ${table} ${name}`),
+    ...staleSets.map(([name]) => `delete set ip ${table} ${name}`),
   ];
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
@@ -42,8 +42,8 @@ function setText(seconds: number): string {
   return `{ type ipv4_addr; flags dynamic,timeout; timeout ${seconds}s; size 65535; }`;
 }
 
-function inParts<T>(all: readonly T[]): T[][] {
+function inBatches<T>(all: readonly T[]): T[][] {
   const parts: T[][] = [];
-  for (let at = 0; at < all.length; at += MOST_ELEMENTS) parts.push(all.slice(at, at + MOST_ELEMENTS));
+  for (let at = 0; at < all.length; at += MAX_ELEMENTS_PER_LINE) parts.push(all.slice(at, at + MAX_ELEMENTS_PER_LINE));
   return parts;
 }

@@ -22,7 +22,7 @@ export interface Chain {
   readonly rules?: readonly string[];
 }
 
-export interface Content {
+export interface TableContent {
   readonly chains: ReadonlyMap<string, Chain>;
   /** Timeouts in seconds, by set name. */
   readonly sets: ReadonlyMap<string, number>;
@@ -30,21 +30,21 @@ export interface Content {
   readonly elements: Readonly<Record<MapName, ReadonlyMap<string, string>>>;
 }
 
-interface Piece {
+interface RouteContent {
   readonly chains: readonly (readonly [string, Chain])[];
   readonly sets: readonly (readonly [string, number])[];
   readonly elements: readonly (readonly [MapName, string, string])[];
 }
 
-export function emptyContent(): Content {
+export function emptyContent(): TableContent {
   return {
     chains: new Map(),
     sets: new Map(),
-    elements: Object.fromEntries(MAPS.map((name) => [name, new Map()])) as unknown as Content['elements'],
+    elements: Object.fromEntries(MAPS.map((name) => [name, new Map()])) as unknown as TableContent['elements'],
   };
 }
 
-export interface Place {
+export interface NodeCidrs {
   /** The cluster CIDR. */
   readonly podNetwork: string;
   /** The node's pod CIDR. */
@@ -52,27 +52,27 @@ export interface Place {
 }
 
 /** Caches the content of each route by object identity. */
-const made = new WeakMap<Place, WeakMap<PortRoute, Piece>>();
+const routeContentCache = new WeakMap<NodeCidrs, WeakMap<PortRoute, RouteContent>>();
 
 /** Builds the content for all routes. */
-export function contentOf(routes: PortRoutes, place: Place): Content {
-  const pieces = made.get(place) ?? new WeakMap<PortRoute, Piece>();
-  made.set(place, pieces);
+export function buildTableContent(routes: PortRoutes, cidrs: NodeCidrs): TableContent {
+  const cache = routeContentCache.get(cidrs) ?? new WeakMap<PortRoute, RouteContent>();
+  routeContentCache.set(cidrs, cache);
   const chains = new Map<string, Chain>();
   const sets = new Map<string, number>();
   const elements = emptyContent().elements as Record<MapName, Map<string, string>>;
   for (const route of routes.values()) {
-    const piece = pieces.get(route) ?? pieceOf(route, place);
-    pieces.set(route, piece);
-    for (const [name, chain] of piece.chains) chains.set(name, chain);
-    for (const [name, seconds] of piece.sets) sets.set(name, seconds);
-    for (const [map, key, value] of piece.elements) elements[map].set(key, value);
+    const content = cache.get(route) ?? buildRouteContent(route, cidrs);
+    cache.set(route, content);
+    for (const [name, chain] of content.chains) chains.set(name, chain);
+    for (const [name, seconds] of content.sets) sets.set(name, seconds);
+    for (const [map, key, value] of content.elements) elements[map].set(key, value);
   }
   return { chains, sets, elements };
 }
 
 /** Yields the table's UDP frontends, in the format of flows.ts. */
-export function* ledOverUdp({ elements }: Content): Iterable<string> {
+export function* nftUdpFrontends({ elements }: TableContent): Iterable<string> {
   for (const key of [...elements['service-ips'].keys(), ...elements['node-ports'].keys()]) {
     const [, ip = '', port] = /^(?:(\S+) \. )?udp \. (\d+)$/.exec(key) ?? [];
     if (port !== undefined) yield `${ip}:${port}`;
@@ -80,47 +80,47 @@ export function* ledOverUdp({ elements }: Content): Iterable<string> {
 }
 
 /** Builds a chain whose last rule carries the fingerprint as a comment. */
-export function marked(rules: readonly string[]): Chain {
+export function fingerprintedChain(rules: readonly string[]): Chain {
   const hash = createHash('sha256').update(rules.join('\n')).digest('hex').slice(0, 16);
   const mark = `${rules.length}:${hash}`;
   return { mark, rules: [...rules.slice(0, -1), `${rules.at(-1)} comment "${mark}"`] };
 }
 
-function pieceOf(route: PortRoute, { podNetwork, own }: Place): Piece {
+function buildRouteContent(route: PortRoute, { podNetwork, own }: NodeCidrs): RouteContent {
   const { id, clusterIP, targets, local, isInsideLocal, isOutsideLocal, affinitySeconds } = route;
   const elements: [MapName, string, string][] = [];
   if (clusterIP !== undefined) elements.push(['cluster-ips', clusterIP, '']);
-  if (targets.length === 0) return { chains: [], sets: [], elements: [...elements, ...refusals(route)] };
-  const chains: [string, Chain][] = [[`svc/${id}`, marked(leading(route, targets, podNetwork))]];
-  if (local.length > 0) chains.push([`loc/${id}`, marked(leading(route, local, podNetwork))]);
-  if (isReachedFromOutside(route)) chains.push([`ext/${id}`, marked(fromOutside(route, podNetwork))]);
+  if (targets.length === 0) return { chains: [], sets: [], elements: [...elements, ...rejectElements(route)] };
+  const chains: [string, Chain][] = [[`svc/${id}`, fingerprintedChain(loadBalancingRules(route, targets, podNetwork))]];
+  if (local.length > 0) chains.push([`loc/${id}`, fingerprintedChain(loadBalancingRules(route, local, podNetwork))]);
+  if (isExposedExternally(route)) chains.push([`ext/${id}`, fingerprintedChain(externalRules(route, podNetwork))]);
   if (route.isRestricted && route.balancerIPs.length > 0)
-    chains.push([`lb/${id}`, marked(restricting(route))]);
+    chains.push([`lb/${id}`, fingerprintedChain(sourceRangeRules(route))]);
   const all = distinct([...targets, ...local]);
   const sets: [string, number][] = [];
   if (affinitySeconds !== undefined) {
     for (const target of all) {
-      sets.push([staySet(route, target), affinitySeconds]);
-      chains.push([`ep/${id}/${target.ip}/${target.port}`, marked(staying(route, target))]);
+      sets.push([affinitySetName(route, target), affinitySeconds]);
+      chains.push([`ep/${id}/${target.ip}/${target.port}`, fingerprintedChain(affinityRules(route, target))]);
     }
   }
   const inside = isInsideLocal ? 'loc' : 'svc';
-  const isLed = inside === 'svc' || local.length > 0;
-  elements.push(...ways(route, isLed ? `goto ${inside}/${id}` : undefined));
+  const isRouted = inside === 'svc' || local.length > 0;
+  elements.push(...dispatchElements(route, isRouted ? `goto ${inside}/${id}` : undefined));
   // Reject the clients that no rule has routed to a pod.
-  if (isOutsideLocal && local.length === 0) elements.push(...refusals(route));
+  if (isOutsideLocal && local.length === 0) elements.push(...rejectElements(route));
   // Only a pod on this node can need hairpin NAT here.
-  const here = all.filter(({ ip, isLocal }) => isLocal || contains(own, `${ip}/32`));
-  for (const ip of new Set(here.map((one) => one.ip))) elements.push(['hairpin', `${ip} . ${ip}`, '']);
+  const localTargets = all.filter(({ ip, isLocal }) => isLocal || contains(own, `${ip}/32`));
+  for (const ip of new Set(localTargets.map((one) => one.ip))) elements.push(['hairpin', `${ip} . ${ip}`, '']);
   return { chains, sets, elements };
 }
 
-function isReachedFromOutside({ externalIPs, balancerIPs, nodePort }: PortRoute): boolean {
+function isExposedExternally({ externalIPs, balancerIPs, nodePort }: PortRoute): boolean {
   return nodePort !== undefined || externalIPs.length + balancerIPs.length > 0;
 }
 
 /** Returns the elements that reject connections to a port without endpoints, so that clients fail immediately. */
-function refusals({ protocol, port, nodePort, clusterIP, externalIPs, balancerIPs }: PortRoute) {
+function rejectElements({ protocol, port, nodePort, clusterIP, externalIPs, balancerIPs }: PortRoute) {
   const addresses = [...(clusterIP === undefined ? [] : [clusterIP]), ...externalIPs, ...balancerIPs];
   const elements = addresses.map((ip): [MapName, string, string] => [
     'refused-ips',
@@ -135,7 +135,7 @@ function refusals({ protocol, port, nodePort, clusterIP, externalIPs, balancerIP
  * Returns the elements that dispatch a route's addresses to its chains. `inside` is the verdict for the cluster IP;
  * without one, its traffic is rejected.
  */
-function ways(route: PortRoute, inside: string | undefined): [MapName, string, string][] {
+function dispatchElements(route: PortRoute, inside: string | undefined): [MapName, string, string][] {
   const { id, protocol, port, clusterIP, externalIPs, balancerIPs, nodePort } = route;
   const at = (ip: string, verdict: string): [MapName, string, string] => [
     'service-ips',
@@ -158,7 +158,7 @@ function ways(route: PortRoute, inside: string | undefined): [MapName, string, s
  * through this node. The kernel removes a rule's map just before the rule itself, so a packet that finds the map empty
  * falls through to the last rule, which needs no map.
  */
-function leading(route: PortRoute, targets: readonly Target[], podNetwork: string): string[] {
+function loadBalancingRules(route: PortRoute, targets: readonly Target[], podNetwork: string): string[] {
   const { id, protocol, clusterIP, affinitySeconds } = route;
   const first = targets[0]!;
   const rules: string[] = [];
@@ -172,26 +172,26 @@ function leading(route: PortRoute, targets: readonly Target[], podNetwork: strin
     return rules;
   }
   const chainOf = ({ ip, port }: Target) => `ep/${id}/${ip}/${port}`;
-  for (const target of targets) rules.push(`ip saddr @${staySet(route, target)} goto ${chainOf(target)}`);
+  for (const target of targets) rules.push(`ip saddr @${affinitySetName(route, target)} goto ${chainOf(target)}`);
   const list = targets.map((target, index) => `${index} : goto ${chainOf(target)}`).join(', ');
   rules.push(`numgen random mod ${targets.length} vmap { ${list} }`, `goto ${chainOf(first)}`);
   return rules;
 }
 
 /** The update is a separate rule, so that a full affinity set does not prevent routing. */
-function staying(route: PortRoute, target: Target): string[] {
+function affinityRules(route: PortRoute, target: Target): string[] {
   return [
-    `update @${staySet(route, target)} { ip saddr }`,
+    `update @${affinitySetName(route, target)} { ip saddr }`,
     `meta l4proto ${route.protocol} dnat ip to ${target.ip}:${target.port}`,
   ];
 }
 
 /** The name includes the timeout, because the timeout of a set cannot be changed. */
-function staySet({ id, affinitySeconds }: PortRoute, { ip, port }: Target): string {
+function affinitySetName({ id, affinitySeconds }: PortRoute, { ip, port }: Target): string {
   return `stay/${id}/${ip}/${port}/${affinitySeconds}`;
 }
 
-function fromOutside({ id, isOutsideLocal, local }: PortRoute, podNetwork: string): string[] {
+function externalRules({ id, isOutsideLocal, local }: PortRoute, podNetwork: string): string[] {
   if (!isOutsideLocal) return ['jump mark-source', `goto svc/${id}`];
   return [
     `ip saddr ${podNetwork} goto svc/${id}`,
@@ -201,7 +201,7 @@ function fromOutside({ id, isOutsideLocal, local }: PortRoute, podNetwork: strin
   ];
 }
 
-function restricting({ id, sourceRanges }: PortRoute): string[] {
+function sourceRangeRules({ id, sourceRanges }: PortRoute): string[] {
   return [...sourceRanges.map((range) => `ip saddr ${range} goto ext/${id}`), 'drop'];
 }
 

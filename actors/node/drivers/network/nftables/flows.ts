@@ -10,10 +10,10 @@ import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
  * Routes by UDP frontend: `10.96.0.20:53`, or `:30053` for a node port on all addresses of the node. The route is
  * undefined if a previous agent installed the frontend, so that its targets are unknown.
  */
-export type Places = ReadonlyMap<string, PortRoute | undefined>;
+export type UdpFrontends = ReadonlyMap<string, PortRoute | undefined>;
 
 /** Selects the flows that share these three values. */
-export interface Stale {
+export interface StaleFlow {
   /** The original destination address. */
   readonly to: string;
   readonly port: number;
@@ -21,11 +21,11 @@ export interface Stale {
   readonly answerer: string;
 }
 
-export interface Change {
+export interface FrontendChange {
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  readonly before: Places;
-  readonly now: Places;
+  readonly before: UdpFrontends;
+  readonly now: UdpFrontends;
   /** The node's own addresses. */
   readonly node: readonly string[];
 }
@@ -34,46 +34,46 @@ const FLOW =
   /^udp\s.*?\bsrc=(\S+) dst=(\S+) sport=\d+ dport=(\d+) .*?\bsrc=(\S+) dst=\S+ sport=(\d+) dport=\d+/;
 const UNREPLIED = '[UNREPLIED]';
 
-export function placesOf(routes: PortRoutes): Places {
-  const places = new Map<string, PortRoute>();
+export function udpFrontendsOf(routes: PortRoutes): UdpFrontends {
+  const frontends = new Map<string, PortRoute>();
   for (const route of routes.values()) {
     if (route.protocol !== 'udp') continue;
     for (const ip of [route.clusterIP, ...route.externalIPs, ...route.balancerIPs]) {
-      if (ip !== undefined) places.set(`${ip}:${route.port}`, route);
+      if (ip !== undefined) frontends.set(`${ip}:${route.port}`, route);
     }
-    if (route.nodePort !== undefined) places.set(`:${route.nodePort}`, route);
+    if (route.nodePort !== undefined) frontends.set(`:${route.nodePort}`, route);
   }
-  return places;
+  return frontends;
 }
 
 /** Whether the change can make a flow stale. */
-export function mayLeaveFlows(before: Places, now: Places): boolean {
-  return before.size !== now.size || [...now.keys()].some((place) => !isLedAlike(place, before, now));
+export function mayLeaveStaleFlows(before: UdpFrontends, now: UdpFrontends): boolean {
+  return before.size !== now.size || [...now.keys()].some((frontend) => !isUnchanged(frontend, before, now));
 }
 
-function isLedAlike(place: string, before: Places, now: Places): boolean {
-  return before.has(place) === now.has(place) && before.get(place) === now.get(place);
+function isUnchanged(frontend: string, before: UdpFrontends, now: UdpFrontends): boolean {
+  return before.has(frontend) === now.has(frontend) && before.get(frontend) === now.get(frontend);
 }
 
 export function staleFlows(
   listing: string,
-  { before, now, node, podNetwork = POD_NETWORK }: Change,
-): Stale[] {
-  const stale = new Map<string, Stale>();
+  { before, now, node, podNetwork = POD_NETWORK }: FrontendChange,
+): StaleFlow[] {
+  const stale = new Map<string, StaleFlow>();
   for (const line of listing.split('\n')) {
-    const [, from = '', to = '', port = '', answerer = '', answeredAt = ''] = FLOW.exec(line) ?? [];
+    const [, from = '', to = '', port = '', answerer = '', replyPort = ''] = FLOW.exec(line) ?? [];
     const address = `${to}:${port}`;
     const isAddress = now.has(address) || before.has(address);
-    const place = isAddress ? address : `:${port}`;
-    if (isLedAlike(place, before, now)) continue;
-    const route = now.get(place);
+    const frontend = isAddress ? address : `:${port}`;
+    if (isUnchanged(frontend, before, now)) continue;
+    const route = now.get(frontend);
     // An untranslated flow to a node port number may belong to another machine or to a local program. If it has no
     // reply, it predates the node port, and would stay unrouted for as long as its client sends.
-    const mayBeLed = answerer !== to || (route !== undefined && (isAddress || line.includes(UNREPLIED)));
-    if (!mayBeLed) continue;
-    const isOwn = from === to || node.includes(from) || contains(podNetwork, `${from}/32`);
-    const targets = route ? targetsAt(route, address, isOwn) : [];
-    if (targets.some(({ ip, port: at }) => ip === answerer && at === Number(answeredAt))) continue;
+    const isServiceFlow = answerer !== to || (route !== undefined && (isAddress || line.includes(UNREPLIED)));
+    if (!isServiceFlow) continue;
+    const isInCluster = from === to || node.includes(from) || contains(podNetwork, `${from}/32`);
+    const targets = route ? targetsAt(route, address, isInCluster) : [];
+    if (targets.some(({ ip, port: at }) => ip === answerer && at === Number(replyPort))) continue;
     // With a Local traffic policy, this also resets in-cluster flows to the same pod.
     stale.set(`${address} ${answerer}`, { to, port: Number(port), answerer });
   }
@@ -81,12 +81,12 @@ export function staleFlows(
 }
 
 /**
- * Returns the valid targets for a destination. `isOwn` marks an in-cluster client, which may reach any endpoint even
+ * Returns the valid targets for a destination. `isInCluster` marks an in-cluster client, which may reach any endpoint even
  * through an external address.
  */
-function targetsAt(route: PortRoute, address: string, isOwn: boolean): readonly Target[] {
+function targetsAt(route: PortRoute, address: string, isInCluster: boolean): readonly Target[] {
   const { clusterIP, port, isInsideLocal, isOutsideLocal, targets, local } = route;
   const isInside = address === `${clusterIP}:${port}`;
-  const staysHere = isInside ? isInsideLocal : isOutsideLocal && !isOwn;
-  return staysHere ? local : [...targets, ...local];
+  const isLocalOnly = isInside ? isInsideLocal : isOutsideLocal && !isInCluster;
+  return isLocalOnly ? local : [...targets, ...local];
 }

@@ -1,17 +1,17 @@
 // Deletes the conntrack entries of UDP flows that are routed to the wrong target or not at all, so that their next
 // packet is routed again. flows.ts selects them.
 import type { PortRoutes } from '../../../ports/proxy.ts';
-import { addressesFrom } from '../ipvs/device.ts';
+import { parseInterfaceAddresses } from '../ipvs/device.ts';
 import type { Run } from '../real-routes.ts';
-import { mayLeaveFlows, type Places, placesOf, staleFlows } from './flows.ts';
+import { mayLeaveStaleFlows, type UdpFrontends, udpFrontendsOf, staleFlows } from './flows.ts';
 
 const NO_CONNTRACK =
   'conntrack is not installed: UDP flows to a deleted pod are rerouted only after they go idle';
 
-export class Flows {
+export class UdpFlowCleaner {
   private readonly run: Run;
   private readonly podNetwork: string | undefined;
-  private led: Places | undefined;
+  private frontends: UdpFrontends | undefined;
 
   constructor(run: Run, podNetwork?: string) {
     this.podNetwork = podNetwork;
@@ -19,26 +19,26 @@ export class Flows {
   }
 
   /**
-   * Records the UDP frontends that a previous agent installed, in the format of {@link Places}. Ignored once frontends
+   * Records the UDP frontends that a previous agent installed, in the format of {@link UdpFrontends}. Ignored once frontends
    * are known.
    */
-  found(places: Iterable<string>): void {
-    this.led ??= new Map([...places].map((place) => [place, undefined]));
+  adoptFrontends(frontends: Iterable<string>): void {
+    this.frontends ??= new Map([...frontends].map((frontend) => [frontend, undefined]));
   }
 
   /** Deletes the flows that the new routes make stale. Resolves to warnings; the routes apply regardless. */
-  async follow(routes: PortRoutes): Promise<string[]> {
-    const { led: before = new Map(), run, podNetwork } = this;
-    const now = placesOf(routes);
-    this.led = now;
-    if (!mayLeaveFlows(before, now)) return [];
+  async deleteStale(routes: PortRoutes): Promise<string[]> {
+    const { frontends: before = new Map(), run, podNetwork } = this;
+    const now = udpFrontendsOf(routes);
+    this.frontends = now;
+    if (!mayLeaveStaleFlows(before, now)) return [];
     const { exitCode, stdout } = await run('conntrack', ['-L', '-p', 'udp']);
     if (exitCode === 127) return [NO_CONNTRACK];
-    const { node } = addressesFrom((await run('ip', ['-j', '-4', 'address', 'show'])).stdout, '');
+    const { node } = parseInterfaceAddresses((await run('ip', ['-j', '-4', 'address', 'show'])).stdout, '');
     for (const { to, port, answerer } of staleFlows(stdout, { before, now, node, podNetwork })) {
-      const which = ['--orig-dst', to, '--orig-port-dst', String(port), '--reply-src', answerer];
+      const selector = ['--orig-dst', to, '--orig-port-dst', String(port), '--reply-src', answerer];
       // It is not an error if the flows have already expired.
-      await run('conntrack', ['-D', '-p', 'udp', ...which]);
+      await run('conntrack', ['-D', '-p', 'udp', ...selector]);
     }
     return [];
   }

@@ -3,16 +3,16 @@
 //
 // DNAT runs before routing, and the reject rules run after DNAT, so a packet that another cluster's table has
 // translated is not rejected here. Packets from another cluster's pods are left to that cluster.
-import { type Chain, MAPS, type MapName, marked } from './content.ts';
+import { type Chain, MAPS, type MapName, fingerprintedChain } from './content.ts';
 
 /** Marks packets for masquerading, as in kube-proxy. */
 const MARK = '0x4000';
 /** Matches packets from the pods of other nodes on this machine. See cni.ts for the bridge names. */
-export function fromOthers(bridge: string): string {
+export function matchOtherBridges(bridge: string): string {
   return `iifname "troupe*" iifname != "${bridge}"`;
 }
 
-export interface FrameOptions {
+export interface BaseTableOptions {
   readonly table: string;
   readonly bridge: string;
   /** The node's pod CIDR. */
@@ -22,7 +22,7 @@ export interface FrameOptions {
 }
 
 /** The table is named after the node's bridge, which is unique on a machine. */
-export function tableOf(bridge: string): string {
+export function serviceTableName(bridge: string): string {
   return `${bridge}-services`;
 }
 
@@ -41,16 +41,16 @@ interface Hook {
   readonly priority: number;
 }
 
-export interface FrameChain extends Chain {
+export interface BaseChain extends Chain {
   readonly hook?: Hook;
 }
 
 /** Returns the base chains by name. */
-export function frameChains({ bridge, own, seesBridged }: FrameOptions): ReadonlyMap<string, FrameChain> {
-  const foreign = `${fromOthers(bridge)} accept`;
+export function baseChains({ bridge, own, seesBridged }: BaseTableOptions): ReadonlyMap<string, BaseChain> {
+  const foreign = `${matchOtherBridges(bridge)} accept`;
   const toNode = 'fib daddr type local ip daddr != 127.0.0.0/8 meta l4proto . th dport';
   const toService = 'ip daddr . meta l4proto . th dport';
-  const refusing = ['ct state new jump refusals'];
+  const rejectRules = ['ct state new jump refusals'];
   const chains: [string, string[], Hook?][] = [
     ['mark-source', [`meta mark set meta mark | ${MARK}`]],
     ['refuse', ['reject']],
@@ -75,16 +75,16 @@ export function frameChains({ bridge, own, seesBridged }: FrameOptions): Readonl
       ],
       { type: 'nat', hook: 'postrouting', priority: 100 },
     ],
-    ['refuse-incoming', [foreign, ...refusing], { type: 'filter', hook: 'prerouting', priority: -90 }],
-    ['refuse-own', refusing, { type: 'filter', hook: 'output', priority: -90 }],
+    ['refuse-incoming', [foreign, ...rejectRules], { type: 'filter', hook: 'prerouting', priority: -90 }],
+    ['refuse-own', rejectRules, { type: 'filter', hook: 'output', priority: -90 }],
   ];
-  return new Map(chains.map(([name, rules, hook]) => [name, { ...marked(rules), ...(hook && { hook }) }]));
+  return new Map(chains.map(([name, rules, hook]) => [name, { ...fingerprintedChain(rules), ...(hook && { hook }) }]));
 }
 
 /** Returns the script that replaces the table with one that has no Services. */
-export function frameText(options: FrameOptions): string {
+export function baseTableScript(options: BaseTableOptions): string {
   const { table } = options;
-  const chains = [...frameChains(options)].map(([name, { hook, rules }]) => {
+  const chains = [...baseChains(options)].map(([name, { hook, rules }]) => {
     const lines = hook
       ? [`type ${hook.type} hook ${hook.hook} priority ${hook.priority}; policy accept;`]
       : [];

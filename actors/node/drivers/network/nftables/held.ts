@@ -1,12 +1,12 @@
 // Restricts a load balancer IP to its Service. The machine's own servers that listen on all addresses, such as sshd,
 // would otherwise be reachable there, so traffic that no Service routed is rejected. The rules have their own table,
 // because the address stays on the machine while it is announced, in any proxy mode. Pure.
-import { noTable } from './remove-table.ts';
+import { deleteTableScript } from './remove-table.ts';
 
 /** Returns the script that replaces the table, or deletes it if there are no addresses. */
-export function heldText(bridge: string, addresses: readonly string[]): string {
+export function heldAddressScript(bridge: string, addresses: readonly string[]): string {
   const table = `${bridge}-held`;
-  const none = noTable(table);
+  const none = deleteTableScript(table);
   if (addresses.length === 0) return none;
   // IPVS takes its packets at priority 99, before this chain.
   return `${none}table ip ${table} {

@@ -1,17 +1,17 @@
 // Parses a node's table from the JSON output of nft(8). The agent uses it to detect drift and, after a restart, to
 // continue from the existing rules. Unknown objects are treated as foreign. Pure.
-import { type Chain, type Content, emptyContent, MAPS, type MapName } from './content.ts';
-import { type FrameOptions, frameChains } from './frame.ts';
+import { type Chain, type TableContent, emptyContent, MAPS, type MapName } from './content.ts';
+import { type BaseTableOptions, baseChains } from './frame.ts';
 
 export interface KernelTable {
   /** The base chains and maps match what this agent would write. */
   readonly hasFrame: boolean;
-  readonly content: Content;
+  readonly content: TableContent;
 }
 
-interface Listed {
-  readonly map?: ListedSet;
-  readonly set?: ListedSet;
+interface NftObject {
+  readonly map?: NftSet;
+  readonly set?: NftSet;
   readonly chain?: {
     readonly name: string;
     readonly type?: string;
@@ -21,22 +21,22 @@ interface Listed {
   readonly rule?: { readonly chain: string; readonly comment?: string };
 }
 
-interface ListedSet {
+interface NftSet {
   readonly name: string;
   readonly timeout?: number;
   readonly elem?: readonly unknown[];
 }
 
-interface Counted {
+interface ChainSummary {
   count: number;
   comment: string | undefined;
   hook: string;
 }
 
 /** Throws if the text is not nft's JSON output. */
-export function kernelTable(text: string, options: FrameOptions): KernelTable {
-  const { nftables } = JSON.parse(text) as { nftables: readonly Listed[] };
-  const chains = new Map<string, Counted>();
+export function parseKernelTable(text: string, options: BaseTableOptions): KernelTable {
+  const { nftables } = JSON.parse(text) as { nftables: readonly NftObject[] };
+  const chains = new Map<string, ChainSummary>();
   const sets = new Map<string, number>();
   const elements = emptyContent().elements as Record<MapName, Map<string, string>>;
   const maps = new Set<string>();
@@ -53,29 +53,29 @@ export function kernelTable(text: string, options: FrameOptions): KernelTable {
       const { name, type = '', hook = '', prio = '' } = chain;
       chains.set(name, { count: 0, comment: undefined, hook: `${type} ${hook} ${prio}` });
     }
-    const counted = rule && chains.get(rule.chain);
-    if (counted) {
-      counted.count += 1;
-      counted.comment = rule.comment;
+    const summary = rule && chains.get(rule.chain);
+    if (summary) {
+      summary.count += 1;
+      summary.comment = rule.comment;
     }
   }
-  const frame = frameChains(options);
-  const isWhole = [...frame].every(([name, { mark, hook }]) => {
-    const there = chains.get(name);
-    const place = hook ? `${hook.type} ${hook.hook} ${hook.priority}` : '  ';
-    return there !== undefined && markOf(there) === mark && there.hook === place;
+  const frame = baseChains(options);
+  const hasBaseChains = [...frame].every(([name, { mark, hook }]) => {
+    const actual = chains.get(name);
+    const expectedHook = hook ? `${hook.type} ${hook.hook} ${hook.priority}` : '  ';
+    return actual !== undefined && fingerprintOf(actual) === mark && actual.hook === expectedHook;
   });
   const others = [...chains].filter(([name]) => !frame.has(name));
   const content = {
-    chains: new Map(others.map(([name, one]): [string, Chain] => [name, { mark: markOf(one) }])),
+    chains: new Map(others.map(([name, one]): [string, Chain] => [name, { mark: fingerprintOf(one) }])),
     sets,
     elements,
   };
-  return { hasFrame: isWhole && MAPS.every((name) => maps.has(name)), content };
+  return { hasFrame: hasBaseChains && MAPS.every((name) => maps.has(name)), content };
 }
 
 /** Returns the fingerprint in the last rule's comment, provided that its rule count matches the chain. */
-function markOf({ count, comment = '' }: Counted): string {
+function fingerprintOf({ count, comment = '' }: ChainSummary): string {
   return comment.startsWith(`${count}:`) ? comment : `${count}:`;
 }
 

@@ -7,19 +7,19 @@ import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { PacketRules, PortRoutes } from '../../../ports/proxy.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import type { Run } from '../real-routes.ts';
-import { changeText } from './change.ts';
-import { type Content, contentOf, emptyContent, ledOverUdp, type Place } from './content.ts';
-import { Flows } from './forget-flows.ts';
-import { type FrameOptions, frameText, tableOf } from './frame.ts';
-import { type KernelTable, kernelTable } from './kernel-table.ts';
+import { nftChangeScript } from './change.ts';
+import { type TableContent, buildTableContent, emptyContent, nftUdpFrontends, type NodeCidrs } from './content.ts';
+import { UdpFlowCleaner } from './forget-flows.ts';
+import { type BaseTableOptions, baseTableScript, serviceTableName } from './frame.ts';
+import { type KernelTable, parseKernelTable } from './kernel-table.ts';
 import { removeTable } from './remove-table.ts';
 
 /** This sysctl is 1 if the kernel passes bridged packets to nftables. */
-const SEES_BRIDGED = '/proc/sys/net/bridge/bridge-nf-call-iptables';
+const BRIDGE_NETFILTER_SYSCTL = '/proc/sys/net/bridge/bridge-nf-call-iptables';
 /** The largest script that is written to a pipe atomically. */
 const PIPE_BYTES = 32_768;
 /** After this many consecutive rejected writes, the table is recreated. */
-const MOST_REFUSED = 2;
+const MAX_REJECTED_WRITES = 2;
 
 export interface RealRulesOptions {
   /** The node's bridge. The table name is derived from it. */
@@ -36,77 +36,77 @@ export class RealPacketRules implements PacketRules {
   private readonly options: RealRulesOptions;
   private readonly run: Run;
   private readonly table: string;
-  private place: Place;
-  private frame: FrameOptions | undefined;
+  private cidrs: NodeCidrs;
+  private base: BaseTableOptions | undefined;
   /** The cached content of the kernel's table. Undefined if it must be read again. */
-  private known: Content | undefined;
-  private readonly flows: Flows;
-  private refused = 0;
+  private applied: TableContent | undefined;
+  private readonly flows: UdpFlowCleaner;
+  private rejectedWrites = 0;
 
   constructor(options: RealRulesOptions) {
     this.options = options;
     this.run = options.run ?? runProgram;
-    this.flows = new Flows(this.run, options.podNetwork);
-    this.place = { podNetwork: options.podNetwork ?? POD_NETWORK, own: '' };
-    this.table = tableOf(options.bridge);
+    this.flows = new UdpFlowCleaner(this.run, options.podNetwork);
+    this.cidrs = { podNetwork: options.podNetwork ?? POD_NETWORK, own: '' };
+    this.table = serviceTableName(options.bridge);
   }
 
   async keep(own: string, routes: PortRoutes): Promise<readonly string[]> {
-    const frame = await this.frameFor(own);
-    const { hasFrame, content } = await this.found(frame);
-    this.flows.found(ledOverUdp(content));
-    const wanted = contentOf(routes, this.place);
+    const base = await this.baseOptionsFor(own);
+    const { hasFrame, content } = await this.currentTable(base);
+    this.flows.adoptFrontends(nftUdpFrontends(content));
+    const desired = buildTableContent(routes, this.cidrs);
     const text = hasFrame
-      ? changeText(this.table, content, wanted)
-      : frameText(frame) + changeText(this.table, emptyContent(), wanted);
+      ? nftChangeScript(this.table, content, desired)
+      : baseTableScript(base) + nftChangeScript(this.table, emptyContent(), desired);
     if (text !== '') await this.write(text);
-    this.known = wanted;
-    return this.flows.follow(routes);
+    this.applied = desired;
+    return this.flows.deleteStale(routes);
   }
 
   async isIntact(): Promise<boolean> {
-    const { known, frame } = this;
-    if (!known || !frame) return false;
-    const { hasFrame, content } = await this.read(frame);
-    const isWhole = hasFrame && changeText(this.table, content, known) === '';
-    if (!isWhole) this.known = undefined;
-    return isWhole;
+    const { applied: known, base } = this;
+    if (!known || !base) return false;
+    const { hasFrame, content } = await this.read(base);
+    const matches = hasFrame && nftChangeScript(this.table, content, known) === '';
+    if (!matches) this.applied = undefined;
+    return matches;
   }
 
-  private async frameFor(own: string): Promise<FrameOptions> {
-    if (this.frame?.own === own) return this.frame;
-    const { stdout } = await this.run('cat', [SEES_BRIDGED]);
+  private async baseOptionsFor(own: string): Promise<BaseTableOptions> {
+    if (this.base?.own === own) return this.base;
+    const { stdout } = await this.run('cat', [BRIDGE_NETFILTER_SYSCTL]);
     const { bridge } = this.options;
-    this.place = { ...this.place, own };
-    this.known = undefined;
-    this.frame = { table: this.table, bridge, own, seesBridged: stdout.trim() === '1' };
-    return this.frame;
+    this.cidrs = { ...this.cidrs, own };
+    this.applied = undefined;
+    this.base = { table: this.table, bridge, own, seesBridged: stdout.trim() === '1' };
+    return this.base;
   }
 
-  private async found(frame: FrameOptions): Promise<KernelTable> {
-    if (this.known) return { hasFrame: true, content: this.known };
-    if (this.refused >= MOST_REFUSED) return { hasFrame: false, content: emptyContent() };
-    return this.read(frame);
+  private async currentTable(base: BaseTableOptions): Promise<KernelTable> {
+    if (this.applied) return { hasFrame: true, content: this.applied };
+    if (this.rejectedWrites >= MAX_REJECTED_WRITES) return { hasFrame: false, content: emptyContent() };
+    return this.read(base);
   }
 
-  private async read(frame: FrameOptions): Promise<KernelTable> {
+  private async read(base: BaseTableOptions): Promise<KernelTable> {
     const { exitCode, stdout, stderr } = await this.run('nft', ['-j', 'list', 'table', 'ip', this.table]);
-    if (exitCode === 0) return kernelTable(stdout, frame);
+    if (exitCode === 0) return parseKernelTable(stdout, base);
     if (exitCode === 1 && stderr.includes('No such file or directory')) {
       return { hasFrame: false, content: emptyContent() };
     }
-    throw new TroupeError('SETUP', `nft failed to list table ${this.table}: ${refusalIn(stderr, exitCode)}`);
+    throw new TroupeError('SETUP', `nft failed to list table ${this.table}: ${nftErrorMessage(stderr, exitCode)}`);
   }
 
   private async write(text: string): Promise<void> {
     const { exitCode, stderr } = await this.load(text);
     if (exitCode === 0) {
-      this.refused = 0;
+      this.rejectedWrites = 0;
       return;
     }
-    this.known = undefined;
-    this.refused += 1;
-    throw new TroupeError('SETUP', `nftables rejected the Service rules: ${refusalIn(stderr, exitCode)}`);
+    this.applied = undefined;
+    this.rejectedWrites += 1;
+    throw new TroupeError('SETUP', `nftables rejected the Service rules: ${nftErrorMessage(stderr, exitCode)}`);
   }
 
   /** Passes large scripts in a file, because nft applies a partial script if the writer of its pipe dies midway. */
@@ -127,11 +127,11 @@ export class RealPacketRules implements PacketRules {
 
 /** Deletes the node's Service table. Idempotent. Errors: `SETUP`. */
 export function removePacketRules(bridge: string, run?: Run): Promise<void> {
-  return removeTable(tableOf(bridge), run);
+  return removeTable(serviceTableName(bridge), run);
 }
 
 /** Returns the first line of nft's error output. The remaining lines are follow-up errors. */
-export function refusalIn(stderr: string, exitCode: number): string {
+export function nftErrorMessage(stderr: string, exitCode: number): string {
   const [first = ''] = stderr.trim().split('\n');
   return first || `exit code ${exitCode}`;
 }

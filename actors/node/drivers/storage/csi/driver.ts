@@ -4,25 +4,25 @@
 import { type Client, credentials, loadPackageDefinition } from '@grpc/grpc-js';
 import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import type { Clock } from '../../../../../messaging/ports.ts';
-import { ownFile } from '../../../../../messaging/system/index.ts';
+import { packageFile } from '../../../../../messaging/system/index.ts';
 import type { Untyped } from '../../../../../schemas/any.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { cleaned, GRPC, type GrpcFailure } from '../../runtime/cri-errors.ts';
+import { sanitizeRuntimeMessage, GRPC, type GrpcFailure } from '../../runtime/cri-errors.ts';
 
 /** A decoded message; the loader fills in defaults. */
 export type Wire = Record<string, Untyped>;
 
-const CALL_MS = 120_000;
+const CALL_TIMEOUT_MS = 120_000;
 /** Timeout for identifying a driver. It is short, because it blocks the discovery of other drivers. */
-const IDENTIFY_MS = 5_000;
+const IDENTIFY_TIMEOUT_MS = 5_000;
 const PROTOS = ['csi', 'registration'];
 /** Another operation on the same volume is in progress. */
 const ABORTED = 10;
 /** The volume is in use, or attached to another node. */
 const FAILED_PRECONDITION = 9;
 /** Codes after which a retry may succeed. */
-const PASSING: ReadonlySet<number> = new Set([
+const RETRYABLE_CODES: ReadonlySet<number> = new Set([
   GRPC.deadlineExceeded,
   GRPC.unavailable,
   GRPC.cancelled,
@@ -30,14 +30,14 @@ const PASSING: ReadonlySet<number> = new Set([
 ]);
 
 /** The controller service, which provisions and attaches volumes. It can run separately from the node service. */
-export const CONTROLLER = 'plugin/CONTROLLER_SERVICE';
-export const ATTACHES = 'controller/PUBLISH_UNPUBLISH_VOLUME';
+export const CONTROLLER_CAPABILITY = 'plugin/CONTROLLER_SERVICE';
+export const ATTACH_CAPABILITY = 'controller/PUBLISH_UNPUBLISH_VOLUME';
 
 /** The operation is impossible while the volume is in use or attached to another node. */
-export class NotWhereItIs extends VolumeProblem {}
+export class CsiFailedPrecondition extends VolumeProblem {}
 
 /** The socket does not implement the call. */
-class NotServed extends VolumeProblem {}
+class CsiUnimplemented extends VolumeProblem {}
 
 export interface CsiDriver {
   readonly name: string;
@@ -57,7 +57,7 @@ export interface CsiDriver {
 }
 
 /** Whether the driver's volumes are accessible only within a topology. */
-export function isBound({ topology, can }: CsiDriver): boolean {
+export function hasTopologyConstraints({ topology, can }: CsiDriver): boolean {
   return topology !== undefined && can.has('plugin/VOLUME_ACCESSIBILITY_CONSTRAINTS');
 }
 
@@ -66,7 +66,7 @@ let loaded: PackageDefinition | undefined;
 /** The gRPC services of CSI and of plugin registration, for clients and drivers. */
 export function csiServices(): Untyped {
   loaded ??= loadSync(
-    PROTOS.map((name) => ownFile(`actors/node/drivers/storage/csi/${name}.proto`)),
+    PROTOS.map((name) => packageFile(`actors/node/drivers/storage/csi/${name}.proto`)),
     { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
   );
   return loadPackageDefinition(loaded);
@@ -76,11 +76,11 @@ export function csiServices(): Untyped {
  * Registers the plugin at a socket, as the kubelet does. Returns undefined if it is not a CSI driver. A socket that
  * serves CSI without the registration service is used only as a controller.
  */
-export async function registrationOf(socket: string, clock: Clock): Promise<CsiDriver | undefined> {
+export async function registerCsiPlugin(socket: string, clock: Clock): Promise<CsiDriver | undefined> {
   const client = clientOf(csiServices().pluginregistration.Registration, socket);
-  const call = caller(client, clock, IDENTIFY_MS);
+  const call = caller(client, clock, IDENTIFY_TIMEOUT_MS);
   try {
-    const info = await ifServed(call('getInfo', {}));
+    const info = await ifImplemented(call('getInfo', {}));
     if (!info) return { ...(await connectDriver(socket, clock)), nodeId: undefined };
     const { type, name, endpoint } = info;
     if (type !== 'CSIPlugin') return undefined;
@@ -96,9 +96,9 @@ export async function registrationOf(socket: string, clock: Clock): Promise<CsiD
 }
 
 /** Resolves to undefined if the call is unimplemented. */
-async function ifServed(answer: Promise<Wire>): Promise<Wire | undefined> {
-  return answer.catch((error: unknown) => {
-    if (error instanceof NotServed) return undefined;
+async function ifImplemented(response: Promise<Wire>): Promise<Wire | undefined> {
+  return response.catch((error: unknown) => {
+    if (error instanceof CsiUnimplemented) return undefined;
     throw error;
   });
 }
@@ -107,7 +107,7 @@ async function ifServed(answer: Promise<Wire>): Promise<Wire | undefined> {
 export async function connectDriver(socket: string, clock: Clock): Promise<CsiDriver> {
   const { Identity, Controller, Node } = csiServices().csi.v1;
   const clients = [Identity, Controller, Node].map((service) => clientOf(service, socket));
-  const [identity, controller, node] = clients.map((client) => caller(client, clock, IDENTIFY_MS));
+  const [identity, controller, node] = clients.map((client) => caller(client, clock, IDENTIFY_TIMEOUT_MS));
   const close = () => {
     for (const client of clients) client.close();
   };
@@ -115,23 +115,23 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
     const { name } = await identity!('getPluginInfo', {});
     const plugin = capabilitiesIn('plugin', await identity!('getPluginCapabilities', {}));
     // The node and controller plugins both report the capabilities of the whole driver.
-    const hasController = plugin.includes(CONTROLLER);
-    const controls = hasController && (await ifServed(controller!('controllerGetCapabilities', {})));
-    const here = await ifServed(node!('nodeGetInfo', {}));
+    const hasController = plugin.includes(CONTROLLER_CAPABILITY);
+    const controllerCapabilities = hasController && (await ifImplemented(controller!('controllerGetCapabilities', {})));
+    const nodeInfo = await ifImplemented(node!('nodeGetInfo', {}));
     const can = [
-      ...plugin.filter((one) => controls || one !== CONTROLLER),
-      ...(controls ? capabilitiesIn('controller', controls) : []),
-      ...(here ? capabilitiesIn('node', await node!('nodeGetCapabilities', {})) : []),
+      ...plugin.filter((one) => controllerCapabilities || one !== CONTROLLER_CAPABILITY),
+      ...(controllerCapabilities ? capabilitiesIn('controller', controllerCapabilities) : []),
+      ...(nodeInfo ? capabilitiesIn('node', await node!('nodeGetCapabilities', {})) : []),
     ];
     return {
       name,
-      nodeId: here?.nodeId,
-      topology: here?.accessibleTopology ?? undefined,
-      maxVolumes: here?.maxVolumesPerNode ?? 0,
+      nodeId: nodeInfo?.nodeId,
+      topology: nodeInfo?.accessibleTopology ?? undefined,
+      maxVolumes: nodeInfo?.maxVolumesPerNode ?? 0,
       can: new Set(can),
-      lacksController: hasController && !controls,
-      controller: caller(clients[1]!, clock, CALL_MS),
-      node: caller(clients[2]!, clock, CALL_MS),
+      lacksController: hasController && !controllerCapabilities,
+      controller: caller(clients[1]!, clock, CALL_TIMEOUT_MS),
+      node: caller(clients[2]!, clock, CALL_TIMEOUT_MS),
       close,
     };
   } catch (error) {
@@ -141,7 +141,7 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
 }
 
 /** Combines a driver with its controller service from a separate socket. */
-export function controlledBy(driver: CsiDriver, { can, controller }: CsiDriver): CsiDriver {
+export function withController(driver: CsiDriver, { can, controller }: CsiDriver): CsiDriver {
   const more = [...can].filter((one) => !one.startsWith('node/'));
   return { ...driver, can: new Set([...driver.can, ...more]), lacksController: false, controller };
 }
@@ -160,12 +160,12 @@ function clientOf(Service: new (...args: unknown[]) => Client, socket: string): 
   });
 }
 
-function caller(client: Client, clock: Clock, withinMs: number) {
+function caller(client: Client, clock: Clock, timeoutMs: number) {
   return (name: string, request: Wire): Promise<Wire> =>
     new Promise((resolve, reject) => {
-      const deadline = clock.now() + withinMs;
-      (client as Untyped)[name](request, { deadline }, (failure: GrpcFailure | null, answer: Wire) =>
-        failure ? reject(problemOf(name, failure, request.secrets)) : resolve(answer),
+      const deadline = clock.now() + timeoutMs;
+      (client as Untyped)[name](request, { deadline }, (failure: GrpcFailure | null, response: Wire) =>
+        failure ? reject(problemOf(name, failure, request.secrets)) : resolve(response),
       );
     });
 }
@@ -175,8 +175,8 @@ function problemOf(
   { code = GRPC.unknown, details, message }: GrpcFailure,
   secrets: Wire = {},
 ): Error {
-  const text = `${call}: ${cleaned(details || message || 'unknown error', Object.values(secrets))}`;
-  if (PASSING.has(code)) return new TroupeError('UNAVAILABLE', text);
-  if (code === GRPC.unimplemented) return new NotServed(text);
-  return code === FAILED_PRECONDITION ? new NotWhereItIs(text) : new VolumeProblem(text);
+  const text = `${call}: ${sanitizeRuntimeMessage(details || message || 'unknown error', Object.values(secrets))}`;
+  if (RETRYABLE_CODES.has(code)) return new TroupeError('UNAVAILABLE', text);
+  if (code === GRPC.unimplemented) return new CsiUnimplemented(text);
+  return code === FAILED_PRECONDITION ? new CsiFailedPrecondition(text) : new VolumeProblem(text);
 }

@@ -12,36 +12,36 @@ import type { CsiDriver, Wire } from './driver.ts';
 
 const SNAPSHOTS = 'controller/CREATE_DELETE_SNAPSHOT';
 /** Class parameters with this prefix are reserved for the cluster and not passed to the driver. */
-const RESERVED = 'csi.storage.k8s.io/';
+const RESERVED_PREFIX = 'csi.storage.k8s.io/';
 
 /** Creates or looks up a snapshot and returns its status. Errors: VolumeProblem, UNAVAILABLE. */
-export async function takeSnapshot(driver: CsiDriver, order: TakeSnapshot): Promise<SnapshotAnswer> {
-  const { source, name, secrets } = order;
-  if ('snapshotHandle' in source) return lookAt(driver, source.snapshotHandle, secrets);
-  mustOffer(driver, SNAPSHOTS, 'snapshots');
-  const parameters = Object.entries(order.parameters).filter(([key]) => !key.startsWith(RESERVED));
+export async function takeSnapshot(driver: CsiDriver, request: TakeSnapshot): Promise<SnapshotAnswer> {
+  const { source, name, secrets } = request;
+  if ('snapshotHandle' in source) return getSnapshot(driver, source.snapshotHandle, secrets);
+  requireCapability(driver, SNAPSHOTS, 'snapshots');
+  const parameters = Object.entries(request.parameters).filter(([key]) => !key.startsWith(RESERVED_PREFIX));
   const { snapshot } = await driver.controller('createSnapshot', {
     sourceVolumeId: source.volumeHandle,
     name,
     secrets,
     parameters: Object.fromEntries(parameters),
   });
-  return answerOf(snapshot);
+  return toSnapshotResult(snapshot);
 }
 
 /** As in Kubernetes, a snapshot counts as ready if the driver cannot list snapshots. */
-async function lookAt(
+async function getSnapshot(
   driver: CsiDriver,
   snapshotId: string,
   secrets: Wire | undefined,
 ): Promise<SnapshotAnswer> {
   if (!driver.can.has('controller/LIST_SNAPSHOTS')) return { done: true, handle: snapshotId, isReady: true };
   const { entries } = await driver.controller('listSnapshots', { snapshotId, secrets });
-  if (entries.length > 0) return answerOf(entries[0].snapshot);
+  if (entries.length > 0) return toSnapshotResult(entries[0].snapshot);
   throw new VolumeProblem(`listSnapshots: there is no snapshot ${snapshotId}`);
 }
 
-function answerOf(snapshot: Wire | null): SnapshotAnswer {
+function toSnapshotResult(snapshot: Wire | null): SnapshotAnswer {
   if (!snapshot?.snapshotId) throw new VolumeProblem('the driver returned no snapshot');
   const { snapshotId, sizeBytes, creationTime, readyToUse } = snapshot;
   const takenAt = creationTime && creationTime.seconds * 1_000 + Math.floor(creationTime.nanos / 1e6);
@@ -55,7 +55,7 @@ function answerOf(snapshot: Wire | null): SnapshotAnswer {
 }
 
 export async function removeSnapshot(driver: CsiDriver, { handle, secrets }: RemoveSnapshot): Promise<void> {
-  mustOffer(driver, SNAPSHOTS, 'snapshots');
+  requireCapability(driver, SNAPSHOTS, 'snapshots');
   await driver.controller('deleteSnapshot', { snapshotId: handle, secrets });
 }
 
@@ -63,10 +63,10 @@ export async function removeSnapshot(driver: CsiDriver, { handle, secrets }: Rem
 export function contentSource(driver: CsiDriver, { from }: Provision): Wire | undefined {
   if (!from) return undefined;
   if ('snapshotHandle' in from) {
-    mustOffer(driver, SNAPSHOTS, 'snapshot restore');
+    requireCapability(driver, SNAPSHOTS, 'snapshot restore');
     return { snapshot: { snapshotId: from.snapshotHandle } };
   }
-  mustOffer(driver, 'controller/CLONE_VOLUME', 'clone operations');
+  requireCapability(driver, 'controller/CLONE_VOLUME', 'clone operations');
   return { volume: { volumeId: from.volumeHandle } };
 }
 
@@ -77,19 +77,19 @@ export async function checkContent(
   { contentSource: source, volumeId }: Wire,
 ): Promise<void> {
   if (!from || source) return;
-  await takeBack(driver, { volumeId, secrets });
+  await deleteUnusableVolume(driver, { volumeId, secrets });
   throw new VolumeProblem('createVolume: volume content source missing: the driver created an empty volume');
 }
 
 /** Deletes a newly created volume that is unusable. Errors: UNAVAILABLE if the deletion fails. */
-export async function takeBack({ controller }: CsiDriver, volume: Wire): Promise<void> {
+export async function deleteUnusableVolume({ controller }: CsiDriver, volume: Wire): Promise<void> {
   await controller('deleteVolume', volume).catch((error: Error) => {
     throw new TroupeError('UNAVAILABLE', error.message);
   });
 }
 
-function mustOffer({ can, name }: CsiDriver, capability: string, what: string): void {
+function requireCapability({ can, name }: CsiDriver, capability: string, feature: string): void {
   if (can.has(capability)) return;
   const [, missing] = capability.split('/');
-  throw new VolumeProblem(`CSI driver ${name} does not support ${what}: it does not offer ${missing}`);
+  throw new VolumeProblem(`CSI driver ${name} does not support ${feature}: it does not offer ${missing}`);
 }

@@ -14,17 +14,17 @@ import type { MachineVolume, VolumeUse } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { isMounted } from '../../runtime/mounts.ts';
 import { type PublishedAt, type StagedAt, unbind, type VolumeKind } from '../real-kinds.ts';
-import { ATTACHES, type CsiDriver, isBound, NotWhereItIs, type Wire } from './driver.ts';
+import { ATTACH_CAPABILITY, type CsiDriver, hasTopologyConstraints, CsiFailedPrecondition, type Wire } from './driver.ts';
 import type { DriverSecrets } from './secrets.ts';
-import { checkContent, contentSource, takeBack } from './snapshots.ts';
+import { checkContent, contentSource, deleteUnusableVolume } from './snapshots.ts';
 
-const PRIVATE = 0o700;
-const STAGES = 'node/STAGE_UNSTAGE_VOLUME';
-const CONTROLLER_EXPANDS = 'controller/EXPAND_VOLUME';
-const NODE_EXPANDS = 'node/EXPAND_VOLUME';
+const PRIVATE_MODE = 0o700;
+const STAGE_CAPABILITY = 'node/STAGE_UNSTAGE_VOLUME';
+const CONTROLLER_EXPAND_CAPABILITY = 'controller/EXPAND_VOLUME';
+const NODE_EXPAND_CAPABILITY = 'node/EXPAND_VOLUME';
 const FS_TYPE = 'csi.storage.k8s.io/fstype';
 /** Class parameters with this prefix are reserved for the cluster and not passed to the driver. */
-const RESERVED = 'csi.storage.k8s.io/';
+const RESERVED_PREFIX = 'csi.storage.k8s.io/';
 const MODES: Readonly<Record<string, string>> = {
   ReadWriteMany: 'MULTI_NODE_MULTI_WRITER',
   ReadOnlyMany: 'MULTI_NODE_READER_ONLY',
@@ -41,7 +41,7 @@ interface CsiSource {
   readonly volumeAttributes?: Readonly<Record<string, string>>;
 }
 
-interface Wanted {
+interface AccessType {
   readonly isBlock: boolean;
   readonly fsType: string | undefined;
   readonly mountOptions: readonly string[] | undefined;
@@ -49,7 +49,7 @@ interface Wanted {
 
 const sourceOf = ({ source }: Pick<MachineVolume, 'source'>) => source.csi as unknown as CsiSource;
 
-function capability(mode: string, { isBlock, fsType = '', mountOptions = [] }: Wanted): Wire {
+function capability(mode: string, { isBlock, fsType = '', mountOptions = [] }: AccessType): Wire {
   const access = isBlock ? { block: {} } : { mount: { fsType, mountFlags: mountOptions } };
   return { ...access, accessMode: { mode } };
 }
@@ -71,31 +71,31 @@ export class CsiVolumes implements VolumeKind {
     this.secrets = secrets;
   }
 
-  async provision(order: Provision): Promise<ProvisionAnswer> {
-    const { provisioner, name, sizeBytes, volumeMode, accessModes, mountOptions, secrets } = order;
+  async provision(request: Provision): Promise<ProvisionAnswer> {
+    const { provisioner, name, sizeBytes, volumeMode, accessModes, mountOptions, secrets } = request;
     const driver = this.driverNamed(provisioner);
-    const { [FS_TYPE]: fsType = 'ext4' } = order.parameters;
-    const parameters = Object.entries(order.parameters).filter(([key]) => !key.startsWith(RESERVED));
+    const { [FS_TYPE]: fsType = 'ext4' } = request.parameters;
+    const parameters = Object.entries(request.parameters).filter(([key]) => !key.startsWith(RESERVED_PREFIX));
     const isBlock = volumeMode === 'Block';
-    const { topology: here } = driver;
+    const { topology: nodeTopology } = driver;
     const { volume } = await driver.controller('createVolume', {
       name,
       capacityRange: { requiredBytes: sizeBytes },
       volumeCapabilities: accessModes.map((mode) =>
         capability(MODES[mode] ?? mode, { isBlock, fsType, mountOptions }),
       ),
-      parameters: { ...Object.fromEntries(parameters), ...createMetadata(order) },
+      parameters: { ...Object.fromEntries(parameters), ...createMetadata(request) },
       secrets,
-      volumeContentSource: contentSource(driver, order),
-      ...(isBound(driver) && { accessibilityRequirements: { requisite: [here], preferred: [here] } }),
+      volumeContentSource: contentSource(driver, request),
+      ...(hasTopologyConstraints(driver) && { accessibilityRequirements: { requisite: [nodeTopology], preferred: [nodeTopology] } }),
     });
     // A retry with the same name may return the ID.
     if (!volume?.volumeId)
       throw new TroupeError('INTERNAL', 'createVolume: the driver returned no volume ID');
-    await checkContent(driver, order, volume);
+    await checkContent(driver, request, volume);
     const { volumeId, volumeContext, capacityBytes, accessibleTopology } = volume;
     if (capacityBytes > 0 && capacityBytes < sizeBytes) {
-      await takeBack(driver, { volumeId, secrets });
+      await deleteUnusableVolume(driver, { volumeId, secrets });
       const sizes = `capacity ${capacityBytes} less than requested capacity ${sizeBytes}`;
       throw new VolumeProblem(`created volume ${sizes}`);
     }
@@ -105,30 +105,30 @@ export class CsiVolumes implements VolumeKind {
       ...(!isBlock && { fsType }),
       volumeAttributes: volumeContext,
     };
-    const places = accessibleTopology.map(({ segments }: Wire) => segments);
-    const topology = places.filter((segments: Wire) => Object.keys(segments).length > 0);
-    const made = { done: true, capacityBytes: capacityBytes || sizeBytes, source: { csi } } as const;
-    return { ...made, isOnNode: false, ...(topology.length > 0 && { topology }) };
+    const allSegments = accessibleTopology.map(({ segments }: Wire) => segments);
+    const topology = allSegments.filter((segments: Wire) => Object.keys(segments).length > 0);
+    const result = { done: true, capacityBytes: capacityBytes || sizeBytes, source: { csi } } as const;
+    return { ...result, isOnNode: false, ...(topology.length > 0 && { topology }) };
   }
 
-  async unprovision(order: Unprovision): Promise<void> {
-    const { driver, volumeHandle: volumeId } = sourceOf(order);
-    await this.takeFrom(order.lostMachines ?? [], order, order.attachSecrets ?? {});
-    await this.driverNamed(driver).controller('deleteVolume', { volumeId, secrets: order.secrets });
+  async unprovision(request: Unprovision): Promise<void> {
+    const { driver, volumeHandle: volumeId } = sourceOf(request);
+    await this.detachFrom(request.lostMachines ?? [], request, request.attachSecrets ?? {});
+    await this.driverNamed(driver).controller('deleteVolume', { volumeId, secrets: request.secrets });
   }
 
   /** `target` is the volume's path in one of this node's pods, or undefined if no pod uses it. */
-  async expand(order: Expand, at: StagedAt & Partial<PublishedAt>): Promise<ExpandAnswer> {
-    const { name, source, volumeMode, accessModes = [], mountOptions = [] } = order;
+  async expand(request: Expand, at: StagedAt & Partial<PublishedAt>): Promise<ExpandAnswer> {
+    const { name, source, volumeMode, accessModes = [], mountOptions = [] } = request;
     const volume = { name, source, accessModes, mountOptions, isBlock: volumeMode === 'Block' };
     const driver = this.driverNamed(sourceOf(volume).driver);
-    const expanded = await expandOnController(driver, volume, order);
-    const capacityBytes = expanded.capacityBytes || order.sizeBytes;
-    if (!expanded.nodeExpansionRequired || !driver.can.has(NODE_EXPANDS))
+    const expanded = await expandOnController(driver, volume, request);
+    const capacityBytes = expanded.capacityBytes || request.sizeBytes;
+    if (!expanded.nodeExpansionRequired || !driver.can.has(NODE_EXPAND_CAPABILITY))
       return { done: true, capacityBytes };
     const deferred = { capacityBytes, isNodeExpansionDeferred: true };
     const path = expandsWhenStaged(driver, volume) ? at.staged : at.target;
-    if (path === undefined || !(await isThere(path))) return { done: true, ...deferred };
+    if (path === undefined || !(await exists(path))) return { done: true, ...deferred };
     const isDone = await this.expandOnNode(
       driver,
       { ...volume, nodeExpansionBytes: capacityBytes },
@@ -145,7 +145,7 @@ export class CsiVolumes implements VolumeKind {
     const { driver: name, volumeHandle: volumeId, volumeAttributes = {}, readOnly = false } = source;
     const driver = this.driverNamed(name);
     const shared = { volumeId, volumeCapability: capabilityOf(volume), volumeContext: volumeAttributes };
-    if (driver.can.has(ATTACHES)) {
+    if (driver.can.has(ATTACH_CAPABILITY)) {
       const secrets = await this.secrets.of(source, 'controllerPublishSecretRef');
       // Without this capability CSI requires false here; NodePublishVolume still mounts read-only.
       const readonly = readOnly && driver.can.has('controller/PUBLISH_READONLY');
@@ -153,13 +153,13 @@ export class CsiVolumes implements VolumeKind {
       const { publishContext } = await driver.controller('controllerPublishVolume', attached);
       this.contexts.set(volume.name, publishContext);
     }
-    if (!driver.can.has(STAGES)) return;
-    await mkdir(staged, { recursive: true, mode: PRIVATE });
+    if (!driver.can.has(STAGE_CAPABILITY)) return;
+    await mkdir(staged, { recursive: true, mode: PRIVATE_MODE });
     const publishContext = this.contexts.get(volume.name) ?? {};
     const secrets = await this.secrets.of(source, 'nodeStageSecretRef');
     const stage = { ...shared, publishContext, secrets, stagingTargetPath: staged };
     await driver.node('nodeStageVolume', stage).catch((error: unknown) => {
-      throw unattached(driver, error);
+      throw withControllerHint(driver, error);
     });
     if (!readOnly && expandsWhenStaged(driver, volume))
       await this.expandOnNode(driver, volume, staged, { staged });
@@ -182,8 +182,8 @@ export class CsiVolumes implements VolumeKind {
     const source = sourceOf(volume);
     const { driver: name, volumeHandle, volumeAttributes = {} } = source;
     const driver = this.driverNamed(name);
-    const isStaged = !volume.isOfPod && driver.can.has(STAGES);
-    await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
+    const isStaged = !volume.isOfPod && driver.can.has(STAGE_CAPABILITY);
+    await mkdir(dirname(target), { recursive: true, mode: PRIVATE_MODE });
     await driver.node('nodePublishVolume', {
       volumeId: volumeHandle,
       publishContext: this.contexts.get(volume.name) ?? {},
@@ -215,11 +215,11 @@ export class CsiVolumes implements VolumeKind {
     if (volume.isOfPod) return;
     const { driver: name, volumeHandle: volumeId } = sourceOf(volume);
     const driver = this.driverNamed(name);
-    if (driver.can.has(STAGES)) {
+    if (driver.can.has(STAGE_CAPABILITY)) {
       await driver.node('nodeUnstageVolume', { volumeId, stagingTargetPath: staged });
       await unbind(staged);
     }
-    if (driver.can.has(ATTACHES)) await this.takeFrom([driver.nodeId!], volume);
+    if (driver.can.has(ATTACH_CAPABILITY)) await this.detachFrom([driver.nodeId!], volume);
     this.contexts.delete(volume.name);
   }
 
@@ -227,17 +227,17 @@ export class CsiVolumes implements VolumeKind {
    * Detaches the volume from the nodes with these CSI node IDs. Idempotent. `knownSecrets` is the Secret's data, if the
    * caller has it.
    */
-  async takeFrom(
-    machines: readonly string[],
+  async detachFrom(
+    nodeIds: readonly string[],
     volume: Pick<MachineVolume, 'source'>,
-    told?: Readonly<Record<string, string>>,
+    knownSecrets?: Readonly<Record<string, string>>,
   ): Promise<void> {
-    if (machines.length === 0) return;
+    if (nodeIds.length === 0) return;
     const source = sourceOf(volume);
     const { driver: name, volumeHandle: volumeId } = source;
     const driver = this.driverNamed(name);
-    const secrets = told ?? (await this.secrets.of(source, 'controllerPublishSecretRef').catch(none));
-    for (const nodeId of machines) {
+    const secrets = knownSecrets ?? (await this.secrets.of(source, 'controllerPublishSecretRef').catch(withoutSecrets));
+    for (const nodeId of nodeIds) {
       await driver.controller('controllerUnpublishVolume', { volumeId, nodeId, secrets });
     }
   }
@@ -249,21 +249,21 @@ export class CsiVolumes implements VolumeKind {
     volumePath: string,
     { staged }: StagedAt,
   ): Promise<boolean> {
-    if (volume.nodeExpansionBytes === undefined || !driver.can.has(NODE_EXPANDS)) return true;
+    if (volume.nodeExpansionBytes === undefined || !driver.can.has(NODE_EXPAND_CAPABILITY)) return true;
     const source = sourceOf(volume);
-    const asked = {
+    const expandRequest = {
       volumeId: source.volumeHandle,
       capacityRange: { requiredBytes: volume.nodeExpansionBytes },
       volumeCapability: capabilityOf(volume),
       volumePath,
-      stagingTargetPath: driver.can.has(STAGES) ? staged : '',
+      stagingTargetPath: driver.can.has(STAGE_CAPABILITY) ? staged : '',
       secrets: await this.secrets.of(source, 'nodeExpandSecretRef'),
     };
     try {
-      await driver.node('nodeExpandVolume', asked);
+      await driver.node('nodeExpandVolume', expandRequest);
       return true;
     } catch (error) {
-      if (error instanceof NotWhereItIs) return false;
+      if (error instanceof CsiFailedPrecondition) return false;
       throw error;
     }
   }
@@ -272,14 +272,14 @@ export class CsiVolumes implements VolumeKind {
 /** The parameters that external-provisioner adds with `--extra-create-metadata`. */
 function createMetadata({ name, claim }: Provision): Record<string, string> {
   return {
-    [`${RESERVED}pv/name`]: name,
-    ...(claim && { [`${RESERVED}pvc/name`]: claim.name, [`${RESERVED}pvc/namespace`]: claim.namespace }),
+    [`${RESERVED_PREFIX}pv/name`]: name,
+    ...(claim && { [`${RESERVED_PREFIX}pvc/name`]: claim.name, [`${RESERVED_PREFIX}pvc/namespace`]: claim.namespace }),
   };
 }
 
 /** A block volume is a device only at its target path, so it is expanded after it is published. */
 function expandsWhenStaged({ can }: CsiDriver, { isBlock }: MachineVolume): boolean {
-  return can.has(STAGES) && !isBlock;
+  return can.has(STAGE_CAPABILITY) && !isBlock;
 }
 
 /** Returns the ControllerExpandVolume response, or its equivalent if only the node has work to do. */
@@ -289,8 +289,8 @@ async function expandOnController(
   { sizeBytes, secrets, isAttached, deferredBytes = 0 }: Expand,
 ): Promise<Wire> {
   if (deferredBytes >= sizeBytes) return { capacityBytes: deferredBytes, nodeExpansionRequired: true };
-  if (!can.has(CONTROLLER_EXPANDS)) {
-    if (can.has(NODE_EXPANDS)) return { nodeExpansionRequired: true };
+  if (!can.has(CONTROLLER_EXPAND_CAPABILITY)) {
+    if (can.has(NODE_EXPAND_CAPABILITY)) return { nodeExpansionRequired: true };
     throw new VolumeProblem(`CSI driver ${name} does not support volume expansion`);
   }
   if (isAttached && can.has('plugin/OFFLINE') && !can.has('plugin/ONLINE')) {
@@ -310,22 +310,22 @@ async function expandOnController(
  * Adds a hint if the driver's controller is missing, since the volume may need attaching and the driver's error may not
  * say so.
  */
-function unattached({ name, lacksController }: CsiDriver, error: unknown): unknown {
+function withControllerHint({ name, lacksController }: CsiDriver, error: unknown): unknown {
   if (!lacksController || !(error instanceof VolumeProblem)) return error;
   return new VolumeProblem(`${error.message}; the controller of ${name} has no socket on this machine`);
 }
 
 /** Lists the parent directory instead of accessing the path, which blocks if a network server is unreachable. */
-async function isThere(path: string): Promise<boolean> {
-  const beside = await readdir(dirname(path)).catch((): string[] => []);
-  return beside.includes(basename(path));
+async function exists(path: string): Promise<boolean> {
+  const siblings = await readdir(dirname(path)).catch((): string[] => []);
+  return siblings.includes(basename(path));
 }
 
 /**
  * Continues without the Secret if it was deleted or is no longer readable, so that this does not block detaching. The
  * driver decides whether it is needed.
  */
-function none(error: unknown): Readonly<Record<string, string>> {
+function withoutSecrets(error: unknown): Readonly<Record<string, string>> {
   if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
   return {};
 }
