@@ -2,7 +2,7 @@
 import type * as t from 'io-ts';
 import type { MessageRow } from '../schemas/protocols/message-row.ts';
 import { Pulling } from '../schemas/protocols/node.ts';
-import { BalancerAssignment } from './service/load-balancer/balanced.ts';
+import { BalancerAssignment } from './service/load-balancer/assignment.ts';
 import { STORAGE_FACTS } from './volume/messages.ts';
 
 const OBJECT = 'the object';

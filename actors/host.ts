@@ -41,7 +41,7 @@ import { Pod } from './pod/actor.ts';
 import { PodDisruptionBudget } from './pod/disruption/actor.ts';
 import { serviceActor } from './service/actor.ts';
 import { EndpointSlice, Endpoints } from './service/endpoints/actor.ts';
-import { kubernetesService } from './service/first.ts';
+import { kubernetesService } from './service/kubernetes-service.ts';
 import { Ingress, IngressClass } from './service/ingress.ts';
 import { POOL_KEY, poolConfig, poolTextIn } from './service/load-balancer/config.ts';
 import { NetworkPolicy } from './service/network-policy/actor.ts';
@@ -51,7 +51,7 @@ import {
   SERVICE_RANGES,
   type ServiceRanges,
   storedRanges,
-} from './service/settled.ts';
+} from './service/cluster-ranges.ts';
 import { PersistentVolumeClaim } from './volume/claim/actor.ts';
 import { StorageClass, VolumeSnapshotClass } from './volume/class.ts';
 import { PersistentVolume } from './volume/persistent-volume/actor.ts';

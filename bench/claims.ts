@@ -4,9 +4,9 @@ import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
-import { openRealTestbed } from './real-stage.ts';
+import { openRealTestbed } from './real-testbed.ts';
 import { claimOf, createStorageClass } from './volumes.ts';
-import { CLUSTER, openTestbed } from './worlds.ts';
+import { CLUSTER, openTestbed } from './testbed.ts';
 
 const CLAIMS = 1_000;
 const IN_FLIGHT = 200;

@@ -1,7 +1,7 @@
 // The cost of a new process that imports the package and runs one pod, as a test file does.
 import { execFileSync } from 'node:child_process';
 import { dirname } from 'node:path';
-import { packageFile } from '../messaging/system/own-files.ts';
+import { packageFile } from '../messaging/system/package-files.ts';
 import { type Figure, quantile } from './figures.ts';
 
 const ROUNDS = 9;

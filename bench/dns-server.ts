@@ -1,7 +1,7 @@
 // Runs the DNS server alone in a worker thread, with a zone of Services and real sockets. Posts its port to the parent
 // thread.
 import { parentPort, workerData } from 'node:worker_threads';
-import { DnsQueryHandler } from '../actors/node/agent/network/dns/desk.ts';
+import { DnsQueryHandler } from '../actors/node/agent/network/dns/query-handler.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';
 import { ServiceTable } from '../actors/node/agent/network/services/table.ts';
 import { DNS_LIMITS } from '../actors/node/drivers/dns/limits.ts';

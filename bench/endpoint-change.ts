@@ -6,19 +6,19 @@
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';
 import { ServiceProxy } from '../actors/node/agent/network/proxy/proxy.ts';
-import { ServiceInformer } from '../actors/node/agent/network/services/follow.ts';
+import { ServiceInformer } from '../actors/node/agent/network/services/informer.ts';
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
 import type { PacketRules, PortRoutes } from '../actors/node/ports/proxy.ts';
 import { clientOf } from '../messaging/client/index.ts';
-import { sharedAbortController } from '../messaging/ending.ts';
+import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { createBenchNamespace } from './space.ts';
-import { CLUSTER, openTestbed } from './worlds.ts';
+import { createBenchNamespace } from './network-namespace.ts';
+import { CLUSTER, openTestbed } from './testbed.ts';
 
 const SERVICES = 100;
 const PODS = 10;

@@ -13,7 +13,7 @@ import type { World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { type Figure, quantile } from './figures.ts';
-import { CLUSTER, openTestbed, createProcessGroup } from './worlds.ts';
+import { CLUSTER, openTestbed, createProcessGroup } from './testbed.ts';
 
 const KILLS = Number(process.env.KILLS ?? 20);
 /** Time limit for all kills. On a slow machine the benchmark makes fewer kills and prints a warning. */

@@ -3,7 +3,7 @@ import { clientOf } from '../messaging/client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
-import { CLUSTER } from './worlds.ts';
+import { CLUSTER } from './testbed.ts';
 
 const subjects = subjectsOf(CLUSTER);
 const LIMIT_MS = 120_000;

@@ -14,7 +14,7 @@ import { nodeLoss } from './node-loss.ts';
 import { placementRate } from './placement.ts';
 import { podNetwork } from './pod-network.ts';
 import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
-import { realPodOverhead, realPodsStart } from './real.ts';
+import { realPodOverhead, realPodsStart } from './real-pods.ts';
 import { growth, hostScaling } from './scaling.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
 import { simKernel, simSample } from './simulation.ts';

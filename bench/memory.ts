@@ -4,7 +4,7 @@ import { startCluster } from '../index.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
 import { residentMebibytes } from './process-usage.ts';
-import { openTestbed } from './worlds.ts';
+import { openTestbed } from './testbed.ts';
 
 const SETTLE_MS = 90_000;
 

@@ -1,10 +1,10 @@
 // Fills a node with pods. Measures the time until all run, and the agent's resource use when idle and when probing.
-import { startBareSandboxes } from './bare.ts';
+import { startBareSandboxes } from './bare-sandbox.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { cpuSeconds, residentMebibytes } from './process-usage.ts';
-import { realPod } from './real.ts';
-import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-stage.ts';
+import { realPod } from './real-pods.ts';
+import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-testbed.ts';
 
 const PODS = 100;
 const WATCHED_SECONDS = 30;

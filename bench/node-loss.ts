@@ -8,7 +8,7 @@ import { type SimulatedNode, startSimulatedNode } from '../library/simulated-nod
 import { clientOf } from '../messaging/client/index.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { type Figure, quantile } from './figures.ts';
-import { CLUSTER, openTestbed } from './worlds.ts';
+import { CLUSTER, openTestbed } from './testbed.ts';
 
 const NODES = 3;
 const LOSSES = 20;

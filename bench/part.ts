@@ -7,7 +7,7 @@ import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startRealNode } from '../actors/node/agent/real/real.ts';
 import { limitHeapGrowth } from '../daemon/heap.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
-import { CLUSTER, connectTo, type Target } from './worlds.ts';
+import { CLUSTER, connectTo, type Target } from './testbed.ts';
 
 const [part = '', argument = ''] = process.argv.slice(2);
 const target = JSON.parse(process.env.BENCH_TARGET ?? '{}') as Target;

@@ -2,7 +2,7 @@
 // separate processes on the same machine, so the three hosts share its CPUs.
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
-import { openTestbed } from './worlds.ts';
+import { openTestbed } from './testbed.ts';
 
 const NODES = 100;
 const PODS = 1_000;

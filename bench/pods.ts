@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import type { World } from '../messaging/ports.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { openTestbed } from './worlds.ts';
+import { openTestbed } from './testbed.ts';
 
 const NODES = 100;
 

@@ -6,7 +6,7 @@ import type { Run } from '../actors/node/drivers/network/real-routes.ts';
 import type { PortRoute, Target } from '../actors/node/ports/proxy.ts';
 import { type Figure, quantile } from './figures.ts';
 import { cpuSeconds } from './process-usage.ts';
-import { createBenchNamespace } from './space.ts';
+import { createBenchNamespace } from './network-namespace.ts';
 
 const BRIDGE = 'troupebench';
 const NODE_POD_CIDR = '10.244.1.0/24';

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
-import { realPod } from './real.ts';
-import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-stage.ts';
+import { realPod } from './real-pods.ts';
+import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-testbed.ts';
 import { claimOf, createStorageClass, PROVISIONERS, startDriver } from './volumes.ts';
-import { terminateChild } from './worlds.ts';
+import { terminateChild } from './testbed.ts';
 
 const ROUNDS = 5;
 const MEBIBYTES = 256;

@@ -6,9 +6,9 @@ import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { realPod } from './real.ts';
-import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-stage.ts';
-import { terminateChild } from './worlds.ts';
+import { realPod } from './real-pods.ts';
+import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-testbed.ts';
+import { terminateChild } from './testbed.ts';
 
 const ROUNDS = 20;
 const SIZE = '64Mi';

@@ -10,7 +10,7 @@ import { systemRandom } from '../messaging/system/index.ts';
 import { backOff } from '../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { type Context, loadContext } from './context.ts';
-import { systemCredsBeside } from './join/signed.ts';
+import { systemCredsBeside } from './join/credential-files.ts';
 import { systemCreds } from './nats-server/index.ts';
 
 const FIRST_RETRY_MS = 50;

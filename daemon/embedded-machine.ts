@@ -10,7 +10,7 @@ import type { Clock, Trace } from '../messaging/ports.ts';
 import { packageFile } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { preflight } from './checks/preflight.ts';
-import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, statePaths, readPlan, writePlan } from './place.ts';
+import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, statePaths, readPlan, writePlan } from './state-directory.ts';
 import { checkNamesAreFree, stateFiles } from './state-files.ts';
 
 const READY_MS = 60_000;

@@ -6,14 +6,14 @@ import type { HostOptions } from '../actors/kernel/host-options.ts';
 import type { Retention } from '../actors/kernel/store/retention.ts';
 import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
-import type { ServiceRanges } from '../actors/service/settled.ts';
+import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
-import { durabilityFix } from './checks/durability-cure.ts';
+import { durabilityFix } from './checks/durability-fix.ts';
 import { connectWithContext } from './connect.ts';
-import { startSigningHandlers } from './desks.ts';
+import { startSigningHandlers } from './signing-handlers.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
-import { diskGauge } from './nats-server/room.ts';
-import { type ClusterPlan, statePaths, readPlan } from './place.ts';
+import { diskGauge } from './nats-server/disk-space.ts';
+import { type ClusterPlan, statePaths, readPlan } from './state-directory.ts';
 import { startTracing } from './tracing/start.ts';
 
 /** The time limit for handing over shards. After it, another host takes them over anyway. */

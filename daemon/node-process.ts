@@ -1,10 +1,10 @@
 // `troupe node`: runs the node agent in the foreground until it is signalled to stop. It reads the runtime settings
 // from the plan that `up` wrote, and logs to standard error.
 
-import { EventRecorder } from '../actors/kernel/events/notes.ts';
+import { EventRecorder } from '../actors/kernel/events/event-recorder.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startAgent } from '../actors/node/agent/agent.ts';
-import { apiEventBucket } from '../actors/node/agent/api/events-at-door.ts';
+import { apiEventBucket } from '../actors/node/agent/api/api-event-bucket.ts';
 import { Wire } from '../actors/node/agent/api/wire.ts';
 import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
@@ -24,17 +24,17 @@ import { defaultImage, type SimulatedRun } from '../actors/node/drivers/simulate
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
 import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
-import { sharedAbortController } from '../messaging/ending.ts';
+import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
-import { clearReadyMarker, writeReadyMarker } from './here.ts';
+import { clearReadyMarker, writeReadyMarker } from './ready-marker.ts';
 import { untilAborted, waitAtMost } from './host-process.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
-import type { NodeLimits } from './place.ts';
-import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, readPlan } from './place.ts';
+import type { NodeLimits } from './state-directory.ts';
+import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, readPlan } from './state-directory.ts';
 import { startTracing } from './tracing/start.ts';
 
 const STOP_MS = 5_000;

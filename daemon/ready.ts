@@ -10,8 +10,8 @@ import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Node } from '../schemas/node.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
-import { isLocalAgentReady } from './here.ts';
-import type { StateDirectory, ClusterPlan } from './place.ts';
+import { isLocalAgentReady } from './ready-marker.ts';
+import type { StateDirectory, ClusterPlan } from './state-directory.ts';
 import type { Progress } from './reporting.ts';
 
 /** A first start builds and pulls nothing, so a longer wait indicates a failure. */

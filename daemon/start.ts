@@ -9,9 +9,9 @@ import type { Node } from '../schemas/node.ts';
 import { preflight } from './checks/preflight.ts';
 import { connectWithContext } from './connect.ts';
 import { type Context, loadContext, saveContext } from './context.ts';
-import { removeStaleKubeconfig, waitForGateway } from './gateway/served.ts';
+import { removeStaleKubeconfig, waitForGateway } from './gateway/readiness.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './keys.ts';
-import { type SpawnedProcess, spawnRole } from './parts.ts';
+import { type SpawnedProcess, spawnRole } from './supervised-process.ts';
 import {
   createStateDirectory,
   nodeResourceNames,
@@ -22,7 +22,7 @@ import {
   type PlanSettings,
   usesExternalServer,
   writePlan,
-} from './place.ts';
+} from './state-directory.ts';
 import { waitUntilClusterReady } from './ready.ts';
 import type { Progress } from './reporting.ts';
 import { logWarnings } from './reporting.ts';

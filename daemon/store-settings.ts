@@ -3,7 +3,7 @@
 import type { Clock } from '../messaging/ports.ts';
 import { storeKey } from './nats-server/encryption.ts';
 import { isServing } from './nats-server/nats-server.ts';
-import { type ClusterPlan, statePaths } from './place.ts';
+import { type ClusterPlan, statePaths } from './state-directory.ts';
 import type { Progress } from './reporting.ts';
 import { type PrepareOptions, prepareStore } from './store/private-store.ts';
 import { UsageError } from './usage-error.ts';

@@ -9,8 +9,8 @@ import { TroupeError } from '../schemas/errors.ts';
 import { saveContext } from './context.ts';
 import { keepLogsBounded } from './log-rotation.ts';
 import { prepareTrust, serverPaths } from './nats-server/index.ts';
-import { localMembers, type SupervisedProcess, SupervisedRole, SupervisedNatsServer } from './parts.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from './place.ts';
+import { localMembers, type SupervisedProcess, SupervisedRole, SupervisedNatsServer } from './supervised-process.ts';
+import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from './state-directory.ts';
 import type { Output } from './reporting.ts';
 import { roleProcesses } from './roles.ts';
 

@@ -6,7 +6,7 @@ import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node
 import { checkVolumesUnmounted } from '../actors/node/drivers/storage/real.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';
-import { type ClusterPlan, statePaths, readPlan, usesExternalServer } from './place.ts';
+import { type ClusterPlan, statePaths, readPlan, usesExternalServer } from './state-directory.ts';
 import type { Progress } from './reporting.ts';
 import { terminateProcesses, roleProcesses, serverProcesses } from './roles.ts';
 import { removeStateFiles } from './state-files.ts';

@@ -9,8 +9,8 @@ import {
   credentialRecord,
   tokenText,
 } from '../actors/access/credentials.ts';
-import type { SignedToken } from '../actors/cluster/joining/trust-desk.ts';
-import { updatePlainRecord, deletePlainRecord, listPlainRecords, writePlainRecord } from '../actors/kernel/store/kept.ts';
+import type { SignedToken } from '../actors/cluster/joining/trust-handler.ts';
+import { updatePlainRecord, deletePlainRecord, listPlainRecords, writePlainRecord } from '../actors/kernel/store/plain-records.ts';
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import { credsText, newUser } from '../messaging/nats/trust.ts';
 import type { Bucket, World } from '../messaging/ports.ts';

@@ -4,7 +4,7 @@ import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.t
 import type { Client } from '../messaging/client/index.ts';
 import { decodeReply } from '../messaging/envelope.ts';
 import { hasCode } from '../schemas/errors.ts';
-import type { TextResponse } from './answers.ts';
+import type { TextResponse } from './responses.ts';
 import { resourceNotFound } from './objects/target.ts';
 
 /** The result of each check, by name. */

@@ -7,7 +7,7 @@ import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';
 import { isTraceparent, NOT_SAMPLED, type Span, type Tracer } from '../messaging/telemetry/tracer.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { BUILT_IN } from '../schemas/kinds.ts';
-import type { GatewayResponse } from './answers.ts';
+import type { GatewayResponse } from './responses.ts';
 import { requestAttributes } from './attributes.ts';
 import type { PathParams } from './objects/target.ts';
 import { type GatewayRequest, splitUrl } from './request.ts';

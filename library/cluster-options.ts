@@ -10,7 +10,7 @@ import {
   type SimulatedRun,
 } from '../actors/node/drivers/simulated/runtime-images.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
-import { initialRanges, type ServiceRanges } from '../actors/service/settled.ts';
+import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
 import {

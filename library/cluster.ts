@@ -6,7 +6,7 @@ import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { View } from '../actors/kernel/store/view.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
 import type { EmbeddedMachine } from '../daemon/embedded-machine.ts';
-import { diskGauge } from '../daemon/nats-server/room.ts';
+import { diskGauge } from '../daemon/nats-server/disk-space.ts';
 import { Client, type ClientOptions } from '../messaging/client/index.ts';
 import { keyOf } from '../messaging/identity.ts';
 import { ManualClock, seededRandom } from '../messaging/memory/index.ts';

@@ -1,6 +1,6 @@
 // A simulated node: the real agent on an in-memory container runtime and disk. Only the machine is simulated.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
-import type { NodeCapacity } from '../actors/node/agent/resources/promises.ts';
+import type { NodeCapacity } from '../actors/node/agent/resources/reservations.ts';
 import type { RecordEvent } from '../actors/node/agent/scope.ts';
 import { MemoryDnsSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';

@@ -1,7 +1,7 @@
 // A Bus whose connection is still pending. It behaves as a disconnected bus until the connection exists, and then
 // delegates to it. This lets a component start before the cluster is reachable.
 import { TroupeError } from '../schemas/errors.ts';
-import { streamReplies } from './answers.ts';
+import { streamReplies } from './reply-stream.ts';
 import type {
   ReplyChannel,
   Bus,

@@ -10,7 +10,7 @@ import { labelSelector } from './references.ts';
 import { choice, int32, int64, intOrString, text, time } from './scalars.ts';
 import { checkLabelSelector } from './selector.ts';
 import { list, map, struct } from './shape.ts';
-import { checkIntOrPercent, checkAtMost100Percent } from './share.ts';
+import { checkIntOrPercent, checkAtMost100Percent } from './int-or-percent.ts';
 
 export const budgetSpec = struct(
   'PodDisruptionBudgetSpec',

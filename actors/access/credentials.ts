@@ -5,7 +5,7 @@ import { sha256 } from '../../messaging/system/digest.ts';
 import { AUTHENTICATED, type UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
-import { plainRecord, readPlainRecord } from '../kernel/store/kept.ts';
+import { plainRecord, readPlainRecord } from '../kernel/store/plain-records.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 
 export const CREDENTIALS = 'usercredentials';

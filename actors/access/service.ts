@@ -9,7 +9,7 @@ import { parseApi } from '../../messaging/subjects.ts';
 import { parseUserSubject, userInbox } from '../../messaging/user-subjects.ts';
 import type { UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { streamErrorHeaders } from '../kernel/api/door.ts';
+import { streamErrorHeaders } from '../kernel/api/api-service.ts';
 import type { Host } from '../kernel/host.ts';
 import { authenticate, impersonate } from './authentication.ts';
 import { authorize } from './authorizer.ts';

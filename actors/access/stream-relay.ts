@@ -4,7 +4,7 @@
 import { untilRevoked } from '../../messaging/access.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import type { Message, Subscription, Timer, World } from '../../messaging/ports.ts';
-import { RENDEZVOUS_REQUESTED } from '../../messaging/stream/ends.ts';
+import { RENDEZVOUS_REQUESTED } from '../../messaging/stream/handshake.ts';
 import { toMessage } from '../../messaging/stream/frame.ts';
 import { STREAM_LIMITS } from '../../messaging/stream/limits.ts';
 import { rendezvousOf } from '../../messaging/subjects.ts';

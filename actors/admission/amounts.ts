@@ -1,6 +1,6 @@
 // Exact arithmetic on lists of resource quantities. Results keep the units of their inputs, as users expect to read.
 
-import { isSidecar } from '../../schemas/pod/amounts.ts';
+import { isSidecar } from '../../schemas/pod/resource-amounts.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { addQuantities, compareQuantities } from '../../schemas/quantity.ts';
 

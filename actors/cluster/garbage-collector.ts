@@ -8,7 +8,7 @@ import type { AnyEventObject } from 'xstate';
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { ObjectMeta, OwnerReference } from '../../schemas/object.ts';
-import { JOB_TRACKING, withoutTracking } from '../../schemas/workload/notes.ts';
+import { JOB_TRACKING, withoutTracking } from '../../schemas/workload/well-known-keys.ts';
 import { PROPAGATION } from '../kernel/api/verbs.ts';
 import type { SharedRule } from '../kernel/dispatch/observation.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';

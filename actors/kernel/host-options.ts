@@ -2,7 +2,7 @@
 import type { World } from '../../messaging/ports.ts';
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import type { UserInfo } from '../../schemas/access/user.ts';
-import type { ClusterNetworks } from './api/node-desk.ts';
+import type { ClusterNetworks } from './api/node-request-handler.ts';
 import type { NodeRulesFactory } from './api/node-rules.ts';
 import type { SharedRule } from './dispatch/observation.ts';
 import type { KernelLimits } from './limits.ts';

@@ -7,7 +7,7 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
-import { type PlainRecord, plainRecord, readPlainRecord, writePlainRecord } from '../kernel/store/kept.ts';
+import { type PlainRecord, plainRecord, readPlainRecord, writePlainRecord } from '../kernel/store/plain-records.ts';
 import type { View } from '../kernel/store/view.ts';
 
 /** The prefix length of a node's share of the pod network. */

@@ -6,7 +6,7 @@ import { idOfKey } from '../../messaging/identity.ts';
 import type { Subscription, Timer } from '../../messaging/ports.ts';
 import type { State } from '../kernel/activation/step.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
-import { EvictionRateLimiter } from './brake.ts';
+import { EvictionRateLimiter } from './eviction-rate-limiter.ts';
 import { isContested } from './holder.ts';
 import type { NodeContext } from './machine.ts';
 import { EVICTION_RATE_LIMITS, type EvictionRateLimits } from './zones.ts';

@@ -4,7 +4,7 @@ import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import type { PodEvent } from './events.ts';
-import { boundNodeName } from './known.ts';
+import { boundNodeName } from './context-updates.ts';
 import type { PodContext } from './machine.ts';
 
 type Granted = Extract<PodEvent, { type: 'pod.granted' }>;

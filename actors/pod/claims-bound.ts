@@ -2,7 +2,7 @@
 // and that can fail.
 import type { EffectScope } from '../kernel/registry/definition.ts';
 import { storageTableOf } from '../volume/table.ts';
-import { claimKey, podClaimsOf } from '../volume/uses.ts';
+import { claimKey, podClaimsOf } from '../volume/pod-claims.ts';
 
 /** Time to wait before the caller checks again whether the pod can get its volumes on the node. */
 const CLAIM_WAIT_MS = 2_000;

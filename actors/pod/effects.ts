@@ -1,6 +1,6 @@
 // The effects of a Pod actor: it offers the pod to nodes, evicts the victims of a preemption, and sends the requests to
 // run, update and stop the pod. Each is idempotent. Nodes and victims are chosen by functions of the view
-// (scheduling/attempt.ts, preemption.ts), and bound-first.ts checks a stored binding with the same filters. The results
+// (scheduling/attempt.ts, preemption.ts), and binding-conflicts.ts checks a stored binding with the same filters. The results
 // are events: only the machine binds, unbinds or nominates the pod.
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -10,18 +10,18 @@ import { matches } from '../../schemas/selector.ts';
 import { entriesIn } from '../admission/namespaced.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
-import { type BindingVerdict, verifyBinding } from './bound-first.ts';
+import { type BindingVerdict, verifyBinding } from './binding-conflicts.ts';
 import { PREEMPTED } from './disruption.ts';
-import { schedulingHoldReason } from './held.ts';
+import { schedulingHoldReason } from './scheduling-hold.ts';
 import { nodeTableOf } from './node-table.ts';
 import { confirmedVictims } from './preemption.ts';
-import { warnMissingAccount, runRequestBody } from './run-order.ts';
+import { warnMissingAccount, runRequestBody } from './run-request.ts';
 import { planAttempt, scheduledResult, unschedulableResult } from './scheduling/attempt.ts';
-import { antiAffinityOnNode } from './scheduling/beside.ts';
+import { antiAffinityOnNode } from './scheduling/colocation.ts';
 import type { PodSet } from './scheduling/pod-set.ts';
 import { podPriorityOf } from './scheduling/refusals.ts';
-import type { Candidate } from './scheduling/scene.ts';
-import { type PodInfo, podInfoOf } from './scheduling/wanted.ts';
+import type { Candidate } from './scheduling/scheduler-snapshot.ts';
+import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
 
 /** Timeout for a node's reply to an offer. */
 const OFFER_TIMEOUT_MS = 3_000;

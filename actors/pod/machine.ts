@@ -12,7 +12,7 @@ import type { PodContext } from './context.ts';
 import { setEvictionTimer, setOrphanTimer, armUpdate } from './deadlines.ts';
 import { BY_GARBAGE_COLLECTION, disruptionTargetCondition, PREEMPTED } from './disruption.ts';
 import type { PodEvent } from './events.ts';
-import { schedulingHoldReason } from './held.ts';
+import { schedulingHoldReason } from './scheduling-hold.ts';
 import {
   announceStatusChange,
   contextAfterStatusUpdate,
@@ -24,8 +24,8 @@ import {
   boundNodeName,
   runRequestId,
   evictionDetails,
-} from './known.ts';
-import { taintEvictionEvent, preemptedEvent } from './leaving.ts';
+} from './context-updates.ts';
+import { taintEvictionEvent, preemptedEvent } from './eviction-events.ts';
 import { isEnded, type ReportedStatus } from './status.ts';
 
 export type { PodContext };

@@ -19,12 +19,12 @@ import { podRequestsOf } from './requests.ts';
 import { replicaOwnerOf } from './scheduling/default-spread.ts';
 import { PlacedPods } from './scheduling/placed-pods.ts';
 import type { PodSet } from './scheduling/pod-set.ts';
-import type { RequeueTrigger } from './scheduling/queue/stirs.ts';
-import { compileAffinityRules } from './scheduling/rules.ts';
-import type { Candidate, Labels, NominatedPod, PlacedPod, AffinityPodGroup, SchedulerSnapshot } from './scheduling/scene.ts';
+import type { RequeueTrigger } from './scheduling/queue/requeue-triggers.ts';
+import { compileAffinityRules } from './scheduling/affinity-rules.ts';
+import type { Candidate, Labels, NominatedPod, PlacedPod, AffinityPodGroup, SchedulerSnapshot } from './scheduling/scheduler-snapshot.ts';
 import { ServiceSelectors } from './scheduling/service-selectors.ts';
 import { effectiveTaints, blocksScheduling } from './scheduling/taints.ts';
-import { type PodInfo, podInfoOf } from './scheduling/wanted.ts';
+import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
 
 const tables = new WeakMap<View, NodeTable>();
 

@@ -16,13 +16,13 @@ import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts
 import { stateOf } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
-import { ephemeralClaimFor } from '../volume/claim/owned.ts';
-import { claimKey, podClaimsOf } from '../volume/uses.ts';
+import { ephemeralClaimFor } from '../volume/claim/ephemeral-claims.ts';
+import { claimKey, podClaimsOf } from '../volume/pod-claims.ts';
 import type { NodeState } from './events.ts';
-import { boundNodeName } from './known.ts';
+import { boundNodeName } from './context-updates.ts';
 import type { PodContext } from './machine.ts';
 import { recheck } from './scheduling/queue/recheck.ts';
-import { SchedulingQueue } from './scheduling/queue/waker.ts';
+import { SchedulingQueue } from './scheduling/queue/scheduling-queue.ts';
 import { terminatedPods } from './terminated-pods.ts';
 
 type Health = Omit<NodeState, 'type' | 'node'>;

@@ -1,6 +1,6 @@
 // Computes the resources and host ports that a pod requests, in the form that an offer sends to a node. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
-import { isSidecar, podRequest } from '../../schemas/pod/amounts.ts';
+import { isSidecar, podRequest } from '../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import type { HostPort, PodRequests } from '../../schemas/protocols/node.ts';

@@ -2,20 +2,20 @@
 
 import { Findings } from '../../schemas/findings.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { prepareServiceUpdate } from '../../schemas/service/carry.ts';
+import { prepareServiceUpdate } from '../../schemas/service/prepare-update.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { invalid } from '../../schemas/validate.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import { renameStates } from '../kernel/registry/rename-states.ts';
-import { serviceAllocator } from './claims.ts';
+import { serviceAllocator } from './allocator.ts';
 import { serviceEffects } from './effects.ts';
 import { ServiceMessage } from './events.ts';
-import { checkServiceStatus, serviceStatus } from './load-balancer/balanced.ts';
+import { checkServiceStatus, serviceStatus } from './load-balancer/assignment.ts';
 import { isPending, type ServiceContext, serviceMachine } from './machine.ts';
 import { needsReconcile, observeService, WATCHES } from './observe.ts';
 import { addressPool, portPool } from './ranges.ts';
-import type { ServiceRanges } from './settled.ts';
+import type { ServiceRanges } from './cluster-ranges.ts';
 
 /** Returns the definition of Services that allocate cluster IPs and node ports from these ranges. Throws INVALID. */
 export function serviceActor(ranges: ServiceRanges): ActorDefinition {

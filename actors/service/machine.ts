@@ -5,9 +5,9 @@ import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
 import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
 import type { ServiceEvent } from './events.ts';
-import { type Allocation, allocationsOf, includesAllocation } from './held.ts';
-import { usesBuiltInBalancer, hasAssignmentChanged, type StoredAssignment, loadBalancerEvent } from './load-balancer/balanced.ts';
-import type { TrackedAllocation } from './sweep.ts';
+import { type Allocation, allocationsOf, includesAllocation } from './allocations.ts';
+import { usesBuiltInBalancer, hasAssignmentChanged, type StoredAssignment, loadBalancerEvent } from './load-balancer/assignment.ts';
+import type { TrackedAllocation } from './leak-detector.ts';
 
 export interface ServiceContext {
   readonly object: Service;

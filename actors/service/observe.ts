@@ -11,11 +11,11 @@ import type { ViewEntry } from '../kernel/store/view-entry.ts';
 import { endpointsFor } from './desired.ts';
 import { isManaged, slicesOf, sliceWatch } from './endpoints/observe.ts';
 import { podSelectorOf } from './endpoints/plan.ts';
-import { KUBERNETES_SERVICE_KEY } from './first.ts';
-import { usesBuiltInBalancer } from './load-balancer/balanced.ts';
+import { KUBERNETES_SERVICE_KEY } from './kubernetes-service.ts';
+import { usesBuiltInBalancer } from './load-balancer/assignment.ts';
 import { BALANCER_WATCHES, observeBalancer } from './load-balancer/observe.ts';
 import type { ServiceContext } from './machine.ts';
-import { leaks } from './sweep.ts';
+import { leaks } from './leak-detector.ts';
 
 export const WATCHES: readonly Watch[] = [
   { kind: endpointsKind, references: ({ metadata }) => [metadata.name], summary: () => 'exists' },

@@ -11,7 +11,7 @@ import {
   secretTexts,
 } from '../../schemas/volume/secret-references.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
-import { readPlainRecord } from '../kernel/store/kept.ts';
+import { readPlainRecord } from '../kernel/store/plain-records.ts';
 
 type StringMap = Readonly<Record<string, string>>;
 

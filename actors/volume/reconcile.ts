@@ -7,7 +7,7 @@ import type { MappedWatch, ObjectName } from '../kernel/dispatch/watch.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
 import { toStorageNode, type StorageTable, storageTableOf } from './table.ts';
-import { podClaimsOf } from './uses.ts';
+import { podClaimsOf } from './pod-claims.ts';
 
 /** An event that the machine did not act on is observed again after this time. */
 const RETRY_MS = 1_000;

@@ -18,13 +18,13 @@ import { type Change, isChangeOf } from '../kernel/store/view-entry.ts';
 import { dataSourceKey } from './claim/data-source.ts';
 import type { PendingReason } from './claim/events.ts';
 import type { ClaimContext } from './claim/machine.ts';
-import { FreeVolumes } from './free.ts';
-import { GroupIndex } from './groups.ts';
-import { isServiceProvisioner } from './makers.ts';
+import { FreeVolumes } from './free-volumes.ts';
+import { GroupIndex } from './group-index.ts';
+import { isServiceProvisioner } from './provisioners.ts';
 import { type Attachments, lostNodes } from './persistent-volume/attachments.ts';
-import { provisionerTopologies } from './places.ts';
+import { provisionerTopologies } from './topology.ts';
 import { SnapshotTable } from './snapshot/table.ts';
-import { claimKey, podClaimsOf } from './uses.ts';
+import { claimKey, podClaimsOf } from './pod-claims.ts';
 
 const STORAGE_PLURALS = [
   'storageclasses',

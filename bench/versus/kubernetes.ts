@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { kubeconfigText } from '../../daemon/gateway/kubeconfig.ts';
-import { nextChildMessage } from '../worlds.ts';
+import { nextChildMessage } from '../testbed.ts';
 import { Api } from './api.ts';
 import { retry, type Side } from './side.ts';
 

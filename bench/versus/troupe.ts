@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import { loadContext } from '../../daemon/context.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { programPath, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
-import { CLUSTER, createProcessGroup } from '../worlds.ts';
+import { CLUSTER, createProcessGroup } from '../testbed.ts';
 import { Api, type Endpoint } from './api.ts';
 import { NODES, retry, type Side } from './side.ts';
 

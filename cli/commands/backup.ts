@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { chooseContext } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { takeSnapshot } from '../../daemon/store/snapshot.ts';

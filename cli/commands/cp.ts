@@ -5,7 +5,7 @@ import type { Client, RemoteProcess } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { packTree } from '../copy/pack.ts';
-import { type FileSpec, parseFileSpec, type RemoteFileSpec } from '../copy/places.ts';
+import { type FileSpec, parseFileSpec, type RemoteFileSpec } from '../copy/file-spec.ts';
 import { CopyProgress } from '../copy/progress.ts';
 import { unpackTree } from '../copy/unpack.ts';
 import { AlreadyReportedError, UsageError } from '../errors.ts';

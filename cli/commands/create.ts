@@ -4,11 +4,11 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { type CommandDefinition, captureDashedArgs, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
-import { generateService, type ServiceFlags } from '../services/made.ts';
+import { generateService, type ServiceFlags } from '../services/generate.ts';
 import type { Session } from '../session.ts';
 import { generateConfigMap, generateDockerSecret, generateGenericSecret, generateTlsSecret, type ValueOptions } from '../values.ts';
-import { type DeploymentFlags, generateDeployment } from '../workloads/made.ts';
-import { type JobFlags, generateCronJob, generateJob } from '../workloads/made-job.ts';
+import { type DeploymentFlags, generateDeployment } from '../workloads/generate-deployment.ts';
+import { type JobFlags, generateCronJob, generateJob } from '../workloads/generate-job.ts';
 import { declareWriteFlags, type WriteCommandOptions, writeManifests, createGenerated } from './apply.ts';
 
 type CreateOptions = ValueOptions & ServiceFlags & DeploymentFlags & JobFlags;

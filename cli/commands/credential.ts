@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import { memberOf } from '../../actors/cluster/joining/member.ts';
 import { revocationsOf } from '../../actors/cluster/joining/revocation.ts';
-import type { RevocationReply } from '../../actors/cluster/joining/trust-desk.ts';
-import { listPlainRecords } from '../../actors/kernel/store/kept.ts';
+import type { RevocationReply } from '../../actors/cluster/joining/trust-handler.ts';
+import { listPlainRecords } from '../../actors/kernel/store/plain-records.ts';
 import { existingObjects } from '../../actors/kernel/store/same-store.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { requestSigner } from '../../daemon/join/signer.ts';

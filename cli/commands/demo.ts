@@ -4,7 +4,7 @@ import type { CommandDefinition } from '../command.ts';
 import { demo } from '../demo/demo.ts';
 import { runMirror } from '../demo/images.ts';
 import { Progress } from '../up/progress.ts';
-import { commandName } from '../up/say.ts';
+import { commandName } from '../up/summary.ts';
 import { guardCleanup } from '../up/signals.ts';
 
 interface DemoFlags {

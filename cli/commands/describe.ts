@@ -21,7 +21,7 @@ import { describeObject } from '../describe/generic.ts';
 import { describeCronJob, describeJob } from '../describe/job.ts';
 import { describeLimitRange, describeNamespace, describeQuota } from '../describe/namespace.ts';
 import { describeNode } from '../describe/node.ts';
-import { DescribeWriter } from '../describe/page.ts';
+import { DescribeWriter } from '../describe/writer.ts';
 import { describePod } from '../describe/pod.ts';
 import { describeEndpoints, describeService, describeSlice } from '../describe/service.ts';
 import { describeDaemonSet, describeStatefulSet } from '../describe/sets.ts';

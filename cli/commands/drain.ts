@@ -6,7 +6,7 @@ import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { parseDryRun, markDryRun } from '../change/dry-run.ts';
 import type { CommandDefinition } from '../command.ts';
-import { PodEvictor } from '../drain/departure.ts';
+import { PodEvictor } from '../drain/pod-evictor.ts';
 import { selectPodsToDrain } from '../drain/filters.ts';
 import { AlreadyReportedError, UsageError } from '../errors.ts';
 import { selectNodes, setSchedulable } from '../nodes.ts';

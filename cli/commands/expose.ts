@@ -4,7 +4,7 @@ import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { forEachManifest } from '../manifests.ts';
 import { clientPath, parseSelections } from '../resources.ts';
-import { type ExposeFlags, generateExposingService } from '../services/exposed.ts';
+import { type ExposeFlags, generateExposingService } from '../services/expose.ts';
 import { type WriteCommandOptions, createGenerated } from './apply.ts';
 
 export const command: CommandDefinition<WriteCommandOptions & ExposeFlags> = {

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
-import { statePaths, readPlan } from '../../daemon/place.ts';
+import { statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { machineName } from '../../daemon/start.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';

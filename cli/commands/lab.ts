@@ -2,8 +2,8 @@
 // latency. No process holds the lab's state; each command finds the lab by its directory and name.
 import { spawn } from 'node:child_process';
 import { defaultStateDirectory } from '../../daemon/context.ts';
-import { partitionCuts } from '../../lab/machines/cuts.ts';
-import { createLab } from '../../lab/machines/founding.ts';
+import { partitionCuts } from '../../lab/machines/partitions.ts';
+import { createLab } from '../../lab/machines/creation.ts';
 import {
   partitionMachines,
   fillDisks,
@@ -20,12 +20,12 @@ import {
   startMachine,
   machineStates,
 } from '../../lab/machines/lab.ts';
-import { serveNats } from '../../lab/machines/nats-part.ts';
+import { serveNats } from '../../lab/machines/nats-unit.ts';
 import { type LabPlan, type MachinePlan, labPaths } from '../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../lab/machines/power.ts';
 import { killProcesses, pauseProcesses, resumeProcesses } from '../../lab/machines/processes.ts';
 import { removeLab } from '../../lab/machines/removal.ts';
-import { requireCompleteLab } from '../../lab/machines/whole.ts';
+import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -51,7 +51,7 @@ import { documentText, parseOutputFormat } from '../print/output.ts';
 import type { Session } from '../session.ts';
 import { ERROR_EXIT_CODE } from '../sim/flags.ts';
 import { Progress } from '../up/progress.ts';
-import { commandName } from '../up/say.ts';
+import { commandName } from '../up/summary.ts';
 
 type Verb = (session: Session, names: string[], flags: LabFlags) => Promise<number> | Promise<void>;
 

@@ -8,11 +8,11 @@ import { chooseContext, DEFAULT_CLUSTER } from '../../daemon/context.ts';
 import { readKeyDirectory, saveKeyContext } from '../../daemon/keys.ts';
 import { saveNatsContext } from '../../daemon/nats-context.ts';
 import { generateServerFiles, hostPort, renewServers } from '../../daemon/nats-server/index.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { commandName } from '../up/say.ts';
+import { commandName } from '../up/summary.ts';
 
 interface NatsFlags {
   readonly directory: string;

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { type NatsServer, serverPaths } from '../../daemon/nats-server/index.ts';
-import { createStateDirectory, type StateDirectory, statePaths, readPlan } from '../../daemon/place.ts';
+import { createStateDirectory, type StateDirectory, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import { checkNamesAreFree } from '../../daemon/state-files.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';

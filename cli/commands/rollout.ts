@@ -1,6 +1,6 @@
 // `troupe rollout`: shows the status and history of a workload's rollout, and pauses, resumes, restarts or undoes it.
 import { canonicalTemplate } from '../../actors/workload/deployment/template.ts';
-import { retryOnConflict } from '../../messaging/client/again.ts';
+import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import type { Client } from '../../messaging/client/index.ts';
 import { RolloutError } from '../../messaging/client/rollout/error.ts';
 import { rolloutProgress } from '../../messaging/client/rollout/progress.ts';
@@ -9,9 +9,9 @@ import { rolledBack } from '../../messaging/client/rollout/undo.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
-import { RESTARTED } from '../../schemas/workload/notes.ts';
+import { RESTARTED } from '../../schemas/workload/well-known-keys.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DescribeWriter } from '../describe/page.ts';
+import { DescribeWriter } from '../describe/writer.ts';
 import { describeTemplate } from '../describe/workload.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, type ObjectFormat, parseOutputFormat, typedName } from '../print/output.ts';
@@ -19,7 +19,7 @@ import { alignTabs } from '../print/tabs.ts';
 import { parseDuration } from '../print/time.ts';
 import { resolveClientPaths, parseSelections, runForEach } from '../resources.ts';
 import type { Session } from '../session.ts';
-import { parseNonNegativeFlag } from '../workloads/made.ts';
+import { parseNonNegativeFlag } from '../workloads/generate-deployment.ts';
 
 interface RolloutOptions {
   readonly selector?: string;

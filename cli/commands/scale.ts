@@ -1,12 +1,12 @@
 // `troupe scale`: sets the replica count of a Deployment, ReplicaSet or StatefulSet.
 
-import { retryOnConflict } from '../../messaging/client/again.ts';
+import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, parseOutputFormat } from '../print/output.ts';
 import { discoverSelections, resolveClientPaths, runForEach } from '../resources.ts';
-import { parseNonNegativeFlag } from '../workloads/made.ts';
+import { parseNonNegativeFlag } from '../workloads/generate-deployment.ts';
 
 interface ScaleCommandOptions {
   readonly replicas?: string;

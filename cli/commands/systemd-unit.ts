@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../../daemon/place.ts';
+import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import {
   terminateProcesses,
   programPath,

@@ -13,7 +13,7 @@ import {
 } from '../../daemon/context.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/keys.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
-import { type ClusterPlan, statePaths, readPlan } from '../../daemon/place.ts';
+import { type ClusterPlan, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { isAlive, roleProcesses } from '../../daemon/roles.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
@@ -35,7 +35,7 @@ import { declareProxy } from '../up/proxy-flags.ts';
 import { declareRemembered, inheritedLine, mergeFlags, type SavedFlags } from '../up/remembered-flags.ts';
 import { declareReplicas } from '../up/replicas.ts';
 import { declareRetention } from '../up/retention-flags.ts';
-import { commandName, contextFileFlag, nextStepHints, nodeLine } from '../up/say.ts';
+import { commandName, contextFileFlag, nextStepHints, nodeLine } from '../up/summary.ts';
 import { declareServices } from '../up/service-flags.ts';
 import { checkRuntime, type SettingFlags, parseSettings } from '../up/settings.ts';
 import { guardCleanup } from '../up/signals.ts';

@@ -3,8 +3,8 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { untilAborted } from '../../daemon/host-process.ts';
-import { spawnRole } from '../../daemon/parts.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { spawnRole } from '../../daemon/supervised-process.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { isAlive } from '../../daemon/roles.ts';
 import { serveDebianImages } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';

@@ -3,7 +3,7 @@
 import type { MachineProbe } from '../../daemon/checks/check.ts';
 import { startCluster } from '../../library/cluster.ts';
 import { machineChecks } from '../doctor/machine-checks.ts';
-import { type DemoStepOptions, runDemoSteps } from './act.ts';
+import { type DemoStepOptions, runDemoSteps } from './steps.ts';
 
 /** The checks of `troupe doctor` without which no container starts. */
 const REQUIRED_CHECKS = [

@@ -5,7 +5,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { formatSelector, selectorOf } from '../../schemas/selector.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export function describeBudget(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
   const { metadata, spec = {}, status = {} } = object as DisruptionBudget;

@@ -2,7 +2,7 @@
 
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ContainerState, ContainerStatus } from '../../schemas/pod/pod-status.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export type Container = NonNullable<Pod['spec']>['containers'][number];
 type Probe = NonNullable<Container['livenessProbe']>;

@@ -2,7 +2,7 @@
 
 import { byLastSeen, seenText } from '../../schemas/columns/events.ts';
 import type { Event } from '../../schemas/event.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export function describeEvents(page: DescribeWriter, events: readonly Event[] | undefined): void {
   if (events === undefined) return;

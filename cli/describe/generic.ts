@@ -2,7 +2,7 @@
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export function describeObject(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
   const { apiVersion, kind, metadata, ...fields } = object;

@@ -6,7 +6,7 @@ import { controllerOf } from '../../schemas/owner.ts';
 import type { CronJob } from '../../schemas/workload/cron-job.ts';
 import type { Job } from '../../schemas/workload/job.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 import { describeTemplate } from './workload.ts';
 
 const UNSET = '<unset>';

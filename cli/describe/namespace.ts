@@ -2,7 +2,7 @@
 import type { LimitRange } from '../../schemas/limit-range.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ResourceQuota } from '../../schemas/resource-quota.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 /** A list is undefined if the user may not read it. */
 export function describeNamespace(

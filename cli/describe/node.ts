@@ -7,7 +7,7 @@ import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type Amounts, percentOf, podAmounts, sumPodAmounts } from './amounts.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export function describeNode(
   page: DescribeWriter,

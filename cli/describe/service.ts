@@ -8,7 +8,7 @@ import type { Endpoints } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 const UNSET = '<unset>';
 

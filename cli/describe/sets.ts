@@ -6,7 +6,7 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 import { describePhases, describeTemplate } from './workload.ts';
 
 export function describeDaemonSet(

@@ -1,5 +1,5 @@
 // Describes PersistentVolumes, PersistentVolumeClaims and StorageClasses in kubectl's layout.
-import { podClaimsOf } from '../../actors/volume/uses.ts';
+import { podClaimsOf } from '../../actors/volume/pod-claims.ts';
 import { ageOf } from '../../schemas/columns/age.ts';
 import { claimOf } from '../../schemas/columns/volumes.ts';
 import type { Event } from '../../schemas/event.ts';
@@ -12,7 +12,7 @@ import { isDefaultClass } from '../../schemas/volume/default-class.ts';
 import type { PersistentVolume, VolumeSpec } from '../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../schemas/volume/storage-class.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 import { volumeSourceRows } from './volumes.ts';
 
 type Events = readonly Event[] | undefined;

@@ -5,7 +5,7 @@ import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Secret } from '../../schemas/secret.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export function describeConfigMap(page: DescribeWriter, map: ConfigMap, events: readonly Event[] | undefined): void {
   describeMetadata(page, map);

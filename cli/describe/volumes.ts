@@ -1,6 +1,6 @@
 // The volumes section of a pod's description.
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 
 type Volume = NonNullable<NonNullable<Pod['spec']>['volumes']>[number];
 type Rows = readonly (readonly [string, unknown])[];

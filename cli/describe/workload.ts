@@ -11,7 +11,7 @@ import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import type { ReplicaSet } from '../../schemas/workload/replica-set.ts';
 import { describeContainers } from './container.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './page.ts';
+import type { DescribeWriter } from './writer.ts';
 import { tolerationText } from './pod.ts';
 import { describeVolumes } from './volumes.ts';
 

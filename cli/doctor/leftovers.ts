@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
 import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
 import { type Check, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
-import { type ClusterPlan, statePaths, readPlan } from '../../daemon/place.ts';
+import { type ClusterPlan, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { labChecks } from './lab-checks.ts';

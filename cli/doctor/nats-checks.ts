@@ -2,11 +2,11 @@
 // file.
 
 import { type Check, missing, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
-import { durabilityFix } from '../../daemon/checks/durability-cure.ts';
+import { durabilityFix } from '../../daemon/checks/durability-fix.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
 import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
-import { statePaths, readPlan } from '../../daemon/place.ts';
+import { statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';
 import type { Clock, Durability, World } from '../../messaging/ports.ts';

@@ -1,7 +1,7 @@
 // Checks that the object store's history is bounded and that old Secret values can be erased.
 
 import { readMark } from '../../actors/kernel/store/compaction-mark.ts';
-import { readPlainRecord } from '../../actors/kernel/store/kept.ts';
+import { readPlainRecord } from '../../actors/kernel/store/plain-records.ts';
 import {
   clusterId,
   DEFAULT_RETENTION,

@@ -2,7 +2,7 @@
 // sockets.
 import { createServer } from 'node:net';
 import { type Check, missing, ok } from '../../daemon/checks/check.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 
 /** Includes the terminating NUL byte. */
 const MAX_SOCKET_PATH_BYTES = 108;

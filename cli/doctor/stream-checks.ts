@@ -1,7 +1,7 @@
 // Finds JetStream streams that capture a cluster's requests.
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
-import type { ApiError } from '../../messaging/nats/refusals.ts';
+import type { ApiError } from '../../messaging/nats/jetstream-errors.ts';
 import type { Bus } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { hasCode } from '../../schemas/errors.ts';

@@ -1,7 +1,7 @@
 // `--api-listen`: the address on which the Kubernetes API is exposed to other machines.
 import type { Command } from 'commander';
 import { parseListenFlag } from '../../daemon/listen.ts';
-import type { ClusterPlan } from '../../daemon/place.ts';
+import type { ClusterPlan } from '../../daemon/state-directory.ts';
 
 export interface ApiFlags {
   readonly apiListen?: string;

@@ -1,7 +1,7 @@
 // Connects a command to the cluster with the administrator's context file, for direct access to the bus and the store.
 
 import { type ConnectedWorld, connectWithContext } from '../../daemon/connect.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import type { Session } from '../session.ts';
 

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { startJoined } from '../../daemon/join/start.ts';
-import { statePaths, readPlan, type PlanSettings } from '../../daemon/place.ts';
+import { statePaths, readPlan, type PlanSettings } from '../../daemon/state-directory.ts';
 import { machineName } from '../../daemon/start.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { collectRepeated } from '../command.ts';
@@ -12,7 +12,7 @@ import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
 import { checkRuntime, type SettingFlags, parseSettings } from '../up/settings.ts';
-import { readJoinToken, hasJoinToken, type TokenFlags } from './given-token.ts';
+import { readJoinToken, hasJoinToken, type TokenFlags } from './token-source.ts';
 
 export interface JoinFlags extends TokenFlags, SettingFlags {
   readonly name?: string;

@@ -4,12 +4,12 @@
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
-import { createStateDirectory } from '../../daemon/place.ts';
+import { createStateDirectory } from '../../daemon/state-directory.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
-import { readJoinToken, hasJoinToken, type TokenFlags } from './given-token.ts';
+import { readJoinToken, hasJoinToken, type TokenFlags } from './token-source.ts';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 2_000;

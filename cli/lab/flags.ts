@@ -16,7 +16,7 @@ import {
 } from '../../lab/machines/plan.ts';
 import { PROCESSES, type ProcessName, processNames } from '../../lab/machines/processes.ts';
 import type { LinkImpairment } from '../../lab/machines/relay.ts';
-import { labRemovalHint } from '../../lab/machines/whole.ts';
+import { labRemovalHint } from '../../lab/machines/completeness.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { bytesOf, cpuMillis, parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';

@@ -6,7 +6,7 @@ import type { Jiti, TransformOptions } from 'jiti';
 import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
 import { UsageError } from '../../daemon/usage-error.ts';
 import { type Invariant, isInvariant } from '../../lab/engine/user-invariants.ts';
-import { packageFile } from '../../messaging/system/own-files.ts';
+import { packageFile } from '../../messaging/system/package-files.ts';
 
 /** Resolves as this package does. The command uses it to run users' code on the library that the code imports. */
 export const requireOwn: NodeJS.Require = createRequire(packageFile('package.json'));

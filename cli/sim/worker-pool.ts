@@ -2,7 +2,7 @@
 import { once, setMaxListeners } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { SimResult } from '../../lab/engine/result.ts';
-import { packageFile } from '../../messaging/system/own-files.ts';
+import { packageFile } from '../../messaging/system/package-files.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
 import type { Task, TaskReply } from './sim-worker.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../actors/node/agent/images/thresholds.ts';
 import { nodeIpProblem } from '../../actors/node/agent/real/real-machine.ts';
 import { sumReserved, type ReservedResources, parseReserved } from '../../actors/node/agent/resources/reserved.ts';
-import type { NodeLimits } from '../../daemon/place.ts';
+import type { NodeLimits } from '../../daemon/state-directory.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';

@@ -1,6 +1,6 @@
 // The flags that choose how a node proxies Service traffic. They are named as in kube-proxy.
 import type { Command } from 'commander';
-import { SCHEDULERS, type Scheduler } from '../../actors/node/drivers/network/ipvs/virtual.ts';
+import { SCHEDULERS, type Scheduler } from '../../actors/node/drivers/network/ipvs/virtual-services.ts';
 import {
   PROXY_MODES,
   type ProxyChoice,

@@ -1,7 +1,7 @@
 // `up` and `join` store their flags in the plan, as typed, and use them as defaults at the next start. Every
 // declared flag is remembered unless it is in ONE_SHOT. A remembered flag must have no commander default.
 import { type Command, Option } from 'commander';
-import type { ClusterPlan } from '../../daemon/place.ts';
+import type { ClusterPlan } from '../../daemon/state-directory.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { legacyFlags } from './legacy-flags.ts';

@@ -2,7 +2,7 @@
 // here, so that an error reaches the user instead of a host's log.
 import type { Command } from 'commander';
 import { balancerPool } from '../../actors/service/load-balancer/pool.ts';
-import { checkedPodNetwork, checkedRanges, type ServiceRanges } from '../../actors/service/settled.ts';
+import { checkedPodNetwork, checkedRanges, type ServiceRanges } from '../../actors/service/cluster-ranges.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 

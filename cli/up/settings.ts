@@ -1,6 +1,6 @@
 // Parses the flags that `up`, `host join` and `node join` share into the settings of a plan.
 import { checkProxy } from '../../actors/node/drivers/network/packet-rules.ts';
-import type { PlanSettings } from '../../daemon/place.ts';
+import type { PlanSettings } from '../../daemon/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type ApiFlags, parseApiListen } from '../gateway/flag.ts';
 import { type ClusterLimitFlags, parseClusterLimits } from './cluster-limit-flags.ts';

@@ -1,16 +1,16 @@
 // The checks that depend on how a node is configured: runtime, routes and firewall. `doctor` prints them, and `up`
 // and `node join` run them before they start anything.
 import { join } from 'node:path';
-import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
+import type { ClusterNetworks } from '../../actors/kernel/api/node-request-handler.ts';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { parseShape, SHAPE_FILE } from '../../actors/node/agent/registration/joined-world.ts';
-import { NODE_FILE } from '../../actors/node/agent/registration/remembered-node.ts';
+import { NODE_FILE } from '../../actors/node/agent/registration/node-checkpoint.ts';
 import { cgroupDriverOf } from '../../actors/node/drivers/runtime/cri.ts';
 import { selectOciRuntimes } from '../../actors/node/drivers/runtime/oci-runtimes.ts';
-import { networksOf } from '../../actors/service/settled.ts';
+import { networksOf } from '../../actors/service/cluster-ranges.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { type ClusterPlan, statePaths } from '../place.ts';
+import { type ClusterPlan, statePaths } from '../state-directory.ts';
 import { type Check, missing, ok, type MachineProbe } from './check.ts';
 import { firewallChecks } from './firewall-checks.ts';
 import { realProbe } from './probe.ts';

@@ -11,7 +11,7 @@ import {
   newServerCertificate,
 } from '../nats-server/certificate.ts';
 import { newCredentials, readSeeds, writePrivate } from '../nats-server/index.ts';
-import type { StateDirectory, ClusterPlan } from '../place.ts';
+import type { StateDirectory, ClusterPlan } from '../state-directory.ts';
 
 export const PROXY_NAME = 'front-proxy-client';
 const DAY_MS = 86_400_000;

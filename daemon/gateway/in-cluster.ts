@@ -2,9 +2,9 @@
 import { X509Certificate } from 'node:crypto';
 import { connect, isIP } from 'node:net';
 import { ROOT_CA_RECORD } from '../../actors/access/service-account/root-ca.ts';
-import { updatePlainRecord, plainRecord, readPlainRecord } from '../../actors/kernel/store/kept.ts';
+import { updatePlainRecord, plainRecord, readPlainRecord } from '../../actors/kernel/store/plain-records.ts';
 import type { Client } from '../../messaging/client/index.ts';
-import { sharedAbortController } from '../../messaging/ending.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import type { Message, World } from '../../messaging/ports.ts';
 import { acceptStream } from '../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../messaging/stream/tunnel.ts';

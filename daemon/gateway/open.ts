@@ -8,7 +8,7 @@ import type { World } from '../../messaging/ports.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { waitAtMost } from '../host-process.ts';
 import { isLoopback, writePrivate } from '../nats-server/index.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../place.ts';
+import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../state-directory.ts';
 import { type ApiCertificates, issueApiCertificates, apiAuthoritySecret } from './certificates.ts';
 import { publishGatewayEndpoint } from './endpoints.ts';
 import { publishAuthentication } from './extension-authentication.ts';

@@ -3,8 +3,8 @@
 // before, or was interrupted while joining, reuses its key, which proves that it owns its name.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { JoinReply } from '../../actors/cluster/joining/desk.ts';
-import { requestFirstResponder } from '../../actors/cluster/joining/reception.ts';
+import type { JoinReply } from '../../actors/cluster/joining/join-handler.ts';
+import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { newSealKey, newUser, readCreds, type UserKeys, userKeysFromSeed } from '../../messaging/nats/trust.ts';
@@ -14,8 +14,8 @@ import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';
 import { saveSigningKeys, writePrivate } from '../nats-server/index.ts';
-import type { StateDirectory } from '../place.ts';
-import { saveIssuedCredentials } from './signed.ts';
+import type { StateDirectory } from '../state-directory.ts';
+import { saveIssuedCredentials } from './credential-files.ts';
 import type { JoinToken } from './token-text.ts';
 
 const CONNECT_MS = 5_000;

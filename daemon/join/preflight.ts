@@ -1,12 +1,12 @@
 // Checks a joining machine against the address ranges of its cluster, which it learns with its new credential.
-import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
+import type { ClusterNetworks } from '../../actors/kernel/api/node-request-handler.ts';
 import { fetchClusterShape } from '../../actors/node/agent/registration/cluster-shape.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { preflight } from '../checks/preflight.ts';
 import { connectWithContext } from '../connect.ts';
-import { type StateDirectory, type ClusterPlan, readPlan } from '../place.ts';
+import { type StateDirectory, type ClusterPlan, readPlan } from '../state-directory.ts';
 
 const REQUEST_TIMEOUT_MS = 3_000;
 

@@ -2,7 +2,7 @@
 // the old credential expires, the server closes the connection, and the process reconnects with the new file.
 
 import { existsSync, readFileSync } from 'node:fs';
-import type { JoinReply } from '../../actors/cluster/joining/desk.ts';
+import type { JoinReply } from '../../actors/cluster/joining/join-handler.ts';
 import { decodeReply } from '../../messaging/envelope.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Member } from '../../messaging/permissions.ts';
@@ -10,7 +10,7 @@ import type { Bus, Clock, Trace } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { type Context, saveContext } from '../context.ts';
-import { saveIssuedCredentials, systemCredsBeside } from './signed.ts';
+import { saveIssuedCredentials, systemCredsBeside } from './credential-files.ts';
 
 const REQUEST_TIMEOUT_MS = 5_000;
 const FIRST_RETRY_MS = 500;

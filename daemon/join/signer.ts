@@ -1,6 +1,6 @@
 // Sends a request to a host that holds the cluster's signing keys. Retries, because the first attempt may reach a host
 // that has just crashed.
-import { requestFirstResponder } from '../../actors/cluster/joining/reception.ts';
+import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';

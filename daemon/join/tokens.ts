@@ -2,8 +2,8 @@
 // generated here, returned once and never stored. A host with the cluster's signing keys signs it.
 import { createHash } from 'node:crypto';
 import { type Token, type TokenSpec, tokenKey, tokenOf } from '../../actors/cluster/joining/token.ts';
-import type { SignedToken } from '../../actors/cluster/joining/trust-desk.ts';
-import { deletePlainRecord, listPlainRecords } from '../../actors/kernel/store/kept.ts';
+import type { SignedToken } from '../../actors/cluster/joining/trust-handler.ts';
+import { deletePlainRecord, listPlainRecords } from '../../actors/kernel/store/plain-records.ts';
 import { credsText, newUser } from '../../messaging/nats/trust.ts';
 import type { Bucket, Bus, Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';

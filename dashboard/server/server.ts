@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { asTroupeError } from '../../messaging/envelope.ts';
-import { packageFile } from '../../messaging/system/own-files.ts';
+import { packageFile } from '../../messaging/system/package-files.ts';
 import { ERRORS, TroupeError } from '../../schemas/errors.ts';
 import type { Route } from '../model/route.ts';
 import { checkRequest, checkToken, SECURITY_HEADERS } from './guards.ts';

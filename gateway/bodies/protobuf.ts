@@ -4,7 +4,7 @@
 import protobuf from 'protobufjs/minimal.js';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Field, type Messages, messagesOf, SHARED } from '../../schemas/protobuf/messages.ts';
-import { JSON_FORMS } from './words.ts';
+import { JSON_FORMS } from './json-forms.ts';
 
 type Values = Record<string, unknown>;
 

@@ -1,7 +1,7 @@
 // Pure functions that build the discovery documents of groups, versions and resources, in the format that the client
 // requests. Newer clients read two aggregated documents and cache them for hours. Older clients request each version.
 import { VERSION } from '../../schemas/version.ts';
-import type { JsonResponse } from '../answers.ts';
+import type { JsonResponse } from '../responses.ts';
 import type { Resource, Resources } from './resources.ts';
 
 /** The Kubernetes version that this API follows. Clients compare it with their own. */

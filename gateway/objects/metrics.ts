@@ -1,7 +1,7 @@
 // metrics.k8s.io: the current resource usage of pods and nodes.
 import type { Client } from '../../messaging/client/index.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
-import type { JsonResponse } from '../answers.ts';
+import type { JsonResponse } from '../responses.ts';
 import type { GatewayRequest } from '../request.ts';
 import { selectorsOf } from './read.ts';
 import { resourceNotFound, type PathParams } from './target.ts';

@@ -2,7 +2,7 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { JsonResponse } from '../answers.ts';
+import type { JsonResponse } from '../responses.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
 import { booleanParam } from './read.ts';
 import type { Target } from './target.ts';

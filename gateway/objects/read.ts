@@ -6,9 +6,9 @@ import { encode } from '../../messaging/envelope.ts';
 import type { Options } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { JsonResponse } from '../answers.ts';
+import type { JsonResponse } from '../responses.ts';
 import type { GatewayRequest } from '../request.ts';
-import { representationFor } from './form.ts';
+import { representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 
 const COMMA = Buffer.from(',');

@@ -2,7 +2,7 @@
 import { REVIEW_GROUPS, type ReviewKind } from '../../schemas/access/reviews.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isPlainObject } from '../../schemas/shape.ts';
-import type { JsonResponse } from '../answers.ts';
+import type { JsonResponse } from '../responses.ts';
 import { sendAccessRequest } from '../permission.ts';
 import type { GatewayRequest } from '../request.ts';
 

@@ -6,10 +6,10 @@ import type { Clock, Random } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { type StreamingResponse, statusResponse } from '../answers.ts';
+import { type StreamingResponse, statusResponse } from '../responses.ts';
 import type { GatewayLimits } from '../limits.ts';
 import type { GatewayRequest } from '../request.ts';
-import { representationFor } from './form.ts';
+import { representationFor } from './representation.ts';
 import { booleanParam, selectorsOf, wholeNumberParam } from './read.ts';
 import type { Target } from './target.ts';
 

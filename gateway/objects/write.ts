@@ -4,9 +4,9 @@ import type { ApiResponse } from '../../messaging/client/request.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { JsonResponse } from '../answers.ts';
+import type { JsonResponse } from '../responses.ts';
 import type { GatewayRequest } from '../request.ts';
-import { representationFor } from './form.ts';
+import { representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 
 interface WriteOptions {

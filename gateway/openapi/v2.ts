@@ -3,7 +3,7 @@
 import type { Untyped } from '../../schemas/any.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
-import type { GatewayResponse } from '../answers.ts';
+import type { GatewayResponse } from '../responses.ts';
 import { openapiOf } from './documents.ts';
 
 const REQUESTED_TYPE = 'application/com.github.proto-openapi.spec.v2@v1.0+protobuf';

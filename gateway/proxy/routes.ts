@@ -1,5 +1,5 @@
 // Routes the requests that another server handles: the `proxy` subresources, and the paths of APIServices.
-import type { GatewayResponse } from '../answers.ts';
+import type { GatewayResponse } from '../responses.ts';
 import { resourceNotFound } from '../objects/target.ts';
 import type { Routes } from '../routes.ts';
 import type { Aggregation } from './aggregation.ts';

@@ -3,7 +3,7 @@
 import type { ExecOptions, RemoteProcess } from '../../messaging/client/index.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { flagParam, podKeyOf, type PodStreamRequest } from './asked.ts';
+import { flagParam, podKeyOf, type PodStreamRequest } from './stream-request.ts';
 import { parseTerminalSizes } from './sizes.ts';
 
 export type Output = 'stdout' | 'stderr';

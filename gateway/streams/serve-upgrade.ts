@@ -4,14 +4,14 @@ import { createWebSocketStream } from 'ws';
 import { combineSignals } from '../../messaging/client/signals.ts';
 import { SpdyConnection, type StreamHandler } from '../../messaging/spdy/connection.ts';
 import type { IncomingMessage, TLSSocket } from '../server.ts';
-import { keepAlive } from './alive.ts';
-import { podKeyOf, type PodStreamRequest } from './asked.ts';
+import { keepAlive } from './keep-alive.ts';
+import { podKeyOf, type PodStreamRequest } from './stream-request.ts';
 import { relayCommand, startCommand, requestedStreams } from './command.ts';
 import { PortForwards } from './port-forward.ts';
-import { SpdyCommandClient } from './spdy-caller.ts';
+import { SpdyCommandClient } from './spdy-command-client.ts';
 import { Upgrade } from './upgrade.ts';
-import { type StreamTransport, negotiateTransport } from './ways.ts';
-import { WebSocketCommandClient } from './websocket-caller.ts';
+import { type StreamTransport, negotiateTransport } from './transport.ts';
+import { WebSocketCommandClient } from './websocket-command-client.ts';
 
 /** Resolves when the connection has closed. Never throws. */
 export async function serveUpgrade(

@@ -1,7 +1,7 @@
 // An HTTP upgrade request. Its response is a 101 with the negotiated protocol, or an ordinary error response.
 import { type WebSocket, WebSocketServer } from 'ws';
 import { TroupeError } from '../../schemas/errors.ts';
-import { statusResponse } from '../answers.ts';
+import { statusResponse } from '../responses.ts';
 import type { IncomingMessage, TLSSocket } from '../server.ts';
 import { STREAM_LIMITS } from './limits.ts';
 

@@ -4,21 +4,21 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type Cut, mergeCuts } from './cuts.ts';
+import { type Cut, mergeCuts } from './partitions.ts';
 import { createNatsDisk } from './disk.ts';
 import { readFaults, faultsAfterHealing, restoreFaults, setFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
-import { writeNatsSettings } from './nats-part.ts';
+import { writeNatsSettings } from './nats-unit.ts';
 import { firstHost, type LabPlan, type MachinePlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
 import { type Power, pause, powerOf, powerOff, powerOn, resume } from './power.ts';
 import { type ProcessName, pausedProcesses } from './processes.ts';
 import { waitForFirstHost, waitForNatsServers, waitForLabNodes, waitForRegistry } from './ready.ts';
 import type { LinkImpairment } from './relay.ts';
-import { removeRelay } from './slow.ts';
+import { removeRelay } from './link-impairment.ts';
 import { connectMachine, disconnectMachine } from './switch.ts';
-import { createLabCredentials, writeJoinTokens } from './trust.ts';
-import { markLabComplete } from './whole.ts';
+import { createLabCredentials, writeJoinTokens } from './credentials.ts';
+import { markLabComplete } from './completeness.ts';
 
 export interface LabTools {
   readonly clock: Clock;

@@ -2,7 +2,7 @@
 // runs. They are rewritten before each start. Files that the programs create are left unchanged.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/place.ts';
+import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state-directory.ts';
 import { programPath } from '../../daemon/roles.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';

@@ -8,7 +8,7 @@ import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
 import { pollUntilTrue, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
-import { nodeResourceNames } from '../../daemon/place.ts';
+import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -18,7 +18,7 @@ import { isNamespaceOf, type LabPlan, labPaths } from './plan.ts';
 import { machineDirectories, powerOff } from './power.ts';
 import { removeUplink } from './switch.ts';
 import { runChecked, listNetworkNamespaces } from './tools.ts';
-import { markLabIncomplete } from './whole.ts';
+import { markLabIncomplete } from './completeness.ts';
 
 const REMOVAL_TIMEOUT_MS = 10_000;
 const ROUNDS = 10;

@@ -6,7 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
-import { sharedAbortController } from '../ending.ts';
+import { sharedAbortController } from '../shared-abort.ts';
 import { HEADER } from '../envelope.ts';
 import type { ObjectHistory, PointInTime } from '../history.ts';
 import type { Clock } from '../ports.ts';
@@ -14,7 +14,7 @@ import { Session } from '../session.ts';
 import { subjectsOf } from '../subjects.ts';
 import { checkedOptions, isDryRun } from '../verb-options.ts';
 import { Discovery } from './discovery.ts';
-import { RawClient } from './door.ts';
+import { RawClient } from './raw-client.ts';
 import { FactStream } from './facts.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
 import type { AnyManifest, Kinds } from './kind-types.ts';
@@ -26,7 +26,7 @@ import { RemoteConnection, RemoteProcess } from './remote.ts';
 import { callApi, type Requester } from './request.ts';
 import { type CustomResource, type RefOf, Resource, type ResourceOptions } from './resource.ts';
 import { requestScale } from './scale.ts';
-import { parseObjects, withNamespace, withoutTrailingWildcard } from './shapes.ts';
+import { parseObjects, withNamespace, withoutTrailingWildcard } from './inputs.ts';
 import { unlessAborted } from './signals.ts';
 import { StoredFacts } from './stored-facts.ts';
 import { identifyObject, collectionOf, kindNamed, parseObjectId } from './target.ts';
@@ -50,7 +50,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from './types.ts';
-import { watchObjects } from './watching.ts';
+import { watchObjects } from './resumable-watch.ts';
 
 const WATCH_OPTIONS = ['namespace', 'labelSelector', 'fieldSelector', 'resourceVersion', 'signal'];
 
@@ -340,4 +340,4 @@ export function clientOf(options: ClientOptions): Client {
   return new Client(options);
 }
 
-export { containerNamesOf } from './shapes.ts';
+export { containerNamesOf } from './inputs.ts';

@@ -16,7 +16,7 @@ import type { Subjects } from '../subjects.ts';
 import { userHeader } from '../user-header.ts';
 import { isMutation } from '../verb-options.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { hedgedRequest } from './question.ts';
+import { hedgedRequest } from './hedged-request.ts';
 import { WriteCopies } from './write-copies.ts';
 
 export interface Requester {

@@ -1,5 +1,5 @@
 // Helpers for combining and racing abort signals.
-import { sharedAbortController } from '../ending.ts';
+import { sharedAbortController } from '../shared-abort.ts';
 
 /** Returns a signal that is aborted when either input is. `release` removes the listeners from both. */
 export function combineSignals(first: AbortSignal, second: AbortSignal | undefined) {

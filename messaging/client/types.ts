@@ -5,7 +5,7 @@ export type { ChangeCause, FieldChange, ObjectChange, ObjectHistory, PointInTime
 import type { UserInfo } from '../../schemas/access/user.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { PatchType } from '../../schemas/patch/patched.ts';
+import type { PatchType } from '../../schemas/patch/apply-patch.ts';
 import type { PointInTime } from '../history.ts';
 import type { Bus, Clock, Random } from '../ports.ts';
 import type { Session } from '../session.ts';

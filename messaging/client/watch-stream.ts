@@ -4,7 +4,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { decode, HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import type { Message, Timer } from '../ports.ts';
-import { ReorderBuffer } from './in-order.ts';
+import { ReorderBuffer } from './reorder-buffer.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { type Requester, requestHeaders } from './request.ts';
 import { combineSignals } from './signals.ts';

@@ -1,6 +1,6 @@
 // The Bus port of one client of a memory network.
 import { TroupeError } from '../../schemas/errors.ts';
-import { streamReplies } from '../answers.ts';
+import { streamReplies } from '../reply-stream.ts';
 import { checkPattern, checkSubject } from '../checks.ts';
 import type {
   ReplyChannel,

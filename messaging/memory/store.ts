@@ -3,7 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { type BucketSettings, checkOptions, checkSettings, missingBucket, bucketSettings } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
-import { sharedAbortController } from '../ending.ts';
+import { sharedAbortController } from '../shared-abort.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
 import { MemoryBucket } from './bucket.ts';
 import { BucketState } from './bucket-state.ts';

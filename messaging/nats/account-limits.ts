@@ -1,5 +1,5 @@
 // Adapts the configuration of a new stream to the limits of the account, after JetStream has rejected it.
-import { isJetStreamError, JS_ERROR } from './refusals.ts';
+import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { AccountInfo, StreamConfig } from './stream-api.ts';
 
 const MIB = 1_048_576;

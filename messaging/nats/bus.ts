@@ -2,7 +2,7 @@
 
 import type { Msg } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
-import { streamReplies } from '../answers.ts';
+import { streamReplies } from '../reply-stream.ts';
 import { checkHeaders, checkPattern, checkSize, checkSubject, safeReplySubject } from '../checks.ts';
 import type {
   ReplyChannel,

@@ -1,7 +1,7 @@
 // Pushes updated account JWTs to the NATS servers. The servers disconnect revoked users, store the JWTs, and pass them
 // on to servers that are currently offline.
 import { TroupeError } from '../../schemas/errors.ts';
-import { requestFromAll } from './every-server.ts';
+import { requestFromAll } from './scatter-gather.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';

@@ -6,7 +6,7 @@
 import { decode } from '../envelope.ts';
 import type { Timer } from '../ports.ts';
 import { silentTrace } from '../system/trace.ts';
-import { requestFromAll, knownServerAddresses } from './every-server.ts';
+import { requestFromAll, knownServerAddresses } from './scatter-gather.ts';
 import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
@@ -22,7 +22,7 @@ import {
   mayRequestVotes,
   parseRaftMembers,
 } from './raft-group.ts';
-import { isNoLeaderError } from './refusals.ts';
+import { isNoLeaderError } from './jetstream-errors.ts';
 import { SharedConnections } from './shared-connections.ts';
 import type { StreamInfo } from './stream-api.ts';
 

@@ -12,9 +12,9 @@ import {
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BusStatus, Clock, Headers, Random, Trace } from '../ports.ts';
 import { asUserSubject, credentialOfInbox } from '../user-subjects.ts';
-import { PeerMonitor } from './company.ts';
+import { PeerMonitor } from './peer-monitor.ts';
 import type { NatsOptions } from './options.ts';
-import { PingMonitor } from './pulse.ts';
+import { PingMonitor } from './ping-monitor.ts';
 import { type NoReply, ReplyMux } from './reply-mux.ts';
 import { secretToken } from './secret-token.ts';
 import { forbidden } from './wire.ts';

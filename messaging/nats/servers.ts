@@ -6,7 +6,7 @@ import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
 import type { StoreServerInfo } from '../ports.ts';
 import { connect } from './dial.ts';
-import { requestFromAll, knownServerAddresses } from './every-server.ts';
+import { requestFromAll, knownServerAddresses } from './scatter-gather.ts';
 import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';

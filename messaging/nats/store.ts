@@ -5,7 +5,7 @@
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { checkOptions, checkSettings, missingBucket, bucketSettings } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
-import { sharedAbortController } from '../ending.ts';
+import { sharedAbortController } from '../shared-abort.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
 import { fitToAccount, isTransient } from './account-limits.ts';
 import { NatsBucket } from './bucket.ts';
@@ -14,9 +14,9 @@ import { Elections } from './elections.ts';
 import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import type { NatsOptions } from './options.ts';
-import { ELECTION_MS, PEER_DISCOVERY_MS, isFailoverError, retryDuringFailover } from './patience.ts';
+import { ELECTION_MS, PEER_DISCOVERY_MS, isFailoverError, retryDuringFailover } from './retry.ts';
 import { QuotaGuard } from './quota-guard.ts';
-import { isJetStreamError, JS_ERROR, fromJetStreamError } from './refusals.ts';
+import { isJetStreamError, JS_ERROR, fromJetStreamError } from './jetstream-errors.ts';
 import { queryServers } from './servers.ts';
 import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 

@@ -5,7 +5,7 @@ import { fromToken } from '../identity.ts';
 import type { Entry } from '../ports.ts';
 import { META_GROUP, type Elections } from './elections.ts';
 import type { Link } from './link.ts';
-import { type ApiError, isJetStreamError, JS_ERROR, JetStreamError } from './refusals.ts';
+import { type ApiError, isJetStreamError, JS_ERROR, JetStreamError } from './jetstream-errors.ts';
 
 export interface StreamConfig {
   readonly name: string;

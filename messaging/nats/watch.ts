@@ -12,10 +12,10 @@
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
-import { WatchConsumer } from './attachment.ts';
+import { WatchConsumer } from './watch-consumer.ts';
 import type { Link } from './link.ts';
-import { WatchCursor } from './place.ts';
-import { isJetStreamError, JS_ERROR } from './refusals.ts';
+import { WatchCursor } from './watch-cursor.ts';
+import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
 
 /** The bounds of the exponential backoff between consumers, before jitter. */

@@ -14,7 +14,7 @@ import {
 } from './frames.ts';
 import { HeaderReader, HeaderWriter, SpdyError, type SpdyHeaders } from './headers.ts';
 import { SpdyStream, type StreamHost } from './stream.ts';
-import { Backlog } from './unread.ts';
+import { Backlog } from './chunk-queue.ts';
 
 /** The maximum number of streams that the peer may have open. Each forwarded connection uses two. */
 const MAX_STREAMS = 2_000;

@@ -1,6 +1,6 @@
 // One bidirectional stream of a SPDY connection. Each direction closes separately. Unread data counts toward the
 // connection's backlog, which pauses the socket until the data is read.
-import { type Backlog, ChunkQueue } from './unread.ts';
+import { type Backlog, ChunkQueue } from './chunk-queue.ts';
 
 /** The operations that a stream needs from its connection. */
 export interface StreamHost {

@@ -1,6 +1,6 @@
 // A pod's QoS class and the OOM score adjustment that follows from it, by kubelet's rules. Pure.
 
-import { isSidecar, limitOf, requestOf } from './amounts.ts';
+import { isSidecar, limitOf, requestOf } from './resource-amounts.ts';
 import type { Container } from './container.ts';
 import { containersOf } from './containers.ts';
 import type { PodSpec } from './pod-spec.ts';

@@ -6,7 +6,7 @@ import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { labelErrors, qualifiedNameErrors, subdomainErrors } from '../names.ts';
 import { checkContainers } from './container-rules.ts';
 import type { Pod } from './kind.ts';
-import { checkLifecycle } from './life-rules.ts';
+import { checkLifecycle } from './lifecycle-rules.ts';
 import { checkPlacement } from './placement-rules.ts';
 import type { PodSpec } from './pod-spec.ts';
 import { checkPodLevelResources } from './resource-rules.ts';

@@ -12,7 +12,7 @@ import { templateDefaults } from '../pod/defaults.ts';
 import { labelSelector } from '../references.ts';
 import { choice, int32, int64, intOrString, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkIntOrPercent, checkAtMost100Percent } from '../share.ts';
+import { checkIntOrPercent, checkAtMost100Percent } from '../int-or-percent.ts';
 import { checkReplicated, checkSelectorUnchanged, podTemplate } from './pod-template.ts';
 
 const rollingUpdate = struct(

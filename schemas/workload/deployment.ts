@@ -11,7 +11,7 @@ import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { choice, flag, int32, intOrString, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkIntOrPercent, checkAtMost100Percent } from '../share.ts';
+import { checkIntOrPercent, checkAtMost100Percent } from '../int-or-percent.ts';
 import {
   checkReplicated,
   checkSelectorUnchanged,

@@ -15,7 +15,7 @@ import { checkLabelSelector, matches, selectorOf } from '../selector.ts';
 import { list, struct } from '../shape.ts';
 import { checkJobSpec, fillJobSpec } from './job-rules.ts';
 import { type JobSpec, jobSpec } from './job-spec.ts';
-import { FORMER_JOB_NAME, FORMER_JOB_UID, JOB_NAME, JOB_UID } from './notes.ts';
+import { FORMER_JOB_NAME, FORMER_JOB_UID, JOB_NAME, JOB_UID } from './well-known-keys.ts';
 
 const condition = struct(
   'JobCondition',

@@ -12,7 +12,7 @@ import type { Durability } from '../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock, observe, text } from '../conformance/worlds.ts';
-import { partitionProcess } from '../support/cut.ts';
+import { partitionProcess } from '../support/process-partition.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { steadyReader } from '../support/steady-reader.ts';
 import { expectGapless, expectStored, retryUntilClustered, steadyWriter } from '../support/steady-writer.ts';

@@ -1,7 +1,7 @@
 // Runs a Job under seeded faults: it never exceeds its pod limits, counts each success once, and finishes. Each planted
 // bug is detected. `SEED=7 npx jest specs/sim/jobs` runs one seed.
 import { Job } from '../../actors/workload/job/actor.ts';
-import { JobSimulation } from '../support/job-storm.ts';
+import { JobSimulation } from '../support/job-simulation.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 2);

@@ -1,10 +1,10 @@
 // Seeded node failures and evictions: the eviction rate limit, tolerations and disruption budgets hold at every commit.
 // Each planted bug is detected by the matching invariant. `SEED=7 npx jest specs/sim/node-loss` runs one seed.
 
-import { EvictionRateLimiter } from '../../actors/node/brake.ts';
+import { EvictionRateLimiter } from '../../actors/node/eviction-rate-limiter.ts';
 import { Pod } from '../../actors/pod/actor.ts';
 import { PodDisruptionBudget } from '../../actors/pod/disruption/actor.ts';
-import { NodeLossSimulation, type NodeLossMode } from '../support/loss-storm.ts';
+import { NodeLossSimulation, type NodeLossMode } from '../support/node-loss-simulation.ts';
 
 const only = process.env.SEED;
 const SEEDS = 8;

@@ -2,8 +2,8 @@
 // Each planted bug is detected. `SEED=7 npx jest specs/sim/sets` runs one seed.
 import { strategy as daemon } from '../../actors/workload/daemonset/plan.ts';
 import { strategy as stateful } from '../../actors/workload/statefulset/plan.ts';
-import { DaemonSetSimulation } from '../support/daemon-storm.ts';
-import { StatefulSetSimulation } from '../support/stateful-storm.ts';
+import { DaemonSetSimulation } from '../support/daemonset-simulation.ts';
+import { StatefulSetSimulation } from '../support/statefulset-simulation.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 2);

@@ -1,12 +1,12 @@
 // Unschedulable pods on three hosts, with randomly delayed messages and watch entries. Freed capacity goes to a waiting
 // pod long before its next retry, and to the highest priority first. If either guarantee is removed, some seed fails.
-import { QueuedPods } from '../../actors/pod/scheduling/queue/waiting-pods.ts';
-import { SchedulingQueue } from '../../actors/pod/scheduling/queue/waker.ts';
+import { QueuedPods } from '../../actors/pod/scheduling/queue/queued-pods.ts';
+import { SchedulingQueue } from '../../actors/pod/scheduling/queue/scheduling-queue.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { advanceUntilDone } from '../support/finished.ts';
+import { advanceUntilDone } from '../support/advance-until-done.ts';
 import { CLUSTER, SwarmCluster } from './support/cluster.ts';
 import { NO_FAULTS, type Swarm } from './support/swarm.ts';
 

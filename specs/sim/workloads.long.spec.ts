@@ -1,7 +1,7 @@
 // Updates a Deployment under seeded faults: its limits hold at every commit, and everything settles. Each planted bug
 // is detected. `SEED=7 npx jest specs/sim/workloads` runs one seed.
 import { Deployment } from '../../actors/workload/deployment/actor.ts';
-import { RolloutSimulation } from '../support/rollout-storm.ts';
+import { RolloutSimulation } from '../support/rollout-simulation.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 3);

@@ -3,7 +3,7 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock } from '../conformance/worlds.ts';
-import { scriptPod } from './said.ts';
+import { scriptPod } from './script-pod.ts';
 
 /** Serves the pod's name over HTTP, and exits immediately on SIGTERM. */
 const SERVE = `hostname > /tmp/index.html; httpd -f -h /tmp -p 80 & trap 'kill $!' TERM; wait`;

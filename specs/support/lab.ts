@@ -6,7 +6,7 @@ import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { type ProgramResult, runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../daemon/context.ts';
-import { nodeResourceNames } from '../../daemon/place.ts';
+import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import { uplinkName, type LabPlan, namespaceOf, labPaths, SWITCH } from '../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../lab/machines/power.ts';

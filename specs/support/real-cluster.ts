@@ -8,7 +8,7 @@ import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../daemon/context.ts';
-import { nodeResourceNames, statePaths } from '../../daemon/place.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
 import { type Role, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../../lab/registry/images.ts';

@@ -2,7 +2,7 @@
 // below the minimum. The spec sets the current bounds.
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import type { Entry } from '../../messaging/ports.ts';
-import { conditionOf } from './beating-world.ts';
+import { conditionOf } from './heartbeat-world.ts';
 
 export class RolloutChecks {
   /** The first violation. */

@@ -3,7 +3,7 @@ import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
-import { HeartbeatWorld } from './beating-world.ts';
+import { HeartbeatWorld } from './heartbeat-world.ts';
 import type { FakeAgent } from './fake-agent.ts';
 import { PROVISIONER } from './fake-storage.ts';
 import { podNamed } from './kernel-world.ts';

@@ -1,6 +1,6 @@
 // Workload manifests for specs, and a query for their pods.
 import type { KubeObject } from '../../schemas/object.ts';
-import type { HeartbeatWorld } from './beating-world.ts';
+import type { HeartbeatWorld } from './heartbeat-world.ts';
 
 export const template = (image = 'nginx', labels: object = { app: 'web' }) => ({
   metadata: { labels },

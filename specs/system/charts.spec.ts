@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
 import { condaProgram } from '../support/conda-programs.ts';

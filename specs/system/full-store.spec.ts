@@ -1,6 +1,6 @@
 // A store that reaches a limit of NATS rejects writes at once, accepts deletions, and recovers without a restart.
 import { connect } from '@nats-io/transport-node';
-import { plainRecord } from '../../actors/kernel/store/kept.ts';
+import { plainRecord } from '../../actors/kernel/store/plain-records.ts';
 import { encodeRecord } from '../../actors/kernel/store/record.ts';
 import { RESERVE_KEY } from '../../actors/kernel/store/reserve.ts';
 import { type Cluster, startCluster } from '../../library/cluster.ts';

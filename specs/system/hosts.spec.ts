@@ -10,7 +10,7 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { HOST_OUTAGES, configMapOwnedBy, publishLatePatch } from '../support/absences.ts';
+import { HOST_OUTAGES, configMapOwnedBy, publishLatePatch } from '../support/host-outages.ts';
 import { type ControlPlane, SHARDS, startControlPlane } from '../support/host-processes.ts';
 import { until } from '../support/real-cluster.ts';
 import { untilReplicated } from '../support/replicas.ts';

@@ -9,7 +9,7 @@ import { joinCluster } from '../../daemon/join/join.ts';
 import { parseJoinToken, encodeJoinToken } from '../../daemon/join/token-text.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
 import { newAuthority } from '../../daemon/nats-server/certificate.ts';
-import { createStateDirectory, statePaths } from '../../daemon/place.ts';
+import { createStateDirectory, statePaths } from '../../daemon/state-directory.ts';
 import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';

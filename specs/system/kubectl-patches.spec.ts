@@ -6,7 +6,7 @@ import { withLastApplied } from '../../actors/kernel/api/merge.ts';
 import { decodeBody } from '../../gateway/bodies/decode.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
-import { applyPatch } from '../../schemas/patch/patched.ts';
+import { applyPatch } from '../../schemas/patch/apply-patch.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { validate } from '../../schemas/validate.ts';
 import { deploymentKind } from '../../schemas/workload/deployment.ts';

@@ -8,7 +8,7 @@ import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { LabPeers, PEER_PORT } from '../support/lab-peers.ts';
 import { ManyServices } from '../support/many-services.ts';
 import { busybox, until } from '../support/real-cluster.ts';
-import { startHttpLoad } from '../support/steady-asker.ts';
+import { startHttpLoad } from '../support/http-load.ts';
 
 // The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);

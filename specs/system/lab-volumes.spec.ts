@@ -9,7 +9,7 @@ import type { SpecLab } from '../support/lab.ts';
 import { until } from '../support/real-cluster.ts';
 import { claim, snapshot, snapshotClass, storageClass, volume } from '../support/storage-world.ts';
 import { running, VolumeLab } from '../support/volume-lab.ts';
-import { REPORT_VOLUME_SCRIPT, podWithClaim, podWithClaims } from '../support/volume-user.ts';
+import { REPORT_VOLUME_SCRIPT, podWithClaim, podWithClaims } from '../support/claim-pods.ts';
 
 const WITHIN = { withinMs: 60_000 };
 /** A longer timeout, for an agent that is killed repeatedly. */

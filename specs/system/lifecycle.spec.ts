@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
-import { statePaths, readPlan } from '../../daemon/place.ts';
+import { statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 

@@ -4,7 +4,7 @@ import { readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { KubeObject } from '../../schemas/object.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
-import { isPodFinished, scriptPod } from '../support/said.ts';
+import { isPodFinished, scriptPod } from '../support/script-pod.ts';
 
 let cluster: RealCluster;
 

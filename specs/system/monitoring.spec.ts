@@ -9,7 +9,7 @@ import { hostKinds } from 'troupe';
 import { parse } from 'yaml';
 import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { freePort } from '../../daemon/nats-server/process.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { Order } from '../../examples/kinds/order.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { startCollector } from '../support/collector.ts';

@@ -8,13 +8,13 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { clock, codeOf, text } from '../conformance/worlds.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
-import { servesCertificate } from '../support/served.ts';
+import { servesCertificate } from '../support/served-certificate.ts';
 import { retryUntilClustered } from '../support/steady-writer.ts';
 
 const LINK = `own${process.pid % 1_000_000}`;

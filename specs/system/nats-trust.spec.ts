@@ -6,8 +6,8 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type RunningHost, startHost } from '../../actors/host.ts';
-import { EventRecorder } from '../../actors/kernel/events/notes.ts';
-import { apiEventBucket } from '../../actors/node/agent/api/events-at-door.ts';
+import { EventRecorder } from '../../actors/kernel/events/event-recorder.ts';
+import { apiEventBucket } from '../../actors/node/agent/api/api-event-bucket.ts';
 import { Wire } from '../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
@@ -21,12 +21,12 @@ import { encode } from '../../messaging/envelope.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { credsText, readCreds, userJwt } from '../../messaging/nats/trust.ts';
 import { inboxPrefixOf, permissionsOf } from '../../messaging/permissions.ts';
-import { acceptStream } from '../../messaging/stream/ends.ts';
+import { acceptStream } from '../../messaging/stream/handshake.ts';
 import { openStream } from '../../messaging/stream/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { Arrivals, clock, codeOf, text, untilStatus } from '../conformance/worlds.ts';
-import { servesCertificate } from '../support/served.ts';
+import { servesCertificate } from '../support/served-certificate.ts';
 import { CLUSTER, startTrustedServer, type TrustedServer } from '../support/trusted-server.ts';
 
 const subjects = subjectsOf(CLUSTER);

@@ -3,12 +3,12 @@ import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
-import { nodeResourceNames } from '../../daemon/place.ts';
+import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
-import { isPodFinished, scriptPod, runScriptPod } from '../support/said.ts';
+import { isPodFinished, scriptPod, runScriptPod } from '../support/script-pod.ts';
 
 const MEBIBYTE = 2 ** 20;
 let cluster: RealCluster;

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { imageOf, pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
-import { scriptPod, type ScriptPodOptions, runScriptPod, waitingStateOf } from '../support/said.ts';
+import { scriptPod, type ScriptPodOptions, runScriptPod, waitingStateOf } from '../support/script-pod.ts';
 
 const PROFILE = {
   defaultAction: 'SCMP_ACT_ALLOW',

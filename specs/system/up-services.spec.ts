@@ -2,7 +2,7 @@
 // service` create the Services. They are reached by IP, by `port-forward svc/` and over a NATS subject. A host with
 // different ranges is rejected.
 import { spawn } from 'node:child_process';
-import { statePaths } from '../../daemon/place.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 const POOL = '192.0.2.0/30';

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { fetchPage } from '../../cli/demo/page.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
-import { nodeResourceNames, statePaths } from '../../daemon/place.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
 import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { encode } from '../../messaging/envelope.ts';
 import type { Bus } from '../../messaging/ports.ts';

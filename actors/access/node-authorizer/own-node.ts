@@ -8,7 +8,7 @@ import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { isTooDeep } from '../../../schemas/validate.ts';
 import { applyDocument } from '../../kernel/api/merge.ts';
-import { forbidden } from './words.ts';
+import { forbidden } from './errors.ts';
 
 /** Labels in the Kubernetes domains that a kubelet may set. */
 const KUBELET_LABELS: ReadonlySet<string> = new Set([

@@ -15,7 +15,7 @@ import type { View } from '../../kernel/store/view.ts';
 import { BoundPods } from './bound-pods.ts';
 import { checkOwnNode } from './own-node.ts';
 import { checkToken } from './tokens.ts';
-import { verbForbidden, forbidden, noRelationship } from './words.ts';
+import { verbForbidden, forbidden, noRelationship } from './errors.ts';
 
 /** The events that an agent may send to actors, by plural. All others are reserved for hosts. */
 export const NODE_EVENT_TYPES: Readonly<Record<string, readonly string[]>> = {

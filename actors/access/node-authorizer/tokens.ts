@@ -6,7 +6,7 @@ import { notFound } from '../../kernel/api/verbs.ts';
 import type { View } from '../../kernel/store/view.ts';
 import { serviceAccountNameOf, PROVISIONAL_VOLUME } from '../service-account/automount.ts';
 import { tokenSpecOf } from '../service-account/token-request.ts';
-import { verbForbidden, forbidden, noRelationship } from './words.ts';
+import { verbForbidden, forbidden, noRelationship } from './errors.ts';
 
 /** `holds` lets the view catch up before a request is refused. */
 export async function checkToken(

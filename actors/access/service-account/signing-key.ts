@@ -4,7 +4,7 @@ import type { JWK, KeyLike } from 'jose';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { VerbHost } from '../../kernel/registry/definition.ts';
-import { plainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/kept.ts';
+import { plainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
 import type { View } from '../../kernel/store/view.ts';
 
 export const ALGORITHM = 'ES256';

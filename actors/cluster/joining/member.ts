@@ -7,7 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { plainRecord } from '../../kernel/store/kept.ts';
+import { plainRecord } from '../../kernel/store/plain-records.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { JoinRole, TokenSpec } from './token.ts';
 

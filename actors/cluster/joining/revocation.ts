@@ -2,7 +2,7 @@
 // record, from which the NATS servers' list is rebuilt on every change. Pure.
 import type { ActorId } from '../../../messaging/identity.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { plainRecord } from '../../kernel/store/kept.ts';
+import { plainRecord } from '../../kernel/store/plain-records.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { MemberSpec } from './member.ts';
 

@@ -3,7 +3,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { plainRecord } from '../../kernel/store/kept.ts';
+import { plainRecord } from '../../kernel/store/plain-records.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 
 export type JoinRole = 'node' | 'host';

@@ -39,10 +39,10 @@ import { commitAttributes, messageSpan, withTrace } from '../telemetry/actor-spa
 import type { ActivationHost, ActorKind } from './activation-host.ts';
 import { factEffect, DEADLINE, type Decision, decide, decideVerb, isVerb, type LoadedRecord } from './decide.ts';
 import { Fences } from './fences.ts';
-import { CachedRecord } from './held-record.ts';
+import { CachedRecord } from './cached-record.ts';
 import { type ActorMessage, Mailbox } from './mailbox.ts';
 import { withQuarantine } from './quarantine.ts';
-import { awaitsOutcome, RequestDeduplicator } from './requests.ts';
+import { awaitsOutcome, RequestDeduplicator } from './request-deduplicator.ts';
 import { LostCommit, actorMovedError, commitFailedError } from './retry-errors.ts';
 import { Supervision } from './supervision.ts';
 

@@ -15,7 +15,7 @@ import { notFound, type VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { type ActorRecord, type ActorState, fencesAfter, stateOf } from '../store/record.ts';
-import { localDeadlines, isClockAhead } from '../timers/set-clocks.ts';
+import { localDeadlines, isClockAhead } from '../timers/clock-skew.ts';
 import { type ActorMessage, usernameOf } from './mailbox.ts';
 import type { Effect, State, Step, Stepper } from './step.ts';
 

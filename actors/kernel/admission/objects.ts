@@ -2,7 +2,7 @@
 import { type ActorId, fromToken, keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { readPlainRecord } from '../store/kept.ts';
+import { readPlainRecord } from '../store/plain-records.ts';
 import type { AdmissionHost } from './plugin.ts';
 
 /** Reads the view first and then the store, because the object may have been created a moment ago. */

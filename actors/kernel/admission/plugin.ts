@@ -5,7 +5,7 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import type { AnyType, UntypedObject } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { EventRecorder } from '../events/notes.ts';
+import type { EventRecorder } from '../events/event-recorder.ts';
 import type { Router } from '../sharding/router.ts';
 import type { View } from '../store/view.ts';
 

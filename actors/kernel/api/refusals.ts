@@ -5,7 +5,7 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import { isFinal, isRefusal } from '../../../messaging/outcome.ts';
 import { hasCopies } from '../../../messaging/session.ts';
 import { REFUSED } from '../activation/decide.ts';
-import type { ActorResponse } from '../sharding/asking.ts';
+import type { ActorResponse } from '../sharding/actor-requester.ts';
 import type { Router, Sender } from '../sharding/router.ts';
 
 /** Resolves to the reply of an earlier attempt that was applied. Otherwise it throws the rejection, or `TIMEOUT`. */

@@ -1,5 +1,5 @@
 // The write verbs of the API and their request type.
-import type { PatchType } from '../../../schemas/patch/patched.ts';
+import type { PatchType } from '../../../schemas/patch/apply-patch.ts';
 
 /** Every actor accepts these verbs. The kernel turns them into `object.created`, `.changed` and `.deleted`. */
 export const VERBS = ['create', 'apply', 'replace', 'patch', 'delete'] as const;

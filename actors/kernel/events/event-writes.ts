@@ -14,8 +14,8 @@ import { commitFailedError } from '../activation/retry-errors.ts';
 import { admit } from '../admission/pipeline.ts';
 import type { VerbOutcome } from '../api/verbs.ts';
 import { passiveActor } from '../registry/passive.ts';
-import type { ActorResponse } from '../sharding/asking.ts';
-import { plainRecord } from '../store/kept.ts';
+import type { ActorResponse } from '../sharding/actor-requester.ts';
+import { plainRecord } from '../store/plain-records.ts';
 import { decodeRecord, encodeRecord, encodeTombstone, withResourceVersion } from '../store/record.ts';
 import { revisionOffset } from './event-reader.ts';
 

@@ -13,7 +13,7 @@ import type { CheckStep, State } from '../activation/step.ts';
 import type { AdmissionPlugin } from '../admission/plugin.ts';
 import type { Observe } from '../dispatch/observation.ts';
 import type { Owns, Watch } from '../dispatch/watch.ts';
-import type { Occurrence } from '../events/similar-notes.ts';
+import type { Occurrence } from '../events/event-correlator.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { Router, Sender } from '../sharding/router.ts';
 import type { ActorRecord, RecordUpgrade } from '../store/record.ts';

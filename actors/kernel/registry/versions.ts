@@ -3,7 +3,7 @@
 // can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
 // and it holds no shards while another host can read that version.
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ReadableVersions } from '../sharding/hosts.ts';
+import type { ReadableVersions } from '../sharding/host-membership.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { ActorDefinition } from './definition.ts';
 

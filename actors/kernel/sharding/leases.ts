@@ -1,12 +1,12 @@
 // Shard leases in the leases bucket. A lease names a host and its incarnation, and is valid as long as that host sends
-// heartbeats (hosts.ts). So leases need no renewal, and are written only when a shard changes owner. A lease can be
+// heartbeats (host-membership.ts). So leases need no renewal, and are written only when a shard changes owner. A lease can be
 // wrong for a moment: correctness depends only on the compare-and-set of records (see activation.ts).
 
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import type { HostMembership } from './hosts.ts';
+import type { HostMembership } from './host-membership.ts';
 
 export interface ShardLease {
   /** Empty if the last holder released the lease. */

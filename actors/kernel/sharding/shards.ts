@@ -5,7 +5,7 @@
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
-import type { HostMembership } from './hosts.ts';
+import type { HostMembership } from './host-membership.ts';
 import type { ShardLease, Leases } from './leases.ts';
 
 export interface ShardsOptions {

@@ -3,7 +3,7 @@
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { plainRecord, readPlainRecord, writePlainRecord } from './kept.ts';
+import { plainRecord, readPlainRecord, writePlainRecord } from './plain-records.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
 const ID: ActorId = { plural: 'reserves', namespace: '', name: 'deletions' };

@@ -2,7 +2,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { readPlainRecord, writePlainRecord } from './kept.ts';
+import { readPlainRecord, writePlainRecord } from './plain-records.ts';
 import type { ActorRecord } from './record.ts';
 
 /** Limits on superseded and deleted values. A field that is left out keeps the cluster's setting. */

@@ -6,7 +6,7 @@ import type { Bucket, Message, World } from '../../../messaging/ports.ts';
 import { bucketsOf, subjectsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { readPlainRecord } from './kept.ts';
+import { readPlainRecord } from './plain-records.ts';
 
 /** Its UID identifies a cluster, and hosts of every release serve it. */
 const IDENTITY: ActorId = { plural: 'namespaces', namespace: '', name: 'kube-system' };

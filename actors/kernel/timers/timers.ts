@@ -6,7 +6,7 @@
 import { Heap } from '../../../messaging/heap.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { isClockAhead } from './set-clocks.ts';
+import { isClockAhead } from './clock-skew.ts';
 
 interface Due {
   readonly at: number;

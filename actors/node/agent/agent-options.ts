@@ -20,7 +20,7 @@ import type { AgentLimits } from './limits.ts';
 import type { Resolver } from './pod/dns.ts';
 import type { MachineIdentity } from './registration/membership.ts';
 import type { NodeAddress, NodeInfo } from './registration/registration.ts';
-import type { NodeCapacity } from './resources/promises.ts';
+import type { NodeCapacity } from './resources/reservations.ts';
 import type { ReservedResources } from './resources/reserved.ts';
 import type { MachineUse } from './resources/usage.ts';
 import type { RecordEvent } from './scope.ts';

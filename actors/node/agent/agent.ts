@@ -2,34 +2,34 @@
 // Pods keep running while NATS or the runtime is unavailable, and the agent reconnects automatically. It does not
 // schedule pods or write to the cluster's store; its durable state is in private files.
 
-import { sharedAbortController } from '../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import type { Subscription } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
 import type { Agent } from './agent-handle.ts';
 import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-options.ts';
-import { createFactPublisher } from './api/announcing.ts';
+import { createFactPublisher } from './api/fact-publisher.ts';
 import { handleAgentRequest, type InboxOptions } from './api/inbox.ts';
 import { Wire } from './api/wire.ts';
-import { startSubsystems } from './duties.ts';
+import { startSubsystems } from './subsystems.ts';
 import { type Pressure, DEFAULT_EVICTION_HARD } from './eviction/thresholds.ts';
 import { NodeImages } from './images/node-images.ts';
 import { AGENT_LIMITS, type AgentLimits } from './limits.ts';
-import { ServiceInformer } from './network/services/follow.ts';
-import { NodeNetworking } from './network/traffic.ts';
+import { ServiceInformer } from './network/services/informer.ts';
+import { NodeNetworking } from './network/networking.ts';
 import { resolverWith } from './pod/dns.ts';
 import type { SandboxInfo } from './pod/events.ts';
-import { PodWorkers } from './pod/roster.ts';
+import { PodWorkers } from './pod/pod-workers.ts';
 import { adoptStoredPods, type RuntimeInventory, listRuntimeInventory } from './recovery/adoption.ts';
 import { OrphanCollector } from './recovery/orphans.ts';
 import { StrayContainerCollector } from './recovery/strays.ts';
 import { ClusterReferences } from './references/cluster.ts';
-import { Heartbeat } from './registration/heart.ts';
+import { Heartbeat } from './registration/heartbeat.ts';
 import { Membership } from './registration/membership.ts';
 import { Registration } from './registration/registration.ts';
 import { allocatableOf } from './resources/allocatable.ts';
-import { type NodeCapacity, Reservations } from './resources/promises.ts';
+import { type NodeCapacity, Reservations } from './resources/reservations.ts';
 import { watchRuntimeEvents } from './runtime/runtime-events.ts';
 import { RuntimeLink } from './runtime/runtime-link.ts';
 import type { NodeScope } from './scope.ts';

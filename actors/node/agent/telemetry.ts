@@ -15,7 +15,7 @@ import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { PodStatus } from '../../../schemas/pod/pod-status.ts';
 import type { NodeReported } from '../../../schemas/protocols/node.ts';
 import type { Runtime } from '../ports/runtime.ts';
-import type { PodWorkers } from './pod/roster.ts';
+import type { PodWorkers } from './pod/pod-workers.ts';
 import type { PodWorker } from './pod/worker.ts';
 
 const START = 'pod_start_duration_seconds';

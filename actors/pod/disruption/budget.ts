@@ -1,7 +1,7 @@
 // Disruption budget rules, following Kubernetes' disruption controller and Eviction API: how many pods must stay
 // healthy, how many may be evicted, and the reason given for a refused eviction. Pure.
 import type { BudgetSpec, DisruptionBudget } from '../../../schemas/disruption-budget.ts';
-import { resolveIntOrPercent } from '../../../schemas/share.ts';
+import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { DisruptionRequest, DisruptionReply, BudgetPodCount } from './events.ts';

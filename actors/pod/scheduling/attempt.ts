@@ -4,10 +4,10 @@ import type { View } from '../../kernel/store/view.ts';
 import type { SchedulingDecision } from '../events.ts';
 import type { NodeTable } from '../node-table.ts';
 import { retainedNomination, planPreemption } from '../preemption.ts';
-import { type NodeRanking, rankNodes } from './choose.ts';
-import { queueingHintsFor } from './helps.ts';
+import { type NodeRanking, rankNodes } from './ranking.ts';
+import { queueingHintsFor } from './queueing-hints.ts';
 import { refusalFromReply, unschedulableMessage, type PodPriority, type Refusal, summarizeRefusals, unresolvable } from './refusals.ts';
-import type { PodInfo } from './wanted.ts';
+import type { PodInfo } from './pod-info.ts';
 
 /** Nodes tried in one scheduling attempt. */
 const OFFERS = 5;

@@ -3,8 +3,8 @@ import { matchesNodeSelector, matchesTerm } from '../../../schemas/pod/node-sele
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { Filter, Score } from './plugin.ts';
 import { unresolvable } from './refusals.ts';
-import type { Candidate } from './scene.ts';
-import type { PodInfo } from './wanted.ts';
+import type { Candidate } from './scheduler-snapshot.ts';
+import type { PodInfo } from './pod-info.ts';
 
 export type NodeAffinity = NonNullable<NonNullable<PodSpec['affinity']>['nodeAffinity']>;
 

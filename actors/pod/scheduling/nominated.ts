@@ -1,11 +1,11 @@
 // Determines the nominated pods for which a pod must leave resources free, and builds the snapshot in which they are
 // already bound. Pure.
 import { selects } from './pod-set.ts';
-import type { PodRules } from './rules.ts';
-import type { Candidate, UsedResources } from './scene.ts';
-import { type NominatedPod, type SchedulerSnapshot, deriveSnapshot } from './scene.ts';
-import { addTo, usedWith } from './used.ts';
-import type { PodInfo } from './wanted.ts';
+import type { PodRules } from './affinity-rules.ts';
+import type { Candidate, UsedResources } from './scheduler-snapshot.ts';
+import { type NominatedPod, type SchedulerSnapshot, deriveSnapshot } from './scheduler-snapshot.ts';
+import { addTo, usedWith } from './node-usage.ts';
+import type { PodInfo } from './pod-info.ts';
 
 /**
  * Returns the nominated pods of equal or higher priority, as in kube-scheduler. On its own nominated node, a pod

@@ -1,9 +1,9 @@
 // Indexes the pods on nodes so that scheduling one more pod stays cheap: usage per node, groups of pods with the same
 // affinity rules, and an incrementally updated cache of pod counts per selector. Pure.
 import { type PodSet, selects } from './pod-set.ts';
-import type { PodRules } from './rules.ts';
-import type { Labels, PlacedPod, AffinityPodGroup, UsedResources } from './scene.ts';
-import { addTo, type UsageCounter, countPod, emptyUsage } from './used.ts';
+import type { PodRules } from './affinity-rules.ts';
+import type { Labels, PlacedPod, AffinityPodGroup, UsedResources } from './scheduler-snapshot.ts';
+import { addTo, type UsageCounter, countPod, emptyUsage } from './node-usage.ts';
 
 /** Number of cached counts. The least recently used one is evicted. */
 const MAX_CACHED_COUNTS = 64;

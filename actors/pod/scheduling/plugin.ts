@@ -2,8 +2,8 @@
 // nodes. Each is prepared once per pod and snapshot, and is skipped when it does not apply, so a pod pays only for the
 // rules that it uses.
 import type { Refusal } from './refusals.ts';
-import type { Candidate, SchedulerSnapshot } from './scene.ts';
-import type { PodInfo } from './wanted.ts';
+import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
+import type { PodInfo } from './pod-info.ts';
 
 /** Returns undefined when the filter does not apply to the pod. */
 export type Filter = (pod: PodInfo, snapshot: SchedulerSnapshot) => ((node: Candidate) => Refusal | undefined) | undefined;

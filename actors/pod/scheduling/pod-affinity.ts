@@ -3,9 +3,9 @@
 import { type Filter, type Score, normalizeScores } from './plugin.ts';
 import { intersection, selects, onlySettled } from './pod-set.ts';
 import { unresolvable } from './refusals.ts';
-import type { Term, WeightedTerm } from './rules.ts';
-import type { Candidate, SchedulerSnapshot } from './scene.ts';
-import type { PodInfo } from './wanted.ts';
+import type { Term, WeightedTerm } from './affinity-rules.ts';
+import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
+import type { PodInfo } from './pod-info.ts';
 
 const AFFINITY_MISMATCH = "node(s) didn't match pod affinity rules";
 const ANTI_AFFINITY_MISMATCH = "node(s) didn't match pod anti-affinity rules";

@@ -4,7 +4,7 @@
 import type { PodAffinityTerm } from '../../../schemas/pod/affinity.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, NOTHING, type Selector, selectorOf } from '../../../schemas/selector.ts';
-import type { Labels } from './scene.ts';
+import type { Labels } from './scheduler-snapshot.ts';
 
 /** The fields of a pod that affinity and spread rules match on. */
 export interface SelectablePod {
@@ -13,7 +13,7 @@ export interface SelectablePod {
   readonly isEnding: boolean;
   /** UID of the controller whose replicas are spread by default. */
   readonly replicaOwner?: string;
-  /** Whether the pod's binding has been verified. See `bound-first.ts`. */
+  /** Whether the pod's binding has been verified. See `binding-conflicts.ts`. */
   readonly standing?: 'bound' | 'yielding' | 'settled';
 }
 

@@ -4,8 +4,8 @@ import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
 import { usedWithNominated } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
 import { unresolvable } from './refusals.ts';
-import type { AllocatableResources, UsedResources } from './scene.ts';
-import { scoredRequests } from './used.ts';
+import type { AllocatableResources, UsedResources } from './scheduler-snapshot.ts';
+import { scoredRequests } from './node-usage.ts';
 
 export const NO_PORTS = "node(s) didn't have free ports for the requested pod ports";
 

@@ -8,9 +8,9 @@ import { type Filter, type Score, normalizeScores } from './plugin.ts';
 import { labelValue, type DomainCounts } from './pod-affinity.ts';
 import { compileLabelSelector, withLabelKeys, type PodSet, podSet, selects } from './pod-set.ts';
 import { unresolvable } from './refusals.ts';
-import type { Candidate, Labels, SchedulerSnapshot } from './scene.ts';
+import type { Candidate, Labels, SchedulerSnapshot } from './scheduler-snapshot.ts';
 import { untolerated } from './taints.ts';
-import type { PodInfo } from './wanted.ts';
+import type { PodInfo } from './pod-info.ts';
 
 const SPREAD_MISMATCH = "node(s) didn't match pod topology spread constraints";
 const MISSING_LABEL = `${SPREAD_MISMATCH} (missing required label)`;

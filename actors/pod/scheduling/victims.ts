@@ -1,13 +1,13 @@
 // Chooses the victims of a preemption, and the node where they cost least, by kube-scheduler's rules: remove all pods
 // of lower priority and, if the pod then fits, reprieve as many as possible, first those that a budget protects and
 // then by importance. Pods that are already terminating or preempted are reprieved last and cost nothing. Pure.
-import { nominationCheck, feasibilityCheck } from './choose.ts';
+import { nominationCheck, feasibilityCheck } from './ranking.ts';
 import { nominatedAheadOf, nominationOf } from './nominated.ts';
 import type { PodSet } from './pod-set.ts';
 import { selects } from './pod-set.ts';
-import { type Candidate, type PlacedPod, type SchedulerSnapshot, withoutPods } from './scene.ts';
-import { usedWithout } from './used.ts';
-import type { PodInfo } from './wanted.ts';
+import { type Candidate, type PlacedPod, type SchedulerSnapshot, withoutPods } from './scheduler-snapshot.ts';
+import { usedWithout } from './node-usage.ts';
+import type { PodInfo } from './pod-info.ts';
 
 /** The current state of a PodDisruptionBudget. */
 export interface Budget {

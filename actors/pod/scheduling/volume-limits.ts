@@ -2,7 +2,7 @@
 import { volumeLimitKey } from '../../../schemas/protocols/volume.ts';
 import type { StorageTable } from '../../volume/table.ts';
 import type { Filter } from './plugin.ts';
-import type { SchedulerSnapshot } from './scene.ts';
+import type { SchedulerSnapshot } from './scheduler-snapshot.ts';
 
 const EXCEEDED = 'node(s) exceed max volume count';
 

@@ -2,16 +2,16 @@
 // there, and the access modes allow another pod. The messages are Kubernetes'. Pure.
 
 import { matchesNodeSelector } from '../../../schemas/pod/node-selector.ts';
-import { matchVolumesOnNode, isDelayedBinding, delayedBindingClaims } from '../../volume/claim/choice.ts';
-import { isInAllowedTopology, provisioningSource } from '../../volume/claim/next.ts';
-import { isServiceProvisioner } from '../../volume/makers.ts';
+import { matchVolumesOnNode, isDelayedBinding, delayedBindingClaims } from '../../volume/claim/volume-matching.ts';
+import { isInAllowedTopology, provisioningSource } from '../../volume/claim/next-event.ts';
+import { isServiceProvisioner } from '../../volume/provisioners.ts';
 import type { CachedClaim, StorageNode, StorageTable, ClaimConsumer } from '../../volume/table.ts';
-import { SELECTED_NODE } from '../../volume/uses.ts';
+import { SELECTED_NODE } from '../../volume/pod-claims.ts';
 import type { Filter } from './plugin.ts';
 import { type Refusal, unresolvable } from './refusals.ts';
-import type { Candidate, SchedulerSnapshot } from './scene.ts';
+import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
 import { volumeLimits } from './volume-limits.ts';
-import type { PodInfo, PodInfoClaim } from './wanted.ts';
+import type { PodInfo, PodInfoClaim } from './pod-info.ts';
 
 type Check = (node: Candidate) => Refusal | undefined;
 

@@ -2,7 +2,7 @@
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import { allocationOrder, type Pool } from '../ranges.ts';
-import type { BalancerAssignment } from './balanced.ts';
+import type { BalancerAssignment } from './assignment.ts';
 
 export type AddressPlan =
   /** `problem` is a pool configuration error that prevents validating the IP. */

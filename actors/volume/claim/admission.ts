@@ -7,7 +7,7 @@ import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
 import { defaultStorageClassOf, type StorageClass } from '../../../schemas/volume/storage-class.ts';
 import type { Admit, Allocate } from '../../kernel/registry/admission.ts';
-import { readPlainRecord } from '../../kernel/store/kept.ts';
+import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 
 /** Equivalent of Kubernetes' DefaultStorageClass admission plugin. */
 export const admitDefaultStorageClass: Admit = async (body, objects) => {

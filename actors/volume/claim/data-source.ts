@@ -11,7 +11,7 @@ import { isBeingDeleted } from '../finalizers.ts';
 import { managingNodeOf } from '../snapshot/object.ts';
 import { snapshotKey } from '../snapshot/table.ts';
 import type { StorageNode, StorageTable } from '../table.ts';
-import { claimKey } from '../uses.ts';
+import { claimKey } from '../pod-claims.ts';
 
 export interface DataSource {
   /** Absent for an empty volume. */

@@ -10,7 +10,7 @@ import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { catchUp } from '../catch-up.ts';
 import { readDriverSecrets } from '../driver-secrets.ts';
-import { callProvisioner } from '../makers.ts';
+import { callProvisioner } from '../provisioners.ts';
 import type { VolumeClaimAnswer } from '../persistent-volume/events.ts';
 import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent-volume/object.ts';
 import { storageTableOf } from '../table.ts';

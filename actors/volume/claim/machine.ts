@@ -1,5 +1,5 @@
 // State machine of a PersistentVolumeClaim. It binds a matching volume or provisions one, and a deleted claim stays
-// until no pod uses it. `next.ts` chooses the volume; a claim without a match stays pending indefinitely. Pure.
+// until no pod uses it. `next-event.ts` chooses the volume; a claim without a match stays pending indefinitely. Pure.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';

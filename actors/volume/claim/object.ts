@@ -8,9 +8,9 @@ import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { deletionAnnotations, provisionerSecret, csiSecretRefs } from '../driver-secrets.ts';
 import { PROVISIONED_BY } from '../persistent-volume/object.ts';
-import { SELECTED_NODE } from '../uses.ts';
+import { SELECTED_NODE } from '../pod-claims.ts';
 import type { ProvisionPlan } from './events.ts';
-import { type Labels, volumeNodeAffinity } from './reach.ts';
+import { type Labels, volumeNodeAffinity } from './node-affinity.ts';
 
 const BIND_COMPLETED = 'pv.kubernetes.io/bind-completed';
 const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';

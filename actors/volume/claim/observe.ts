@@ -17,10 +17,10 @@ import type { View } from '../../kernel/store/view.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
-import { claimKey, podClaimsOf } from '../uses.ts';
-import { VolumeOffers } from './choice.ts';
+import { claimKey, podClaimsOf } from '../pod-claims.ts';
+import { VolumeOffers } from './volume-matching.ts';
 import { dataSourceKey } from './data-source.ts';
-import { nextClaimEvent } from './next.ts';
+import { nextClaimEvent } from './next-event.ts';
 
 /** Offers each free volume to one claim of this host at a time. */
 export class VolumeMatcher {

@@ -10,10 +10,10 @@ import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { provisionerSecret, csiSecretRefs, readDriverSecrets } from '../driver-secrets.ts';
-import { callProvisioner, isServiceProvisioner, FINAL_ERRORS } from '../makers.ts';
+import { callProvisioner, isServiceProvisioner, FINAL_ERRORS } from '../provisioners.ts';
 import { type StorageNode, storageTableOf } from '../table.ts';
 import type { ProvisionPlan } from './events.ts';
-import { isInAllowedTopology } from './next.ts';
+import { isInAllowedTopology } from './next-event.ts';
 import { buildProvisionedVolume, volumeNameFor } from './object.ts';
 
 /** Retries without an outcome after which a warning Event is recorded. */

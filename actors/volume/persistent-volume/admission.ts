@@ -2,10 +2,10 @@
 // volume, so that no other claim can bind it. Kubernetes also rebinds such a volume to its claim.
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Allocate } from '../../kernel/registry/admission.ts';
-import { readPlainRecord } from '../../kernel/store/kept.ts';
+import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 import type { ClaimContext } from '../claim/machine.ts';
 import { volumeNameFor } from '../claim/object.ts';
-import { claimKey } from '../uses.ts';
+import { claimKey } from '../pod-claims.ts';
 import { volumeSpecOf } from './object.ts';
 
 export const preserveClaimRef: Allocate = async ({ before, after, bucket }) => {

@@ -8,10 +8,10 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { UnprovisionAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
-import { readPlainRecord } from '../../kernel/store/kept.ts';
+import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { deletionSecret, readDriverSecrets } from '../driver-secrets.ts';
-import { callProvisioner } from '../makers.ts';
+import { callProvisioner } from '../provisioners.ts';
 import { storageTableOf } from '../table.ts';
 import { isClaimBoundElsewhere, wasNeverUsed, PROVISIONED_BY, volumeSpecOf } from './object.ts';
 

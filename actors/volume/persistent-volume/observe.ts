@@ -6,8 +6,8 @@ import { podKind } from '../../../schemas/pod/kind.ts';
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import type { StorageTable } from '../table.ts';
-import { claimKey, podClaimsOf } from '../uses.ts';
-import { nextVolumeEvent } from './next.ts';
+import { claimKey, podClaimsOf } from '../pod-claims.ts';
+import { nextVolumeEvent } from './next-event.ts';
 
 function volumesOf(pod: KubeObject, table: StorageTable): string[] {
   return podClaimsOf(pod).flatMap(

@@ -7,7 +7,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { PerformEffect } from '../../kernel/registry/definition.ts';
-import { readPlainRecord } from '../../kernel/store/kept.ts';
+import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 import { catchUp } from '../catch-up.ts';
 import type { PendingReason } from '../claim/events.ts';
 import type { ContentClaimAnswer } from '../snapshot-content/events.ts';

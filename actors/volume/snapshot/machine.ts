@@ -1,5 +1,5 @@
 // State machine of a VolumeSnapshot. It creates a content or binds the one that it names, mirrors the content's status,
-// and deletes the content on deletion if the deletion policy is Delete. `next.ts` computes its events. Pure.
+// and deletes the content on deletion if the deletion policy is Delete. `next-event.ts` computes its events. Pure.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -9,7 +9,7 @@ import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import type { PendingReason } from '../claim/events.ts';
 import { isBeingDeleted, isProtectedBy, releaseProtection, withProtection, SNAPSHOT_PROTECTION } from '../finalizers.ts';
 import type { ObservedContent, SnapshotEvent, SnapshotOrder } from './events.ts';
-import { creatingSnapshotEvents, statusChangeEvents } from './news.ts';
+import { creatingSnapshotEvents, statusChangeEvents } from './progress-events.ts';
 import { contentNameFor } from './object.ts';
 
 export interface SnapshotContext {

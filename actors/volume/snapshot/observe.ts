@@ -6,7 +6,7 @@ import { snapshotClassKind } from '../../../schemas/volume/snapshot-class.ts';
 import { type SnapshotContent, snapshotContentKind } from '../../../schemas/volume/snapshot-content.ts';
 import { dataSourceKey } from '../claim/data-source.ts';
 import { reconcileBy, tableWatch } from '../reconcile.ts';
-import { nextContentEvent, nextSnapshotEvent } from './next.ts';
+import { nextContentEvent, nextSnapshotEvent } from './next-event.ts';
 import { snapshotKeyOf } from './table.ts';
 
 export const snapshotReconciliation = {

@@ -8,8 +8,8 @@ import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { View } from '../../kernel/store/view.ts';
 import type { Change } from '../../kernel/store/view-entry.ts';
 import type { PendingReason } from '../claim/events.ts';
-import { GroupIndex } from '../groups.ts';
-import { claimKey } from '../uses.ts';
+import { GroupIndex } from '../group-index.ts';
+import { claimKey } from '../pod-claims.ts';
 import type { ObservedContent } from './events.ts';
 import type { SnapshotContext } from './machine.ts';
 

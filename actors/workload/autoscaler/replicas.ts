@@ -2,7 +2,7 @@
 
 import type { AutoscalerSpec, MetricTarget, MetricValue } from '../../../schemas/autoscaler/spec.ts';
 import { findCondition } from '../../../schemas/conditions.ts';
-import { isSidecar } from '../../../schemas/pod/amounts.ts';
+import { isSidecar } from '../../../schemas/pod/resource-amounts.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { addQuantities, nanosOf } from '../../../schemas/quantity.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';

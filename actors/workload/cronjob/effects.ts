@@ -5,7 +5,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { CronJob } from '../../../schemas/workload/cron-job.ts';
-import { SCHEDULED } from '../../../schemas/workload/notes.ts';
+import { SCHEDULED } from '../../../schemas/workload/well-known-keys.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { tryCreate, UNKNOWN_OUTCOME } from '../create.ts';
 import type { CronContext } from './plan.ts';

@@ -1,7 +1,7 @@
 // Summarises the Jobs of a CronJob for its machine.
 import type { Job } from '../../../schemas/workload/job.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
-import { INSTANTIATE } from '../../../schemas/workload/notes.ts';
+import { INSTANTIATE } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';

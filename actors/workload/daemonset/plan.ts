@@ -4,7 +4,7 @@
 // A node gets a new pod only after its previous pod is gone, unless `maxSurge` allows both to run together. Outdated
 // pods that are unavailable serve no traffic, so they are replaced first and without limit.
 
-import { resolveIntOrPercent } from '../../../schemas/share.ts';
+import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
 import { generatedName } from '../../kernel/api/naming.ts';
 import type { NodeFit, ObservedPod, PodsObserved } from '../revisioned-set/events.ts';

@@ -1,5 +1,5 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
-import { ALLOWED, DESIRED, userAnnotationsOf, REVISION } from '../../../schemas/workload/notes.ts';
+import { ALLOWED, DESIRED, userAnnotationsOf, REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';

@@ -7,7 +7,7 @@
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { REVISION } from '../../../schemas/workload/notes.ts';
+import { REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import { type CreateBackoff, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import { type Condition, deploymentConditions, type ReplicaTotals } from './conditions.ts';

@@ -4,7 +4,7 @@
 // - maxUnavailable` available pods. It therefore never relies on a pending request: a ReplicaSet that was scaled down
 // keeps its pods until its record shows them terminating, and one that was scaled up gains none until its record shows
 // them.
-import { resolveIntOrPercent } from '../../../schemas/share.ts';
+import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
 
 /** The fields of a ReplicaSet that sizing needs. */

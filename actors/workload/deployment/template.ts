@@ -4,7 +4,7 @@ import { hashOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { ALLOWED, DESIRED, HASH_LABEL, userAnnotationsOf, REVISION } from '../../../schemas/workload/notes.ts';
+import { ALLOWED, DESIRED, HASH_LABEL, userAnnotationsOf, REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import { type PodTemplate, podTemplate } from '../../../schemas/workload/pod-template.ts';
 import { withoutZeroValues } from '../../../schemas/zero-values.ts';
 import { rolloutBounds } from './sizes.ts';

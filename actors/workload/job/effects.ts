@@ -5,7 +5,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
-import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/notes.ts';
+import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/well-known-keys.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { inBatches } from '../batches.ts';

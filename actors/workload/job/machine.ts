@@ -2,7 +2,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { type Job, labelsOfJob } from '../../../schemas/workload/job.ts';
-import { JOB_UID } from '../../../schemas/workload/notes.ts';
+import { JOB_UID } from '../../../schemas/workload/well-known-keys.ts';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { retryDelayMs } from '../back-off.ts';

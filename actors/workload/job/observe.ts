@@ -2,7 +2,7 @@
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
-import { JOB_TRACKING } from '../../../schemas/workload/notes.ts';
+import { JOB_TRACKING } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { stateOf } from '../../kernel/store/record.ts';

@@ -4,7 +4,7 @@ import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import type { Container } from '../../../schemas/pod/container.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
-import { JOB_INDEX, JOB_TRACKING } from '../../../schemas/workload/notes.ts';
+import { JOB_INDEX, JOB_TRACKING } from '../../../schemas/workload/well-known-keys.ts';
 
 /** Maximum length of a name before its generated suffix. The index is never truncated. */
 const MAX_PREFIX = 58;

@@ -6,7 +6,7 @@ import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machi
 import { retryDelayMs } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';
-import { isNewScaleRequest, applyScaleRequest } from './orders.ts';
+import { isNewScaleRequest, applyScaleRequest } from './scale-requests.ts';
 import { needsReplicaSetUpdate, NOT_COUNTED, planReplicaSet, type SetContext } from './plan.ts';
 
 function hasPendingWrites({ making, ending }: SetContext): boolean {

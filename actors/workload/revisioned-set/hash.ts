@@ -1,6 +1,6 @@
 // The hash that identifies a template on the pods created from it and in its ControllerRevision. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
-import { REVISION_LABEL } from '../../../schemas/workload/notes.ts';
+import { REVISION_LABEL } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate, Replicated } from '../../../schemas/workload/pod-template.ts';
 import { podTemplateHash } from '../deployment/template.ts';
 

@@ -7,7 +7,7 @@ import {
   controllerRevisionKind,
 } from '../../../schemas/workload/controller-revision.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
-import { userAnnotationsOf } from '../../../schemas/workload/notes.ts';
+import { userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import {

@@ -4,7 +4,7 @@ import { findCondition } from '../../../schemas/conditions.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { controllerRevisionKind } from '../../../schemas/workload/controller-revision.ts';
-import { REVISION_LABEL } from '../../../schemas/workload/notes.ts';
+import { REVISION_LABEL } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { Owns } from '../../kernel/dispatch/watch.ts';

@@ -9,7 +9,7 @@ import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { outdated, patchMetadata, type Write } from '../../kernel/dispatch/writes.ts';
 import type { View } from '../../kernel/store/view.ts';
-import { claimKey } from '../../volume/uses.ts';
+import { claimKey } from '../../volume/pod-claims.ts';
 import type { ObservedPod } from '../revisioned-set/events.ts';
 import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
 import type { ControllerContext } from '../revisioned-set/plan.ts';

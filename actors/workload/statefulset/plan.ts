@@ -7,7 +7,7 @@
 // waits forever for a pod with a broken template to become ready, until a user deletes it (kubernetes#67250). Here the
 // next pod to be replaced does not have to be ready.
 
-import { resolveIntOrPercent } from '../../../schemas/share.ts';
+import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from '../../../schemas/workload/stateful-set.ts';
 import { MAX_OUTSTANDING } from '../back-off.ts';

@@ -4,7 +4,7 @@
 import { pollUntilTrue } from '../../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { partitionCuts } from '../cuts.ts';
+import { partitionCuts } from '../partitions.ts';
 import { type Faults, setFaults } from '../faults.ts';
 import { killMachine, pauseMachine, resumeMachine, startMachine } from '../lab.ts';
 import { type LabPlan, labPaths } from '../plan.ts';

@@ -8,9 +8,9 @@ import { containerdPaths } from '../../../actors/node/drivers/runtime/containerd
 import { connectCri } from '../../../actors/node/drivers/runtime/cri.ts';
 import type { Runtime } from '../../../actors/node/ports/runtime.ts';
 import type { Container } from '../../../actors/node/ports/runtime-types.ts';
-import { statePaths } from '../../../daemon/place.ts';
+import { statePaths } from '../../../daemon/state-directory.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { packageFile } from '../../../messaging/system/own-files.ts';
+import { packageFile } from '../../../messaging/system/package-files.ts';
 import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { pathOf } from '../../engine/objects.ts';

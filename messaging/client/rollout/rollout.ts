@@ -1,8 +1,8 @@
 // The operations of `kubectl rollout` on a Deployment, StatefulSet or DaemonSet.
 import type { UntypedObject } from '../../../schemas/any.ts';
-import { RESTARTED } from '../../../schemas/workload/notes.ts';
+import { RESTARTED } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
-import { retryOnConflict } from '../again.ts';
+import { retryOnConflict } from '../retry-on-conflict.ts';
 import type { Client } from '../client.ts';
 import type { Patch } from '../kind-types.ts';
 import type { ObjectRef } from '../object-ref.ts';

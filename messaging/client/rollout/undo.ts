@@ -2,7 +2,7 @@
 // Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { HASH_LABEL, userAnnotationsOf } from '../../../schemas/workload/notes.ts';
+import { HASH_LABEL, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { WorkloadRevision } from './revisions.ts';
 

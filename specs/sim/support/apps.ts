@@ -1,6 +1,6 @@
 // Manifests for simulations.
 import type { KubeObject } from '../../../schemas/object.ts';
-import { PROVISIONER } from './stores.ts';
+import { PROVISIONER } from './storage-requests.ts';
 
 export const PROBED = { readinessProbe: { httpGet: { port: 80 }, periodSeconds: 2 } };
 export const MOUNTED = { volumeMounts: [{ name: 'data', mountPath: '/data' }] };

@@ -6,7 +6,7 @@ import type { WorldFault } from '../../../lab/engine/world.ts';
 import { injectClusterFault } from '../../../lab/sim/faults.ts';
 import { SimHost } from '../../../lab/sim/host.ts';
 import type { Member } from '../../../lab/sim/member.ts';
-import { sharedAbortController } from '../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import type { NetworkFaults } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import type { SwarmCluster } from './cluster.ts';

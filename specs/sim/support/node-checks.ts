@@ -5,7 +5,7 @@ import { podRequestsOf } from '../../../actors/pod/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { CheckedNode } from './nodes.ts';
-import { startOrderViolation, stopOrderViolation } from './order.ts';
+import { startOrderViolation, stopOrderViolation } from './container-order.ts';
 
 type Check = (holds: boolean, invariant: string, expected: unknown, actual: unknown) => void;
 

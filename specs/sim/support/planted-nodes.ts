@@ -3,11 +3,11 @@
 import { Peers } from '../../../actors/node/agent/network/peers.ts';
 import { ServiceDrainer } from '../../../actors/node/agent/network/proxy/drain.ts';
 import { ServiceProxy } from '../../../actors/node/agent/network/proxy/proxy.ts';
-import { PodWorkers } from '../../../actors/node/agent/pod/roster.ts';
+import { PodWorkers } from '../../../actors/node/agent/pod/pod-workers.ts';
 import { Membership } from '../../../actors/node/agent/registration/membership.ts';
 import { nodeEffects } from '../../../actors/node/effects.ts';
-import { deleteAllocation } from '../../../actors/service/claim-key.ts';
-import { LeakDetector } from '../../../actors/service/sweep.ts';
+import { deleteAllocation } from '../../../actors/service/allocation-records.ts';
+import { LeakDetector } from '../../../actors/service/leak-detector.ts';
 import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
 import { type PlantedBug, replaceMethod } from './planting.ts';
 import { NO_FAULTS, type Swarm } from './swarm.ts';

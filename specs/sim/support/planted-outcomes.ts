@@ -3,7 +3,7 @@
 import type { CheckName } from '../../../lab/history/checks/finding.ts';
 import { SimCluster } from '../../../lab/sim/cluster.ts';
 import type { ProcessOptions } from '../../../lab/sim/process.ts';
-import { ReorderBuffer } from '../../../messaging/client/in-order.ts';
+import { ReorderBuffer } from '../../../messaging/client/reorder-buffer.ts';
 import { HEADER, respondError } from '../../../messaging/envelope.ts';
 import type { Bus, Message } from '../../../messaging/ports.ts';
 import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';

@@ -2,16 +2,16 @@
 // agent, and must be detected within a stated number of seeds. None needs a hook in production code: it wraps a port,
 // or temporarily replaces one method of a class.
 
-import { CachedRecord } from '../../../actors/kernel/activation/held-record.ts';
+import { CachedRecord } from '../../../actors/kernel/activation/cached-record.ts';
 import { Activation } from '../../../actors/kernel/activation/activation.ts';
 import type { Decision } from '../../../actors/kernel/activation/decide.ts';
 import { Fences } from '../../../actors/kernel/activation/fences.ts';
 import { Host } from '../../../actors/kernel/host.ts';
-import { HostMembership } from '../../../actors/kernel/sharding/hosts.ts';
+import { HostMembership } from '../../../actors/kernel/sharding/host-membership.ts';
 import { Shards } from '../../../actors/kernel/sharding/shards.ts';
 import { Deadlines } from '../../../actors/kernel/timers/deadlines.ts';
 import { Timers } from '../../../actors/kernel/timers/timers.ts';
-import { PodWorkers } from '../../../actors/node/agent/pod/roster.ts';
+import { PodWorkers } from '../../../actors/node/agent/pod/pod-workers.ts';
 import { PodWorker } from '../../../actors/node/agent/pod/worker.ts';
 import { ClusterReferences } from '../../../actors/node/agent/references/cluster.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';

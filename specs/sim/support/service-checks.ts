@@ -8,7 +8,7 @@ import { compileServiceRoutes } from '../../../actors/node/agent/network/proxy/c
 import { RouteTable } from '../../../actors/node/agent/network/proxy/route-table.ts';
 import { ServiceTable } from '../../../actors/node/agent/network/services/table.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../actors/node/ports/proxy.ts';
-import { ALLOCATION_PLURALS, allocationSpecOf, allocationKey } from '../../../actors/service/claim-key.ts';
+import { ALLOCATION_PLURALS, allocationSpecOf, allocationKey } from '../../../actors/service/allocation-records.ts';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';

@@ -3,7 +3,7 @@
 import type { Random } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
-import { usedClaim } from './stores.ts';
+import { usedClaim } from './storage-requests.ts';
 
 /**
  * The shapes that seeds draw from. `prepared` has init containers, `accompanied` a sidecar, `configured` a ConfigMap

@@ -3,7 +3,7 @@
 // and run.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { VolumeContext } from '../../../actors/volume/persistent-volume/machine.ts';
-import { claimKey, podClaimsOf } from '../../../actors/volume/uses.ts';
+import { claimKey, podClaimsOf } from '../../../actors/volume/pod-claims.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';

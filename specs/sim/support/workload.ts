@@ -10,11 +10,11 @@ import type { Random } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { POOL, serviceRequest } from './exposures.ts';
+import { POOL, serviceRequest } from './service-requests.ts';
 import type { Invariants } from './invariants.ts';
 import { alarmId, counterId, NAMESPACE } from './kinds.ts';
 import { podOf, SERVICES, SETTINGS, serviceOf } from './shapes.ts';
-import { type ClientRequest, CLASSES, storageRequest } from './stores.ts';
+import { type ClientRequest, CLASSES, storageRequest } from './storage-requests.ts';
 import type { Swarm } from './swarm.ts';
 
 export interface ClientOptions {

@@ -2,7 +2,7 @@
 import { decodeJwt, generateKeyPair, SignJWT, UnsecuredJWT } from 'jose';
 import { TOKEN_PATH } from '../../../actors/access/service-account/automount.ts';
 import { ISSUER, verifyServiceAccountToken } from '../../../actors/access/service-account/tokens.ts';
-import { updatePlainRecord } from '../../../actors/kernel/store/kept.ts';
+import { updatePlainRecord } from '../../../actors/kernel/store/plain-records.ts';
 import { type Agent, type AgentOptions, startAgent } from '../../../actors/node/agent/agent.ts';
 import { Wire } from '../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';

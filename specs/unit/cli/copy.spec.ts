@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Headers as _Headers, pack as newPack } from 'tar-stream';
 import { packTree } from '../../../cli/copy/pack.ts';
-import { parseFileSpec } from '../../../cli/copy/places.ts';
+import { parseFileSpec } from '../../../cli/copy/file-spec.ts';
 import { unpackTree } from '../../../cli/copy/unpack.ts';
 
 let tempDirectory: string;

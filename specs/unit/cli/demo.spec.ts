@@ -1,6 +1,6 @@
 // The pure parts of the demo: the comparison of the machine before and after, and the formatting of messages.
-import { formatDemoFact } from '../../../cli/demo/act.ts';
-import { formatMessageLog, summarizeMessage } from '../../../cli/demo/conversation.ts';
+import { formatDemoFact } from '../../../cli/demo/steps.ts';
+import { formatMessageLog, summarizeMessage } from '../../../cli/demo/message-log.ts';
 import { diffMachineState, parseRuleset } from '../../../cli/demo/machine-state.ts';
 import { pageTitle } from '../../../cli/demo/page.ts';
 import { encode } from '../../../messaging/envelope.ts';

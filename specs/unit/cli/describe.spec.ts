@@ -1,7 +1,7 @@
 import { describeObject } from '../../../cli/describe/generic.ts';
 import { describeNamespace } from '../../../cli/describe/namespace.ts';
 import { describeNode } from '../../../cli/describe/node.ts';
-import { DescribeWriter } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describePod } from '../../../cli/describe/pod.ts';
 import { NOW_MS, podEvents, richNode, richPod } from './objects.ts';
 

@@ -2,7 +2,7 @@
 
 import { parse } from 'yaml';
 import { describeCronJob, describeJob } from '../../../cli/describe/job.ts';
-import { DescribeWriter } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import { cronJob, job } from '../../support/workloads.ts';

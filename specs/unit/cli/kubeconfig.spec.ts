@@ -9,7 +9,7 @@ import { parseApiListen } from '../../../cli/gateway/flag.ts';
 import { issueApiCertificates, apiAuthoritySecret } from '../../../daemon/gateway/certificates.ts';
 import { type Address, publishGatewayEndpoint, gatewayEndpoints, gatewayAddressesIn } from '../../../daemon/gateway/endpoints.ts';
 import { kubeconfigText } from '../../../daemon/gateway/kubeconfig.ts';
-import { type ClusterPlan, statePaths } from '../../../daemon/place.ts';
+import { type ClusterPlan, statePaths } from '../../../daemon/state-directory.ts';
 import { startCluster } from '../../../library/cluster.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { requestSigner } from '../../../daemon/join/signer.ts';
 import { readKeyDirectory, saveKeyContext, importClusterKeys } from '../../../daemon/keys.ts';
 import { hostPort } from '../../../daemon/nats-server/configuration.ts';
-import { statePaths } from '../../../daemon/place.ts';
+import { statePaths } from '../../../daemon/state-directory.ts';
 import { buildClusterPlan } from '../../../daemon/start.ts';
 import { Rig } from './rig.ts';
 

@@ -5,7 +5,7 @@ import { command as node } from '../../../cli/commands/node.ts';
 import { command as up } from '../../../cli/commands/up.ts';
 import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
 import { type SettingFlags, parseSettings } from '../../../cli/up/settings.ts';
-import type { ClusterPlan } from '../../../daemon/place.ts';
+import type { ClusterPlan } from '../../../daemon/state-directory.ts';
 
 function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): SettingFlags {
   const command = new Command('up').exitOverride();

@@ -1,6 +1,6 @@
 // `get` and `describe` for Services and their endpoints. The expected output is kubectl's for the same objects.
 
-import { DescribeWriter } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describeEndpoints, describeService, describeSlice } from '../../../cli/describe/service.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';

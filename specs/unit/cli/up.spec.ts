@@ -3,7 +3,7 @@
 import { stateDirectoryInCommand, leftoverChecks } from '../../../cli/doctor/leftovers.ts';
 import { machineChecks, nodeCheck } from '../../../cli/doctor/machine-checks.ts';
 import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
-import { commandName } from '../../../cli/up/say.ts';
+import { commandName } from '../../../cli/up/summary.ts';
 import type { MachineProbe } from '../../../daemon/checks/check.ts';
 import { roleOfCommandLine } from '../../../daemon/roles.ts';
 

@@ -1,6 +1,6 @@
 // `get` and `describe` for volumes, claims and classes. The expected output is kubectl's for the same objects.
 
-import { DescribeWriter } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describeClaim, describeClass, describePersistentVolume } from '../../../cli/describe/storage.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';

@@ -2,13 +2,13 @@
 // for the same commands.
 
 import { parse, parseAllDocuments } from 'yaml';
-import { DescribeWriter } from '../../../cli/describe/page.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describeDeployment, describeReplicaSet } from '../../../cli/describe/workload.ts';
 import { Client } from '../../../messaging/client/client.ts';
 import { rolloutProgress } from '../../../messaging/client/rollout/progress.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
-import { REVISION } from '../../../schemas/workload/notes.ts';
+import { REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import { FakeAgent } from '../../support/fake-agent.ts';
 import { daemonSet, deployment, replicaSet, statefulSet, template } from '../../support/workloads.ts';
 import { NOW_MS } from './objects.ts';

@@ -1,6 +1,6 @@
 import type { Client } from '../../../messaging/client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ScriptedRequest, podOf, ScriptedApi } from './scripted-door.ts';
+import { type ScriptedRequest, podOf, ScriptedApi } from './scripted-api.ts';
 
 const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers: [] } };
 const notFound = () => new TroupeError('NOT_FOUND', 'pods "web" not found');

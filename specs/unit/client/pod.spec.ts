@@ -1,5 +1,5 @@
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import { bookmark, podOf, ScriptedApi } from './scripted-door.ts';
+import { bookmark, podOf, ScriptedApi } from './scripted-api.ts';
 
 const isRunning = (pod: Pod) => pod.status?.phase === 'Running';
 const phase = (phase: string, more: object = {}) => ({ status: { phase, ...more } });

@@ -20,7 +20,7 @@ import type * as storage from 'kubernetes-types/storage/v1.js';
 import { type Cluster, type Kinds, type Manifest, startCluster } from 'troupe';
 import { Order } from '../../../examples/kinds/order.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
-import { bookmark, podOf, ScriptedApi } from './scripted-door.ts';
+import { bookmark, podOf, ScriptedApi } from './scripted-api.ts';
 
 let cluster: Cluster;
 beforeEach(async () => {

@@ -1,6 +1,6 @@
 // An actor that has forgotten a session asks for a new stamp. That is internal, and never reaches the caller as 410.
 import { staleStamp } from '../../../messaging/outcome.ts';
-import { ScriptedApi } from './scripted-door.ts';
+import { ScriptedApi } from './scripted-api.ts';
 
 test('a write fails with UNAVAILABLE if both of its copies have a stale stamp', async () => {
   const door = new ScriptedApi();

@@ -1,6 +1,6 @@
 // The client's exec, attach and port-forward streams, against a scripted NATS API.
 import { TroupeError } from '../../../schemas/errors.ts';
-import { podOf, ScriptedApi } from './scripted-door.ts';
+import { podOf, ScriptedApi } from './scripted-api.ts';
 
 const POD = podOf('web', 1, { spec: { containers: [{ name: 'a' }, { name: 'b' }] } });
 

@@ -1,5 +1,5 @@
 // Node loss: the node's conditions and taints, taint-based eviction of its pods, and recovery.
-import { HeartbeatWorld, conditionOf } from '../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
 
 const FIVE_MINUTES = 300;
 /** The heartbeat timeout plus the time allowed for detecting nodes that fail together. */

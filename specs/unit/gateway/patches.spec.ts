@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { applyPatch } from '../../../schemas/patch/patched.ts';
+import { applyPatch } from '../../../schemas/patch/apply-patch.ts';
 
 const MERGE = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';

@@ -2,7 +2,7 @@
 import type { StartHostOptions } from '../../../actors/host.ts';
 import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
 import { advanceMark, readMark } from '../../../actors/kernel/store/compaction-mark.ts';
-import { plainRecord, writePlainRecord } from '../../../actors/kernel/store/kept.ts';
+import { plainRecord, writePlainRecord } from '../../../actors/kernel/store/plain-records.ts';
 import { clusterId } from '../../../actors/kernel/store/retention.ts';
 import { retentionChecks } from '../../../cli/doctor/retention-checks.ts';
 import { parseHistoryRetention } from '../../../cli/up/retention-flags.ts';

@@ -1,6 +1,6 @@
 // The durability report built from the servers' replies. It assumes nothing that a server does not report, and lists
 // servers with different settings separately.
-import { durabilityFix } from '../../../daemon/checks/durability-cure.ts';
+import { durabilityFix } from '../../../daemon/checks/durability-fix.ts';
 import { durabilityOf } from '../../../messaging/nats/durability.ts';
 import { durabilityLine, serverLine } from '../../../messaging/nats/index.ts';
 import { parseServerInfo, type SystemUser } from '../../../messaging/nats/servers.ts';

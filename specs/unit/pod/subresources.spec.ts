@@ -1,5 +1,5 @@
 // Scheduling gates, other schedulers, and the subresources that change a pod's spec.
-import { HeartbeatWorld, conditionOf } from '../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
 import { RUNNING } from '../../support/fake-agent.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 

@@ -1,7 +1,7 @@
 // The defaults and validation of Services, Endpoints and EndpointSlices, with Kubernetes' messages.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import type { Kind } from '../../../schemas/kind.ts';
-import { prepareServiceUpdate } from '../../../schemas/service/carry.ts';
+import { prepareServiceUpdate } from '../../../schemas/service/prepare-update.ts';
 import { endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import { endpointsKind } from '../../../schemas/service/endpoints.ts';
 import { type Service, serviceKind } from '../../../schemas/service/kind.ts';

@@ -1,5 +1,5 @@
 // LoadBalancer Services: each gets its own address from the pool, and a node that announces it.
-import { allocationKey, tryAllocate } from '../../../actors/service/claim-key.ts';
+import { allocationKey, tryAllocate } from '../../../actors/service/allocation-records.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';

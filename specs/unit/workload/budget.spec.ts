@@ -1,6 +1,6 @@
 // Disruption budgets with maxUnavailable or percentages, which take their total from the Deployment's replicas.
 import { hasCode } from '../../../schemas/errors.ts';
-import { HeartbeatWorld } from '../../support/beating-world.ts';
+import { HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { deployment, activePodsOf, replicaSet, template } from '../../support/workloads.ts';
 
 test.each([

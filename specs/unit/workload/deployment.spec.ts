@@ -1,5 +1,5 @@
 // Deployments end to end: one ReplicaSet per template, rolling updates and rollbacks.
-import { HeartbeatWorld, conditionOf } from '../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
 import { RolloutChecks } from '../../support/rollout-checks.ts';
 import { deployment, activePodsOf, template } from '../../support/workloads.ts';
 

@@ -1,5 +1,5 @@
 // Jobs end to end: creating and deleting pods, and counting successes and failures.
-import { HeartbeatWorld, conditionOf } from '../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
 import { job, template } from '../../support/workloads.ts';
 
 const TRACKING = 'batch.kubernetes.io/job-tracking';

@@ -1,7 +1,7 @@
 // Zero values equal absence, and objects that were stored with them, or before a rule existed, keep working.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { HeartbeatWorld } from '../../support/beating-world.ts';
+import { HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 import { daemonSet, deployment, activePodsOf, statefulSet, template } from '../../support/workloads.ts';
 

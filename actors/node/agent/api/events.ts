@@ -17,7 +17,7 @@ import {
 import { RemoveSnapshot, TakeSnapshot } from '../../../../schemas/protocols/snapshot.ts';
 import { Expand, Measure, Provision, Unprovision } from '../../../../schemas/protocols/volume.ts';
 import { type Automount, addAutomount } from '../../../access/service-account/automount.ts';
-import { isUid } from '../pod/kept.ts';
+import { isUid } from '../pod/checkpoint.ts';
 
 function read<A>(codec: t.Type<A, unknown, unknown>, value: unknown): A {
   const result = codec.decode(value);

@@ -2,7 +2,7 @@
 // node's own prefix, which authenticates the sender. Callers retry failed requests.
 
 import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
-import { hedgedRequest } from '../../../../messaging/client/question.ts';
+import { hedgedRequest } from '../../../../messaging/client/hedged-request.ts';
 import { decodeReply, encode, HEADER } from '../../../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../../../messaging/identity.ts';
 import type { World } from '../../../../messaging/ports.ts';

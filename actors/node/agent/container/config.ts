@@ -4,7 +4,7 @@ import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { oomScoreAdjustOf } from '../../../../schemas/pod/qos.ts';
 import type { ContainerConfig } from '../../ports/runtime.ts';
-import { containerCgroupLimits } from '../pod/bounds.ts';
+import { containerCgroupLimits } from '../pod/cgroup-limits.ts';
 import { namespacesOf, podLabels } from '../pod/sandbox.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { volumeDevices } from '../volumes/mounts.ts';

@@ -18,7 +18,7 @@ import { ensureImage, inspectImage } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';
 import type { DownwardContext } from '../pod/downward.ts';
 import type { ProbedRun } from '../probes/probes.ts';
-import type { CachedReferences } from '../references/remembered.ts';
+import type { CachedReferences } from '../references/cache.ts';
 import type { NodeScope } from '../scope.ts';
 import { readTerminationMessage } from '../volumes/termination.ts';
 import { containerConfig } from './config.ts';

@@ -2,7 +2,7 @@
 // to handle the failure.
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { LifecycleAction } from '../../../../schemas/pod/probe.ts';
-import { buildHttpRequest, runCommand } from '../probes/ask.ts';
+import { buildHttpRequest, runCommand } from '../probes/run-probe.ts';
 import type { ContainerScope } from './effects.ts';
 
 export type HookName = 'postStart' | 'preStop';

@@ -6,7 +6,7 @@ import type { DiskSpace, DiskUsage } from '../../ports/machine.ts';
 import type { Image } from '../../ports/runtime.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
 import { bytesAbove, byLastUse, type ImageThresholds, usedPercent } from './thresholds.ts';
-import type { ImageUsageTracker } from './uses.ts';
+import type { ImageUsageTracker } from './usage-tracker.ts';
 
 export interface CollectorOptions {
   readonly node: Omit<NodeScope, 'images'>;

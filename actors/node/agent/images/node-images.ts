@@ -5,7 +5,7 @@ import { ImageCollector } from './collector.ts';
 import { ImagePuller, type ImagePullResult, type ImagePullRequest } from './puller.ts';
 import { ImageReporter, type ReportedImages } from './report.ts';
 import { IMAGE_THRESHOLDS, type ImageThresholds } from './thresholds.ts';
-import { ImageUsageTracker } from './uses.ts';
+import { ImageUsageTracker } from './usage-tracker.ts';
 
 export class NodeImages implements ImageManager {
   private readonly puller: ImagePuller;

@@ -2,7 +2,7 @@
 
 import type { DiskSpace } from '../../ports/machine.ts';
 import type { Image } from '../../ports/runtime.ts';
-import type { ImageUse } from './uses.ts';
+import type { ImageUse } from './usage-tracker.ts';
 
 /** Percent of the disk in use. */
 export interface ImageThresholds {

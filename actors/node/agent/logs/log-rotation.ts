@@ -5,7 +5,7 @@
 import { runtimeErrorKind } from '../../ports/runtime.ts';
 import { logPathOf } from '../container/config.ts';
 import type { ContainerUnit } from '../container/unit.ts';
-import type { PodWorkers } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';

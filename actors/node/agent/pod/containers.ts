@@ -1,6 +1,6 @@
 // Lists a pod's containers and classifies them as init, sidecar, regular or ephemeral. Pure.
 
-import { isSidecar } from '../../../../schemas/pod/amounts.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container, EphemeralContainer } from '../../../../schemas/pod/container.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';

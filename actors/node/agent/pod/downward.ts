@@ -3,7 +3,7 @@
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { formatBytes, nanosOf } from '../../../../schemas/quantity.ts';
-import type { NodeCapacity } from '../resources/promises.ts';
+import type { NodeCapacity } from '../resources/reservations.ts';
 
 /** Downward API values that come from the node rather than the pod object. */
 export interface DownwardContext {

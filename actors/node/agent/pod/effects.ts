@@ -9,7 +9,7 @@ import type { ActionOf } from '../../../kernel/registry/machine-types.ts';
 import { runtimeErrorKind, type SandboxConfig } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import { timeLeftMs } from '../time-left.ts';
-import { podCgroupLimits } from './bounds.ts';
+import { podCgroupLimits } from './cgroup-limits.ts';
 import { removeDeadContainers, saveRemovedRuns } from './dead-containers.ts';
 import { podDnsOf } from './dns.ts';
 import type { PodEvent, SandboxInfo } from './events.ts';

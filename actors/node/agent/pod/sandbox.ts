@@ -1,6 +1,6 @@
 // Builds the runtime configuration of a pod's sandbox: names, labels, network, namespaces and cgroup. Pure.
 
-import { isSidecar } from '../../../../schemas/pod/amounts.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { NamespaceModes, PortMapping, SandboxConfig, SeccompProfile } from '../../ports/runtime.ts';

@@ -1,7 +1,7 @@
 // Computes a v1 PodStatus from the states of the pod and container machines, as kubelet does. Pure: transition times
 // come from the previous status or from `now`.
 
-import { isSidecar } from '../../../../schemas/pod/amounts.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';

@@ -1,7 +1,7 @@
 // The containers of one pod in memory. Creates a unit for each container that is started or adopted, forwards events to
 // it, and preserves restart counts when the sandbox is replaced.
 
-import { isSidecar } from '../../../../schemas/pod/amounts.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { State } from '../../../kernel/activation/step.ts';
 import { inspectContainer } from '../container/effects.ts';
@@ -9,8 +9,8 @@ import { type ContainerContext, type ProbeResults, type Observation, secondsLeft
 import { ContainerUnit, containerSettingsOf, type UnitScope } from '../container/unit.ts';
 import type { NodeScope } from '../scope.ts';
 import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts';
-import type { RuntimeContainerState } from './found.ts';
-import type { PodCheckpoint } from './kept.ts';
+import type { RuntimeContainerState } from './runtime-state.ts';
+import type { PodCheckpoint } from './checkpoint.ts';
 
 /** The pod, as its containers see it. */
 export interface ContainerOwner {

@@ -1,7 +1,7 @@
 // The worker of one pod on this node: runs the pod machine and its container machines, routes events between them, and
 // reports changes. The machines make all decisions.
 
-import { sharedAbortController } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodStatus } from '../../../../schemas/pod/pod-status.ts';
@@ -10,7 +10,7 @@ import type { State } from '../../../kernel/activation/step.ts';
 import type { SandboxConfig } from '../../ports/runtime.ts';
 import type { ProbeResults } from '../container/run.ts';
 import type { ContainerUnit, UnitScope } from '../container/unit.ts';
-import { CachedReferences } from '../references/remembered.ts';
+import { CachedReferences } from '../references/cache.ts';
 import { type NodeScope, podStepper } from '../scope.ts';
 import { runningContainerId } from '../streams/targets.ts';
 import type { PodVolumes } from '../volumes/pod-volumes.ts';
@@ -19,8 +19,8 @@ import { containerOf, ephemeralOf, fieldPathOf, podSettings } from './containers
 import { downwardContextOf } from './downward.ts';
 import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
-import type { RuntimePodState } from './found.ts';
-import { PodCheckpointFile, type PodCheckpoint } from './kept.ts';
+import type { RuntimePodState } from './runtime-state.ts';
+import { PodCheckpointFile, type PodCheckpoint } from './checkpoint.ts';
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import { podStatusOf } from './status.ts';
 import { PodUnits, type ContainerOwner } from './units.ts';

@@ -4,7 +4,7 @@ import { arch, availableParallelism, hostname, networkInterfaces, release, total
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../../drivers/runtime/programs.ts';
 import type { NodeInfo } from '../registration/registration.ts';
-import type { NodeCapacity } from '../resources/promises.ts';
+import type { NodeCapacity } from '../resources/reservations.ts';
 import type { MachineUse } from '../resources/usage.ts';
 
 /** The Kubernetes default for pods per node. */

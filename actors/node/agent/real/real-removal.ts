@@ -15,9 +15,9 @@ import { provisionedVolumes, openStorage } from '../../drivers/storage/real.ts';
 import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import type { Container } from '../../ports/runtime-types.ts';
-import { type PodCheckpoint, readCheckpoints } from '../pod/kept.ts';
+import { type PodCheckpoint, readCheckpoints } from '../pod/checkpoint.ts';
 import { LABEL } from '../scope.ts';
-import { tearDownVolumes } from '../storage/take-off.ts';
+import { tearDownVolumes } from '../storage/teardown.ts';
 
 /** Maximum grace period of a container when its node is removed. */
 const MAX_GRACE_SECONDS = 5;

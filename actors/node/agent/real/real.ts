@@ -3,7 +3,7 @@
 // adopt, unless `drain` is set. real-removal.ts removes a node from the machine.
 
 import { realpathSync } from 'node:fs';
-import { sharedAbortController } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Clock, World } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
@@ -17,7 +17,7 @@ import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
 import { cniConfDir } from '../../drivers/network/cni.ts';
-import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../../drivers/network/left-addresses.ts';
+import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../../drivers/network/released-addresses.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { type ProxyChoice, selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { realArrivals } from '../../drivers/network/real-arrivals.ts';
@@ -25,7 +25,7 @@ import { RealHeldAddresses } from '../../drivers/network/real-held-addresses.ts'
 import { RealPodNetwork } from '../../drivers/network/real-network.ts';
 import { routeMetric } from '../../drivers/network/real-routes.ts';
 import { NO_ROUTES } from '../../drivers/network/routes.ts';
-import { acquirePodCidrLock } from '../../drivers/network/turn.ts';
+import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
 import { vxlanDevice } from '../../drivers/network/vxlan.ts';
 import { realLevels } from '../../drivers/pressure/real.ts';
 import { realProber } from '../../drivers/probes/real.ts';
@@ -45,7 +45,7 @@ import type { Threshold } from '../eviction/thresholds.ts';
 import type { ImageThresholds } from '../images/thresholds.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { MachineIdentity } from '../registration/membership.ts';
-import type { NodeCapacity } from '../resources/promises.ts';
+import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
 import { ipv4Routes, type MachineInfo, readMachineInfo, machineUse, routedCidrs } from './real-machine.ts';

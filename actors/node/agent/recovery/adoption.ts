@@ -6,9 +6,9 @@ import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runt
 import { observeStatus } from '../container/effects.ts';
 import type { Observation } from '../container/run.ts';
 import { inspectSandbox } from '../pod/effects.ts';
-import type { RuntimeContainerState, RuntimePodState } from '../pod/found.ts';
-import { isUid, readCheckpoints } from '../pod/kept.ts';
-import type { PodWorkers } from '../pod/roster.ts';
+import type { RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
+import { isUid, readCheckpoints } from '../pod/checkpoint.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
 

@@ -2,7 +2,7 @@
 // own. A container must stay unknown for a full relist interval, because a new one is also unknown until the create
 // call returns its ID. orphans.ts removes whole pods.
 
-import type { PodWorkers } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NodeScope } from '../scope.ts';
 import type { RuntimeInventory } from './adoption.ts';
 

@@ -1,13 +1,13 @@
 // Fetches the cluster settings that an agent needs before it starts. Retries until a host replies.
 
 import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
-import { hedgedRequest } from '../../../../messaging/client/question.ts';
+import { hedgedRequest } from '../../../../messaging/client/hedged-request.ts';
 import { decodeReply } from '../../../../messaging/envelope.ts';
 import type { World } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
-import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
+import type { ClusterShape } from '../../../kernel/api/node-request-handler.ts';
 
 const FIRST_WAIT_MS = 50;
 const MAX_WAIT_MS = 1_000;

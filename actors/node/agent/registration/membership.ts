@@ -10,10 +10,10 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
 import type { NodeClaimAnswer } from '../../../../schemas/protocols/node-holder.ts';
 import type { Wire } from '../api/wire.ts';
-import type { PodWorkers } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NodeScope } from '../scope.ts';
 import type { Registration } from './registration.ts';
-import { type NodeCheckpoint, readNodeCheckpoint, writeNodeCheckpoint } from './remembered-node.ts';
+import { type NodeCheckpoint, readNodeCheckpoint, writeNodeCheckpoint } from './node-checkpoint.ts';
 
 /** Identifies the machine. Default: the ID in its stored files, and a boot ID that never changes. */
 export interface MachineIdentity {

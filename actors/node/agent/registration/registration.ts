@@ -16,7 +16,7 @@ import type { Wire } from '../api/wire.ts';
 import type { Pressure } from '../eviction/thresholds.ts';
 import type { ReportedImages } from '../images/report.ts';
 import type { AgentLimits } from '../limits.ts';
-import type { NodeCapacity } from '../resources/promises.ts';
+import type { NodeCapacity } from '../resources/reservations.ts';
 
 export interface NodeAddress {
   readonly type: 'InternalIP' | 'ExternalIP' | 'Hostname';

@@ -1,7 +1,7 @@
 // Computes a node's allocatable resources: capacity minus reserved resources and hard eviction thresholds. Without the
 // thresholds, pods could be evicted before they used what they requested. Pure.
 import { evictionReserve, type Threshold } from '../eviction/thresholds.ts';
-import type { NodeCapacity } from './promises.ts';
+import type { NodeCapacity } from './reservations.ts';
 import type { ReservedResources } from './reserved.ts';
 
 export function allocatableOf(

@@ -2,8 +2,8 @@
 // and --kube-reserved. All pods together are limited to the rest, as in kubelet's `kubepods` cgroup.
 import { bytesOf, cpuMillis, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
 import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
-import { cpuSharesOf } from '../pod/bounds.ts';
-import type { NodeCapacity } from './promises.ts';
+import { cpuSharesOf } from '../pod/cgroup-limits.ts';
+import type { NodeCapacity } from './reservations.ts';
 
 /** An absent field reserves nothing. */
 export interface ReservedResources {

@@ -2,9 +2,9 @@
 // samples. Results are cached briefly, and concurrent requests share one measurement.
 import type { NodeUse } from '../../../../schemas/usage.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
-import type { PodWorkers } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import { LABEL, type NodeScope } from '../scope.ts';
-import { containerDiskUsage } from './storage.ts';
+import { containerDiskUsage } from './ephemeral-storage.ts';
 
 /** Usage counters of the whole machine. */
 export interface MachineUse {

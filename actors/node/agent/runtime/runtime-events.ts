@@ -3,7 +3,7 @@
 // the agent has resubscribed and still list the container as running for a moment.
 import type { Timer } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
-import type { PodWorkers } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import { type RuntimeInventory, listRuntimeInventory } from '../recovery/adoption.ts';
 import type { NodeScope } from '../scope.ts';
 

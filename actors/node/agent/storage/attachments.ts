@@ -14,8 +14,8 @@ import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import type { Wire } from '../api/wire.ts';
 import type { NodeScope } from '../scope.ts';
-import { type VolumeUseRecord, type VolumeCheckpoint, readVolumeCheckpoints, writeVolumeCheckpoint } from './kept.ts';
-import { VolumeOperations } from './steps.ts';
+import { type VolumeUseRecord, type VolumeCheckpoint, readVolumeCheckpoints, writeVolumeCheckpoint } from './checkpoint.ts';
+import { VolumeOperations } from './operations.ts';
 
 export interface Attachment {
   readonly pod: { readonly uid: string; readonly namespace: string; readonly name: string };

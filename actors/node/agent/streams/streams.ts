@@ -8,11 +8,11 @@ import type { AttachRequest, ExecRequest } from '../../../../schemas/protocols/n
 import type { Process } from '../../ports/runtime.ts';
 import { readAttach, readExec, readPortForward } from '../api/events.ts';
 import type { LogStreams } from '../logs/logs.ts';
-import type { PodWorkers } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
 import { pumpConnection } from './connection.ts';
-import type { StreamAcceptor } from './desk.ts';
+import type { StreamAcceptor } from './acceptor.ts';
 import { pumpProcess } from './process.ts';
 import { containerEndReason, sandboxEndReason, findPod, requireContainerId, sandboxId } from './targets.ts';
 

@@ -1,7 +1,7 @@
 // Finds the target of a stream (pod, running container or sandbox) with kubelet's error messages, and detects when the
 // target is gone.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { PodWorkers } from '../pod/roster.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { PodWorker } from '../pod/worker.ts';
 
 export interface PodTarget {

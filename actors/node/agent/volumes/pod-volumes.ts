@@ -14,7 +14,7 @@ import { downwardContextOf } from '../pod/downward.ts';
 import type { NodeScope } from '../scope.ts';
 import { AttachRefused } from '../storage/attachments.ts';
 import { boundVolume, checkVolumeMode, claimPath, machineVolumeOf, inlineVolumeOf, volumeUseOf } from '../storage/claims.ts';
-import { VolumeSourceWatcher } from './followed.ts';
+import { VolumeSourceWatcher } from './source-watcher.ts';
 import { hostsText } from './hosts.ts';
 import { memorySizeBytes } from './memory-size.ts';
 import { nestedMountPoints, volumeMounts } from './mounts.ts';

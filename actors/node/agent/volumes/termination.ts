@@ -6,7 +6,7 @@ import type { ContainerStatus, Mount } from '../../ports/runtime.ts';
 import type { Volumes } from '../../ports/volumes.ts';
 import { logPathOf } from '../container/config.ts';
 import { LogFormatter } from '../logs/log-lines.ts';
-import { isUid } from '../pod/kept.ts';
+import { isUid } from '../pod/checkpoint.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { podFolder } from './sources.ts';

@@ -3,7 +3,7 @@
 
 import { decode, encode, type Packet, type Answer as PacketRecord } from 'dns-packet';
 import type { Way } from '../../ports/dns-sockets.ts';
-import { FLAG, truncateMessage, HEADER_BYTES, OPT, questionEnd, dataViewOf, withQuestion } from './bytes.ts';
+import { FLAG, truncateMessage, HEADER_BYTES, OPT, questionEnd, dataViewOf, withQuestion } from './wire-format.ts';
 import { type Answer, type Question, RCODE, type Record, TTL_SECONDS } from './records.ts';
 
 /** Maximum message sizes: over UDP without EDNS, over UDP with EDNS, and over TCP with its two-byte length prefix. */

@@ -1,7 +1,7 @@
 // In-memory Files adapter for the simulation and embedded clusters. Validates paths like the real adapter.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Files } from '../../ports/machine.ts';
-import { ChangeSignal } from './bell.ts';
+import { ChangeSignal } from './change-signal.ts';
 import { checkPath } from './paths.ts';
 
 const ROOT = '/memory';

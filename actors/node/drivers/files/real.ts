@@ -6,7 +6,7 @@ import { chmod, lstat, mkdir, open, readdir, realpath, rename, rm } from 'node:f
 import { basename, dirname, join } from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Files } from '../../ports/machine.ts';
-import { ChangeSignal } from './bell.ts';
+import { ChangeSignal } from './change-signal.ts';
 import { checkPath } from './paths.ts';
 
 const FILE_MODE = 0o600;

@@ -3,9 +3,9 @@
 import type { PacketRules } from '../../ports/proxy.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
-import { checkIpvsPrerequisites, ipvsProblemError } from './ipvs/lack.ts';
+import { checkIpvsPrerequisites, ipvsProblemError } from './ipvs/prerequisites.ts';
 import { IpvsPacketRules } from './ipvs/real-rules.ts';
-import type { Scheduler } from './ipvs/virtual.ts';
+import type { Scheduler } from './ipvs/virtual-services.ts';
 import { RealPacketRules } from './nftables/real-rules.ts';
 import type { Run } from './real-routes.ts';
 

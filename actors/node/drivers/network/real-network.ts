@@ -6,7 +6,7 @@ import { runProgram } from '../runtime/programs.ts';
 import { ensureBridge } from './bridge.ts';
 import { removeCni, writeCni } from './cni.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
-import { releasedAddressTable } from './left-addresses.ts';
+import { releasedAddressTable } from './released-addresses.ts';
 import { Masquerade } from './masquerade.ts';
 import { removePacketRules } from './nftables/real-rules.ts';
 import { removeTable } from './nftables/remove-table.ts';

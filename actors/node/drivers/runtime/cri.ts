@@ -4,7 +4,7 @@
 import { promisify } from 'node:util';
 import { type Client, credentials, loadPackageDefinition, type Metadata } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@grpc/proto-loader';
-import { sharedAbortController } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { packageFile } from '../../../../messaging/system/index.ts';
 import type { Untyped } from '../../../../schemas/any.ts';

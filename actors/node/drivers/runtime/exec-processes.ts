@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { sharedAbortController } from '../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { statOf } from '../../../../messaging/system/process-state.ts';
 import type { Process } from '../../ports/runtime.ts';

@@ -5,7 +5,7 @@ import { rename, rm, stat, writeFile } from 'node:fs/promises';
 import { isMountedFrom } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { checkFileSystem, formatFileSystem, growFileSystem, runOrThrow } from './real-file-systems.ts';
-import { reserveDiskSpace, allocateDiskSpace } from './real-room.ts';
+import { reserveDiskSpace, allocateDiskSpace } from './disk-space.ts';
 
 /** Creates an image atomically, unless it exists. Without `fsType`, it has no file system. */
 export async function createDiskImage(path: string, sizeBytes: number, fsType: string | undefined): Promise<void> {

@@ -28,7 +28,7 @@ import { applyFsGroup } from './real-group.ts';
 import { releaseImage, growImage, createDiskImage } from './real-images.ts';
 import { nfsKind, pathKind, type VolumeKind } from './real-kinds.ts';
 import { projectQuotaMount, limitDirectory } from './real-quota.ts';
-import { reallocateDiskSpace } from './real-room.ts';
+import { reallocateDiskSpace } from './disk-space.ts';
 
 const STAGED = 'staged';
 const PRIVATE_MODE = 0o700;

@@ -3,9 +3,9 @@ import type { View } from '../../../kernel/store/view.ts';
 import type { PodContext } from '../../context.ts';
 import { nodeTableOf } from '../../node-table.ts';
 import { planPreemption } from '../../preemption.ts';
-import { rankNodes } from '../choose.ts';
+import { rankNodes } from '../ranking.ts';
 import { unschedulableMessage, podPriorityOf } from '../refusals.ts';
-import { podInfoOf } from '../wanted.ts';
+import { podInfoOf } from '../pod-info.ts';
 
 export function recheck(
   { object, unplaced }: PodContext,

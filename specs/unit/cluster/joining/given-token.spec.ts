@@ -1,7 +1,7 @@
 // The sources from which a join token can be read.
 
 import type { Io } from '../../../../cli/io.ts';
-import { readJoinToken } from '../../../../cli/join/given-token.ts';
+import { readJoinToken } from '../../../../cli/join/token-source.ts';
 import { encodeJoinToken } from '../../../../daemon/join/token-text.ts';
 
 const token = { cluster: 'dev', servers: ['nats://a:1'], id: 'x', creds: 'c' };

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { JoinReply } from '../../../../actors/cluster/joining/desk.ts';
+import type { JoinReply } from '../../../../actors/cluster/joining/join-handler.ts';
 import { loadContext } from '../../../../daemon/context.ts';
 import { keepCredentialRenewed } from '../../../../daemon/join/renewal.ts';
 import { parseJoinToken, encodeJoinToken } from '../../../../daemon/join/token-text.ts';

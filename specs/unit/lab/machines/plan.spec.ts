@@ -1,5 +1,5 @@
 import { formatFaults, labTable } from '../../../../cli/lab/print.ts';
-import { partitionCuts, cutTable, cutsAfterHealing, mergeCuts } from '../../../../lab/machines/cuts.ts';
+import { partitionCuts, cutTable, cutsAfterHealing, mergeCuts } from '../../../../lab/machines/partitions.ts';
 import {
   uplinkAddress,
   uplinkName,

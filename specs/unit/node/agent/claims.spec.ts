@@ -4,7 +4,7 @@ import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts
 import type { MachineVolume, Storage } from '../../../../actors/node/ports/storage.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod } from '../../../support/fake-host.ts';
-import { mounted, volumeFixture } from '../../../support/volume-scene.ts';
+import { mounted, volumeFixture } from '../../../support/volume-fixture.ts';
 
 type Fixture = Awaited<ReturnType<typeof volumeFixture>>;
 

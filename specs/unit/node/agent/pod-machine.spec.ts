@@ -2,7 +2,7 @@
 import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import type { PodContext } from '../../../../actors/node/agent/pod/events.ts';
 import { podMachine } from '../../../../actors/node/agent/pod/machine.ts';
-import { containersToStopNow } from '../../../../actors/node/agent/pod/turns.ts';
+import { containersToStopNow } from '../../../../actors/node/agent/pod/stop-order.ts';
 
 const stepper = new Stepper<PodContext>(podMachine);
 const settings = {

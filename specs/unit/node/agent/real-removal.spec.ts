@@ -1,4 +1,4 @@
-import type { PodCheckpoint } from '../../../../actors/node/agent/pod/kept.ts';
+import type { PodCheckpoint } from '../../../../actors/node/agent/pod/checkpoint.ts';
 import { gracePeriodLookup } from '../../../../actors/node/agent/real/real-removal.ts';
 
 test("caps pods' grace periods at five seconds when their node is removed", () => {

@@ -1,7 +1,7 @@
 import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { ClusterReferences } from '../../../../actors/node/agent/references/cluster.ts';
-import { CachedReferences } from '../../../../actors/node/agent/references/remembered.ts';
+import { CachedReferences } from '../../../../actors/node/agent/references/cache.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { memoryNetwork } from '../../../../messaging/memory/network.ts';

@@ -4,7 +4,7 @@ import { PodVolumes } from '../../../../actors/node/agent/volumes/pod-volumes.ts
 import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { aPod } from '../../../support/fake-host.ts';
-import { base64, checkpointContents, mounted, volumeFixture } from '../../../support/volume-scene.ts';
+import { base64, checkpointContents, mounted, volumeFixture } from '../../../support/volume-fixture.ts';
 
 test("a pod waits with FailedMount Events until its ConfigMap and key exist", async () => {
   const { run, read, host, clock, stateOf, noted, agent, runtime } = await volumeFixture();

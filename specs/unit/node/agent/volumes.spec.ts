@@ -1,6 +1,6 @@
 import { encode } from '../../../../messaging/envelope.ts';
 import { aPod } from '../../../support/fake-host.ts';
-import { mounted, volumeFixture } from '../../../support/volume-scene.ts';
+import { mounted, volumeFixture } from '../../../support/volume-fixture.ts';
 
 test("containers share an emptyDir, which is deleted with the pod", async () => {
   const { run, read, write, volumes, host, clock, agent } = await volumeFixture();

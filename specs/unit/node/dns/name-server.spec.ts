@@ -3,7 +3,7 @@ import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-soc
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { resolveService } from '../../../support/dns.ts';
 import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
-import { sliceOf } from '../../../support/service-scene.ts';
+import { sliceOf } from '../../../support/fake-service-view.ts';
 
 const AT = { address: '10.244.1.1', port: 53 };
 const service = (name: string, spec: object) =>

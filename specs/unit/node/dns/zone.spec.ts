@@ -3,7 +3,7 @@
 
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import type { Record } from '../../../../actors/node/drivers/dns/records.ts';
-import { FakeServiceView, sliceOf } from '../../../support/service-scene.ts';
+import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 
 const http = { name: 'http', port: 80, protocol: 'TCP' };
 let services: FakeServiceView;

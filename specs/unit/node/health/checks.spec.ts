@@ -5,7 +5,7 @@ import { HealthChecks } from '../../../../actors/node/agent/network/health/check
 import { MemoryHealthServers } from '../../../../actors/node/drivers/health/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
-import { FakeServiceView, sliceOf } from '../../../support/service-scene.ts';
+import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 
 const PORT = 30_900;
 const loadBalancer = (healthCheckNodePort = PORT) => ({

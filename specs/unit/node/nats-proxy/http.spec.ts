@@ -1,6 +1,6 @@
 // Converts NATS messages to HTTP requests and responses to replies, and selects the pods that serve a Service.
 import { podResponseHeaders, toPodRequest } from '../../../../actors/node/agent/network/nats-proxy/http.ts';
-import { subjectBackendsOn } from '../../../../actors/node/agent/network/nats-proxy/served.ts';
+import { subjectBackendsOn } from '../../../../actors/node/agent/network/nats-proxy/backends.ts';
 import { orThrow } from '../../../../schemas/or-throw.ts';
 import { validate } from '../../../../schemas/validate.ts';
 

@@ -11,7 +11,7 @@ import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { aPod, agentFixture } from '../../../support/fake-host.ts';
-import { FakeServiceView, sliceOf } from '../../../support/service-scene.ts';
+import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 
 const { drainMs, drainSilentMs } = AGENT_LIMITS;
 const PORTS = [{ name: '', port: 8080, protocol: 'TCP' }];

@@ -8,7 +8,7 @@ import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { agentFixture } from '../../../support/fake-host.ts';
-import { FakeServiceView, sliceOf } from '../../../support/service-scene.ts';
+import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 
 const OWN = '10.244.1.0/24';
 const PORTS = [{ name: '', port: 8080, protocol: 'TCP' }];

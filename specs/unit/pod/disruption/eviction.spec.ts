@@ -1,7 +1,7 @@
 // Evictions end to end: the API, the budget and pod actors, and the budget's recount from the view.
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { HeartbeatWorld, conditionOf } from '../../../support/beating-world.ts';
+import { HeartbeatWorld, conditionOf } from '../../../support/heartbeat-world.ts';
 import { podNamed } from '../../../support/kernel-world.ts';
 
 const budget = (spec: object): KubeObject => ({

@@ -1,6 +1,6 @@
 // Pods without spread constraints are spread over nodes and zones by their controller or their Services.
-import { podInfoOf } from '../../../../actors/pod/scheduling/wanted.ts';
-import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scene.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const requests = { cpu: '50m', memory: '64Mi' };
 const ownedBy = (kind: string, uid = 'owner') => ({

@@ -1,5 +1,5 @@
 // Required and preferred node affinity, by labels and by name.
-import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const fixture = new SchedulingFixture(
   nodeObject('a', { labels: { zone: 'east', size: '10' } }),

@@ -1,6 +1,6 @@
 // Inter-pod affinity and anti-affinity: required rules, preferred rules, and the rules of existing pods.
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const ZONE = 'topology.kubernetes.io/zone';
 const HOST = 'kubernetes.io/hostname';

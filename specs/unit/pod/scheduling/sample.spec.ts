@@ -1,7 +1,7 @@
 // In a large cluster, a pod without preferences scores only a sample of the nodes that fit.
-import { rankNodes } from '../../../../actors/pod/scheduling/choose.ts';
-import { podInfoOf } from '../../../../actors/pod/scheduling/wanted.ts';
-import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
+import { rankNodes } from '../../../../actors/pod/scheduling/ranking.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const NAMES = Array.from({ length: 600 }, (_, index) => `n${index}`);
 const largeCluster = () => new SchedulingFixture(...NAMES.map((name) => nodeObject(name)));

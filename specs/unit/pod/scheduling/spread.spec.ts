@@ -1,6 +1,6 @@
 // Topology spread constraints: maxSkew, which nodes and pods are counted, and scoring.
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { nodeObject, podObject, SchedulingFixture } from '../../../support/scene.ts';
+import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const ZONE = 'zone';
 const SKEW_REASON = "node(s) didn't match pod topology spread constraints";

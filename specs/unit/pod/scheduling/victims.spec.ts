@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { planPreemption } from '../../../../actors/pod/preemption.ts';
 import { victimsOn } from '../../../../actors/pod/scheduling/victims.ts';
-import { podInfoOf } from '../../../../actors/pod/scheduling/wanted.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scene.ts';
+import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const ranked = (name: string, priority: number, cpu: string, more: PodParts = {}): KubeObject =>
   podObject(name, { ...more, requests: { cpu }, spec: { priority, ...more.spec } });

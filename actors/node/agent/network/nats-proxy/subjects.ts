@@ -11,7 +11,7 @@ import type { PodRequests } from '../../../ports/pod-requests.ts';
 import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
 import { podResponseHeaders, MAX_HEADER_BYTES, toPodMessage, toPodRequest } from './http.ts';
-import { type SubjectBackend, subjectBackendsOn } from './served.ts';
+import { type SubjectBackend, subjectBackendsOn } from './backends.ts';
 
 export interface ServiceSubjectsOptions {
   readonly world: Pick<World, 'bus' | 'clock' | 'random' | 'trace'>;

@@ -10,7 +10,7 @@ import { sameJson } from '../../../../../schemas/same-json.ts';
 import type { Firewall, FirewallRules } from '../../../ports/firewall.ts';
 import { Delivery } from '../../api/delivery.ts';
 import type { Wire } from '../../api/wire.ts';
-import type { PodWorkers } from '../../pod/roster.ts';
+import type { PodWorkers } from '../../pod/pod-workers.ts';
 import type { PodWorker } from '../../pod/worker.ts';
 import type { NodeScope } from '../../scope.ts';
 import { coalesce } from './coalesce.ts';

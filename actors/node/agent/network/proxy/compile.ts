@@ -10,7 +10,7 @@ import {
 import type { Service } from '../../../../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../../../../schemas/service/spec.ts';
 import type { PortRoute, Target } from '../../../ports/proxy.ts';
-import { type Hinted, preferByHints } from './near.ts';
+import { type Hinted, preferByHints } from './topology-hints.ts';
 
 /** A Service with this label is handled by another proxy. */
 const PROXY_NAME_LABEL = 'service.kubernetes.io/service-proxy-name';

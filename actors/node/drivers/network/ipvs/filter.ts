@@ -3,8 +3,8 @@
 // virtual services belong to this node, because the IPVS table is shared by the whole machine. The table is rewritten
 // whole on every change. Pure.
 import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
-import { matchOtherBridges, serviceTableName } from '../nftables/frame.ts';
-import { serviceAddresses, type VirtualServices } from './virtual.ts';
+import { matchOtherBridges, serviceTableName } from '../nftables/base-table.ts';
+import { serviceAddresses, type VirtualServices } from './virtual-services.ts';
 
 /** Marks packets for masquerading, as in kube-proxy. */
 const MARK = '0x4000';

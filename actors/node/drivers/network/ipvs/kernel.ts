@@ -2,12 +2,12 @@
 // nft(8). The caller decides what to write.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
-import { serviceTableName } from '../nftables/frame.ts';
+import { serviceTableName } from '../nftables/base-table.ts';
 import type { Run } from '../real-routes.ts';
 import { ipvsChangeScript } from './change.ts';
 import { type InterfaceAddresses, parseInterfaceAddresses, addressChangeScript, ipvsDeviceName, oldestIpvsDevice } from './device.ts';
 import { OWNED_SET, parseOwnedServices, markOwnedScript } from './filter.ts';
-import { checkIpvsPrerequisites, type IpvsProblem, ipvsProblemError } from './lack.ts';
+import { checkIpvsPrerequisites, type IpvsProblem, ipvsProblemError } from './prerequisites.ts';
 import { hasVirtualServices, type IpvsListing, parseIpvsListing } from './listing.ts';
 import { REQUIRED_SETTINGS, hasIpvsSettings, applyIpvsSettings, type IpvsSetting } from './settings.ts';
 

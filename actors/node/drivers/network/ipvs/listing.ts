@@ -1,5 +1,5 @@
 // Parses the output of `ipvsadm -L -n`: virtual services, their targets and each target's connection count. Pure.
-import type { VirtualService } from './virtual.ts';
+import type { VirtualService } from './virtual-services.ts';
 
 export interface IpvsListing {
   readonly virtuals: ReadonlyMap<string, VirtualService>;

@@ -7,13 +7,13 @@
 import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import type { PacketRules, PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { runProgram } from '../../runtime/programs.ts';
-import { UdpFlowCleaner } from '../nftables/forget-flows.ts';
+import { UdpFlowCleaner } from '../nftables/flow-cleaner.ts';
 import type { Run } from '../real-routes.ts';
 import { ipvsChangeScript, withDrainingTargets } from './change.ts';
 import { type InterfaceAddresses, addressChangeScript } from './device.ts';
 import { ipvsFilterScript } from './filter.ts';
 import { type AppliedFilter, IpvsKernel } from './kernel.ts';
-import { addressesToBind, ipvsUdpFrontends, type Scheduler, type VirtualServices, buildVirtualServices } from './virtual.ts';
+import { addressesToBind, ipvsUdpFrontends, type Scheduler, type VirtualServices, buildVirtualServices } from './virtual-services.ts';
 
 export interface IpvsRulesOptions {
   /** The node's bridge. The device and table names are derived from it. */

@@ -9,8 +9,8 @@ import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import type { Run } from '../real-routes.ts';
 import { nftChangeScript } from './change.ts';
 import { type TableContent, buildTableContent, emptyContent, nftUdpFrontends, type NodeCidrs } from './content.ts';
-import { UdpFlowCleaner } from './forget-flows.ts';
-import { type BaseTableOptions, baseTableScript, serviceTableName } from './frame.ts';
+import { UdpFlowCleaner } from './flow-cleaner.ts';
+import { type BaseTableOptions, baseTableScript, serviceTableName } from './base-table.ts';
 import { type KernelTable, parseKernelTable } from './kernel-table.ts';
 import { removeTable } from './remove-table.ts';
 

@@ -2,7 +2,7 @@
 // registered as the kubelet does it, and its driver is available until the socket is removed.
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { sharedAbortController } from '../../../../../messaging/ending.ts';
+import { sharedAbortController } from '../../../../../messaging/shared-abort.ts';
 import type { Clock, Trace } from '../../../../../messaging/ports.ts';
 import { unknownDriver } from '../../../ports/storage-rules.ts';
 import { ATTACH_CAPABILITY, CONTROLLER_CAPABILITY, type CsiDriver, withController, hasTopologyConstraints, registerCsiPlugin } from './driver.ts';

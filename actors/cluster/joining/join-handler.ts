@@ -1,0 +1,183 @@
+// Handles join and credential renewal requests. It runs on signing hosts, which hold the cluster's keys. The subject of
+// a join request identifies the token, since NATS lets only that token publish to it. A renewal returns a credential
+// for the public key that joined under that name, so it is useless to any other client.
+import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
+import type { Member } from '../../../messaging/permissions.ts';
+import type { Bucket, Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
+import { parseJoin, parseRenewal, type Subjects } from '../../../messaging/subjects.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { isHostResponding } from '../../kernel/sharding/unique-name.ts';
+import { updatePlainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
+import { checkMemberNameFree, type MemberSpec, memberKey, memberOf, memberRecord, readJoinRequest } from './member.ts';
+import { serveAddressedRequests } from './first-responder.ts';
+import { revocationsOf, revokedKey } from './revocation.ts';
+import { checkToken, tokenKey, tokenOf, withUseCounted } from './token.ts';
+import { applyRevocation, type PublishRevocations } from './revoker.ts';
+
+/** Signs a member's credential for its public key. */
+export type SignCredential = (member: Member, publicKey: string, expiresAt: number) => Promise<string>;
+
+/** Dependencies of the request handlers on a signing host. */
+export interface SigningOptions {
+  /** Name of this host. */
+  readonly host: string;
+  readonly subjects: Subjects;
+  readonly bus: Bus;
+  readonly bucket: Bucket;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly sign: SignCredential;
+  readonly spread: PublishRevocations;
+  /** Addresses of the NATS servers. */
+  readonly servers: readonly string[];
+}
+
+export interface JoinHandlerOptions extends SigningOptions {
+  /** Signs an additional credential for a host, in the NATS system account. */
+  readonly signSystem: SignCredential;
+  /** Returns the cluster's keys, encrypted for one public key. */
+  readonly share: (sealTo: string) => Sealed;
+}
+
+/** Ciphertext that only its recipient can decrypt. */
+export interface Sealed {
+  readonly text: string;
+  /** Public key of the sender. */
+  readonly by: string;
+}
+
+/** Reply to a join or renewal request. */
+export interface JoinReply {
+  readonly jwt: string;
+  /** Hosts only: a system account JWT for the same key, used to replace a lost NATS leader immediately. */
+  readonly system?: string;
+  readonly expiresAt: number;
+  /** Current addresses of the cluster's NATS servers. */
+  readonly servers?: readonly string[];
+  /** The cluster's keys. Sent only to a signing host. */
+  readonly keys?: Sealed;
+}
+
+const QUEUE_GROUP = 'q';
+const HOST_PING_TIMEOUT_MS = 1_000;
+
+export class JoinHandler {
+  private readonly options: JoinHandlerOptions;
+  private readonly subscriptions: readonly Pick<Subscription, 'unsubscribe'>[];
+
+  constructor(options: JoinHandlerOptions) {
+    this.options = options;
+    const { bus, subjects } = options;
+    const serve = (answer: (message: Message) => Promise<JoinReply>) => (message: Message) =>
+      this.serve(message, answer);
+    const renew = serve((message) => this.renew(message));
+    this.subscriptions = [
+      serveAddressedRequests(
+        bus,
+        subjects.joins,
+        options.host,
+        serve((message) => this.join(message)),
+      ),
+      // A queue group is enough, since the client retries a renewal until a host replies.
+      bus.subscribe(subjects.renewals, (message) => void renew(message), { queue: QUEUE_GROUP }),
+    ];
+  }
+
+  stop(): void {
+    for (const subscription of this.subscriptions) subscription.unsubscribe();
+  }
+
+  private async serve(message: Message, answer: (message: Message) => Promise<JoinReply>): Promise<void> {
+    try {
+      message.respond(encode(await answer(message)));
+    } catch (error) {
+      const failure = asTroupeError(error);
+      this.options.trace.log('info', 'join request rejected', {
+        subject: message.subject,
+        message: failure.message,
+      });
+      respondError(message, failure);
+    }
+  }
+
+  private async join(message: Message): Promise<JoinReply> {
+    const { bucket, clock, share, trace } = this.options;
+    const id = parseJoin(message.subject);
+    const request = readJoinRequest(decode(message.data));
+    const { role, name, publicKey, sealTo } = request;
+    const storedToken = await readPlainRecord(bucket, tokenKey(id));
+    const before = await readPlainRecord(bucket, memberKey(role, name));
+    const previous = before && memberOf(before.record);
+    // The same token and key have already joined: this is a retry after a lost reply.
+    const isRetry = previous?.publicKey === publicKey && previous.token === id;
+    const { credentialMs, signs } = checkToken(storedToken && tokenOf(storedToken.record), role, clock.now(), isRetry);
+    const node =
+      role === 'node' ? await readPlainRecord(bucket, { plural: 'nodes', namespace: '', name }) : undefined;
+    // A machine whose credential was revoked has lost the node name, even if its last heartbeat is recent.
+    const revoked = previous ? [] : revocationsOf((await readPlainRecord(bucket, revokedKey))?.record);
+    const isRevoked = revoked.some((one) => one.role === role && one.name === name);
+    if (!isRevoked) checkMemberNameFree(request, previous, node?.record.object, clock.now());
+    if (role === 'host' && !previous) await this.checkHostNameFree(name);
+    if (signs && sealTo === undefined) {
+      throw new TroupeError(
+        'BAD_REQUEST',
+        'sealTo: a signing host must provide a public key to encrypt the signing key for',
+      );
+    }
+    // Another machine used this name. Its disk may hold a valid credential, which would give access to the new
+    // machine's pods.
+    const isOtherMachine = previous !== undefined && previous.publicKey !== publicKey && previous.expiresAt > clock.now();
+    if (isOtherMachine) await applyRevocation(this.options, previous);
+    if (!isRetry) await this.consumeToken(id, role);
+    const expiresAt = clock.now() + credentialMs;
+    const member = { role, name, publicKey, token: id, credentialMs, expiresAt, ...(signs && { signs }) };
+    await this.write(member, before?.revision ?? 0);
+    trace.log('info', `${role} "${name}" joins`, { token: id });
+    const joined = await this.issueCredential(member);
+    return signs ? { ...joined, keys: share(sealTo!) } : joined;
+  }
+
+  /** Throws ALREADY_EXISTS if a running host has this name. The first host never joins, so it has no member record. */
+  private async checkHostNameFree(host: string): Promise<void> {
+    if (!(await isHostResponding(host, { ...this.options, withinMs: HOST_PING_TIMEOUT_MS }))) return;
+    throw new TroupeError('ALREADY_EXISTS', `host "${host}" already exists`);
+  }
+
+  private async renew(message: Message): Promise<JoinReply> {
+    const { bucket, clock } = this.options;
+    const { name, role } = parseRenewal(message.subject);
+    const before = await readPlainRecord(bucket, memberKey(role, name));
+    if (!before) throw new TroupeError('NOT_FOUND', `no ${role} "${name}" has joined`);
+    const spec = memberOf(before.record);
+    const member = { ...spec, expiresAt: clock.now() + spec.credentialMs };
+    await this.write(member, before.revision);
+    return this.issueCredential(member);
+  }
+
+  private async issueCredential({ role, name, publicKey, expiresAt }: MemberSpec): Promise<JoinReply> {
+    const { sign, signSystem, servers } = this.options;
+    const joined = { jwt: await sign({ role, name }, publicKey, expiresAt), expiresAt, servers };
+    if (role !== 'host') return joined;
+    return { ...joined, system: await signSystem({ role, name }, publicKey, expiresAt) };
+  }
+
+  /** Counts one use of the token. Concurrent joins cannot exceed its limit. */
+  private async consumeToken(id: string, role: string): Promise<void> {
+    const { bucket, clock } = this.options;
+    await updatePlainRecord(bucket, tokenKey(id), (record) => {
+      checkToken(record && tokenOf(record), role, clock.now());
+      return withUseCounted(record!);
+    });
+  }
+
+  private async write(member: MemberSpec, revision: number): Promise<void> {
+    const { bucket, clock } = this.options;
+    try {
+      const record = memberRecord(member, clock.now());
+      await writePlainRecord(bucket, memberKey(member.role, member.name), record, revision);
+    } catch (error) {
+      if (!hasCode(error, 'STALE_REVISION')) throw error;
+      throw new TroupeError('CONFLICT', `another machine is currently joining as "${member.name}"`);
+    }
+  }
+}

@@ -1,0 +1,106 @@
+// Handles administrators' requests to sign tokens and revoke credentials. It runs on every signing host, so it works
+// from any machine while one such host is up. NATS permissions deny these subjects to nodes and tokens.
+import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
+import type { Message, Subscription } from '../../../messaging/ports.ts';
+import { parseTrust } from '../../../messaging/subjects.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { type Credential, credentialFromRecord, credentialKey, isCredentialId } from '../../access/credentials.ts';
+import { deletePlainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
+import type { SigningOptions } from './join-handler.ts';
+import { type MemberSpec, memberKey, memberOf, readTokenRequest } from './member.ts';
+import { serveAddressedRequests } from './first-responder.ts';
+import { tokenKey, tokenRecord } from './token.ts';
+import { applyRevocation } from './revoker.ts';
+
+/** Reply to a token request. */
+export interface SignedToken {
+  readonly jwt: string;
+  readonly servers: readonly string[];
+}
+
+/** Reply to a revocation request: the NATS servers that applied it. */
+export interface RevocationReply {
+  readonly servers: readonly string[];
+}
+
+export class TrustHandler {
+  private readonly options: SigningOptions;
+  private readonly subscription: Pick<Subscription, 'unsubscribe'>;
+
+  constructor(options: SigningOptions) {
+    this.options = options;
+    const { bus, subjects } = options;
+    this.subscription = serveAddressedRequests(bus, subjects.trusts, options.host, (message) => this.serve(message));
+  }
+
+  stop(): void {
+    this.subscription.unsubscribe();
+  }
+
+  private async serve(message: Message): Promise<void> {
+    try {
+      message.respond(encode(await this.handle(parseTrust(message.subject), decode(message.data))));
+    } catch (error) {
+      respondError(message, asTroupeError(error));
+    }
+  }
+
+  private handle(verb: string, body: unknown): Promise<SignedToken | RevocationReply> {
+    if (verb === 'token') return this.signToken(body);
+    if (verb === 'user') return this.signUser(body);
+    if (verb === 'revoke') return this.revoke(body);
+    throw new TroupeError('BAD_REQUEST', `trust: unknown verb "${verb}": use token, user or revoke`);
+  }
+
+  private async signToken(body: unknown): Promise<SignedToken> {
+    const { bucket, clock, sign, servers, trace } = this.options;
+    const { id, publicKey, spec } = readTokenRequest(body);
+    const jwt = await sign({ role: 'token', name: id }, publicKey, spec.expiresAt);
+    try {
+      await writePlainRecord(bucket, tokenKey(id), tokenRecord(id, spec, clock.now()), 0);
+      trace.log('info', 'created a join token', { token: id, role: spec.role });
+    } catch (error) {
+      // A retry after a lost reply has the same ID, since the ID is derived from the public key.
+      if (!hasCode(error, 'STALE_REVISION')) throw error;
+    }
+    return { jwt, servers };
+  }
+
+  /** The JWT is useless without the credential's record, which the administrator stores. */
+  private async signUser(body: unknown): Promise<SignedToken> {
+    const { sign, servers } = this.options;
+    const { id, publicKey, expiresAt } = (body ?? {}) as Partial<Credential>;
+    if (!isCredentialId(id) || typeof publicKey !== 'string' || typeof expiresAt !== 'number')
+      throw new TroupeError('BAD_REQUEST', 'a user credential needs a valid id, publicKey and expiresAt');
+    return { jwt: await sign({ role: 'user', name: id }, publicKey, expiresAt), servers };
+  }
+
+  private async revokeUser(name: string): Promise<RevocationReply> {
+    const stored = await readPlainRecord(this.options.bucket, credentialKey(name));
+    const { publicKey, expiresAt = 0, issuedAt = 0 } = stored ? credentialFromRecord(stored.record) : {};
+    if (!publicKey) throw new TroupeError('NOT_FOUND', `no NATS credential has the ID "${name}"`);
+    const user = { role: 'user', name, publicKey, expiresAt, credentialMs: expiresAt - issuedAt };
+    return { servers: await applyRevocation(this.options, user) };
+  }
+
+  /**
+   * Updates the revocation list, then the servers, then deletes the member record that allows renewal. Each step is
+   * safe to retry.
+   */
+  private async revoke(body: unknown): Promise<RevocationReply> {
+    const { bucket, trace } = this.options;
+    const { role, name } = (body ?? {}) as Partial<Record<'role' | 'name', string>>;
+    if (role === 'user' && isCredentialId(name)) return this.revokeUser(name);
+    const missing = `no ${role} "${name}" has joined`;
+    if ((role !== 'node' && role !== 'host') || typeof name !== 'string') {
+      throw new TroupeError('BAD_REQUEST', 'a credential is named node/<name> or host/<name>');
+    }
+    const stored = await readPlainRecord(bucket, memberKey(role, name));
+    if (!stored) throw new TroupeError('NOT_FOUND', missing);
+    const member: MemberSpec = memberOf(stored.record);
+    const servers = await applyRevocation(this.options, member);
+    await deletePlainRecord(bucket, memberKey(role, name), missing);
+    trace.log('info', `the credential of ${role} "${name}" was revoked`, { servers: servers.length });
+    return { servers };
+  }
+}

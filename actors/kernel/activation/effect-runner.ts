@@ -1,0 +1,190 @@
+// Runs effects after a commit, and publishes facts, dead letters and quarantine notifications. It makes no decisions
+// and never throws. The result of an effect is sent back to the actor as an event.
+
+import type { AnyEventObject } from 'xstate';
+import { asTroupeError, encode, statusOf } from '../../../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { World } from '../../../messaging/ports.ts';
+import type { Subjects } from '../../../messaging/subjects.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
+import { requestsDryRun } from '../../../messaging/verb-options.ts';
+import type { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { nodeEpoch } from '../api/node-rules.ts';
+import { FactPublisher } from '../events/facts.ts';
+import type { EventRecorder } from '../events/event-recorder.ts';
+import type { EffectScope } from '../registry/definition.ts';
+import type { Registry } from '../registry/registry.ts';
+import type { ActorRequester } from '../sharding/actor-requester.ts';
+import type { Router } from '../sharding/router.ts';
+import type { ActorRecord } from '../store/record.ts';
+import type { View } from '../store/view.ts';
+import { effectSpan } from '../telemetry/actor-spans.ts';
+import type { ActivationHost, ActiveActor } from './activation-host.ts';
+import { CHILD_QUARANTINED, EFFECT_FAILED } from './decide.ts';
+import type { ActorMessage } from './mailbox.ts';
+import type { Effect } from './step.ts';
+
+export interface EffectRunnerOptions {
+  readonly world: World;
+  readonly cluster: string;
+  readonly name: string;
+  readonly subjects: Subjects;
+  readonly view: View;
+  readonly router: Router;
+  readonly asking: ActorRequester;
+  readonly notes: EventRecorder;
+  /** Aborted when the host stops. */
+  readonly signal: AbortSignal;
+  /** Delivers the result of an effect to the actor with that uid. */
+  readonly deliver: (id: ActorId, event: AnyEventObject, uid?: string, traceparent?: string) => void;
+  /** False when this host may not act for the actor any more. */
+  readonly owns: (id: ActorId) => boolean;
+  readonly registry: Registry;
+  readonly inspector: ActivationHost['inspector'];
+}
+
+export class EffectRunner {
+  private readonly options: EffectRunnerOptions;
+  private readonly facts: FactPublisher;
+
+  constructor(options: EffectRunnerOptions) {
+    this.options = options;
+    const { world, cluster, name, subjects } = options;
+    const { bus, clock } = world;
+    this.facts = new FactPublisher({ bus, clock, subjects, source: `troupe/${cluster}/${name}` });
+  }
+
+  perform(
+    activation: ActiveActor,
+    effect: Effect,
+    record: ActorRecord,
+    revision: number,
+  ): Promise<void> | undefined {
+    if (effect.type === 'announce') {
+      const { fact, ...more } = effect.params as { fact: string };
+      this.options.inspector.log?.add('fact', activation.key, '', fact);
+      this.tryPublish(activation.key, () => this.facts.announce(activation.id, fact, record, revision, more));
+      return;
+    }
+    const perform = activation.definition.effects[effect.type];
+    if (!perform) {
+      this.options.world.trace.log('error', 'effect is not defined', {
+        key: activation.key,
+        effect: effect.type,
+      });
+      return;
+    }
+    const end = activation.begin();
+    const { uid } = record.object.metadata;
+    const span =
+      activation.span && effectSpan(this.options.world, activation.id, effect.type, activation.span);
+    const scope = this.scope(activation, record, revision, span?.traceparent);
+    // The result is queued in the mailbox before the effect counts as finished.
+    return this.run(activation, effect, uid, span, () => perform(effect.params, scope)).finally(end);
+  }
+
+  private async run(
+    activation: ActiveActor,
+    effect: Effect,
+    uid: string | undefined,
+    span: Span | undefined,
+    perform: () => Promise<AnyEventObject | undefined>,
+  ): Promise<void> {
+    let event: AnyEventObject | undefined;
+    try {
+      event = await perform();
+    } catch (error) {
+      span?.fail(error);
+      const { code, message } = asTroupeError(error);
+      event = { type: EFFECT_FAILED, effect: effect.type, code, message };
+      this.options.world.trace.log('warn', 'effect failed', {
+        key: activation.key,
+        effect: effect.type,
+        code,
+        message,
+      });
+    }
+    span?.end();
+    if (event && !this.options.signal.aborted)
+      this.options.deliver(activation.id, event, uid, span?.traceparent);
+  }
+
+  private scope(
+    activation: ActiveActor,
+    record: ActorRecord,
+    fence: number,
+    traceparent?: string,
+  ): EffectScope {
+    const { id, key } = activation;
+    const sender = { from: key, fence, traceparent, mayAsk: () => this.options.owns(id) };
+    const { object } = record;
+    return {
+      signal: this.options.signal,
+      self: id,
+      uid: object.metadata.uid ?? '',
+      fence,
+      object,
+      world: this.options.world,
+      cluster: this.options.cluster,
+      view: this.options.view,
+      ask: (to, event, how) => {
+        const identity = how?.id === undefined || requestsDryRun(how.options) ? undefined : 'effect';
+        return this.options.asking.askFromActor(id, to, event, { ...sender, ...how, identity });
+      },
+      askNode: (node, verb, body, how) => {
+        this.options.inspector.log?.add('request', key, `node/${node}`, verb);
+        return this.options.router.askNode(node, verb, body, {
+          epoch: nodeEpoch(this.options.view, node),
+          ...sender,
+          ...how,
+        });
+      },
+      note: (occurrence) => this.options.notes.note(involvedObject(record), occurrence),
+    };
+  }
+
+  /** Publishes a dead letter. For a confidential kind it contains only the event's type. */
+  deadLetter(id: ActorId, failed: ActorMessage, error: TroupeError, kind: Kind | undefined): void {
+    const event = kind?.confidential ? { type: failed.event.type } : failed.event;
+    const deadLetter = { event, id: failed.id, from: failed.from, reason: statusOf(error) };
+    this.tryPublish(keyOf(id), () =>
+      this.options.world.bus.publish(this.options.subjects.dead(id), encode(deadLetter)),
+    );
+  }
+
+  /** Publishes a best-effort notification. A failure is only logged. */
+  private tryPublish(key: string, publish: () => void): void {
+    try {
+      publish();
+    } catch (error) {
+      this.options.world.trace.log('warn', 'failed to send a notification', { key, message: String(error) });
+    }
+  }
+
+  /** Reports a quarantine with a fact, a Kubernetes Event and a message to each owner. */
+  quarantined(activation: ActiveActor, record: ActorRecord, failed: ActorMessage, error: Error): void {
+    const why = { event: failed.event.type, message: error.message };
+    this.tryPublish(activation.key, () => this.facts.announce(activation.id, 'quarantined', record, 0, why));
+    const message = `quarantined after repeated failures on ${failed.event.type}: ${error.message}`;
+    this.options.notes.note(involvedObject(record), { type: 'Warning', reason: 'Quarantined', message });
+    const { namespace = '', ownerReferences = [] } = record.object.metadata;
+    for (const owner of ownerReferences) {
+      const { plural, namespaced } = this.options.registry.ofType(owner)?.kind ?? {};
+      if (!plural) continue;
+      const event = { type: CHILD_QUARANTINED, child: activation.key, message: error.message };
+      this.options.router
+        .ask({ plural, namespace: namespaced ? namespace : '', name: owner.name }, event, {
+          from: activation.key,
+        })
+        .catch((fault) =>
+          this.options.world.trace.log('warn', 'failed to notify the owner', { message: String(fault) }),
+        );
+    }
+  }
+}
+
+function involvedObject({ object }: ActorRecord) {
+  const { namespace = '', name, uid = '' } = object.metadata;
+  return { kind: object.kind, apiVersion: object.apiVersion, namespace, name, uid };
+}

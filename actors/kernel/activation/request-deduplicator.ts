@@ -1,0 +1,115 @@
+// Deduplicates the requests of one activation: looks each one up in the outcome table, and records its outcome.
+import { HEADER } from '../../../messaging/envelope.ts';
+import { asFinal } from '../../../messaging/outcome.ts';
+import { hasCopies, type Identity } from '../../../messaging/session.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { type CurrentRequest, outcomeOf, requestEntry } from '../store/outcomes.ts';
+import { RecentCache } from '../store/recent.ts';
+import type { ActivationHost, ActiveActor } from './activation-host.ts';
+import { type Decision, isRequest } from './decide.ts';
+import type { CachedRecord } from './cached-record.ts';
+import type { ActorReply, ActorMessage } from './mailbox.ts';
+import { repeatedReply, storedRefusal, storedReply } from './repeated-requests.ts';
+
+/** An actor repeats a creation after any outage of its host, and must not bring back what was deleted meanwhile. */
+const CREATION_WINDOW_MS = 3_600_000;
+const UNSTORED_BYTES = 1024 * 1024;
+const ENTRY_BYTES = 64;
+
+/** By host, first attempts that were answered without a commit. NATS never duplicates a message, but the lab can. */
+const unstoredByHost = new WeakMap<ActivationHost, RecentCache<true>>();
+
+/** True if even a reply without a commit must be final and current. */
+export function awaitsOutcome({ identity, from }: ActorMessage): boolean {
+  return identity !== undefined || from === 'api';
+}
+
+export class RequestDeduplicator {
+  private readonly actor: ActiveActor;
+  private readonly cache: CachedRecord;
+  private readonly host: ActivationHost;
+
+  constructor(actor: ActiveActor, cache: CachedRecord, host: ActivationHost) {
+    this.actor = actor;
+    this.cache = cache;
+    this.host = host;
+  }
+
+  /** Undefined if the request is new. Errors: those of {@link outcomeOf}. */
+  earlierReply(message: ActorMessage): ActorReply | Promise<ActorReply> | undefined {
+    const { identity, id } = message;
+    const { actor, host } = this;
+    const { current: now } = this.cache;
+    // Other messages are idempotent, so only an immediate duplicate is detected.
+    const storedId = identity
+      ? isEffectCreation(message) && now?.record.actor.createdBy
+      : now?.record.actor.applied;
+    if (storedId === id) return storedReply(actor.definition, message, now!.record, now!.revision);
+    if (!identity) return undefined;
+    const outcome = outcomeOf(this.cache.outcomes, identity, {
+      id,
+      key: actor.key,
+      nowMs: host.world.clock.now(),
+    });
+    if (outcome && isEffectCreation(message))
+      throw new TroupeError(
+        'CONFLICT',
+        `"${actor.key}" was created by this request and has since been deleted`,
+      );
+    if (outcome) return repeatedReply(host, actor, message, outcome);
+    if (isOnlyCopy(identity) && unstoredByHost.get(host)?.has(id))
+      throw new TroupeError('TIMEOUT', `this request to "${actor.key}" was answered already`);
+    return undefined;
+  }
+
+  /** The outcome entry to store with a decision; undefined if the message is not a request. */
+  entryFor(message: ActorMessage, { headers }: Pick<Decision, 'headers'>): CurrentRequest | undefined {
+    if (!isRequest(message, this.actor.definition)) return undefined;
+    const windowMs = isEffectCreation(message) ? CREATION_WINDOW_MS : undefined;
+    const reply = { result: headers?.[HEADER.result], warning: headers?.[HEADER.warning] };
+    return Object.assign(requestEntry(message.identity, message.id, this.host.world.clock.now(), windowMs), reply);
+  }
+
+  /** Records a rejection and returns the error to reply with. Errors: those of a commit. */
+  async recordRefusal(message: ActorMessage, refusal: TroupeError): Promise<TroupeError> {
+    const isStored = await this.commitOutcome(message, () => ({
+      ...this.entryFor(message, {}),
+      refusal: storedRefusal(refusal),
+    }));
+    return isStored ? asFinal(refusal) : refusal;
+  }
+
+  /** For a request that succeeded without changing anything. Errors: those of a commit. */
+  async recordUnchanged(message: ActorMessage, decision: Decision): Promise<void> {
+    await this.commitOutcome(message, () => this.entryFor(message, decision));
+  }
+
+  /** Commits only the outcome, if the request may have duplicates. The object and its resourceVersion do not change. */
+  private async commitOutcome(message: ActorMessage, entry: () => CurrentRequest | undefined): Promise<boolean> {
+    const { cache, host } = this;
+    // Without a commit, nothing else shows that this host is not on the minority side of a partition.
+    if (message.from === 'api' && !hasCopies(message.identity)) await cache.confirm();
+    if (isOnlyCopy(message.identity)) {
+      const unstored = unstoredByHost.get(host) ?? new RecentCache<true>(UNSTORED_BYTES);
+      unstoredByHost.set(host, unstored);
+      unstored.set(message.id, true, message.id.length + ENTRY_BYTES);
+    }
+    if (!hasCopies(message.identity)) return false;
+    const request = { ...entry(), isOutcomeOnly: true } as const;
+    const before = cache.current?.record;
+    const actor = before && { ...before.actor, applied: message.id, user: undefined, traceparent: undefined };
+    const record = before && cache.versioned({ object: before.object, actor: actor! });
+    const revision = await (record ? cache.store(record, request) : cache.remove(message.id, undefined, request));
+    cache.set(record, revision);
+    host.committed(this.actor, record, revision);
+    return true;
+  }
+}
+
+function isOnlyCopy(identity: Identity | undefined): boolean {
+  return typeof identity === 'object' && !identity.isRetry;
+}
+
+function isEffectCreation({ identity, event }: ActorMessage): boolean {
+  return identity === 'effect' && event.type === 'object.create';
+}

@@ -1,0 +1,332 @@
+// The NATS API: a stateless NATS micro service that serves the API verbs in JSON. Any host serves any request. It sends
+// writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
+
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
+import {
+  asTroupeError,
+  decode,
+  encode,
+  errorHeaders,
+  HEADER,
+  respondError,
+  statusOf,
+} from '../../../messaging/envelope.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
+import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
+import { userOf } from '../../../messaging/user-header.ts';
+import { checkedOptions, isMutation } from '../../../messaging/verb-options.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
+import { DISCOVERY } from '../../../schemas/discovery.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { converted, inVersion } from '../../../schemas/kind.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { VERSION } from '../../../schemas/version.ts';
+import type { ActivationHost } from '../activation/activation-host.ts';
+import { resultHeaders } from '../activation/decide.ts';
+import { admitAction } from '../admission/actions.ts';
+import { writeNodeEvent } from '../events/node-events.ts';
+import { isPastRead, PastReads } from '../history/past-reads.ts';
+import type { Inspector } from '../inspect/inspector.ts';
+import type { VerbHost } from '../registry/definition.ts';
+import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
+import { ApiTelemetry } from '../telemetry/api-telemetry.ts';
+import { asBatch } from './list-batch.ts';
+import { parseListCriteria } from './listing.ts';
+import type { NodeRules } from './node-rules.ts';
+import { ReadHandler, type ApiReply } from './reads.ts';
+import { finalizeRefusal } from './refusals.ts';
+import { apiOptionsOf, requestIdentityOf, messageIdOf, parseNumberHeader, type Options } from './requests.ts';
+import { checkKindSize } from './sizes.ts';
+import { resolveStreamTarget } from './streams.ts';
+import { usageReply } from './usage.ts';
+import { VERBS } from './verb-request.ts';
+import { checkDepth } from './verbs.ts';
+import { EVENT_VERBS, handleWrite } from './writes.ts';
+import { withJsonBody } from './yaml-body.ts';
+
+export interface ApiServiceOptions {
+  readonly host: VerbHost & ActivationHost;
+  readonly events: Bucket;
+  readonly inspector: Inspector;
+  /** The authorization rules for nodes. Without them, requests from nodes are not served. */
+  readonly nodeRules?: NodeRules;
+}
+
+const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect'] as const;
+const STREAMS = ['logs', 'exec', 'attach', 'portforward'] as const;
+/** Verbs that can address a collection. */
+const COLLECTION_VERBS = new Set(['list', 'watch', 'usage', 'inspect']);
+/** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
+const SMALL_REQUEST_BYTES = 16 * 1024;
+
+export class ApiService {
+  readonly telemetry: ApiTelemetry;
+  private readonly verbs: readonly string[];
+  private readonly options: ApiServiceOptions;
+  /** Verbs that only some kinds have. */
+  private readonly kindVerbs: ReadonlySet<string>;
+  private readonly closing = sharedAbortController();
+  private readonly reads: ReadHandler;
+  private readonly past: PastReads;
+  private service: Subscription | undefined;
+  /** Requests in flight, excluding streams. */
+  private readonly inFlight = new Set<Promise<void>>();
+  private requestBytes = 0;
+
+  constructor(options: ApiServiceOptions) {
+    this.options = options;
+    this.reads = new ReadHandler(options.host, options.events);
+    this.past = new PastReads(options.host);
+    this.kindVerbs = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
+    this.verbs = [...VERBS, ...READS, ...STREAMS, ...this.kindVerbs, ...EVENT_VERBS];
+    this.telemetry = new ApiTelemetry(options.host, this.verbs);
+  }
+
+  async open(): Promise<void> {
+    const { host } = this.options;
+    this.service = await host.world.bus.serve(
+      {
+        name: `troupe-${host.cluster}`,
+        version: VERSION,
+        description: `The API of Troupe cluster ${host.cluster}`,
+        metadata: { cluster: host.cluster, host: host.name },
+        endpoints: [
+          ...this.verbs.map((verb) => ({
+            name: verb,
+            subject: host.subjects.apiVerb(verb),
+            metadata: { form: host.subjects.apiVerb(verb).replace('*.*.*', '<plural>.<namespace>.<name>') },
+          })),
+          ...(this.options.nodeRules ? [{ name: 'from-nodes', subject: host.subjects.fromNodes.api }] : []),
+        ],
+      },
+      (message) => this.accept(message),
+    );
+  }
+
+  /** Stops accepting requests, and resolves when all pending ones are answered. Watches continue until `close`. */
+  async drain(): Promise<void> {
+    await this.service?.drain();
+    while (this.inFlight.size > 0) await Promise.all(this.inFlight);
+  }
+
+  close(): void {
+    this.service?.unsubscribe();
+    this.closing.abort();
+    this.reads.close();
+  }
+
+  private accept(message: Message): void {
+    const bytes = message.data.length;
+    const limit = this.options.host.limits.requestBytes * (bytes > SMALL_REQUEST_BYTES ? 1 : 2);
+    if (this.requestBytes + bytes > limit) {
+      const text = `the host is working on ${this.requestBytes} bytes of requests; try again later`;
+      this.refuse(message, new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } }));
+      this.telemetry.requests.count('other', '', 429, undefined);
+      return;
+    }
+    this.requestBytes += bytes;
+    const answered = this.receive(message).finally(() => {
+      this.requestBytes -= bytes;
+      this.inFlight.delete(answered);
+    });
+    if (!isStreamed(message.subject)) this.inFlight.add(answered);
+  }
+
+  private async receive(message: Message): Promise<void> {
+    const startedAt = this.options.host.world.clock.monotonic();
+    let address: ApiAddress | undefined;
+    let span: Span | undefined;
+    let fault: TroupeError | undefined;
+    try {
+      address = parseApi(message.subject);
+      span = this.telemetry.span(address, message);
+      const reply = await this.answer(address, withJsonBody(message), span?.traceparent);
+      if (reply) message.respond(reply.data ?? encode(reply.value), reply.headers);
+    } catch (error) {
+      fault = asTroupeError(error);
+      if (fault.code === 'INTERNAL') {
+        const fields = { subject: message.subject, message: fault.message };
+        this.options.host.world.trace.log('error', 'request failed', fields);
+      }
+      this.refuse(message, fault);
+    }
+    this.telemetry.finished(address, startedAt, fault, span);
+  }
+
+  /** Replies with an error. Never throws, because no caller could handle the exception. */
+  private refuse(message: Message, fault: TroupeError): void {
+    try {
+      if (isStreamed(message.subject)) message.respond(new Uint8Array(), streamErrorHeaders(fault));
+      else respondError(message, fault);
+    } catch (error) {
+      const fields = { subject: message.subject, message: String(error) };
+      this.options.host.world.trace.log('warn', 'failed to send a response', fields);
+    }
+  }
+
+  private async answer(
+    given: ApiAddress,
+    message: Message,
+    traceparent?: string,
+  ): Promise<ApiReply | undefined> {
+    const { host, events } = this.options;
+    // The view may not show a new CustomResourceDefinition yet.
+    if (!servedKind(host.registry, given.plural)) await host.view.freshness.confirm();
+    if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined) {
+      return { value: discover(host.registry, given.name) };
+    }
+    const kind = this.kindOf(given);
+    const address = { ...given, plural: kind.plural };
+    const options = apiOptionsOf(address.verb, message);
+    const { node } = address;
+    const user = node === undefined ? userOf(message.headers) : undefined;
+    const isPast = isPastRead(address.verb, options);
+    if (node !== undefined) {
+      // The node authorization rules interpret every patch as a merge patch.
+      if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
+      const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
+      const nodeRequest = { ...address, options, body: decode(message.data), epoch };
+      await this.options.nodeRules!.authorizeRequest(node, nodeRequest);
+      if (isPast) throw new TroupeError('FORBIDDEN', `node "${node}" can only read the current version`);
+      if (kind.plural === 'events' && address.verb !== 'get') {
+        checkedOptions('events', options);
+        checkKindSize(address, message.data.length);
+        return { value: await writeNodeEvent(events, node, nodeRequest) };
+      }
+    }
+    const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
+    if (preparing) await preparing;
+    switch (address.verb) {
+      case 'get': {
+        const reply = isPast
+          ? { value: await this.past.get(kind, address, options) }
+          : await this.get(kind, address, options);
+        return kind.convertAll
+          ? { ...reply, value: await converted(reply.value as KubeObject, kind) }
+          : reply;
+      }
+      case 'history':
+        return { value: await this.past.history(kind, address, options) };
+      case 'inspect':
+        return { value: await this.options.inspector.inspect(address, user) };
+      case 'list':
+        return this.list(kind, address, options, message.headers[HEADER.batch] !== undefined);
+      case 'watch': {
+        const criteria = parseListCriteria(kind, address.namespace, options, address.name);
+        await this.reads.watch(kind, criteria, options, { message, signal: this.closing.signal });
+        return undefined;
+      }
+      case 'logs':
+      case 'exec':
+      case 'attach':
+      case 'portforward':
+        await this.stream(address, message, user);
+        return undefined;
+      case 'usage':
+        return usageReply(this.options.host, kind, address, options);
+      default:
+        if (this.kindVerbs.has(address.verb)) return this.performKindVerb(address, message, options, user, traceparent);
+        await handleWrite(host, { kind, address, message, options, user, traceparent, events });
+        return undefined;
+    }
+  }
+
+  private async list(
+    kind: Kind,
+    { namespace, name }: ApiAddress,
+    options: Options,
+    acceptsBatch: boolean,
+  ): Promise<ApiReply> {
+    const criteria = parseListCriteria(kind, namespace, options, name);
+    const reply = isPastRead('list', options)
+      ? { value: await this.past.list(kind, criteria, options) }
+      : await this.reads.list(kind, criteria, options);
+    const page = reply.value as { items: KubeObject[] };
+    if (kind.convertAll) page.items = await kind.convertAll(page.items);
+    return acceptsBatch ? asBatch(reply, kind, this.options.host.world.bus.maxPayloadBytes) : reply;
+  }
+
+  /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
+  private async get(kind: Kind, address: ApiAddress, options: Options): Promise<ApiReply> {
+    try {
+      const reply = await this.reads.get(address, options);
+      return { ...reply, value: inVersion(reply.value as KubeObject, kind) };
+    } catch (error) {
+      const asOf = Number(options.resourceVersion ?? 0);
+      const hasPast = asOf > 0 && address.node === undefined && kind.plural !== 'events';
+      if (!hasPast || !hasCode(error, 'NOT_FOUND') || asOf > (await this.options.host.bucket.lastRevision()))
+        throw error;
+      return { value: await this.past.get(kind, address, { asOf }) };
+    }
+  }
+
+  private kindOf({ plural, namespace, name, verb }: ApiAddress): Kind {
+    const kind = servedKind(this.options.host.registry, plural);
+    if (!kind) throw unknownKind(plural);
+    if (!kind.namespaced && namespace !== '') {
+      throw new TroupeError('BAD_REQUEST', `${plural} are not namespaced: the namespace must be "_"`);
+    }
+    const isSingleObject = !COLLECTION_VERBS.has(verb);
+    if (isSingleObject && kind.namespaced && namespace === '') {
+      throw new TroupeError(
+        'BAD_REQUEST',
+        'an empty namespace may not be set when a resource name is provided',
+      );
+    }
+    if (isSingleObject && name === '' && verb !== 'create') {
+      throw new TroupeError('BAD_REQUEST', 'resource name may not be empty');
+    }
+    return kind;
+  }
+
+  /** Performs a kind-specific verb, which the kind's definition must declare. */
+  private async performKindVerb(
+    { verb, ...id }: ApiAddress,
+    message: Message,
+    options: Options,
+    user?: UserInfo,
+    traceparent?: string,
+  ): Promise<ApiReply> {
+    const { host } = this.options;
+    const perform = host.registry.get(id.plural)?.verbs?.[verb];
+    if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} do not support ${verb}`);
+    const body = decode(message.data);
+    checkDepth(body);
+    const warnings: string[] = [];
+    const warn = (text: string) => void warnings.push(text);
+    const read = () => perform(id, undefined, host, {});
+    const identity = isMutation(verb, body, options) ? requestIdentityOf(message.headers) : undefined;
+    const request = { id: messageIdOf(message.headers), identity, options, user, traceparent };
+    const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host).catch(
+      async (error: unknown) => {
+        await finalizeRefusal(host.router, id, verb, request, error);
+        throw appliedWithoutResult(`its retry was refused: ${asTroupeError(error).message}`);
+      },
+    );
+    const value = await perform(id, admitted, host, request);
+    return { value, headers: resultHeaders({ warnings }) };
+  }
+
+  /** Forwards a stream request to the pod's node, which streams directly to the client. */
+  private async stream(address: ApiAddress, message: Message, user?: UserInfo): Promise<void> {
+    const { host } = this.options;
+    const { verb, plural } = address;
+    if (plural !== 'pods')
+      throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only pods do`);
+    const { node, body } = resolveStreamTarget(verb, await this.reads.object(address), decode(message.data));
+    await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
+    host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
+  }
+}
+
+function isStreamed(subject: string): boolean {
+  return /\.api\.(watch|logs|exec|attach|portforward)\./.test(subject);
+}
+
+/** The headers that close a stream with an error. */
+export function streamErrorHeaders(error: TroupeError): Headers {
+  return { ...errorHeaders(error), [HEADER.end]: JSON.stringify(statusOf(error)) };
+}

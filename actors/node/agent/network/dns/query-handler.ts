@@ -1,0 +1,78 @@
+// Answers a DNS query from the cluster zone in memory, or forwards it to the upstream servers. Takes and returns raw
+// bytes, tolerates malformed input and uses no sockets.
+import type { Trace } from '../../../../../messaging/ports.ts';
+import { isTruncated } from '../../../drivers/dns/wire-format.ts';
+import {
+  cnameTargetRecords,
+  finalizeResponse,
+  type Query,
+  readQuery,
+  withQueryName,
+  writeAnswer,
+} from '../../../drivers/dns/message.ts';
+import { type Answer, RCODE } from '../../../drivers/dns/records.ts';
+import type { Way } from '../../../ports/dns-sockets.ts';
+import type { Forwarder } from './forwarder.ts';
+import type { Zone } from './zone.ts';
+
+/** Zone transfers, which a pod's resolver never needs. */
+const REFUSED_TYPES: ReadonlySet<string> = new Set(['AXFR', 'IXFR']);
+
+export interface DnsQueryHandlerOptions {
+  readonly zone: Pick<Zone, 'answer'>;
+  readonly forwarder: Pick<Forwarder, 'ask'>;
+  readonly trace: Trace;
+}
+
+export class DnsQueryHandler {
+  private readonly options: DnsQueryHandlerOptions;
+
+  constructor(options: DnsQueryHandlerOptions) {
+    this.options = options;
+  }
+
+  /** Returns the encoded response, or undefined if the message is to be dropped. */
+  async answer(bytes: Uint8Array, transport: Way): Promise<Uint8Array | undefined> {
+    const read = readQuery(bytes);
+    if (!read || 'refusal' in read) return read?.refusal;
+    const { query } = read;
+    try {
+      return await this.resolveQuery(query, transport);
+    } catch (error) {
+      this.options.trace.log('error', 'failed to answer a DNS query', { error: String(error) });
+      return writeAnswer(query, { rcode: RCODE.SERVFAIL }, transport);
+    }
+  }
+
+  private async resolveQuery(query: Query, transport: Way): Promise<Uint8Array> {
+    const { zone } = this.options;
+    const { question } = query;
+    if (REFUSED_TYPES.has(question.type)) return writeAnswer(query, { rcode: RCODE.REFUSED }, transport);
+    if (question.type === 'ANY') return writeAnswer(query, minimalAnyAnswer(question.name), transport);
+    const zoneAnswer = zone.answer(question);
+    if (!zoneAnswer) return this.forwardUpstream(query, transport);
+    if (zoneAnswer.outside === undefined) return writeAnswer(query, zoneAnswer, transport);
+    return writeAnswer(query, await this.resolveExternalCname(query, zoneAnswer.outside, zoneAnswer, transport), transport);
+  }
+
+  private async forwardUpstream(query: Query, transport: Way): Promise<Uint8Array> {
+    const message = await this.options.forwarder.ask(query, transport);
+    if (!message) return writeAnswer(query, { rcode: RCODE.SERVFAIL }, transport);
+    return finalizeResponse(query, message, transport);
+  }
+
+  /**
+   * Appends the upstream records of an external CNAME target, because the stub resolvers in pods do not follow CNAMEs.
+   */
+  private async resolveExternalCname(query: Query, name: string, zoneAnswer: Answer, transport: Way): Promise<Answer> {
+    const message = await this.options.forwarder.ask(withQueryName(query, name), transport);
+    if (!message) return zoneAnswer;
+    const answers = [...(zoneAnswer.answers ?? []), ...cnameTargetRecords(message)];
+    return { ...zoneAnswer, answers, isCut: isTruncated(message) };
+  }
+}
+
+/** The minimal response to an ANY query (RFC 8482). */
+function minimalAnyAnswer(name: string): Answer {
+  return { rcode: RCODE.NOERROR, answers: [{ name, type: 'HINFO', data: { cpu: 'RFC8482', os: '' } }] };
+}

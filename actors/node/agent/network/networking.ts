@@ -1,0 +1,180 @@
+// Assembles a node's networking: routes to other nodes' pods, the Service proxy, NetworkPolicies, load balancer IPs,
+// cluster DNS and Services as NATS subjects. Each component only runs if the machine has a driver for it.
+import { NO_BALANCING } from '../../../../schemas/node.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { gatewayAddress } from '../../drivers/network/gateway.ts';
+import type { Arrivals } from '../../ports/arrivals.ts';
+import type { AgentOptions } from '../agent-options.ts';
+import type { Wire } from '../api/wire.ts';
+import type { SandboxInfo } from '../pod/events.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
+import type { PodWorker } from '../pod/worker.ts';
+import type { NetworkConditionType } from '../registration/registration.ts';
+import type { NodeScope } from '../scope.ts';
+import { NameServer } from './dns/name-server.ts';
+import { HealthChecks } from './health/checks.ts';
+import { ServiceSubjects } from './nats-proxy/subjects.ts';
+import { Peers } from './peers.ts';
+import { PolicyEnforcer } from './policy/enforcer.ts';
+import { LoadBalancerAnnouncer } from './proxy/announcer.ts';
+import { waitUntilAccepted } from './proxy/pending-connections.ts';
+import { ServiceDrainer } from './proxy/drain.ts';
+import { NodeZone } from './proxy/node-zone.ts';
+import { ServiceProxy } from './proxy/proxy.ts';
+
+export interface NodeNetworkingOptions {
+  readonly scope: NodeScope;
+  readonly wire: Wire;
+  readonly drivers: Pick<
+    AgentOptions,
+    | 'world'
+    | 'routes'
+    | 'packets'
+    | 'firewall'
+    | 'arrivals'
+    | 'addressesHeld'
+    | 'names'
+    | 'requests'
+    | 'health'
+    | 'apiRelay'
+  >;
+  readonly podWorkers: PodWorkers;
+  /** Called with the reason why a networking component fails, or with undefined when it recovers. */
+  readonly onFailure: (type: NetworkConditionType, failure: string | undefined) => void;
+}
+
+export class NodeNetworking {
+  private readonly scope: NodeScope;
+  private readonly arrivals: Arrivals | undefined;
+  private readonly apiRelay: AgentOptions['apiRelay'];
+  private readonly peers: Peers | undefined;
+  private readonly proxy: ServiceProxy | undefined;
+  private readonly policies: PolicyEnforcer | undefined;
+  private readonly zone: NodeZone;
+  private readonly drain: ServiceDrainer | undefined;
+  private readonly announcer: LoadBalancerAnnouncer | undefined;
+  private readonly names: NameServer | undefined;
+  private readonly subjects: ServiceSubjects | undefined;
+  private readonly health: HealthChecks | undefined;
+
+  constructor({ scope, wire, drivers, podWorkers, onFailure }: NodeNetworkingOptions) {
+    const { world, routes, packets, addressesHeld, names, requests, health } = drivers;
+    this.scope = scope;
+    this.arrivals = drivers.arrivals;
+    this.apiRelay = drivers.apiRelay;
+    const { node, hostIP: address, services, files, limits, trace, note } = scope;
+    const { bus, clock, random } = world;
+    const shared = { node, address, wire, bus, clock, random, trace, note, limits };
+    this.zone = new NodeZone({ files, trace, onChange: (zone) => this.proxy?.setZone(zone) });
+    this.peers = routes && new Peers({ ...shared, routes, onZone: (zone) => this.zone.update(zone) });
+    this.proxy =
+      packets &&
+      new ServiceProxy({
+        scope,
+        rules: packets,
+        onFailure: (failure) => onFailure('ServicesUnavailable', failure),
+      });
+    const { peers, proxy } = this;
+    this.drain =
+      peers &&
+      new ServiceDrainer({
+        ...shared,
+        subjects: wire.subjects,
+        services,
+        others: () => peers.reachableNodes(),
+        // A node without a Service proxy has no rules to wait for.
+        settled: async () => proxy?.settled(),
+      });
+    this.announcer =
+      addressesHeld &&
+      new LoadBalancerAnnouncer({
+        scope,
+        bus,
+        addresses: addressesHeld,
+        onFailure: (failure) => onFailure(NO_BALANCING, failure),
+      });
+    this.names = names && new NameServer(scope, random, names);
+    const { firewall } = drivers;
+    this.policies =
+      firewall &&
+      new PolicyEnforcer({
+        scope,
+        wire,
+        bus,
+        podWorkers,
+        firewall,
+        onFailure: (failure) => onFailure('NetworkPolicyUnavailable', failure),
+      });
+    const addressOf = (uid: string) => podWorkers.worker(uid)?.status().podIP;
+    const serving = { world, subjects: wire.subjects, node, services, addressOf, limits };
+    this.subjects = requests && new ServiceSubjects({ ...serving, requests });
+    this.health = health && new HealthChecks(scope, health);
+  }
+
+  /** The DNS servers to configure in pods. */
+  get servers(): readonly string[] {
+    return this.names?.servers ?? [];
+  }
+
+  protect(worker: PodWorker): Promise<void> | undefined {
+    return this.policies?.protect(worker);
+  }
+
+  start(adopted: Promise<void>): void {
+    this.policies?.start(adopted);
+    this.subjects?.start();
+    this.health?.start();
+    this.drain?.start();
+    void this.announcer?.start();
+  }
+
+  /** Called when the pod network for this CIDR exists, before any pod is accepted. */
+  async open(podCIDR: string): Promise<void> {
+    await this.zone.load();
+    const relay = await this.apiRelay?.open(podCIDR).catch((error: unknown) => {
+      this.scope.trace.log('warn', 'cannot relay the Kubernetes API to pods', { error: String(error) });
+      return undefined;
+    });
+    if (this.scope.signal.aborted) this.apiRelay?.close();
+    this.proxy?.open(podCIDR, relay);
+    await this.names?.open(gatewayAddress(podCIDR));
+  }
+
+  /** Starts routing to other nodes' pods, once local pods can get addresses. */
+  startRouting(podCIDR: string): void {
+    this.peers?.start(podCIDR);
+  }
+
+  retryNow(): void {
+    this.peers?.onReconnect();
+  }
+
+  /**
+   * Resolves when no node routes new connections to the pod and it has accepted the pending ones, or after `maxMs`.
+   */
+  async drainPod({ metadata, spec }: Pod, sandbox: SandboxInfo | undefined, maxMs: number): Promise<void> {
+    const { clock, limits, signal } = this.scope;
+    const until = clock.monotonic() + maxMs;
+    const isServing = await this.drain?.leave(metadata.namespace ?? 'default', metadata.uid!, maxMs);
+    const { ips: [ip] = [], pid } = sandbox ?? {};
+    // On the host network, pending connections may belong to other processes.
+    if (!isServing || !this.arrivals || !ip || !pid || spec?.hostNetwork) return;
+    const remainingMs = Math.min(until - clock.monotonic(), limits.takeMs);
+    await waitUntilAccepted(this.arrivals, { ip, pid }, { clock, maxMs: remainingMs, signal });
+  }
+
+  /** Disables the drain handshake, because the cluster is not notified of pods that terminate during shutdown. */
+  disableDrain(): void {
+    this.drain?.stop();
+  }
+
+  /** The kernel's routes and rules stay in place. */
+  async stop(): Promise<void> {
+    this.subjects?.stop();
+    this.peers?.stop();
+    this.proxy?.stop();
+    this.apiRelay?.close();
+    this.announcer?.stop();
+    await Promise.all([this.names?.stop(), this.health?.stop()]);
+  }
+}

@@ -1,0 +1,293 @@
+// The pod workers of one node. Handles offer, run and stop requests, and connects each worker to its status reporter
+// and reservation. A request is checkpointed before it is acknowledged, and one with a stale fence is refused.
+
+import { TroupeError } from '../../../../schemas/errors.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { Accepted, Offer, OfferAnswer, Stop } from '../../../../schemas/protocols/node.ts';
+import { podRequestsOf } from '../../../pod/requests.ts';
+import { toColocatedPod } from '../../../pod/scheduling/colocation.ts';
+import type { Wire } from '../api/wire.ts';
+import type { Reservations } from '../resources/reservations.ts';
+import type { NodeScope } from '../scope.ts';
+import type { RuntimePodState } from './runtime-state.ts';
+import { type PodCheckpoint, writeCheckpoint } from './checkpoint.ts';
+import { PodReporter } from './reports.ts';
+import { PodWorker } from './worker.ts';
+
+interface Entry {
+  readonly worker: PodWorker;
+  readonly reporter: PodReporter;
+  /** Resolves when the request is checkpointed. */
+  saved: Promise<void>;
+}
+
+interface FenceRecord {
+  readonly fence: number;
+  readonly isGone: boolean;
+}
+
+export class PodWorkers {
+  private readonly node: NodeScope;
+  private readonly wire: Wire;
+  /** Pods that their actors no longer assign to this node. */
+  private readonly unwanted = new WeakSet<PodWorker>();
+  private readonly reservations: Reservations;
+  private readonly entries = new Map<string, Entry>();
+  private readonly seen = new Map<string, FenceRecord>();
+  /** Workers by container or sandbox ID. */
+  private readonly owners = new Map<string, PodWorker>();
+  /** Set while pods are removed without reporting to their actors. */
+  private isQuiet = false;
+  private onEmpty: (() => void) | undefined;
+
+  constructor(node: NodeScope, wire: Wire, reservations: Reservations) {
+    this.node = node;
+    this.wire = wire;
+    this.reservations = reservations;
+  }
+
+  get size(): number {
+    return this.entries.size;
+  }
+
+  *workers(): Iterable<PodWorker> {
+    for (const { worker } of this.entries.values()) yield worker;
+  }
+
+  worker(uid: string): PodWorker | undefined {
+    return this.entries.get(uid)?.worker;
+  }
+
+  owner(runtimeId: string): PodWorker | undefined {
+    return this.owners.get(runtimeId);
+  }
+
+  offer({ uid, namespace, requests, labels = {}, repels = [], extended, fence }: Offer): OfferAnswer {
+    this.checkFence(uid, fence);
+    if (extended) this.reservations.advertise(extended);
+    const reasons = this.reservations.offer(uid, requests, { namespace, labels, repels });
+    return reasons.length > 0
+      ? { granted: false, reason: reasons[0], reasons: [...reasons] }
+      : { granted: true };
+  }
+
+  async run(pod: Pod, fence: number, policyRevision?: number): Promise<Accepted> {
+    const uid = pod.metadata.uid!;
+    const before = this.checkFence(uid, fence);
+    const known = this.entries.get(uid);
+    if (known) await this.update(known, pod);
+    if (known) return this.runAgain(known, fence);
+    if (before?.isGone && fence <= before.fence) return { accepted: false, gone: true };
+    const reasons = this.reservations.commit(uid, podRequestsOf(pod), toColocatedPod(pod));
+    if (reasons.length > 0) throw new TroupeError('REFUSED', reasons.join(', '));
+    const entry = this.add({ pod, fence, policyRevision, startedAt: this.node.clock.now() });
+    entry.saved = entry.worker.updateCheckpoint({});
+    try {
+      await entry.saved;
+    } catch (error) {
+      this.forget(uid);
+      throw error;
+    }
+    entry.worker.run();
+    return { accepted: true, gone: false };
+  }
+
+  async stop({ uid, graceSeconds, fence }: Stop): Promise<Accepted> {
+    this.checkFence(uid, fence);
+    const entry = this.entries.get(uid);
+    if (!entry || entry.worker.isGone) {
+      this.reservations.release(uid);
+      this.recordFence(uid, { fence, isGone: true });
+      return { accepted: true, gone: true };
+    }
+    const { worker } = entry;
+    await entry.saved;
+    if (worker.isGone) return { accepted: true, gone: true };
+    const checkpoint = worker.checkpoint;
+    const stopBy = this.node.clock.now() + graceSeconds * 1_000;
+    if (checkpoint.graceSeconds === undefined || stopBy < (checkpoint.stopBy ?? Number.POSITIVE_INFINITY)) {
+      // The pod terminates even if the write fails, because deleting pods is how a full disk is freed.
+      await this.save(entry, { graceSeconds, stopBy, fence }).finally(() =>
+        worker.stop(graceSeconds, stopBy),
+      );
+    }
+    return { accepted: true, gone: worker.isGone };
+  }
+
+  /** Resumes a pod from its checkpoint and its state in the runtime. */
+  adopt(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): void {
+    const uid = checkpoint.pod.metadata.uid!;
+    if (this.entries.has(uid)) return;
+    this.recordFence(uid, { fence: checkpoint.fence, isGone: false });
+    if (!checkpoint.ended) this.reservations.adopt(uid, podRequestsOf(checkpoint.pod), toColocatedPod(checkpoint.pod));
+    const isRemnant = !found && (checkpoint.graceSeconds !== undefined || checkpoint.ended !== undefined);
+    const { worker, reporter } = this.add(checkpoint, isRemnant);
+    worker.volumes.isAdopted = true;
+    if (found) worker.adopt(found);
+    else if (isRemnant) worker.stop(0);
+    else worker.run();
+    reporter.changed(false);
+  }
+
+  /** Adopts a pod whose checkpoint was lost, and writes a new one. */
+  async takeOver(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): Promise<void> {
+    await writeCheckpoint(this.node.files, checkpoint);
+    this.adopt(checkpoint, found);
+  }
+
+  /** Retries pending reports immediately, after a reconnect. */
+  retryNow(): void {
+    for (const { reporter } of this.entries.values()) reporter.retryNow();
+  }
+
+  /** Reconfirms all pods after a long outage, since any of them may have been moved. */
+  confirm(): void {
+    for (const { reporter } of this.entries.values()) reporter.confirmSoon();
+  }
+
+  /** Stops managing all pods and leaves them running. */
+  detach(): void {
+    for (const { worker, reporter } of this.entries.values()) {
+      worker.detach();
+      reporter.stop();
+    }
+  }
+
+  /** Terminates all pods without reporting to their actors. Resolves when all are removed. */
+  async removeAll(): Promise<void> {
+    this.isQuiet = true;
+    const empty = new Promise<void>((resolve) => {
+      this.onEmpty = resolve;
+    });
+    for (const { worker, reporter } of this.entries.values()) {
+      reporter.stop();
+      worker.stop(worker.pod.spec?.terminationGracePeriodSeconds ?? 30);
+      if (worker.isGone) void this.finish(worker.uid);
+    }
+    if (this.entries.size > 0) await empty;
+    this.isQuiet = false;
+    this.onEmpty = undefined;
+  }
+
+  /** Checkpoints and applies a newer spec. */
+  private async update({ worker }: Entry, pod: Pod): Promise<void> {
+    if ((pod.metadata.generation ?? 0) > (worker.pod.metadata.generation ?? 0)) await worker.update(pod);
+  }
+
+  private runAgain(entry: Entry, fence: number): Accepted {
+    const { worker, reporter } = entry;
+    if (fence > worker.checkpoint.fence) void this.save(entry, { fence }).catch(() => {});
+    // The actor repeats the request because it has not received a report.
+    reporter.changed(true);
+    return { accepted: true, gone: worker.isGone };
+  }
+
+  private save(entry: Entry, change: Partial<PodCheckpoint>): Promise<void> {
+    const written = entry.worker.updateCheckpoint(change);
+    // Later requests wait for this write, but must not inherit its failure.
+    entry.saved = written.catch(() => {});
+    return written;
+  }
+
+  /** `isRemnant` marks a pod whose removal was interrupted after its containers were removed. */
+  private add(checkpoint: PodCheckpoint, isRemnant = false): Entry {
+    const { node, wire } = this;
+    const uid = checkpoint.pod.metadata.uid!;
+    const worker: PodWorker = new PodWorker(node, checkpoint, {
+      changed: (settled) => reporter.changed(settled),
+      released: () => this.reservations.release(uid),
+      gone: () => this.onGone(uid),
+      containerId: (id) => this.owners.set(id, worker),
+      sandboxId: (id) => this.owners.set(id, worker),
+    });
+    const reporter = new PodReporter({
+      clock: node.clock,
+      trace: node.trace,
+      limits: node.limits,
+      wire,
+      node: node.node,
+      pod: checkpoint.pod,
+      status: () => (isRemnant ? undefined : worker.status()),
+      isGone: () => worker.isGone,
+      isEnding: () => worker.checkpoint.graceSeconds !== undefined,
+      onUnknown: () => this.terminateUnassigned(entry),
+      onFinished: () => void this.finish(uid),
+    });
+    const entry: Entry = { worker, reporter, saved: Promise.resolve() };
+    this.entries.set(uid, entry);
+    return entry;
+  }
+
+  /** Terminates a pod that was deleted or is now bound to another node. */
+  private terminateUnassigned(entry: Entry): void {
+    const { worker } = entry;
+    // Acts only once, although every later report of the terminating pod gets the same reply.
+    if (this.unwanted.has(worker)) return;
+    this.unwanted.add(worker);
+    const graceSeconds = worker.pod.spec?.terminationGracePeriodSeconds ?? 30;
+    // The checkpoint lets a restarted agent finish the termination. The pod terminates even if the write fails.
+    void this.save(entry, { graceSeconds }).catch(() => {});
+    worker.stop(graceSeconds);
+  }
+
+  private onGone(uid: string): void {
+    this.reservations.release(uid);
+    if (this.isQuiet) void this.finish(uid);
+  }
+
+  /**
+   * Removes the checkpoint after the pod is gone and its actor has been notified. Without it, a restarted agent would
+   * run the pod again on a repeated request.
+   */
+  private async finish(uid: string): Promise<void> {
+    const { trace } = this.node;
+    await this.entries
+      .get(uid)
+      ?.worker.removeCheckpoint()
+      .catch((error: unknown) => {
+        // A restarted agent will find the stop request in the file and report the removal again.
+        trace.log('warn', 'failed to remove the file of a deleted pod', { pod: uid, error: String(error) });
+      });
+    this.forget(uid);
+  }
+
+  private forget(uid: string): void {
+    const entry = this.entries.get(uid);
+    if (!entry) return;
+    this.entries.delete(uid);
+    entry.worker.detach();
+    entry.reporter.stop();
+    this.reservations.release(uid);
+    this.recordFence(uid, {
+      fence: Math.max(entry.worker.checkpoint.fence, this.seen.get(uid)?.fence ?? 0),
+      isGone: true,
+    });
+    for (const [id, owner] of this.owners) if (owner === entry.worker) this.owners.delete(id);
+    if (this.entries.size === 0) this.onEmpty?.();
+  }
+
+  /** Rejects a stale fence. Returns the previous record. */
+  private checkFence(uid: string, fence: number): FenceRecord | undefined {
+    const known = this.seen.get(uid);
+    if (known && fence < known.fence) {
+      throw new TroupeError(
+        'STALE_FENCE',
+        `fence ${fence} is lower than ${known.fence}, which was seen for pod ${uid}`,
+      );
+    }
+    if (!known?.isGone) this.recordFence(uid, { fence, isGone: false });
+    return known;
+  }
+
+  /** Records a fence. Above the limit, the oldest record of a pod that is no longer on this node is dropped. */
+  private recordFence(uid: string, record: FenceRecord): void {
+    this.seen.delete(uid);
+    this.seen.set(uid, record);
+    if (this.seen.size <= this.node.limits.tombstones) return;
+    for (const old of this.seen.keys()) {
+      if (this.entries.has(old)) continue;
+      this.seen.delete(old);
+      return;
+    }
+  }
+}

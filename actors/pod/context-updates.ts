@@ -1,0 +1,94 @@
+// Computes a Pod actor's context after a node report, a user's status update or a change in node health. The Ready
+// condition depends on the containers, the readiness gates and the node. Pure.
+
+import type { Toleration } from '../../schemas/pod/affinity.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { timestamp } from '../../schemas/time.ts';
+import { kernelEffect } from '../kernel/registry/machine-types.ts';
+import { BY_TAINT, taintEvictionDeadline, type CurrentNodeHealth, applyNodeReadiness, observedNodeOf } from './disruption.ts';
+import type { PodEvent, PodEvict } from './events.ts';
+import { externalConditions, podReadyCondition, keepTransitionTimes } from './readiness-gates.ts';
+import type { PodContext } from './machine.ts';
+import { type Condition, factForStatusChange, type ReportedStatus } from './status.ts';
+
+export type NodeReportEvent = Extract<PodEvent, { type: 'node.reported' }>;
+
+/** True when the report shows that the pod's node missed the stop request, because it was down or partitioned. */
+export function missedStop(object: Pod, { uid, node, gone, ending }: NodeReportEvent): boolean {
+  return uid === object.metadata.uid && node === boundNodeName(object) && !gone && ending === false;
+}
+
+export function boundNodeName(object: Pod): string {
+  return object.spec?.nodeName ?? '';
+}
+
+type ReportedContext = Pick<PodContext, 'reported' | 'ready'>;
+
+/** Keeps `lastTransitionTime` if readiness has not changed. */
+function withTransitionTime(
+  ready: Condition | undefined,
+  before: Condition | undefined,
+  at: string,
+): Condition | undefined {
+  if (!ready) return undefined;
+  const since = before?.status === ready.status ? before.lastTransitionTime : undefined;
+  return { ...ready, lastTransitionTime: since ?? at };
+}
+
+export function contextAfterReport(
+  { object, reported, ready, foreign = [], node }: PodContext,
+  { status, at }: NodeReportEvent,
+): ReportedContext {
+  const next = keepTransitionTimes(status as ReportedStatus, reported?.conditions ?? []);
+  const now = applyNodeReadiness(node, podReadyCondition(object, next, foreign));
+  return { reported: next, ready: withTransitionTime(now, ready, now?.lastTransitionTime ?? timestamp(at)) };
+}
+
+export function contextAfterStatusUpdate({ object, reported, ready, foreign = [], node }: PodContext, at: number) {
+  const next = externalConditions(object, foreign, at);
+  const now = applyNodeReadiness(node, podReadyCondition(object, reported, next));
+  return { foreign: next, ready: withTransitionTime(now, ready, timestamp(at)) };
+}
+
+export function contextAfterNodeChange(
+  { object, reported, ready, foreign = [], node }: PodContext,
+  state: CurrentNodeHealth,
+  at: number,
+) {
+  const next = observedNodeOf(state, node, at, tolerationsOf(object));
+  const now = applyNodeReadiness(next, podReadyCondition(object, reported, foreign));
+  return { node: next, ready: withTransitionTime(now, ready, timestamp(at)) };
+}
+
+/** Returns when the node's taints evict the pod, in epoch milliseconds, or undefined if they never do. */
+export function evictionDeadline({ object, node }: PodContext): number | undefined {
+  return taintEvictionDeadline(node, tolerationsOf(object));
+}
+
+function tolerationsOf({ spec }: Pod): readonly Toleration[] | undefined {
+  return spec?.tolerations;
+}
+
+export function isDeletionRequested({ object }: PodContext): boolean {
+  return object.metadata.deletionTimestamp !== undefined;
+}
+
+/** Identifies one of this pod's run requests. */
+export function runRequestId({ scheduledAt = 0, attempts }: PodContext): string {
+  return `${scheduledAt}/${attempts}`;
+}
+
+/** Returns the reason and grace period of an eviction. */
+export function evictionDetails(event: PodEvent): Pick<PodEvict, 'reason' | 'message' | 'graceSeconds' | 'by'> {
+  return event.type === 'pod.evict' ? event : BY_TAINT;
+}
+
+export function announceStatusChange(
+  before: PodContext,
+  after: PodContext,
+  enqueue: (action: () => void) => void,
+): void {
+  const { reported, ready } = before;
+  const fact = factForStatusChange({ reported, ready }, { reported: after.reported, ready: after.ready });
+  if (fact) enqueue(kernelEffect({ type: 'announce', params: { fact, node: boundNodeName(before.object) } }));
+}

@@ -1,0 +1,15 @@
+// Kubernetes Events for pods that are evicted or preempted.
+
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { boundNodeName } from './context-updates.ts';
+
+export function taintEvictionEvent({ metadata: { namespace, name } }: KubeObject, prefix: string) {
+  const message = `${prefix} Pod ${namespace}/${name}`;
+  return { type: 'note', params: { type: 'Normal', reason: 'TaintManagerEviction', message } } as const;
+}
+
+export function preemptedEvent(object: Pod, by = '') {
+  const message = `Preempted by pod ${by} on node ${boundNodeName(object)}`;
+  return { type: 'note', params: { type: 'Normal', reason: 'Preempted', message } } as const;
+}

@@ -1,0 +1,108 @@
+// The `why` verb, which explains a pod's placement. It reports each node's current filter result and score from this
+// host's view, and the decision made at binding. It is read-only and sends nothing to nodes.
+
+import { idOfKey, keyOf } from '../../messaging/identity.ts';
+import type { SchedulingDecision, NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { timestamp } from '../../schemas/time.ts';
+import { notFound } from '../kernel/api/verbs.ts';
+import type { KindVerb } from '../kernel/registry/definition.ts';
+import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
+import type { View } from '../kernel/store/view.ts';
+import { schedulingHoldReason } from './scheduling-hold.ts';
+import type { PodContext } from './machine.ts';
+import { type NodeTable, nodeTableOf } from './node-table.ts';
+import { disruptionBudgetsIn, PREEMPTION_DISABLED } from './preemption.ts';
+import { type NodeRanking, rankNodes, scoresByPlugin } from './scheduling/ranking.ts';
+import { unschedulableMessage, podPriorityOf } from './scheduling/refusals.ts';
+import { type SchedulerSnapshot, withoutPods } from './scheduling/scheduler-snapshot.ts';
+import { type Budget, victimsOn } from './scheduling/victims.ts';
+import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
+
+export const explainPlacement: KindVerb = async (id, _body, { bucket, view }): Promise<PlacementReport> => {
+  await view.freshness.confirm();
+  const entry = await bucket.get(keyOf(id));
+  if (entry?.operation !== 'put') throw notFound(id);
+  return buildPlacementReport(decodeRecord(entry.value, entry.key) as ActorRecord<Pod>, view);
+};
+
+function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): PlacementReport {
+  const { name, namespace = '', uid = '' } = object.metadata;
+  const { pinned, ...context } = actor.context as unknown as PodContext;
+  const table = nodeTableOf(view);
+  const self = table.placed.get(keyOf({ plural: 'pods', namespace, name }));
+  // Evaluate the pod as if it were unbound, and free to use any node unless the user set `nodeName`.
+  const { nodeName: bound, ...unbound } = podInfoOf(object);
+  const podInfo: PodInfo = pinned || context.scheduledAt === undefined ? { ...unbound, nodeName: bound } : unbound;
+  const snapshot = withoutPods(table, self ? [self] : []);
+  const choice = rankNodes(podInfo, snapshot);
+  const nodeRefusals = actor.value === 'unschedulable' ? context.asked : undefined;
+  return {
+    apiVersion: 'troupe.dev/v1',
+    kind: 'PlacementReport',
+    metadata: { name, namespace, uid },
+    phase: object.status?.phase ?? 'Pending',
+    state: String(actor.value),
+    ...(bound && { nodeName: bound }),
+    ...(context.nominated && !bound && { nominatedNodeName: context.nominated }),
+    message: schedulingHoldReason(object) ?? context.unplaced ?? availabilityMessage(object, choice),
+    ...(context.scheduledAt !== undefined && { decided: storedDecision(context) }),
+    nodes: verdicts(podInfo, snapshot, choice, nodeRefusals).map((verdict) =>
+      verdict.couldMakeRoom ? withVictims(verdict, podInfo, table, disruptionBudgetsIn(view)) : verdict,
+    ),
+  };
+}
+
+function availabilityMessage(pod: Pod, { ranked, refused }: NodeRanking): string {
+  if (ranked.length === 0)
+    return unschedulableMessage(refused, podPriorityOf(pod).preemptionPolicy === 'Never' ? { words: PREEMPTION_DISABLED } : {});
+  return `${ranked.length}/${ranked.length + refused.size} nodes are available`;
+}
+
+function storedDecision({ scheduledAt = 0, decision }: Partial<PodContext>): SchedulingDecision {
+  return { at: timestamp(scheduledAt), ...(decision ?? { nodes: 0, fit: 0, scores: {} }) };
+}
+
+function withVictims(verdict: NodeVerdict, pod: PodInfo, table: NodeTable, budgets: Budget[]): NodeVerdict {
+  const node = table.node(verdict.name);
+  const podsOnNode = [...table.on(verdict.name)].filter(({ uid }) => uid !== pod.uid);
+  const found = node && victimsOn(pod, table, node, podsOnNode, budgets);
+  const names = found?.victims.map(({ key }) => {
+    const { namespace, name } = idOfKey(key);
+    return `${namespace}/${name}`;
+  });
+  return names ? { ...verdict, victims: names } : verdict;
+}
+
+/** Lists feasible nodes by descending score, then the others by name. */
+function verdicts(
+  podInfo: PodInfo,
+  snapshot: SchedulerSnapshot,
+  { ranked, refused }: NodeRanking,
+  nodeRefusals: Readonly<Record<string, readonly string[]>> | undefined,
+): NodeVerdict[] {
+  const parts = scoresByPlugin(
+    podInfo,
+    snapshot,
+    ranked.map(({ node }) => node),
+  );
+  const fitting = ranked.map(({ node, score }) => ({
+    name: node.name,
+    fits: true,
+    reasons: [],
+    score: Math.round(score),
+    scores: Object.fromEntries(
+      Object.entries(parts.get(node.name) ?? {}).map(([name, part]) => [name, Math.round(part)]),
+    ),
+    ...(nodeRefusals?.[node.name] && { answered: [...nodeRefusals[node.name]!] }),
+  }));
+  const others = [...refused]
+    .map(([name, { reasons, isFull }]) => ({
+      name,
+      fits: false,
+      reasons: [...reasons],
+      couldMakeRoom: isFull,
+    }))
+    .sort((left, right) => (left.name < right.name ? -1 : 1));
+  return [...fitting, ...others];
+}

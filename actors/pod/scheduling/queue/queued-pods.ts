@@ -1,0 +1,121 @@
+// The pods that a host's view shows as unschedulable or being scheduled, in scheduling order. It covers the whole
+// cluster, regardless of which host owns a pod. Pure.
+import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
+import { isParked } from '../../binding.ts';
+import type { PodContext } from '../../machine.ts';
+import { QUEUEING_HINTS } from '../queueing-hints.ts';
+import { podPriorityOf } from '../refusals.ts';
+import { type PodInfo, podInfoOf } from '../pod-info.ts';
+import type { TriggerKind, RequeueTriggers, NodesToCheck } from './requeue-triggers.ts';
+
+const ALL_TRIGGERS: ReadonlySet<TriggerKind> = new Set(QUEUEING_HINTS);
+
+export class QueuedPod {
+  readonly key: string;
+  readonly revision: number;
+  /** The pod is being scheduled now. It cannot be requeued, and it keeps its position in the queue. */
+  readonly isPlacing: boolean;
+  readonly priority: number;
+  readonly mayPreempt: boolean;
+  readonly createdAt: string;
+  readonly helpedBy: ReadonlySet<TriggerKind>;
+  /** Nodes that appeared feasible refused the pod, so it retries soon on its own timer. */
+  readonly wasRefused: boolean;
+  /** The nodes to evaluate for the pod. Undefined when no relevant change has happened. */
+  nodesToCheck: NodesToCheck | undefined;
+  /** This host owned the pod at the last ownership check. */
+  isOwned = false;
+  readonly isParked: boolean;
+  /** Scheduling attempts, including the rechecks that were not stored. */
+  attempts: number;
+  /** Monotonic time of the next recheck of a parked pod. */
+  recheckAt = Infinity;
+  private readonly object: Pod;
+  private cachedInfo: PodInfo | undefined;
+
+  constructor({ key, revision, record }: ViewEntry<Pod>, before: QueuedPod | undefined) {
+    const { object, actor } = record;
+    const { asked = {}, helpedBy, attempts = 0 } = actor.context as Partial<PodContext>;
+    const { priority, preemptionPolicy } = podPriorityOf(object);
+    this.key = key;
+    this.revision = revision;
+    this.object = object;
+    this.isPlacing = actor.value === 'placing';
+    this.isParked = !this.isPlacing && isParked(actor.context);
+    this.attempts = attempts;
+    this.priority = priority;
+    this.mayPreempt = preemptionPolicy !== 'Never';
+    this.createdAt = object.metadata.creationTimestamp ?? '';
+    this.wasRefused = Object.keys(asked).length > 0;
+    this.helpedBy = this.isPlacing ? ALL_TRIGGERS : triggersFor(helpedBy as TriggerKind[] | undefined, this.wasRefused);
+    // The attempt may have missed concurrent changes, so evaluate all nodes. After a refusal by a node, only recorded
+    // changes count.
+    this.nodesToCheck = this.wasRefused || this.isPlacing ? before?.nodesToCheck : 'everywhere';
+    if (this.isPlacing && !before?.isPlacing) this.nodesToCheck = undefined;
+  }
+
+  get podInfo(): PodInfo {
+    this.cachedInfo ??= podInfoOf(this.object);
+    return this.cachedInfo;
+  }
+}
+
+/**
+ * A refused offer does not requeue pods that were themselves refused. They would otherwise trigger each other's retries
+ * forever.
+ */
+function triggersFor(helpedBy: readonly TriggerKind[] = QUEUEING_HINTS, wasRefused: boolean): ReadonlySet<TriggerKind> {
+  return new Set(!wasRefused && helpedBy.includes('room') ? [...helpedBy, 'promise'] : helpedBy);
+}
+
+export class QueuedPods {
+  private readonly pods = new Map<string, QueuedPod>();
+
+  get size(): number {
+    return this.pods.size;
+  }
+
+  get(key: string): QueuedPod | undefined {
+    return this.pods.get(key);
+  }
+
+  all(): Iterable<QueuedPod> {
+    return this.pods.values();
+  }
+
+  /** Applies a change of a pod. Returns the pod if it is unschedulable or being scheduled. */
+  applyChange(key: string, now: ViewEntry | undefined): QueuedPod | undefined {
+    const value = now?.record.actor.value;
+    const isTerminating = now?.record.object.metadata.deletionTimestamp !== undefined;
+    if (!now || isTerminating || (value !== 'unschedulable' && value !== 'placing')) {
+      this.pods.delete(key);
+      return undefined;
+    }
+    const queued = new QueuedPod(now as ViewEntry<Pod>, this.pods.get(key));
+    this.pods.set(key, queued);
+    return queued;
+  }
+
+  applyTriggers(triggers: RequeueTriggers): void {
+    for (const pod of this.pods.values()) {
+      const nodesToCheck = triggers.nodesToCheck(pod.helpedBy, pod.nodesToCheck);
+      if (nodesToCheck === 'everywhere' || nodesToCheck.size > 0) pod.nodesToCheck = nodesToCheck;
+    }
+  }
+
+  /** Returns the pods to evaluate, together with those already being scheduled: highest priority first, then oldest. */
+  queue(): QueuedPod[] {
+    const all = [...this.pods.values()];
+    if (!all.some(({ isPlacing, nodesToCheck }) => !isPlacing && nodesToCheck !== undefined)) return [];
+    return all.filter(({ isPlacing, nodesToCheck }) => isPlacing || nodesToCheck !== undefined).sort(byQueueOrder);
+  }
+}
+
+export function byQueueOrder(left: QueuedPod, right: QueuedPod): number {
+  return (
+    right.priority - left.priority || compare(left.createdAt, right.createdAt) || compare(left.key, right.key)
+  );
+}
+
+const compare = (left: string, right: string) => (left < right ? -1 : left > right ? 1 : 0);

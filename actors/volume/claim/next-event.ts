@@ -1,0 +1,186 @@
+// Computes the next event for a claim from a host's view of volumes, classes, pods and nodes, following Kubernetes'
+// binding rules and messages. A volume that is pre-bound to the claim comes first, then the smallest volume that is
+// large enough, then dynamic provisioning. Otherwise the claim stays pending, indefinitely if necessary. Pure.
+
+import { sameJson } from '../../../schemas/same-json.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
+import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
+import type { StorageClass } from '../../../schemas/volume/storage-class.ts';
+import { volumeMismatch } from '../fit.ts';
+import type { CachedClaim, StorageNode, StorageTable } from '../table.ts';
+import { matchVolumesOnNode, isRecreatedVolume, isDelayedBinding, isReservedForClaim, delayedBindingClaims, VolumeOffers, smallestMatchingVolume } from './volume-matching.ts';
+import { type DataSource, resolveDataSource } from './data-source.ts';
+import type { ClaimEvent, ProvisionPlan, PendingReason } from './events.ts';
+
+type NextEvent = Omit<Extract<ClaimEvent, { type: `claim.${string}` }>, 'at'>;
+
+/** Returns the event to send to the claim, or undefined if there is nothing to do. */
+export function nextClaimEvent(
+  claim: CachedClaim,
+  table: StorageTable,
+  offers: VolumeOffers = new VolumeOffers(),
+): NextEvent | undefined {
+  switch (claim.state) {
+    case 'pending': {
+      const next = forPending(claim, table, offers);
+      return 'reason' in next ? pendingEvent(claim, next) : next;
+    }
+    case 'bound':
+    case 'expanding':
+    case 'lost':
+      return forBound(claim, table);
+    case 'terminating': {
+      return table.isUsed(claim.key) ? undefined : { type: 'claim.look' };
+    }
+    default:
+      return undefined;
+  }
+}
+
+function pendingEvent({ waits }: CachedClaim, next: PendingReason): NextEvent | undefined {
+  return sameJson(waits, next) ? undefined : ({ type: 'claim.waits', waits: next } as NextEvent);
+}
+
+const wait = (type: PendingReason['type'], reason: string, message: string): PendingReason => ({ type, reason, message });
+const match = (volume: PersistentVolume) => ({ type: 'claim.match', volume: volume.metadata.name }) as NextEvent;
+
+function forPending(claim: CachedClaim, table: StorageTable, offers: VolumeOffers): NextEvent | PendingReason {
+  const spec = claim.object.spec ?? {};
+  if (spec.volumeName) return forNamedVolume(claim, spec, table);
+  const preBound = table
+    .volumesOfClaim(claim.key)
+    .find((volume) => isReservedForClaim(volume, claim) && !volumeMismatch(volume.spec!, spec));
+  if (preBound) return match(preBound);
+  if (spec.storageClassName === undefined) {
+    const defaultClass = table.defaultClass();
+    const assignClass = { type: 'claim.classed', name: defaultClass?.metadata.name } as NextEvent;
+    if (defaultClass && !isFallbackClass(defaultClass)) return assignClass;
+    if (defaultClass && needsFallback(spec, table)) {
+      return table.usersOf(claim.key).length > 0
+        ? assignClass
+        : wait('Normal', 'WaitForFirstConsumer', FIRST_CONSUMER);
+    }
+  }
+  const storageClass = table.storageClass(spec.storageClassName);
+  const isDelayed = isDelayedBinding(claim, table);
+  const users = table.usersOf(claim.key);
+  const user = users.find(({ node }) => node !== undefined);
+  const node = table.node(user?.node ?? '');
+  if (isDelayed && !node) {
+    const [pod] = users;
+    if (!pod) return wait('Normal', 'WaitForFirstConsumer', FIRST_CONSUMER);
+    const name = pod.key.split('.').at(-1);
+    return wait('Normal', 'WaitForPodScheduled', `waiting for pod ${name} to be scheduled`);
+  }
+  const found = isDelayed
+    ? matchVolumesOnNode(node!, delayedBindingClaims(table.claimsOfPod(user!.key), table), table, offers).get(claim.key)
+    : smallestMatchingVolume(spec, table, (name) => offers.isOffered(name));
+  if (found) return match(found);
+  if (!spec.storageClassName) return wait('Normal', 'FailedBinding', NO_VOLUME);
+  if (!storageClass) {
+    const message = `storageclass.storage.k8s.io "${spec.storageClassName}" not found`;
+    return wait('Warning', 'ProvisioningFailed', message);
+  }
+  return planProvisioning(claim, storageClass, table, isDelayed ? node : undefined);
+}
+
+/** A claim that a local directory cannot satisfy keeps waiting for a volume without a class. */
+function needsFallback(spec: ClaimSpec, table: StorageTable): boolean {
+  return !spec.selector && spec.volumeMode !== 'Block' && !smallestMatchingVolume(spec, table, () => false);
+}
+
+const FIRST_CONSUMER = 'waiting for first consumer to be created before binding';
+const NO_VOLUME = 'no persistent volumes available for this claim and no storage class is set';
+
+/** Handles a claim that names its volume in `spec.volumeName`. */
+function forNamedVolume(claim: CachedClaim, spec: ClaimSpec, table: StorageTable): NextEvent | PendingReason {
+  const name = spec.volumeName!;
+  const volume = table.volume(name)?.object;
+  const cannot = (why: string) =>
+    wait('Warning', 'VolumeMismatch', `Cannot bind to requested volume "${name}": ${why}`);
+  if (!volume) return cannot('not found');
+  if (volume.spec?.claimRef?.name && !isReservedForClaim(volume, claim)) {
+    return wait('Warning', 'FailedBinding', `volume "${name}" already bound to a different claim.`);
+  }
+  const why = volume.metadata.deletionTimestamp ? 'it is being deleted' : volumeMismatch(volume.spec!, spec);
+  return why === undefined ? match(volume) : cannot(why);
+}
+
+function planProvisioning(
+  { object, failedOn }: CachedClaim,
+  storageClass: StorageClass,
+  table: StorageTable,
+  chosen: StorageNode | undefined,
+): NextEvent | PendingReason {
+  const { provisioner, parameters = {}, mountOptions, reclaimPolicy = 'Delete', metadata } = storageClass;
+  const source = provisioningSource(object, provisioner, table);
+  if (typeof source === 'string') {
+    const message = `failed to provision volume with StorageClass "${metadata.name}": ${source}`;
+    return wait('Warning', 'ProvisioningFailed', message);
+  }
+  const { from } = source;
+  const isAllowed = (node: StorageNode) =>
+    (!chosen || node.name === chosen.name) && isInAllowedTopology(storageClass, node) && source.isAccessibleFrom(node);
+  const pickProvisioner = (isCandidate: (name: string) => boolean) =>
+    table.selectProvisioner(
+      provisioner,
+      object.metadata.uid ?? '',
+      undefined,
+      (one) => isCandidate(one.name) && isAllowed(one),
+    );
+  // Nodes on which provisioning failed are tried again only after all others.
+  const retryFailedNode = () => failedOn.map((name) => pickProvisioner((one) => one === name)).find((one) => one !== undefined);
+  const node = pickProvisioner((name) => !failedOn.includes(name)) ?? retryFailedNode();
+  if (node === undefined) {
+    const message =
+      `Waiting for a volume to be created either by the external provisioner '${provisioner}' or manually by the ` +
+      'system administrator. If volume creation is delayed, please verify that the provisioner is running and ' +
+      'correctly registered.';
+    return wait('Normal', 'ExternalProvisioning', message);
+  }
+  const isChosen = node === chosen?.name;
+  const place = table.node(node)?.topologies[provisioner];
+  const more = {
+    ...(mountOptions && { mountOptions }),
+    ...(isChosen && { isChosen }),
+    ...(place !== undefined && { place }),
+    ...(from && { from }),
+  };
+  const order: ProvisionPlan = { node, storageClass: metadata.name, provisioner, parameters, reclaimPolicy, ...more };
+  return { type: 'claim.provision', order } as NextEvent;
+}
+
+/** Returns the volume's data source, or a message that explains why the volume cannot be provisioned now. */
+export function provisioningSource(claim: VolumeClaim, provisioner: string, table: StorageTable): DataSource | string {
+  if (claim.spec?.selector !== undefined) return 'claim Selector is not supported';
+  return resolveDataSource(claim, provisioner, table);
+}
+
+/** True when the class's `allowedTopologies` include the node. */
+export function isInAllowedTopology(
+  { allowedTopologies = [] }: StorageClass,
+  { labels }: Pick<StorageNode, 'labels'>,
+): boolean {
+  if (allowedTopologies.length === 0) return true;
+  return allowedTopologies.some(({ matchLabelExpressions = [] }) =>
+    matchLabelExpressions.every(({ key, values }) => values.includes(labels[key] ?? '')),
+  );
+}
+
+/**
+ * Handles a claim that has been bound. Its volume may now belong to another claim, or have been deleted or recreated.
+ */
+function forBound(claim: CachedClaim, table: StorageTable): NextEvent | undefined {
+  const { object, state } = claim;
+  const volume = table.volume(object.spec?.volumeName ?? '')?.object;
+  const isLost = state === 'lost';
+  if (!isLost && volume?.spec?.claimRef?.uid === object.metadata.uid) return undefined;
+  if (volume && isRecreatedVolume(volume, claim)) return match(volume);
+  if (isLost) return undefined;
+  const message = volume
+    ? 'Two claims are bound to the same volume, this one is bound incorrectly'
+    : 'Bound claim has lost its PersistentVolume. Any data on the volume is lost!';
+  return { type: 'claim.lost', message } as NextEvent;
+}

@@ -1,0 +1,41 @@
+// The summary that `up` prints when the cluster is ready: the node, and suggested next commands.
+import { basename, relative } from 'node:path';
+import type { StateDirectory } from '../../daemon/state-directory.ts';
+import type { StartedCluster } from '../../daemon/start.ts';
+import type { Node } from '../../schemas/node.ts';
+
+/** Returns the command with which the user invoked this program, for hints that can be copied. */
+export function commandName(argv: readonly string[], workingDirectory: string): string {
+  const program = argv[1] ?? 'troupe';
+  if (basename(program) === 'troupe') return 'troupe';
+  const path = relative(workingDirectory, program);
+  return `node ${path.startsWith('../..') ? program : path}`;
+}
+
+/** Returns the flag that other commands need to find a cluster outside the default directory. */
+export function contextFileFlag(up: Pick<StartedCluster, 'paths'>, defaultDirectory: string): string {
+  return up.paths.directory === defaultDirectory ? '' : ` --context-file ${up.paths.context}`;
+}
+
+export function nodeLine(node: Node): string {
+  const { capacity = {}, nodeInfo } = node.status ?? {};
+  const runtime = nodeInfo?.containerRuntimeVersion ?? 'unknown runtime';
+  const cidr = node.spec?.podCIDR ?? 'no addresses';
+  return `node ${node.metadata.name}: ${runtime}, ${capacity.cpu} cpus, ${capacity.memory} memory, pods ${cidr}`;
+}
+
+export function nextStepHints(
+  command: string,
+  context: string,
+  { kubeconfig }: StateDirectory,
+  directory: string,
+): string[] {
+  return [
+    'Next:',
+    `  ${command}${context} create deployment web --image=nginx`,
+    `  ${command}${context} get pods -o wide`,
+    `  ${command}${context} facts`,
+    `  export KUBECONFIG=${kubeconfig}; kubectl get services`,
+    `  ${command} stop${directory}`,
+  ];
+}

@@ -1,0 +1,62 @@
+// The request handlers of a host that holds the cluster's signing keys: they admit joining machines, renew and revoke
+// credentials, and sign tokens. Hosts without the keys do not run them.
+import { JoinHandler } from '../actors/cluster/joining/join-handler.ts';
+import type { RevocationEntry } from '../actors/cluster/joining/revocation.ts';
+import { TrustHandler } from '../actors/cluster/joining/trust-handler.ts';
+import { pushAccountClaims } from '../messaging/nats/index.ts';
+import { sealText, systemJwt, buildTrustConfig, userJwt } from '../messaging/nats/trust.ts';
+import { HOST_SYSTEM_PERMISSIONS, type Member, permissionsOf } from '../messaging/permissions.ts';
+import type { Bucket, World } from '../messaging/ports.ts';
+import { subjectsOf } from '../messaging/subjects.ts';
+import type { Context } from './context.ts';
+import { readSeeds, ensureSystemCreds } from './nats-server/index.ts';
+import { statePaths } from './state-directory.ts';
+
+export interface SigningHandlerOptions {
+  /** The state directory that may contain the keys. */
+  readonly directory: string | undefined;
+  readonly host: string;
+  readonly context: Context;
+  readonly world: World;
+  readonly bucket: Bucket;
+}
+
+/** Returns undefined if this host has no signing keys. Errors: `SETUP` if they cannot be read. */
+export function startSigningHandlers({
+  directory,
+  host,
+  context,
+  world,
+  bucket,
+}: SigningHandlerOptions): { stop(): void } | undefined {
+  const nats = directory === undefined ? undefined : statePaths(directory).nats;
+  const seeds = nats === undefined ? undefined : readSeeds(nats);
+  if (!nats || !seeds) return undefined;
+  const { cluster, server, ca } = context;
+  const servers = server.split(',');
+  const sign = (member: Member, publicKey: string, expiresAt: number) => {
+    const permissions = permissionsOf(member, cluster);
+    return userJwt(seeds, { name: `${member.role}-${member.name}`, publicKey, permissions, expiresAt });
+  };
+  const signSystem = ({ role, name }: Member, publicKey: string, expiresAt: number) =>
+    systemJwt(seeds, { name: `${role}-${name}`, publicKey, permissions: HOST_SYSTEM_PERMISSIONS, expiresAt });
+  const publishRevocations = async (revoked: readonly RevocationEntry[]) => {
+    const upTo = Object.fromEntries(revoked.map((one) => [one.publicKey, one.upTo]));
+    const { account, systemAccount, accounts } = await buildTrustConfig(seeds, cluster, upTo);
+    // Only hosts are users of the system account.
+    const includesHost = revoked.some(({ role }) => role === 'host');
+    const changed = includesHost ? [account, systemAccount] : [account];
+    const options = { ...world, servers, ca, name: 'host (revoking)', creds: await ensureSystemCreds(nats) };
+    return pushAccountClaims(
+      options,
+      changed.map((key) => accounts[key]!),
+    );
+  };
+  const shared = { ...world, host, subjects: subjectsOf(cluster), bucket, sign, spread: publishRevocations, servers };
+  const share = (sealTo: string) => sealText(JSON.stringify(seeds), sealTo);
+  const handlers = [new JoinHandler({ ...shared, signSystem, share }), new TrustHandler(shared)];
+  const stop = () => {
+    for (const handler of handlers) handler.stop();
+  };
+  return { stop };
+}

@@ -1,0 +1,195 @@
+// A cluster's state directory on this machine: the paths of its files, and the plan that records how `up` started it.
+// The plan lets `down` clean up even after every process has exited. This module only reads and writes files.
+
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { Retention } from '../actors/kernel/store/retention.ts';
+import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
+import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
+import type { AgentLimits } from '../actors/node/agent/limits.ts';
+import type { ReservedResources } from '../actors/node/agent/resources/reserved.ts';
+import { bridgeName } from '../actors/node/drivers/network/cni.ts';
+import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts';
+import type { LivenessLimits } from '../actors/node/liveness.ts';
+import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
+import { TroupeError } from '../schemas/errors.ts';
+import { stateFiles } from './state-files.ts';
+
+/**
+ * containerd's longest socket path below the directory, plus its NUL byte, must fit the kernel's limit of 108 bytes.
+ */
+const MAX_DIRECTORY_BYTES = 108 - '/node/containerd/containerd.sock.ttrpc'.length - 1;
+
+/** Returns the paths in a state directory. The container runtime's files are below `node`. */
+export function statePaths(directory: string) {
+  const at = (name: string) => join(resolve(directory), name);
+  return {
+    directory: resolve(directory),
+    context: at('context.json'),
+    /** The context file of a process that has its own credential. */
+    contextOf: (role: string) => at(`${role}-context.json`),
+    plan: at('up.json'),
+    /** The kubeconfig for the Kubernetes API that this machine's host serves. */
+    kubeconfig: at('kubeconfig'),
+    /** The API's port, which is reused after a restart. */
+    apiPort: at('api.port'),
+    /** The secret of the API's certificate authority, if the cluster has no signing keys. */
+    apiKey: at('api.key'),
+    nats: at('nats'),
+    node: at('node'),
+    /** The agent writes this file once it has registered with the cluster. */
+    ready: at('node.ready'),
+    log: (part: string) => at(`${part}.log`),
+  };
+}
+
+export type StateDirectory = ReturnType<typeof statePaths>;
+
+/** The settings with which `up` started the cluster. Contains no secrets. */
+export interface ClusterPlan {
+  readonly cluster: string;
+  readonly node: string;
+  /** True if this machine runs a private nats-server from the state directory. */
+  readonly privateServer: boolean;
+  /** The private server's address, so that other machines can join. Default: loopback. */
+  readonly listen?: { readonly address: string; readonly port?: number };
+  /** The address on which the Kubernetes API is exposed. Default: loopback. */
+  readonly apiListen?: { readonly address: string; readonly port?: number };
+  /** Remote NATS servers that trust this machine's keys. Absent for a private server or servers with passwords. */
+  readonly servers?: {
+    /** Server URLs, separated by commas. */
+    readonly url: string;
+    /** The servers' CA certificate, as PEM. */
+    readonly ca: string;
+  };
+  /** The role in which this machine joined a cluster. Absent on the machine that created the cluster. */
+  readonly joined?: { readonly role: 'host' | 'node'; readonly name: string };
+  readonly syncAlways: boolean;
+  /** JetStream replicas. Default: the existing count, or as many as the servers support. */
+  readonly replicas?: number;
+  readonly runtime: 'containerd' | 'simulated';
+  /** The socket of an existing CRI runtime. Default: a private containerd. */
+  readonly criSocket?: string;
+  /** The node's InternalIP. Default: the address of the default route. */
+  readonly nodeIp?: string;
+  /** The capacity that the node advertises. Default: the machine's. */
+  readonly capacity?: { readonly cpuMillis: number; readonly memoryBytes: number };
+  readonly registryMirrors: Readonly<Record<string, string>>;
+  /** Overrides of the agent's default limits. */
+  readonly limits?: NodeLimits;
+  readonly imageThresholds?: ImageThresholds;
+  readonly evictionHard?: readonly Threshold[];
+  /** Resources that are reserved for the system and not allocatable to pods. */
+  readonly reserved?: ReservedResources;
+  /** The Service proxy's backend and IPVS scheduler. */
+  readonly proxy?: ProxyChoice;
+  /** When hosts consider a node unreachable. */
+  readonly liveness?: Partial<LivenessLimits>;
+  readonly historyRetention?: Retention;
+  readonly factRetention?: Retention | false;
+  /** The ranges from which Service IPs and node ports are allocated. */
+  readonly services?: Partial<ServiceRanges>;
+  readonly loadBalancerPool?: string;
+  readonly clusterLimits?: {
+    readonly maxReplicas?: number;
+    readonly maxPods?: number;
+    readonly terminatedPodThreshold?: number;
+  };
+  /** Set if a program runs this cluster with `startCluster`. The plan then only serves `troupe down`. */
+  readonly embedded?: true;
+  // COMPAT(0.1.0): optional because stored plans can lack it.
+  /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
+  readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
+  /** The names of the pod network's bridge and of the pods' root control group. */
+  readonly bridge: string;
+  readonly cgroupRoot: string;
+}
+
+/** The part of a plan that comes from flags alone. */
+export type PlanSettings = Omit<
+  ClusterPlan,
+  'cluster' | 'node' | 'privateServer' | 'servers' | 'joined' | 'syncAlways' | 'bridge' | 'cgroupRoot'
+>;
+
+/** True for a cluster that was started with `--server`. */
+export function usesExternalServer({ privateServer, servers, joined }: ClusterPlan): boolean {
+  return !privateServer && !servers && !joined;
+}
+
+/** Returns names that are unique to this directory, so that several clusters can run on one machine. */
+export function nodeResourceNames(directory: string): Pick<ClusterPlan, 'bridge' | 'cgroupRoot'> {
+  const bridge = bridgeName(join(resolve(directory), 'node', 'cni'));
+  return { bridge, cgroupRoot: `/${bridge}` };
+}
+
+/** Creates the private state directory. Errors: `SETUP` if that fails, or if its path is too long for sockets. */
+export function createStateDirectory(directory: string): StateDirectory {
+  const paths = statePaths(directory);
+  const tooLong = Buffer.byteLength(paths.directory) - MAX_DIRECTORY_BYTES;
+  if (tooLong > 0) {
+    throw new TroupeError(
+      'SETUP',
+      `${paths.directory}: the path is too long for sockets by ${tooLong} bytes. Choose a shorter --directory.`,
+    );
+  }
+  try {
+    mkdirSync(paths.directory, { recursive: true, mode: 0o700 });
+    restrictAccess(paths);
+  } catch (cause) {
+    const why = (cause as Error).message;
+    throw new TroupeError('SETUP', `${paths.directory} cannot be used: ${why}. Choose another --directory.`, {
+      cause,
+    });
+  }
+  return paths;
+}
+
+/** A directory that also holds the user's files stays readable; Troupe's files in it are private. */
+function restrictAccess(paths: StateDirectory): void {
+  const { uid, mode } = statSync(paths.directory);
+  if (uid !== process.getuid?.()) throw new Error('it is owned by another user');
+  if ((mode & 0o777) === 0o700) return;
+  const isShared = stateFiles(paths.directory, readPlan(paths) ?? {}).foreign.some(
+    (name) => name !== 'lost+found',
+  );
+  if (isShared && mode & 0o002) throw new Error('it holds other files and every user can write to it');
+  chmodSync(paths.directory, isShared ? mode & 0o7755 : 0o700);
+  for (const folder of [paths.nats, paths.node]) if (existsSync(folder)) chmodSync(folder, 0o700);
+}
+
+export function writePlan(paths: StateDirectory, plan: ClusterPlan): void {
+  const draft = `${paths.plan}.new`;
+  rmSync(draft, { force: true });
+  writeFileSync(draft, `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600, flag: 'wx' });
+  renameSync(draft, paths.plan);
+}
+
+/** Returns undefined if nothing was started from this directory. Errors: `SETUP` if Troupe did not write the file. */
+export function readPlan(paths: StateDirectory): ClusterPlan | undefined {
+  let text: string;
+  try {
+    text = readFileSync(paths.plan, 'utf8');
+  } catch {
+    return undefined;
+  }
+  try {
+    const plan = JSON.parse(text) as ClusterPlan;
+    if (typeof plan.cluster === 'string' && typeof plan.bridge === 'string') return plan;
+  } catch {
+    // Reported below.
+  }
+  throw new TroupeError('SETUP', `${paths.plan} cannot be read; it was not written by troupe up`);
+}
+
+export type NodeLimits = Partial<
+  Pick<AgentLimits, 'logFileBytes' | 'logFiles' | 'podProcesses' | 'pressureTransitionMs'>
+>;

@@ -1,0 +1,86 @@
+// Handles requests for subresources, such as an object's status and scale and a pod's eviction.
+
+import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
+import type { Client } from '../../messaging/client/index.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { hasStatusSubresource } from '../../schemas/kind.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { PATCH_MEDIA_TYPES, applyPatch } from '../../schemas/patch/apply-patch.ts';
+import type { JsonResponse } from '../responses.ts';
+import { type GatewayRequest, mediaTypeOf } from '../request.ts';
+import { patchObject } from './patch.ts';
+import { handlePodSubresource, POD_SPEC_SUBRESOURCES } from './pod-subresources.ts';
+import { getObject } from './read.ts';
+import { type Target, resourceNotFound } from './target.ts';
+import { parseDryRunValues, writeOptions, writeResultResponse } from './write.ts';
+
+export function handleSubresource(client: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+  const { method } = request;
+  const { part, id } = target;
+  if (id.plural === 'pods' && POD_SPEC_SUBRESOURCES.includes(part)) return handlePodSubresource(client, request, target);
+  // A status request returns the whole object, so without this check a rule for `*/status` would expose Secrets.
+  if (part === 'status' && !hasStatusSubresource(target.kind)) throw resourceNotFound();
+  if (part === 'status' && method === 'GET') return getObject(client, request, target);
+  if (part === 'status' && method === 'PATCH') return patchObject(client, request, target);
+  if (part === 'status' && method === 'PUT') return replaceStatus(client, request, target);
+  if (part === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method)) return scale(client, request, target);
+  const resource = `${id.plural}/${part}`;
+  if (resource === 'pods/eviction' && method === 'POST') return evict(client, request, target);
+  if (resource === 'serviceaccounts/token' && method === 'POST') return token(client, request, target);
+  if (['status', 'scale'].includes(part) || ['pods/eviction', 'serviceaccounts/token'].includes(resource)) {
+    throw new TroupeError('UNSUPPORTED', `${method} is not supported on ${resource}`);
+  }
+  throw resourceNotFound();
+}
+
+async function replaceStatus({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+  const { status = {}, metadata } = ((await request.body()) ?? {}) as Partial<KubeObject>;
+  const options = {
+    ...writeOptions(request),
+    subresource: 'status',
+    resourceVersion: metadata?.resourceVersion,
+  };
+  const patch = [{ op: 'add', path: '/status', value: status }];
+  return writeResultResponse(
+    request,
+    target,
+    await door.patch(target.id, { patch, type: PATCH_MEDIA_TYPES.json, options }),
+  );
+}
+
+/** The scale subresource. kubectl patches it, and controllers replace it. */
+async function scale({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
+  const read = async () => (await door.ask('scale', id, { body: {} })).value as KubeObject;
+  if (request.method === 'GET') return { value: await read() };
+  const given = await request.body();
+  const write = async (body: unknown) => {
+    return { value: (await door.ask('scale', id, { body, options: writeOptions(request) })).value };
+  };
+  if (request.method === 'PUT') return write(given);
+  const type = mediaTypeOf(request);
+  const patch = async () => {
+    const current = await read();
+    const { metadata, ...rest } = applyPatch(current, given, type);
+    // The result of a JSON patch can depend on the Scale that was read. Other patches only set the replicas.
+    const isPinned =
+      type === PATCH_MEDIA_TYPES.json || metadata.resourceVersion !== current.metadata.resourceVersion;
+    return write({ ...rest, metadata: { ...metadata, ...(!isPinned && { resourceVersion: undefined }) } });
+  };
+  return type === PATCH_MEDIA_TYPES.json ? retryOnConflict(patch) : patch();
+}
+
+async function token({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
+  const { value } = await door.ask('token', id, {
+    body: await request.body(),
+    options: writeOptions(request),
+  });
+  return { status: 201, value };
+}
+
+async function evict({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
+  const given = ((await request.body()) ?? {}) as { deleteOptions?: { dryRun?: string[] } };
+  const dryRunValues = [...request.query.getAll('dryRun'), given.deleteOptions?.dryRun ?? []].flat();
+  const deleteOptions = { ...given.deleteOptions, ...(parseDryRunValues(dryRunValues) && { dryRun: ['All'] }) };
+  const { value, warnings } = await door.ask('evict', id, { body: { ...given, deleteOptions } });
+  return { status: 201, value, warnings };
+}

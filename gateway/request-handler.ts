@@ -1,0 +1,71 @@
+// Handles one HTTP request from its headers to the end of its response. An error becomes a Status response if no
+// headers were sent yet, and otherwise closes the connection. No error escapes to the process.
+
+import type { Client } from '../messaging/client/index.ts';
+import { combineSignals } from '../messaging/client/signals.ts';
+import { asTroupeError } from '../messaging/envelope.ts';
+import type { Clock, Trace } from '../messaging/ports.ts';
+import { statusResponse, writeResponse } from './responses.ts';
+import type { GatewayLimits } from './limits.ts';
+import { authorizeRequest, type AuthorizedCaller } from './permission.ts';
+import { createGatewayRequest, splitUrl } from './request.ts';
+import type { Routes } from './routes.ts';
+import type { IncomingMessage, ServerResponse } from './server.ts';
+
+export interface HandlerContext {
+  readonly client: Client;
+  readonly routes: Routes;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly limits: GatewayLimits;
+  /** Aborted when the gateway shuts down. */
+  readonly shutdown: AbortSignal;
+}
+
+/** Never rejects. */
+export async function handleHttpRequest(
+  request: IncomingMessage,
+  response: ServerResponse,
+  world: HandlerContext,
+): Promise<void> {
+  const { routes, clock, limits, trace } = world;
+  // Most requests never need a signal, and creating and aborting one is costly.
+  let combined: ReturnType<typeof combineSignals> | undefined;
+  const signal = (): AbortSignal => {
+    combined ??= combineSignals(closeSignal(response), world.shutdown);
+    return combined.signal;
+  };
+  response.on('error', () => {});
+  const writeContext = { response, clock, limits, acceptEncoding: request.headers['accept-encoding'] };
+  let caller: AuthorizedCaller | undefined;
+  try {
+    caller = await authorizeRequest(world.client, request);
+    const { user, client } = caller;
+    const apiRequest = createGatewayRequest({ request, user, client, signal, clock, bodyBytes: limits.bodyBytes });
+    await writeResponse(await routes(apiRequest), writeContext);
+  } catch (error) {
+    logInternalError(trace, request, error);
+    if (response.headersSent || response.destroyed) response.destroy();
+    else {
+      // The unread part of the request would be parsed as the next request.
+      if (!request.complete) response.setHeader('Connection', 'close');
+      await writeResponse(statusResponse(error), writeContext).catch(() => response.destroy());
+    }
+  } finally {
+    combined?.release();
+    caller?.release?.();
+  }
+}
+
+function closeSignal(response: ServerResponse): AbortSignal {
+  const closed = new AbortController();
+  if (response.destroyed) closed.abort();
+  else response.once('close', () => closed.abort());
+  return closed.signal;
+}
+
+function logInternalError(trace: Trace, request: IncomingMessage, error: unknown): void {
+  const { code, message } = asTroupeError(error);
+  if (code !== 'INTERNAL') return;
+  trace.log('error', 'a request to the gateway failed', { path: splitUrl(request).path, message });
+}

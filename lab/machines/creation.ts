@@ -1,0 +1,49 @@
+// Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which takes the
+// free address ranges.
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { ipv4Routes, readMachineInfo, routedCidrs } from '../../actors/node/agent/real/real-machine.ts';
+import { createStateDirectory } from '../../daemon/state-directory.ts';
+import { refuseTakenNames } from '../../daemon/state-files.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { overlaps } from '../../schemas/ipv4-range.ts';
+import { requireRoot } from './lab.ts';
+import { labFiles } from './lab-files.ts';
+import { type LabPlan, type LabPlanOptions, labPlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
+import { removeLab } from './removal.ts';
+import { createSwitch } from './switch.ts';
+import { listNetworkNamespaces } from './tools.ts';
+import { withAllocationLock } from './allocation-lock.ts';
+
+/** Errors: `SETUP`, after removing everything that was created. */
+export async function createLab(options: Omit<LabPlanOptions, 'taken' | 'box'>, clock: Clock): Promise<LabPlan> {
+  requireRoot();
+  return withAllocationLock(async () => {
+    const plan = await writeLabPlan(options);
+    try {
+      for (const { name } of plan.machines) createStateDirectory(labPaths(plan.directory).machine(name));
+      await createSwitch(plan);
+      return plan;
+    } catch (error) {
+      await removeLab({ ...plan, clock });
+      throw error;
+    }
+  });
+}
+
+async function writeLabPlan(options: Omit<LabPlanOptions, 'taken' | 'box'>): Promise<LabPlan> {
+  const { capacity: box } = await readMachineInfo();
+  const routes = routedCidrs(await ipv4Routes());
+  const taken = (cidr: string) => routes.some((other) => overlaps(other, cidr));
+  const plan = labPlan({ ...options, box, taken });
+  if ((await listNetworkNamespaces()).includes(namespaceOf(plan.name, SWITCH))) {
+    const hint = `remove it with troupe lab down --name ${plan.name}, or choose another --name`;
+    throw new TroupeError('SETUP', `lab "${plan.name}" already exists on this machine: ${hint}`);
+  }
+  refuseTakenNames(plan.directory, labFiles(plan));
+  mkdirSync(plan.directory, { recursive: true, mode: 0o700 });
+  const { plan: path } = labPaths(plan.directory);
+  writeFileSync(`${path}.new`, `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600 });
+  renameSync(`${path}.new`, path);
+  return plan;
+}

@@ -1,0 +1,74 @@
+// The credentials of a lab's cluster. The first host holds the keys, as a user's first machine does. They sign the
+// nats-server certificates and the administrator's credentials. Every other host and node joins with its own token.
+import { copyFileSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connectWithContext } from '../../daemon/connect.ts';
+import { type Context, saveContext } from '../../daemon/context.ts';
+import { createToken } from '../../daemon/join/tokens.ts';
+import { issueTrust, prepareTrust, serverPaths, writePrivate } from '../../daemon/nats-server/index.ts';
+import { createStateDirectory } from '../../daemon/state-directory.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { silentTrace } from '../../messaging/system/index.ts';
+import { firstHost, hostNameOf, type LabPlan, type MachinePlan, NATS_PORT, labPaths } from './plan.ts';
+
+const CONNECT_MS = 10_000;
+const TOKEN_MS = 86_400_000;
+const CREDENTIAL_MS = 30 * TOKEN_MS;
+
+interface WaitOptions {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+const stateDirectoryOn = (plan: LabPlan, name: string) => createStateDirectory(labPaths(plan.directory).machine(name));
+
+/** Creates the keys, certificates and credentials before anything runs. Resolves to the administrator's context. */
+export async function createLabCredentials(
+  plan: LabPlan,
+  servers: readonly MachinePlan[],
+  clock: Clock,
+): Promise<Context> {
+  const { cluster, directory } = plan;
+  const first = firstHost(plan);
+  const member = { role: 'host', name: hostNameOf(first) } as const;
+  const stateDirectory = stateDirectoryOn(plan, first.name);
+  const keys = serverPaths(stateDirectory.nats);
+  await prepareTrust(keys, cluster, [member]);
+  const issued = servers.map(({ name, address }) => {
+    return { directory: stateDirectoryOn(plan, name).nats, host: address };
+  });
+  await issueTrust(stateDirectory.nats, issued, cluster, clock.now());
+  for (const user of ['admin', 'system']) copyFileSync(keys.creds(user), join(directory, `${user}.creds`));
+  const server = servers.map(({ address }) => `tls://${address}:${NATS_PORT}`).join(',');
+  const ca = readFileSync(keys.authority, 'utf8');
+  const context = { cluster, server, ca };
+  await saveContext(stateDirectory.contextOf('host'), {
+    ...context,
+    creds: keys.creds(`${member.role}-${member.name}`),
+  });
+  const adminContext = { ...context, creds: join(directory, 'admin.creds') };
+  await saveContext(labPaths(directory).context, adminContext);
+  return adminContext;
+}
+
+/** Writes a join token to the disk of each host and node. The first host must have initialized the cluster. */
+export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOptions): Promise<void> {
+  const first = firstHost(plan);
+  const { context: contextFile, token } = labPaths(plan.directory);
+  const options = { contextFile, name: 'troupe lab', clock, trace: silentTrace, signal };
+  const { world, nats, context } = await connectWithContext({ ...options, withinMs: CONNECT_MS });
+  try {
+    for (const machine of plan.machines) {
+      for (const role of ['host', 'node'] as const) {
+        if (!machine.parts.includes(role) || (role === 'host' && machine === first)) continue;
+        const times = { credentialMs: CREDENTIAL_MS, expiresAt: clock.now() + TOKEN_MS };
+        // Every host gets the signing keys, so that the cluster survives the loss of any host.
+        const spec = { role, uses: 1, ...times, ...(role === 'host' && { signs: true }) };
+        const { text } = await createToken({ ...world, context }, spec);
+        writePrivate(token(machine.name, role), `${text}\n`);
+      }
+    }
+  } finally {
+    await nats.close();
+  }
+}

@@ -1,0 +1,42 @@
+// Retries operations while a NATS cluster elects a leader. Only for operations that were not applied or are idempotent.
+// A standalone server has no elections, so its errors are not retried.
+import { hasCode } from '../../schemas/errors.ts';
+import type { Link } from './link.ts';
+import { isNoLeaderError } from './jetstream-errors.ts';
+
+/** A NATS leader election takes at most 9 s. That limit is compiled into the server. */
+export const ELECTION_MS = 12_000;
+/**
+ * A server that has just started or returned is discovered within this time, because servers announce themselves every
+ * 10 s.
+ */
+export const PEER_DISCOVERY_MS = 12_000;
+/** Reads and writes give up sooner, because their callers are waiting and will retry. */
+export const READ_MS = 4_000;
+const FIRST_PAUSE_MS = 25;
+const MAX_PAUSE_MS = 250;
+
+/** Retries while `isTransient` is true for the error, for up to `withinMs`. Then throws the last error. */
+export async function retryDuringFailover<T>(
+  link: Link,
+  withinMs: number,
+  isTransient: (error: unknown) => boolean,
+  attempt: () => Promise<T>,
+): Promise<T> {
+  const { clock } = link;
+  const until = clock.monotonic() + withinMs;
+  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!link.mayBeReplicated || link.status === 'closed' || !isTransient(error)) throw error;
+      if (clock.monotonic() + pauseMs >= until) throw error;
+    }
+    await clock.sleep(pauseMs);
+  }
+}
+
+/** True if there is currently no leader, no response or no connection. */
+export function isFailoverError(error: unknown): boolean {
+  return hasCode(error, 'TIMEOUT') || isNoLeaderError(error);
+}

@@ -1,0 +1,328 @@
+// One ephemeral pull consumer of a watch. It is created, pulls batches as the reader consumes entries, and is deleted.
+// It ends without reporting a cause: the watch checks the stream and creates a new consumer.
+//
+// The consumer's server can lag behind the stream leader, and nats-server 2.9 can stay behind forever. So an idle
+// consumer does not prove that the watch is current. The leader is queried for the newest entry before the watch
+// reports `current`, and periodically afterwards. A consumer whose server does not catch up is replaced.
+
+import type { Msg, Subscription } from '@nats-io/transport-node';
+import { encode } from '../envelope.ts';
+import type { Entry, Timer, WatchEvent } from '../ports.ts';
+import { JetStreamError, fromJetStreamError } from './jetstream-errors.ts';
+import { MARKER_HEADER } from './stream-api.ts';
+import type { StreamWatchInput } from './watch.ts';
+import { controlStatusOf } from './wire.ts';
+
+const NANOS_PER_MS = 1_000_000;
+/** The number of entries per pull, chosen so that at most about BATCH_BYTES are buffered for the reader. */
+const FIRST_BATCH = 64;
+const MIN_BATCH = 4;
+const MAX_BATCH = 512;
+const BATCH_BYTES = 8 * 1_048_576;
+/** The factor by which the largest recent entry size decays with each new entry. */
+const SIZE_DECAY = 0.98;
+const PULL_MS = 30_000;
+/** The interval of the server's idle heartbeats. */
+const HEARTBEAT_MS = 500;
+/** The consumer is considered lost after this long without a message or heartbeat. */
+const SILENCE_MS = 1_500;
+/** The server deletes a consumer that receives no pull for this long. */
+const INACTIVE_MS = 15_000;
+/** In a cluster, how often an idle watch checks with the stream leader that it has missed nothing. */
+const LEADER_CHECK_MS = 5_000;
+/** A consumer that lags behind the leader for this long is replaced. */
+const MAX_LAG_MS = 3_000;
+
+const EMPTY = new Uint8Array(0);
+
+export class WatchConsumer {
+  readonly #input: StreamWatchInput;
+  readonly #consumer: string;
+  readonly #inbox: string;
+  readonly #pullSubject: string;
+  readonly #end: AbortSignal;
+  readonly #buffered: (Entry | 'current')[] = [];
+  #subscription: Subscription | undefined;
+  #stopStatus: () => void = () => {};
+  #stopDenials: () => void = () => {};
+  #denial: Error | undefined;
+  #heartbeatTimer: Timer | undefined;
+  #lastMessageAt = 0;
+  /** The messages still outstanding from the current pull. */
+  #outstanding = 0;
+  #batch = FIRST_BATCH;
+  /** The last consumer sequence, used to detect gaps. */
+  #delivered = 0;
+  /** The size of the largest recent entry, which limits the next batch. */
+  #largestBytes = BATCH_BYTES / FIRST_BATCH;
+  #isEnded = false;
+  #isCurrent = true;
+  #lastRevision = 0;
+  /** The newest revision received by this or an earlier consumer. */
+  #seen = 0;
+  #isCheckingLeader = false;
+  #leaderCheckedAt = 0;
+  /** When the leader was first found to have newer entries than were received. */
+  #behindSince: number | undefined;
+  #wake: (() => void) | undefined;
+
+  constructor(input: StreamWatchInput, end: AbortSignal) {
+    this.#input = input;
+    this.#end = end;
+    this.#consumer = `troupe_${input.link.random.token(16)}`;
+    this.#inbox = input.link.newInbox();
+    this.#pullSubject = input.link.route(`$JS.API.CONSUMER.MSG.NEXT.${input.stream}.${this.#consumer}`);
+  }
+
+  get consumer(): string {
+    return this.#consumer;
+  }
+
+  async open(
+    fromRevision: number | undefined,
+    known: { lastRevision: number; isCurrent: boolean; withinMs: number },
+  ): Promise<void> {
+    const { link, api, stream } = this.#input;
+    this.#lastRevision = known.lastRevision;
+    this.#isCurrent = known.isCurrent;
+    this.#seen = (fromRevision ?? 1) - 1;
+    const filter = this.#filter;
+    const request = { stream_name: stream, config: this.#config(fromRevision, filter) };
+    this.#subscription = link.connection.subscribe(this.#inbox, {
+      callback: (error, message) => (error ? this.#finish() : this.#receive(message)),
+    });
+    this.#stopStatus = link.onStatus(() => this.#finish());
+    this.#stopDenials = link.onDenied(this.#pullSubject, (error) => {
+      this.#denial = error;
+      this.#finish();
+    });
+    this.#end.addEventListener('abort', this.#onEnd);
+    let pending: number;
+    try {
+      const verb = `CONSUMER.CREATE.${stream}.${this.#consumer}.${filter}`;
+      const created = await api.call(verb, request, known.withinMs);
+      pending = (created as { num_pending?: number }).num_pending ?? 0;
+    } catch (error) {
+      this.close();
+      throw error instanceof JetStreamError ? fromJetStreamError(error, `watch of "${this.#input.name}"`) : error;
+    }
+    if (pending === 0) this.#onIdle();
+    this.#pull();
+    this.#monitorHeartbeats();
+  }
+
+  /** The next event, or undefined when the consumer has ended. */
+  async next(): Promise<WatchEvent | undefined> {
+    for (;;) {
+      // Buffered events are yielded even after the consumer is lost, because they are in order and have no gaps.
+      const event = this.#buffered.shift();
+      if (this.#end.aborted) return undefined;
+      if (event !== undefined) {
+        if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
+        if (event === 'current') return { type: 'current', revision: this.#lastRevision };
+        return { type: 'entry', entry: event };
+      }
+      if (this.#denial) throw this.#denial;
+      if (this.#isEnded) return undefined;
+      if (this.#outstanding === 0) this.#pull();
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+      this.#wake = undefined;
+    }
+  }
+
+  /** Stops receiving and deletes the consumer, without waiting for the deletion. */
+  close(): void {
+    this.#finish();
+    if (!this.#subscription) return;
+    this.#subscription.unsubscribe();
+    this.#subscription = undefined;
+    this.#end.removeEventListener('abort', this.#onEnd);
+    const { link, stream } = this.#input;
+    if (link.status !== 'connected') return;
+    link.connection.publish(link.route(`$JS.API.CONSUMER.DELETE.${stream}.${this.#consumer}`), EMPTY);
+  }
+
+  #config(fromRevision: number | undefined, filter: string): object {
+    const start =
+      fromRevision === undefined
+        ? { deliver_policy: 'last_per_subject' }
+        : { deliver_policy: 'by_start_sequence', opt_start_seq: fromRevision };
+    return {
+      name: this.#consumer,
+      ...start,
+      ack_policy: 'none',
+      replay_policy: 'instant',
+      filter_subject: filter,
+      inactive_threshold: INACTIVE_MS * NANOS_PER_MS,
+      mem_storage: true,
+      num_replicas: 1,
+    };
+  }
+
+  #pull(): void {
+    const { link } = this.#input;
+    if (this.#isEnded || link.status !== 'connected') return;
+    // Not `max_bytes`: nats-server 2.9 loses the message that does not fit.
+    const fitting = Math.floor(BATCH_BYTES / this.#largestBytes);
+    this.#outstanding = Math.min(MAX_BATCH, Math.max(MIN_BATCH, fitting));
+    this.#batch = this.#outstanding;
+    const pull = {
+      batch: this.#outstanding,
+      expires: PULL_MS * NANOS_PER_MS,
+      idle_heartbeat: HEARTBEAT_MS * NANOS_PER_MS,
+    };
+    this.#lastMessageAt = link.clock.monotonic();
+    link.connection.publish(this.#pullSubject, encode(pull), { reply: this.#inbox });
+  }
+
+  #receive(message: Msg): void {
+    this.#lastMessageAt = this.#input.link.clock.monotonic();
+    const status = controlStatusOf(message);
+    if (status !== 0) this.#control(status, message);
+    else if (!this.#isEnded) this.#onEntry(message);
+  }
+
+  #control(status: number, message: Msg): void {
+    if (status === 100) {
+      this.#onIdle();
+      return;
+    }
+    const text = message.headers?.description ?? '';
+    if (status === 408 || status === 404 || (status === 409 && /batch completed/i.test(text))) {
+      this.#outstanding = 0;
+      if (this.#buffered.length < this.#batch / 2) this.#pull();
+      return;
+    }
+    this.#finish();
+  }
+
+  #onEntry(message: Msg): void {
+    const position = positionOf(message.reply ?? '');
+    if (!position || position.delivered !== this.#delivered + 1) {
+      this.#finish();
+      return;
+    }
+    this.#delivered = position.delivered;
+    this.#outstanding -= 1;
+    this.#largestBytes = Math.max(this.#largestBytes * SIZE_DECAY, message.data.length, 1);
+    const { revision } = position;
+    if (revision > this.#lastRevision) this.#reachCurrent();
+    this.#push(this.#entry(message, revision, position.createdAt));
+    this.#seen = Math.max(this.#seen, revision);
+    this.#behindSince = undefined;
+    if (revision >= this.#lastRevision) this.#reachCurrent();
+    else if (position.pending === 0) this.#onIdle();
+    if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
+  }
+
+  #entry(message: Msg, revision: number, createdAt: number): Entry {
+    // Only an empty message can be a delete marker, and parsing headers is costly.
+    const headers = message.data.length === 0 ? message.headers : undefined;
+    const kind = headers?.get('KV-Operation');
+    const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.has('Nats-Marker-Reason') === true;
+    return {
+      key: message.subject.slice(this.#input.prefix.length),
+      // Copied, because the payload is a view of a larger buffer that it would keep alive.
+      value: new Uint8Array(deleted ? Buffer.from(headers!.get(MARKER_HEADER)) : message.data),
+      revision,
+      operation: deleted ? 'delete' : 'put',
+      createdAt,
+    };
+  }
+
+  get #filter(): string {
+    return this.#input.prefix + (this.#input.options.filter ?? '>');
+  }
+
+  /** Called when the consumer's server has sent all its entries, and on each idle heartbeat after that. */
+  #onIdle(): void {
+    if (this.#isCheckingLeader || this.#isEnded) return;
+    if (!this.#isCurrent && this.#seen >= this.#lastRevision) this.#reachCurrent();
+    const { clock, isClustered } = this.#input.link;
+    const isDue = isClustered && clock.monotonic() - this.#leaderCheckedAt >= LEADER_CHECK_MS;
+    if (!this.#isCurrent || this.#behindSince !== undefined || isDue) void this.#checkLeader();
+  }
+
+  /**
+   * Compares with the leader's newest matching entry. That can be older than the bucket's last revision, because later
+   * entries were removed or do not match the filter.
+   */
+  async #checkLeader(): Promise<void> {
+    const { api, link, stream } = this.#input;
+    this.#isCheckingLeader = true;
+    this.#leaderCheckedAt = link.clock.monotonic();
+    try {
+      const newest = (await api.message(stream, { last_by_subj: this.#filter }))?.seq ?? 0;
+      if (this.#isEnded) return;
+      if (this.#seen >= newest) {
+        this.#behindSince = undefined;
+        this.#reachCurrent();
+        return;
+      }
+      this.#behindSince ??= this.#leaderCheckedAt;
+      if (link.clock.monotonic() - this.#behindSince >= MAX_LAG_MS) this.#finish();
+    } catch {
+      // The stream has no leader at the moment.
+    } finally {
+      this.#isCheckingLeader = false;
+    }
+  }
+
+  #reachCurrent(): void {
+    if (this.#isCurrent) return;
+    this.#isCurrent = true;
+    this.#push('current');
+  }
+
+  #push(event: Entry | 'current'): void {
+    this.#buffered.push(event);
+    this.#wake?.();
+  }
+
+  /** Periodically checks for missed heartbeats. Silence counts only while a pull is outstanding. */
+  #monitorHeartbeats(): void {
+    const { clock } = this.#input.link;
+    if (this.#isEnded) return;
+    this.#heartbeatTimer = clock.after(HEARTBEAT_MS, () => {
+      const silentMs = clock.monotonic() - this.#lastMessageAt;
+      if (this.#outstanding > 0 && silentMs > SILENCE_MS) this.#finish();
+      else this.#monitorHeartbeats();
+    });
+  }
+
+  #finish(): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#stopStatus();
+    this.#stopDenials();
+    this.#heartbeatTimer?.cancel();
+    this.#wake?.();
+  }
+
+  readonly #onEnd = (): void => {
+    this.#finish();
+    this.#wake?.();
+  };
+}
+
+interface Position {
+  readonly revision: number;
+  readonly delivered: number;
+  readonly createdAt: number;
+  readonly pending: number;
+}
+
+/** `$JS.ACK.[<domain>.<account>.]<stream>.<consumer>.<tries>.<revision>.<delivered>.<nanos>.<pending>[.<token>]` */
+function positionOf(reply: string): Position | undefined {
+  const tokens = reply.split('.');
+  const at = tokens.length === 9 ? 5 : 7;
+  if (tokens.length < 9 || tokens[0] !== '$JS') return undefined;
+  return {
+    revision: Number(tokens[at]),
+    delivered: Number(tokens[at + 1]),
+    createdAt: Math.floor(Number(tokens[at + 2]) / NANOS_PER_MS),
+    pending: Number(tokens[at + 3]),
+  };
+}

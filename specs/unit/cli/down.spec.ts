@@ -1,0 +1,137 @@
+// Which files `stop` and `down` remove from a state directory, and which directories `up` and `join` reject.
+import * as fs from 'node:fs';
+import { dirname, join } from 'node:path';
+import { run } from '../../../cli/run.ts';
+import type { CliWorld } from '../../../cli/session.ts';
+import { createStateDirectory } from '../../../daemon/state-directory.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+
+let directory: string;
+beforeEach(() => {
+  directory = fs.mkdtempSync('/tmp/troupe-down-');
+});
+afterEach(() => fs.rmSync(directory, { recursive: true, force: true }));
+
+const VOLUME = 'node/persistent/local-path/pvc-1/file';
+const TROUPE_FILES = [
+  'host.log',
+  'up.log.1',
+  'nats/nats-server.log.2026.01.02.03.04.05.6',
+  'api.port.12.new',
+  'nats/jetstream/a',
+  'nats/host-a.creds',
+  'node/agent/a',
+];
+
+function write(...names: string[]): void {
+  for (const name of names) {
+    fs.mkdirSync(dirname(join(directory, name)), { recursive: true });
+    fs.writeFileSync(join(directory, name), name);
+  }
+}
+
+function writePlan(more: object = { privateServer: true }): void {
+  const plan = { cluster: 'dev', bridge: 'none', runtime: 'simulated', ...more };
+  fs.writeFileSync(join(directory, 'up.json'), JSON.stringify(plan));
+}
+
+const files = () =>
+  fs
+    .readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((name) => fs.statSync(join(directory, name)).isFile())
+    .sort();
+
+/** With `typed`, the command runs on a terminal and reads that input. */
+async function troupe(line: string, typed?: string): Promise<string> {
+  const printed: string[] = [];
+  const isTty = typed !== undefined;
+  const output = { isTty, write: (text: string) => printed.push(text) };
+  const stdin = { isTty, read: () => (typed ? [Buffer.from(typed)] : []) };
+  const io = { stdin, stdout: output, stderr: output, env: {}, signal: new AbortController().signal };
+  const code = await run([...line.split(' '), '--directory', directory], {
+    io,
+    clock: systemClock(),
+  } as unknown as CliWorld);
+  return `${printed.join('')}exit ${code}`;
+}
+
+test("down removes the whole directory of a cluster without persistent volumes", async () => {
+  writePlan();
+  write(...TROUPE_FILES);
+  expect(await troupe('down')).toBe(
+    `erased from ${directory}: the store with all objects, credentials, settings, logs\ncluster "dev" is down\nexit 0`,
+  );
+  expect(fs.existsSync(directory)).toBe(false);
+  expect(await troupe('down')).toBe('cluster "dev" is not up\nexit 0');
+});
+
+test("down keeps persistent volumes unless --volumes is given", async () => {
+  writePlan();
+  write(...TROUPE_FILES, VOLUME);
+  expect(await troupe('down')).toContain('kept 1 persistent volume in');
+  expect(await troupe('down')).toContain('is not up');
+  expect(files()).toEqual([VOLUME]);
+  expect(await troupe('down --volumes')).toContain(`erased from ${directory}: 1 persistent volume\n`);
+  expect(fs.existsSync(directory)).toBe(false);
+});
+
+test("down keeps the user's files, even inside Troupe's directories", async () => {
+  const userFiles = [
+    '.git/HEAD',
+    'app.log',
+    'nats/my.creds',
+    'node.creds',
+    'node/agent/seccomp/a',
+    'node/index.js',
+  ];
+  writePlan();
+  write(...TROUPE_FILES, ...userFiles, VOLUME);
+  expect(await troupe('down')).toContain('kept files that Troupe did not create: .git, app.log');
+  write('up.log');
+  await troupe('down --volumes');
+  expect(files()).toEqual([...userFiles, 'up.log']);
+});
+
+test("down keeps a kubeconfig that was copied to a joined node", async () => {
+  writePlan({ joined: { role: 'node', name: 'n2' } });
+  write('kubeconfig', 'node.creds', 'context.json');
+  await troupe('down');
+  expect(files()).toEqual(['kubeconfig']);
+});
+
+test.each([
+  ['down', 'n\n', true, 1],
+  ['down', '\n', true, 1],
+  ['down', '', true, 1],
+  ['down', 'Y\n', false, 0],
+  ['down --yes', '', false, 0],
+  ['down --keep-data', '', true, 0],
+  ['stop', '', true, 0],
+])('on a terminal, %s with the answer %j keeps the data: %s', async (line, typed, isKept, code) => {
+  writePlan();
+  write(...TROUPE_FILES);
+  expect(await troupe(line, typed)).toContain(`exit ${code}`);
+  expect(TROUPE_FILES.filter((name) => fs.existsSync(join(directory, name)))).toEqual(isKept ? TROUPE_FILES : []);
+});
+
+test.each([
+  ['up', 'kubeconfig'],
+  ['up', 'nats'],
+  ['up', 'nats/nats-server.conf'],
+  ['up', 'node/volumes/a'],
+  ['node join', 'context.json'],
+])("%s rejects a directory with a %s that Troupe did not create", async (line, name) => {
+  write(name);
+  expect(await troupe(`${line} --runtime simulated`)).toContain('has files that Troupe would overwrite');
+  await troupe('down --volumes');
+  expect(files()).toEqual([name]);
+});
+
+test("a directory with other files keeps its mode, and is rejected if it is world-writable", () => {
+  write('index.html');
+  fs.chmodSync(directory, 0o755);
+  createStateDirectory(directory);
+  expect(fs.statSync(directory).mode & 0o777).toBe(0o755);
+  fs.chmodSync(directory, 0o777);
+  expect(() => createStateDirectory(directory)).toThrow('every user can write to it');
+});

@@ -1,0 +1,51 @@
+// Keep-alive pings for stream clients, on the manual clock.
+import { EventEmitter } from 'node:events';
+import { keepAlive } from '../../../gateway/streams/keep-alive.ts';
+import { ManualClock } from '../../../messaging/memory/index.ts';
+
+class FakeSocket extends EventEmitter {
+  bytesRead = 0;
+  destroyed = false;
+  isListening = true;
+  isPaused = () => !this.isListening;
+  destroy() {
+    this.destroyed = true;
+    this.emit('close');
+  }
+}
+
+function startKeepAlive(onPing: (socket: FakeSocket) => void) {
+  const clock = new ManualClock();
+  const socket = new FakeSocket();
+  let pings = 0;
+  keepAlive(clock, socket as never, () => {
+    pings += 1;
+    onPing(socket);
+  });
+  return { clock, socket, pings: () => pings };
+}
+
+test("keeps a responsive client, and disconnects an unresponsive one after 30 s", async () => {
+  const responsive = startKeepAlive((socket) => {
+    socket.bytesRead += 2;
+  });
+  await responsive.clock.advance(120_000);
+  expect([responsive.socket.destroyed, responsive.pings()]).toEqual([false, 24]);
+  const silent = startKeepAlive(() => {});
+  await silent.clock.advance(29_999);
+  expect(silent.socket.destroyed).toBe(false);
+  await silent.clock.advance(1);
+  expect(silent.socket.destroyed).toBe(true);
+});
+
+test("pings a paused socket without timing it out, and stops pinging after it closes", async () => {
+  const { clock, socket, pings } = startKeepAlive(() => {});
+  socket.isListening = false;
+  await clock.advance(60_000);
+  socket.isListening = true;
+  await clock.advance(25_000);
+  expect([socket.destroyed, pings()]).toEqual([false, 17]);
+  socket.destroy();
+  await clock.advance(60_000);
+  expect(pings()).toBe(17);
+});
