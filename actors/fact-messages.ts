@@ -31,7 +31,12 @@ export const FACT_MESSAGES: readonly MessageRow[] = [
   fact(`${POD_FACT}.evicted`, 'Pod', 'The pod was evicted.', '`reason`'),
   fact(`${NODE_FACT}.ready`, 'Node', 'The node is registered, has a pod CIDR and sends heartbeats.'),
   fact(`${NODE_FACT}.silent`, 'Node', "The node's heartbeat stopped."),
-  fact(`${SERVICE_FACT}.balanced`, 'Service', "The Service's load balancer assignment changed.", BalancerAssignment),
+  fact(
+    `${SERVICE_FACT}.balanced`,
+    'Service',
+    "The Service's load balancer assignment changed.",
+    BalancerAssignment,
+  ),
   ...STORAGE_FACTS,
 ];
 

@@ -15,7 +15,7 @@ import { ServiceAccount } from './access/service-account/actor.ts';
 import { defaultAccount } from './access/service-account/namespace-defaults.ts';
 import { LimitRange } from './admission/limit-range.ts';
 import { ADMISSION_POLICIES } from './admission/policies/policies.ts';
-import { SYSTEM_PRIORITY_CLASSES, PriorityClass } from './admission/priority/actor.ts';
+import { PriorityClass, SYSTEM_PRIORITY_CLASSES } from './admission/priority/actor.ts';
 import { ResourceQuota } from './admission/quota/actor.ts';
 import { WEBHOOK_CONFIGURATIONS } from './admission/webhooks/webhooks.ts';
 import { APIService } from './cluster/api-service/api-service.ts';
@@ -40,18 +40,18 @@ import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
 import { Pod } from './pod/actor.ts';
 import { PodDisruptionBudget } from './pod/disruption/actor.ts';
 import { serviceActor } from './service/actor.ts';
-import { EndpointSlice, Endpoints } from './service/endpoints/actor.ts';
-import { kubernetesService } from './service/kubernetes-service.ts';
-import { Ingress, IngressClass } from './service/ingress.ts';
-import { POOL_KEY, poolConfig, poolTextIn } from './service/load-balancer/config.ts';
-import { NetworkPolicy } from './service/network-policy/actor.ts';
 import {
-  networksOf,
   initialRanges,
+  networksOf,
   SERVICE_RANGES,
   type ServiceRanges,
   storedRanges,
 } from './service/cluster-ranges.ts';
+import { EndpointSlice, Endpoints } from './service/endpoints/actor.ts';
+import { Ingress, IngressClass } from './service/ingress.ts';
+import { kubernetesService } from './service/kubernetes-service.ts';
+import { POOL_KEY, poolConfig, poolTextIn } from './service/load-balancer/config.ts';
+import { NetworkPolicy } from './service/network-policy/actor.ts';
 import { PersistentVolumeClaim } from './volume/claim/actor.ts';
 import { StorageClass, VolumeSnapshotClass } from './volume/class.ts';
 import { PersistentVolume } from './volume/persistent-volume/actor.ts';

@@ -18,7 +18,7 @@ import { NodeClaim, NodeClaimAnswer } from '../schemas/protocols/node-holder.ts'
 import { NodeUse } from '../schemas/usage.ts';
 import { NamespaceEmpty } from './cluster/namespace.ts';
 import { CidrClaimed, NodeDescribed, NodeEvict, NodeHeard, NodeSilent, NodeSpare } from './node/events.ts';
-import { DisruptionRequest, BudgetCounted, DisruptionReply } from './pod/disruption/events.ts';
+import { BudgetCounted, DisruptionReply, DisruptionRequest } from './pod/disruption/events.ts';
 import {
   NodeState,
   PodEvict,

@@ -10,7 +10,10 @@ export interface BareSandbox {
   remove(): Promise<void>;
 }
 
-export async function startBareSandbox({ runtime, cgroupRoot }: RealTestbed, index: number): Promise<BareSandbox> {
+export async function startBareSandbox(
+  { runtime, cgroupRoot }: RealTestbed,
+  index: number,
+): Promise<BareSandbox> {
   const name = `bare${index}`;
   const cgroupParent = `${cgroupRoot}/${name}`;
   const sandbox = {

@@ -5,8 +5,8 @@ import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { openRealTestbed } from './real-testbed.ts';
-import { claimOf, createStorageClass } from './volumes.ts';
 import { CLUSTER, openTestbed } from './testbed.ts';
+import { claimOf, createStorageClass } from './volumes.ts';
 
 const CLAIMS = 1_000;
 const IN_FLIGHT = 200;
@@ -72,7 +72,11 @@ async function maxResponseMs({ clock }: World, client: Client, signal: AbortSign
 }
 
 /** Milliseconds after the first request at which each claim was bound. */
-async function measureBindTimes({ bus, clock }: World, client: Client, storageClass: string): Promise<number[]> {
+async function measureBindTimes(
+  { bus, clock }: World,
+  client: Client,
+  storageClass: string,
+): Promise<number[]> {
   const bound: number[] = [];
   const since = performance.now();
   const subject = `${subjectsOf(CLUSTER).root}.fact.persistentvolumeclaims.default.*.bound`;

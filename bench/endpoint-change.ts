@@ -11,8 +11,8 @@ import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
 import type { PacketRules, PortRoutes } from '../actors/node/ports/proxy.ts';
 import { clientOf } from '../messaging/client/index.ts';
-import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { World } from '../messaging/ports.ts';
+import { sharedAbortController } from '../messaging/shared-abort.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
@@ -43,7 +43,12 @@ export async function endpointChange(): Promise<Figure[]> {
   const nodes = await Promise.all(
     [first, second, third].map(async ({ run }, index) => {
       const rules = new RealPacketRules({ bridge: `troupebench${index}`, run });
-      return startProxyNode(await testbed.connect(PROXY_NODES[index]!), PROXY_NODES[index]!, rules, controller.signal);
+      return startProxyNode(
+        await testbed.connect(PROXY_NODES[index]!),
+        PROXY_NODES[index]!,
+        rules,
+        controller.signal,
+      );
     }),
   );
   const [sliced, routed, resolved, bare]: number[][] = [[], [], [], []];

@@ -13,7 +13,7 @@ import type { World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { type Figure, quantile } from './figures.ts';
-import { CLUSTER, openTestbed, createProcessGroup } from './testbed.ts';
+import { CLUSTER, createProcessGroup, openTestbed } from './testbed.ts';
 
 const KILLS = Number(process.env.KILLS ?? 20);
 /** Time limit for all kills. On a slow machine the benchmark makes fewer kills and prints a warning. */
@@ -206,7 +206,9 @@ async function waitForReplicas(world: World, servers: readonly NatsServer[]): Pr
   const buckets = Object.values(bucketsOf(CLUSTER));
   for (const until = performance.now() + LIMIT_MS; performance.now() < until; await world.clock.sleep(50)) {
     const infos = await Promise.all(buckets.map((bucket) => infoOf(world, bucket)));
-    const replicas = infos.map((info) => info?.replicas?.filter(({ current, offline }) => current && !offline));
+    const replicas = infos.map((info) =>
+      info?.replicas?.filter(({ current, offline }) => current && !offline),
+    );
     if (replicas.every((found) => found?.length === servers.length - 1)) return;
   }
   throw new Error('a server does not catch up');

@@ -89,7 +89,8 @@ export async function createPods(world: World, options: LoadOptions): Promise<Lo
   const [late] = requestedAt.keys();
   const status = late && JSON.stringify((await client.get('pods', late)).status);
   await client.close();
-  if (late) throw new Error(`no fact "${fact}" for ${requestedAt.size} of ${count} pods; ${late} has ${status}`);
+  if (late)
+    throw new Error(`no fact "${fact}" for ${requestedAt.size} of ${count} pods; ${late} has ${status}`);
   return { acked, running, totalMs };
 }
 

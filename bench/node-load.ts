@@ -4,7 +4,7 @@ import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { cpuSeconds, residentMebibytes } from './process-usage.ts';
 import { realPod } from './real-pods.ts';
-import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-testbed.ts';
+import { deleteAllPods, openRealTestbed, type RealTestbed } from './real-testbed.ts';
 
 const PODS = 100;
 const WATCHED_SECONDS = 30;

@@ -53,7 +53,9 @@ export async function nodeLoss(): Promise<Figure[]> {
     const node = `n${loss % NODES}`;
     const name = `p${loss}`;
     const key = 'node.kubernetes.io/unreachable';
-    const tolerations = [{ key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: TOLERATION_SECONDS }];
+    const tolerations = [
+      { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: TOLERATION_SECONDS },
+    ];
     await client.create({
       apiVersion: 'v1',
       kind: 'Pod',

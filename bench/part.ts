@@ -23,7 +23,13 @@ if (part === 'host') {
 } else if (part === 'soak-host') {
   const world = await connectTo(target, argument);
   const limits = { tombstoneGraceMs: 5_000, eventTtlMs: 30_000 };
-  await startHost({ world, cluster: CLUSTER, name: argument, limits, historyRetention: { maxAgeMs: 30_000 } });
+  await startHost({
+    world,
+    cluster: CLUSTER,
+    name: argument,
+    limits,
+    historyRetention: { maxAgeMs: 30_000 },
+  });
   setFlagsFromString('--expose-gc');
   process.on('message', () => {
     runInNewContext('gc')();

@@ -55,7 +55,16 @@ async function measureLab(segments: number): Promise<{ across: Sample; within: S
   const name = `bench${process.pid}`;
   const progress = new Progress({ isTty: false, write: () => {}, drained: async () => {} }, clock);
   const tools: LabTools = { clock, progress, signal: new AbortController().signal };
-  const labOptions = { name, cluster: name, directory, nodes: 2, hosts: 1, nats: 1, segments, isShared: false };
+  const labOptions = {
+    name,
+    cluster: name,
+    directory,
+    nodes: 2,
+    hosts: 1,
+    nats: 1,
+    segments,
+    isShared: false,
+  };
   const plan = await createLab(labOptions, clock);
   try {
     await startLab(plan, ['busybox'], tools);
@@ -127,7 +136,8 @@ async function measureBetween(from: PodEndpoint, to: PodEndpoint): Promise<Sampl
   const server = traffic(to, 'serve');
   try {
     await nextChildMessage(server, 'traffic');
-    const measure = (...args: string[]) => nextChildMessage(traffic(from, ...args), 'traffic') as Promise<number>;
+    const measure = (...args: string[]) =>
+      nextChildMessage(traffic(from, ...args), 'traffic') as Promise<number>;
     const pingMs = await measure('ping', to.address, String(PINGS));
     const megabits = await measure('load', to.address, String(LOAD_MS));
     return { megabits, pingMs };

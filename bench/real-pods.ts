@@ -2,7 +2,7 @@
 import { COMMAND, startBareSandbox, startBareSandboxes } from './bare-sandbox.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
-import { IMAGE, openRealTestbed, deleteAllPods } from './real-testbed.ts';
+import { deleteAllPods, IMAGE, openRealTestbed } from './real-testbed.ts';
 
 const ROUNDS = 20;
 const PODS = 50;

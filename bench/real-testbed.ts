@@ -11,7 +11,7 @@ import { buildBusybox, buildPause } from '../lab/registry/images.ts';
 import { startRegistry } from '../lab/registry/registry.ts';
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import type { World } from '../messaging/ports.ts';
-import { CLUSTER, terminateChild, openTestbed } from './testbed.ts';
+import { CLUSTER, openTestbed, terminateChild } from './testbed.ts';
 
 export const NODE = 'real';
 export const IMAGE = 'docker.io/library/busybox:latest';
@@ -46,7 +46,10 @@ export async function openRealTestbed(): Promise<RealTestbed> {
     const directory = join(testbed.directory, 'node');
     const nodeOptions = { directory, cluster: CLUSTER, node: NODE, ...nodeResourceNames(testbed.directory) };
     closers.push(() => removeRealNode({ ...nodeOptions, clock: world.clock }));
-    const agent = await testbed.spawn('real-node', JSON.stringify({ ...nodeOptions, registry: registry.url }));
+    const agent = await testbed.spawn(
+      'real-node',
+      JSON.stringify({ ...nodeOptions, registry: registry.url }),
+    );
     closers.push(() => terminateChild(agent));
     const socket = join(realNodePaths(directory).containerd, 'containerd.sock');
     const runtime = connectCri({ socket, clock: world.clock });

@@ -4,7 +4,7 @@ import type { World } from '../messaging/ports.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { cpuSeconds, residentMebibytes } from './process-usage.ts';
-import { terminateChild, openTestbed } from './testbed.ts';
+import { openTestbed, terminateChild } from './testbed.ts';
 
 const IN_FLIGHT = 200;
 const BATCH = 5_000;

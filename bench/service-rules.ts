@@ -5,8 +5,8 @@ import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-ru
 import type { Run } from '../actors/node/drivers/network/real-routes.ts';
 import type { PortRoute, Target } from '../actors/node/ports/proxy.ts';
 import { type Figure, quantile } from './figures.ts';
-import { cpuSeconds } from './process-usage.ts';
 import { createBenchNamespace } from './network-namespace.ts';
+import { cpuSeconds } from './process-usage.ts';
 
 const BRIDGE = 'troupebench';
 const NODE_POD_CIDR = '10.244.1.0/24';

@@ -8,7 +8,7 @@ import { bucketsOf } from '../messaging/subjects.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { residentMebibytes } from './process-usage.ts';
-import { nextChildMessage, CLUSTER, terminateChild, openTestbed } from './testbed.ts';
+import { CLUSTER, nextChildMessage, openTestbed, terminateChild } from './testbed.ts';
 
 const USUAL_PODS = 2_000;
 const WAVE_PODS = 200;

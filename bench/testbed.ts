@@ -72,7 +72,11 @@ export async function connectTo(target: Target, name: string): Promise<World & {
 }
 
 /** Resolves to the next IPC message from a child process. */
-export function nextChildMessage(child: ChildProcess, part: string, withinMs = MESSAGE_TIMEOUT_MS): Promise<unknown> {
+export function nextChildMessage(
+  child: ChildProcess,
+  part: string,
+  withinMs = MESSAGE_TIMEOUT_MS,
+): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`${part} says nothing within ${withinMs} ms`)), withinMs);
     child.once('message', resolve);

@@ -5,9 +5,9 @@ import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { realPod } from './real-pods.ts';
-import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-testbed.ts';
-import { claimOf, createStorageClass, PROVISIONERS, startDriver } from './volumes.ts';
+import { deleteAllPods, openRealTestbed, type RealTestbed } from './real-testbed.ts';
 import { terminateChild } from './testbed.ts';
+import { claimOf, createStorageClass, PROVISIONERS, startDriver } from './volumes.ts';
 
 const ROUNDS = 5;
 const MEBIBYTES = 256;

@@ -7,7 +7,7 @@ import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
 import { realPod } from './real-pods.ts';
-import { openRealTestbed, type RealTestbed, deleteAllPods } from './real-testbed.ts';
+import { deleteAllPods, openRealTestbed, type RealTestbed } from './real-testbed.ts';
 import { terminateChild } from './testbed.ts';
 
 const ROUNDS = 20;

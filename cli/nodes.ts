@@ -1,7 +1,7 @@
 // Selects nodes by name or label from a command line, and cordons and uncordons them.
 import { type Client, kindNamed } from '../messaging/client/index.ts';
 import type { Node } from '../schemas/node.ts';
-import { parseDryRun, markDryRun } from './change/dry-run.ts';
+import { markDryRun, parseDryRun } from './change/dry-run.ts';
 import type { CommandDefinition } from './command.ts';
 import { UsageError } from './errors.ts';
 import type { Session } from './session.ts';

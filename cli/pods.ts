@@ -17,7 +17,12 @@ export async function getActivePod(client: Client, path: string, doing: string):
 }
 
 /** Returns the named container or the pod's default one. Prints a notice if it chose the default among several. */
-export function chooseContainer(session: Session, pod: Pod, requested: string | undefined, isQuiet = false): string {
+export function chooseContainer(
+  session: Session,
+  pod: Pod,
+  requested: string | undefined,
+  isQuiet = false,
+): string {
   const { all, default: chosen } = containerNamesOf(pod);
   const name = requested ?? chosen;
   if (name === undefined || !all.includes(name)) {

@@ -5,7 +5,7 @@ import { Command, CommanderError, Option } from 'commander';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
 import { checkConnectionFlags, declareConnectionFlags } from './connection-flags.ts';
-import { errorText, AlreadyReportedError, UsageError, unreachableText } from './errors.ts';
+import { AlreadyReportedError, errorText, UsageError, unreachableText } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
@@ -22,7 +22,9 @@ export async function run(
   const { stderr } = world.io;
   try {
     const program = await buildProgram(argv, world, rows, outcome);
-    await program.parseAsync(argv.length === 0 ? ['--help'] : expandOptionalValues(argv, program), { from: 'user' });
+    await program.parseAsync(argv.length === 0 ? ['--help'] : expandOptionalValues(argv, program), {
+      from: 'user',
+    });
   } catch (error) {
     if (error instanceof AlreadyReportedError) return outcome.errorCode();
     if (error instanceof CommanderError) {
@@ -42,7 +44,8 @@ function expandOptionalValues(argv: readonly string[], { commands }: Command): s
   const options = commands.find((command) => command.name() === named)?.options ?? [];
   const end = argv.includes('--') ? argv.indexOf('--') : argv.length;
   return argv.map((word, i) => {
-    const option = i < end && options.find((one) => hasOptionalValue(one) && [one.short, one.long].includes(word));
+    const option =
+      i < end && options.find((one) => hasOptionalValue(one) && [one.short, one.long].includes(word));
     return option ? `${option.long}=true` : word;
   });
 }
@@ -153,7 +156,11 @@ function isAbort(error: unknown): boolean {
 }
 
 /** Converts commander's errors to kubectl's messages. */
-function toUsageError(error: CommanderError, argv: readonly string[], rows: readonly CommandRow[]): UsageError {
+function toUsageError(
+  error: CommanderError,
+  argv: readonly string[],
+  rows: readonly CommandRow[],
+): UsageError {
   const named = argv.find((word) => rows.some(({ name }) => name === word));
   const subject = /'([^']*)'/.exec(error.message)?.[1] ?? '';
   switch (error.code) {

@@ -37,11 +37,19 @@ export async function generateConfigMap(name: string, options: ValueOptions, io:
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, ...omitEmpty({ data, binaryData }) };
 }
 
-export async function generateGenericSecret(name: string, options: ValueOptions, io: Io): Promise<KubeObject> {
+export async function generateGenericSecret(
+  name: string,
+  options: ValueOptions,
+  io: Io,
+): Promise<KubeObject> {
   return buildSecret(name, options.type, await collectValues(`Secret "${name}"`, options, io));
 }
 
-export async function generateTlsSecret(name: string, { cert, key }: ValueOptions, io: Io): Promise<KubeObject> {
+export async function generateTlsSecret(
+  name: string,
+  { cert, key }: ValueOptions,
+  io: Io,
+): Promise<KubeObject> {
   if (!cert || !key) throw new UsageError('key and cert must be specified');
   const values: Values = new Map([
     ['tls.crt', await readOneFile(io, cert)],

@@ -10,7 +10,15 @@ import type { Clock, Trace } from '../messaging/ports.ts';
 import { packageFile } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { preflight } from './checks/preflight.ts';
-import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, statePaths, readPlan, writePlan } from './state-directory.ts';
+import {
+  type ClusterPlan,
+  createStateDirectory,
+  nodeResourceNames,
+  readPlan,
+  type StateDirectory,
+  statePaths,
+  writePlan,
+} from './state-directory.ts';
 import { checkNamesAreFree, stateFiles } from './state-files.ts';
 
 const READY_MS = 60_000;
@@ -58,7 +66,9 @@ export async function openMachine(options: MachineOptions): Promise<EmbeddedMach
     checkOwner(paths, plan, previous);
     if (previous && options.isEphemeral) {
       await removeNode();
-      const stale = stateFiles(paths.directory, previous).own.filter((path) => path.startsWith('node/agent/'));
+      const stale = stateFiles(paths.directory, previous).own.filter((path) =>
+        path.startsWith('node/agent/'),
+      );
       for (const path of stale) await rm(join(paths.directory, path), { recursive: true, force: true });
     }
     for (const warning of await preflight(paths.directory, plan, clock)) trace.log('warn', warning);
@@ -91,7 +101,11 @@ export async function openMachine(options: MachineOptions): Promise<EmbeddedMach
   };
 }
 
-function checkOwner({ directory }: StateDirectory, plan: ClusterPlan, previous: ClusterPlan | undefined): void {
+function checkOwner(
+  { directory }: StateDirectory,
+  plan: ClusterPlan,
+  previous: ClusterPlan | undefined,
+): void {
   if (!previous) checkNamesAreFree(directory, plan);
   else if (!previous.embedded || previous.cluster !== plan.cluster) {
     const owner = previous.embedded ? `the cluster "${previous.cluster}"` : 'a cluster of the troupe command';

@@ -10,10 +10,10 @@ import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
 import { durabilityFix } from './checks/durability-fix.ts';
 import { connectWithContext } from './connect.ts';
-import { startSigningHandlers } from './signing-handlers.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
 import { diskGauge } from './nats-server/disk-space.ts';
-import { type ClusterPlan, statePaths, readPlan } from './state-directory.ts';
+import { startSigningHandlers } from './signing-handlers.ts';
+import { type ClusterPlan, readPlan, statePaths } from './state-directory.ts';
 import { startTracing } from './tracing/start.ts';
 
 /** The time limit for handing over shards. After it, another host takes them over anyway. */
@@ -52,7 +52,11 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool } = options;
   const natsDirectory = options.directory === undefined ? undefined : statePaths(options.directory).nats;
   const own = { asksServers: true, natsDirectory };
-  const { nats, context, ...connected } = await connectWithContext({ ...options, ...own, name: `host ${name}` });
+  const { nats, context, ...connected } = await connectWithContext({
+    ...options,
+    ...own,
+    name: `host ${name}`,
+  });
   const tracing = await startTracing({ role: 'host', name, cluster: context.cluster, clock, trace });
   const world = { ...connected.world, tracer: tracing?.tracer };
   const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
@@ -68,7 +72,13 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       ...given,
     });
     const { directory } = options;
-    const signing = startSigningHandlers({ directory, host: name, context, world, bucket: host.kernel.bucket });
+    const signing = startSigningHandlers({
+      directory,
+      host: name,
+      context,
+      world,
+      bucket: host.kernel.bucket,
+    });
     void keepCredentialRenewed({
       context,
       contextFile,

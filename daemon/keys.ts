@@ -3,8 +3,8 @@
 import { join, resolve } from 'node:path';
 import { TroupeError } from '../schemas/errors.ts';
 import { loadContext, saveContext } from './context.ts';
-import { saveSigningKeys, readSeeds, serverPaths, writePrivate } from './nats-server/index.ts';
-import type { StateDirectory, ClusterPlan } from './state-directory.ts';
+import { readSeeds, saveSigningKeys, serverPaths, writePrivate } from './nats-server/index.ts';
+import type { ClusterPlan, StateDirectory } from './state-directory.ts';
 import { UsageError } from './usage-error.ts';
 
 export interface ClusterKeyDirectory {

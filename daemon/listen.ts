@@ -7,7 +7,11 @@ import { UsageError } from './usage-error.ts';
 const HOST = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
 
 /** Parses `10.0.0.1`, `10.0.0.1:4222`, `[fd00::1]:4222` or `n1.example`. */
-export function parseListenFlag(text: string, flag = 'listen', command = 'up'): NonNullable<ClusterPlan['listen']> {
+export function parseListenFlag(
+  text: string,
+  flag = 'listen',
+  command = 'up',
+): NonNullable<ClusterPlan['listen']> {
   const usageError = (why: string) => new UsageError(`invalid --${flag} "${text}": ${why}`, command);
   const parts = isIP(text) === 6 ? [text, text, undefined] : /^(\[[^\]]+\]|[^:]+)(?::(\d+))?$/.exec(text);
   if (!parts) throw usageError('use ADDRESS or ADDRESS:PORT');
@@ -16,6 +20,7 @@ export function parseListenFlag(text: string, flag = 'listen', command = 'up'): 
   if (address === '0.0.0.0' || address === '::')
     throw usageError('specify an address that other machines can reach');
   const port = parts[2] === undefined ? undefined : Number(parts[2]);
-  if (port !== undefined && (port < 1 || port > 65_535)) throw usageError('the port must be between 1 and 65535');
+  if (port !== undefined && (port < 1 || port > 65_535))
+    throw usageError('the port must be between 1 and 65535');
   return { address, port };
 }

@@ -24,17 +24,23 @@ import { defaultImage, type SimulatedRun } from '../actors/node/drivers/simulate
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
 import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
-import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
+import { sharedAbortController } from '../messaging/shared-abort.ts';
 import { systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
-import { clearReadyMarker, writeReadyMarker } from './ready-marker.ts';
 import { untilAborted, waitAtMost } from './host-process.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
+import { clearReadyMarker, writeReadyMarker } from './ready-marker.ts';
 import type { NodeLimits } from './state-directory.ts';
-import { createStateDirectory, nodeResourceNames, type StateDirectory, type ClusterPlan, readPlan } from './state-directory.ts';
+import {
+  type ClusterPlan,
+  createStateDirectory,
+  nodeResourceNames,
+  readPlan,
+  type StateDirectory,
+} from './state-directory.ts';
 import { startTracing } from './tracing/start.ts';
 
 const STOP_MS = 5_000;
@@ -93,7 +99,15 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     const { shards, podNetwork, refused } = joined;
     const world = { ...joined.world, tracer: tracing?.tracer };
     const member = { role: 'node', name } as const;
-    void keepCredentialRenewed({ context, contextFile, member, bus: world.bus, clock, trace, signal: lifetime });
+    void keepCredentialRenewed({
+      context,
+      contextFile,
+      member,
+      bus: world.bus,
+      clock,
+      trace,
+      signal: lifetime,
+    });
     const note = createEventRecorder(world, cluster, name);
     const node = await startNodeAgent({ ...options, paths, world, cluster, shards, podNetwork, note });
     // If the agent fails to start, the process exits and the supervisor restarts it.
@@ -209,6 +223,13 @@ function createEventRecorder(world: World, cluster: string, node: string): Recor
   const wire = new Wire({ world, cluster, node, shards: 1, limits: AGENT_LIMITS });
   const { notesInFlight: inFlight } = KERNEL_LIMITS;
   const bucket = apiEventBucket(wire);
-  const recorder = new EventRecorder({ bucket, clock, trace, component: 'kubelet', instance: node, inFlight });
+  const recorder = new EventRecorder({
+    bucket,
+    clock,
+    trace,
+    component: 'kubelet',
+    instance: node,
+    inFlight,
+  });
   return (involved, occurrence) => recorder.note(involved, occurrence);
 }

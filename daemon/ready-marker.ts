@@ -2,8 +2,8 @@
 // enough: it may still describe the previous agent process until that one's heartbeat times out.
 import { readFileSync, rmSync } from 'node:fs';
 import { writePrivate } from './nats-server/index.ts';
-import type { StateDirectory } from './state-directory.ts';
 import { roleProcesses } from './roles.ts';
+import type { StateDirectory } from './state-directory.ts';
 
 /** Call when the agent starts, because a previous process may have had the same pid. */
 export function clearReadyMarker({ ready }: StateDirectory): void {

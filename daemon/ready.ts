@@ -11,8 +11,8 @@ import type { Node } from '../schemas/node.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
 import { isLocalAgentReady } from './ready-marker.ts';
-import type { StateDirectory, ClusterPlan } from './state-directory.ts';
 import type { Progress } from './reporting.ts';
+import type { ClusterPlan, StateDirectory } from './state-directory.ts';
 
 /** A first start builds and pulls nothing, so a longer wait indicates a failure. */
 export const READY_WITHIN_MS = 60_000;
@@ -78,8 +78,15 @@ async function tryConnect(
 }
 
 /** Resolves to the Node, to null if it does not exist yet, or to undefined if no host replies. */
-async function fetchNode({ world, context }: ConnectedWorld, { node }: ClusterPlan): Promise<Node | null | undefined> {
-  await using client: Client = clientOf({ ...world, cluster: context.cluster, requestTimeoutMs: REQUEST_TIMEOUT_MS });
+async function fetchNode(
+  { world, context }: ConnectedWorld,
+  { node }: ClusterPlan,
+): Promise<Node | null | undefined> {
+  await using client: Client = clientOf({
+    ...world,
+    cluster: context.cluster,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  });
   try {
     return (await client.get('nodes', node)) as Node;
   } catch (error) {

@@ -3,8 +3,15 @@ import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import { containerdPaths } from '../actors/node/drivers/runtime/containerd-config.ts';
 import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
 import { loadContext, saveContext } from './context.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan, usesExternalServer, writePlan } from './state-directory.ts';
 import { roleProcesses, serverProcesses } from './roles.ts';
+import {
+  type ClusterPlan,
+  readPlan,
+  type StateDirectory,
+  statePaths,
+  usesExternalServer,
+  writePlan,
+} from './state-directory.ts';
 import { removeStateFiles, stateFiles } from './state-files.ts';
 import { type StopOptions, stopCluster, terminateRoles } from './take-down.ts';
 

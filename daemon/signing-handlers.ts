@@ -4,12 +4,12 @@ import { JoinHandler } from '../actors/cluster/joining/join-handler.ts';
 import type { RevocationEntry } from '../actors/cluster/joining/revocation.ts';
 import { TrustHandler } from '../actors/cluster/joining/trust-handler.ts';
 import { pushAccountClaims } from '../messaging/nats/index.ts';
-import { sealText, systemJwt, buildTrustConfig, userJwt } from '../messaging/nats/trust.ts';
+import { buildTrustConfig, sealText, systemJwt, userJwt } from '../messaging/nats/trust.ts';
 import { HOST_SYSTEM_PERMISSIONS, type Member, permissionsOf } from '../messaging/permissions.ts';
 import type { Bucket, World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { Context } from './context.ts';
-import { readSeeds, ensureSystemCreds } from './nats-server/index.ts';
+import { ensureSystemCreds, readSeeds } from './nats-server/index.ts';
 import { statePaths } from './state-directory.ts';
 
 export interface SigningHandlerOptions {
@@ -52,7 +52,15 @@ export function startSigningHandlers({
       changed.map((key) => accounts[key]!),
     );
   };
-  const shared = { ...world, host, subjects: subjectsOf(cluster), bucket, sign, spread: publishRevocations, servers };
+  const shared = {
+    ...world,
+    host,
+    subjects: subjectsOf(cluster),
+    bucket,
+    sign,
+    spread: publishRevocations,
+    servers,
+  };
   const share = (sealTo: string) => sealText(JSON.stringify(seeds), sealTo);
   const handlers = [new JoinHandler({ ...shared, signSystem, share }), new TrustHandler(shared)];
   const stop = () => {

@@ -11,25 +11,25 @@ import { connectWithContext } from './connect.ts';
 import { type Context, loadContext, saveContext } from './context.ts';
 import { removeStaleKubeconfig, waitForGateway } from './gateway/readiness.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './keys.ts';
-import { type SpawnedProcess, spawnRole } from './supervised-process.ts';
-import {
-  createStateDirectory,
-  nodeResourceNames,
-  type StateDirectory,
-  type ClusterPlan,
-  statePaths,
-  readPlan,
-  type PlanSettings,
-  usesExternalServer,
-  writePlan,
-} from './state-directory.ts';
 import { waitUntilClusterReady } from './ready.ts';
 import type { Progress } from './reporting.ts';
 import { logWarnings } from './reporting.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './roles.ts';
 import { prepareRollback } from './rollback.ts';
+import {
+  type ClusterPlan,
+  createStateDirectory,
+  nodeResourceNames,
+  type PlanSettings,
+  readPlan,
+  type StateDirectory,
+  statePaths,
+  usesExternalServer,
+  writePlan,
+} from './state-directory.ts';
 import { checkNamesAreFree } from './state-files.ts';
 import { applyStoreFlags, type StoreFlags } from './store-settings.ts';
+import { type SpawnedProcess, spawnRole } from './supervised-process.ts';
 import { UsageError } from './usage-error.ts';
 
 export interface UpOptions {
@@ -98,7 +98,11 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   }
 }
 
-function checkPlan({ directory }: StateDirectory, plan: ClusterPlan, previous: ClusterPlan | undefined): void {
+function checkPlan(
+  { directory }: StateDirectory,
+  plan: ClusterPlan,
+  previous: ClusterPlan | undefined,
+): void {
   if (previous?.embedded)
     throw new UsageError(`${directory} belongs to an embedded cluster: choose another --directory`, 'up');
   if (previous?.joined) {
@@ -180,7 +184,11 @@ export function machineName(): string {
   return name || 'node';
 }
 
-async function durabilityOf(paths: StateDirectory, plan: ClusterPlan, { clock, signal }: UpOptions): Promise<Durability> {
+async function durabilityOf(
+  paths: StateDirectory,
+  plan: ClusterPlan,
+  { clock, signal }: UpOptions,
+): Promise<Durability> {
   const syncAlways = plan.privateServer ? plan.syncAlways : undefined;
   const { world, nats } = await connectWithContext({
     contextFile: paths.context,

@@ -3,8 +3,8 @@
 import type { Clock } from '../messaging/ports.ts';
 import { storeKey } from './nats-server/encryption.ts';
 import { isServing } from './nats-server/nats-server.ts';
-import { type ClusterPlan, statePaths } from './state-directory.ts';
 import type { Progress } from './reporting.ts';
+import { type ClusterPlan, statePaths } from './state-directory.ts';
 import { type PrepareOptions, prepareStore } from './store/private-store.ts';
 import { UsageError } from './usage-error.ts';
 
@@ -18,7 +18,11 @@ interface StoreOptions {
 }
 
 /** Checks the store, applies the flags and prints the warnings. Errors: `SETUP`. */
-export async function applyStoreFlags(options: StoreOptions, plan: ClusterPlan, isRunning = false): Promise<void> {
+export async function applyStoreFlags(
+  options: StoreOptions,
+  plan: ClusterPlan,
+  isRunning = false,
+): Promise<void> {
   const { directory, store = {}, clock, progress } = options;
   const hasFlags = store.acceptDataLoss || store.encryptionKeyFile !== undefined;
   if (hasFlags && !plan.privateServer)

@@ -9,10 +9,15 @@ import { TroupeError } from '../schemas/errors.ts';
 import { saveContext } from './context.ts';
 import { keepLogsBounded } from './log-rotation.ts';
 import { prepareTrust, serverPaths } from './nats-server/index.ts';
-import { localMembers, type SupervisedProcess, SupervisedRole, SupervisedNatsServer } from './supervised-process.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from './state-directory.ts';
 import type { Output } from './reporting.ts';
 import { roleProcesses } from './roles.ts';
+import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from './state-directory.ts';
+import {
+  localMembers,
+  SupervisedNatsServer,
+  type SupervisedProcess,
+  SupervisedRole,
+} from './supervised-process.ts';
 
 const FIRST_DELAY_MS = 100;
 const MAX_DELAY_MS = 15_000;
@@ -98,7 +103,11 @@ interface ServerAddress {
 }
 
 /** Writes the context files: one per process with its own credential, and the administrator's for users. */
-async function saveContexts(paths: StateDirectory, plan: ClusterPlan, { url, ca }: ServerAddress): Promise<void> {
+async function saveContexts(
+  paths: StateDirectory,
+  plan: ClusterPlan,
+  { url, ca }: ServerAddress,
+): Promise<void> {
   const shared = { cluster: plan.cluster, server: url, ca };
   const { creds } = serverPaths(paths.nats);
   for (const { role, name } of localMembers(plan)) {
@@ -108,7 +117,11 @@ async function saveContexts(paths: StateDirectory, plan: ClusterPlan, { url, ca 
   await saveContext(paths.context, { ...shared, creds: creds('admin') });
 }
 
-async function keepRunning(child: SupervisedProcess, options: SupervisorOptions, started: boolean): Promise<void> {
+async function keepRunning(
+  child: SupervisedProcess,
+  options: SupervisorOptions,
+  started: boolean,
+): Promise<void> {
   const { clock, signal, log } = options;
   let failures = 0;
   let running = started;

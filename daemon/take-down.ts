@@ -6,9 +6,9 @@ import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node
 import { checkVolumesUnmounted } from '../actors/node/drivers/storage/real.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';
-import { type ClusterPlan, statePaths, readPlan, usesExternalServer } from './state-directory.ts';
 import type { Progress } from './reporting.ts';
-import { terminateProcesses, roleProcesses, serverProcesses } from './roles.ts';
+import { roleProcesses, serverProcesses, terminateProcesses } from './roles.ts';
+import { type ClusterPlan, readPlan, statePaths, usesExternalServer } from './state-directory.ts';
 import { removeStateFiles } from './state-files.ts';
 
 const SUPERVISOR_MS = 3_000;
@@ -52,7 +52,10 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
 export async function terminateRoles({ directory, clock }: StopOptions): Promise<void> {
   const paths = statePaths(directory);
   await terminateProcesses(pidsOf(paths.directory, ['up']), { clock, withinMs: SUPERVISOR_MS });
-  await terminateProcesses(pidsOf(paths.directory, ['host', 'node', 'demo']), { clock, withinMs: PROCESS_MS });
+  await terminateProcesses(pidsOf(paths.directory, ['host', 'node', 'demo']), {
+    clock,
+    withinMs: PROCESS_MS,
+  });
   await terminateProcesses(serverProcesses(paths.nats), { clock, withinMs: SERVER_MS });
 }
 

@@ -3,14 +3,19 @@ import { randomBytes } from 'node:crypto';
 import {
   CREDENTIALS,
   type Credential,
-  credentialGroup,
   credentialFromRecord,
+  credentialGroup,
   credentialKey,
   credentialRecord,
   tokenText,
 } from '../actors/access/credentials.ts';
 import type { SignedToken } from '../actors/cluster/joining/trust-handler.ts';
-import { updatePlainRecord, deletePlainRecord, listPlainRecords, writePlainRecord } from '../actors/kernel/store/plain-records.ts';
+import {
+  deletePlainRecord,
+  listPlainRecords,
+  updatePlainRecord,
+  writePlainRecord,
+} from '../actors/kernel/store/plain-records.ts';
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import { credsText, newUser } from '../messaging/nats/trust.ts';
 import type { Bucket, World } from '../messaging/ports.ts';
@@ -58,7 +63,12 @@ export class UserCredentials {
     const { secret, ...proof } = isNats ? await this.signNatsUser(base) : newToken(base);
     const credential = { ...base, ...proof };
     await this.bind(credential);
-    await writePlainRecord(await this.bucket(), credentialKey(credential.id), credentialRecord(credential), 0);
+    await writePlainRecord(
+      await this.bucket(),
+      credentialKey(credential.id),
+      credentialRecord(credential),
+      0,
+    );
     return { credential, secret };
   }
 
@@ -119,7 +129,9 @@ export class UserCredentials {
     for (const credential of await this.list()) {
       if (credential.expiresAt + KEEP_EXPIRED_MS > this.world.clock.now()) continue;
       await this.unbind(credential);
-      await deletePlainRecord(await this.bucket(), credentialKey(credential.id), credential.id).catch(ignoreMissing);
+      await deletePlainRecord(await this.bucket(), credentialKey(credential.id), credential.id).catch(
+        ignoreMissing,
+      );
     }
   }
 }

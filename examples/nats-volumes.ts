@@ -10,7 +10,11 @@ import { type Bus, connectNats, silentTrace, systemClock, systemRandom } from 't
 const VERBS = ['provision', 'expand', 'unprovision'];
 
 /** Handles one JSON request, `{ name, sizeBytes, … }`. Requests may be repeated, so it is idempotent. */
-function handleRequest(verb: string, { name, sizeBytes }: { name: string; sizeBytes: number }, directory: string) {
+function handleRequest(
+  verb: string,
+  { name, sizeBytes }: { name: string; sizeBytes: number },
+  directory: string,
+) {
   if (!/^[a-z0-9][a-z0-9-]*$/.test(name))
     throw new Error(`${JSON.stringify(name)} is not a valid volume name`);
   const path = join(directory, name);

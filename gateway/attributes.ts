@@ -22,8 +22,12 @@ export function requestAttributes(method: string, path: string, query: URLSearch
   const [root, ...rest] = segments;
   const group = root === 'apis' ? rest.shift() : '';
   const resourcePath = root === 'api' || root === 'apis' ? rest.slice(1) : [];
-  const isNamespaceSubresource = resourcePath.length === 3 && ['status', 'finalize'].includes(resourcePath[2]!);
-  const namespace = resourcePath[0] === 'namespaces' && resourcePath.length > 2 && !isNamespaceSubresource ? resourcePath.splice(0, 2)[1] : '';
+  const isNamespaceSubresource =
+    resourcePath.length === 3 && ['status', 'finalize'].includes(resourcePath[2]!);
+  const namespace =
+    resourcePath[0] === 'namespaces' && resourcePath.length > 2 && !isNamespaceSubresource
+      ? resourcePath.splice(0, 2)[1]
+      : '';
   // The segments after a subresource are a path on the proxy's target.
   const [resource, name, subresource, ...tail] = resourcePath;
   const isAmbiguous =

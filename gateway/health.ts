@@ -4,8 +4,8 @@ import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.t
 import type { Client } from '../messaging/client/index.ts';
 import { decodeReply } from '../messaging/envelope.ts';
 import { hasCode } from '../schemas/errors.ts';
-import type { TextResponse } from './responses.ts';
 import { resourceNotFound } from './objects/target.ts';
+import type { TextResponse } from './responses.ts';
 
 /** The result of each check, by name. */
 export type Checks = Readonly<Record<string, boolean>>;

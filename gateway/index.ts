@@ -1,12 +1,12 @@
 // The gateway serves the Kubernetes API over HTTPS, for kubectl and other Kubernetes clients. It is stateless: it
 // translates each request into one or a few requests to the cluster's NATS API, so any number of gateways can run.
 import type { Client } from '../messaging/client/index.ts';
-import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { Tracer } from '../messaging/telemetry/tracer.ts';
-import { handleHttpRequest } from './request-handler.ts';
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts';
 import { Aggregation } from './proxy/aggregation.ts';
+import { handleHttpRequest } from './request-handler.ts';
 import { createRoutes } from './routes.ts';
 import { listen, type Tls } from './server.ts';
 import { GatewayTelemetry } from './telemetry.ts';

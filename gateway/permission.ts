@@ -59,7 +59,9 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
     identity = await checkAccess(client, check);
     // As in Kubernetes, a request outlives the service account token that opened it.
     const recheck =
-      user || token?.startsWith(ISSUED_TOKEN_PREFIX) ? check : { user: identity, attributes: check.attributes };
+      user || token?.startsWith(ISSUED_TOKEN_PREFIX)
+        ? check
+        : { user: identity, attributes: check.attributes };
     void untilRevoked(client.clock, () => checkAccess(client, recheck), ended.signal).then(
       (error) => error && request.socket.destroy(),
     );

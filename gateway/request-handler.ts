@@ -5,10 +5,10 @@ import type { Client } from '../messaging/client/index.ts';
 import { combineSignals } from '../messaging/client/signals.ts';
 import { asTroupeError } from '../messaging/envelope.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
-import { statusResponse, writeResponse } from './responses.ts';
 import type { GatewayLimits } from './limits.ts';
-import { authorizeRequest, type AuthorizedCaller } from './permission.ts';
+import { type AuthorizedCaller, authorizeRequest } from './permission.ts';
 import { createGatewayRequest, splitUrl } from './request.ts';
+import { statusResponse, writeResponse } from './responses.ts';
 import type { Routes } from './routes.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
 
@@ -41,7 +41,14 @@ export async function handleHttpRequest(
   try {
     caller = await authorizeRequest(world.client, request);
     const { user, client } = caller;
-    const apiRequest = createGatewayRequest({ request, user, client, signal, clock, bodyBytes: limits.bodyBytes });
+    const apiRequest = createGatewayRequest({
+      request,
+      user,
+      client,
+      signal,
+      clock,
+      bodyBytes: limits.bodyBytes,
+    });
     await writeResponse(await routes(apiRequest), writeContext);
   } catch (error) {
     logInternalError(trace, request, error);

@@ -37,7 +37,14 @@ export interface GatewayRequestInit {
   readonly bodyBytes: number;
 }
 
-export function createGatewayRequest({ request, user, client, signal, clock, bodyBytes }: GatewayRequestInit): GatewayRequest {
+export function createGatewayRequest({
+  request,
+  user,
+  client,
+  signal,
+  clock,
+  bodyBytes,
+}: GatewayRequestInit): GatewayRequest {
   const { method = 'GET', headers } = request;
   const { path, query } = splitUrl(request);
   const body = async () => {

@@ -107,7 +107,8 @@ async function writeJson(result: JsonResponse, context: WriteContext): Promise<v
 
 /** Converts any error to a Status response. The details of an unexpected error go only to the log. */
 export function statusResponse(error: unknown): JsonResponse {
-  const reported = error instanceof TroupeError ? error : new TroupeError('INTERNAL', 'Internal error occurred');
+  const reported =
+    error instanceof TroupeError ? error : new TroupeError('INTERNAL', 'Internal error occurred');
   const { message = '', ...cleanup } = statusOf(reported);
   // NATS subjects mean nothing to an HTTP client, so the subject in a message is replaced.
   const cause = reported.code === 'TOO_LARGE' ? 'the object is too large:' : 'the cluster is not responding:';
@@ -139,7 +140,8 @@ function responseStream({ response, clock, limits }: WriteContext): ResponseStre
     },
     push(chunk) {
       put(chunk);
-      if (response.writableLength > limits.unreadBytes) throw streamBroken('the client is not reading the response');
+      if (response.writableLength > limits.unreadBytes)
+        throw streamBroken('the client is not reading the response');
     },
   };
 }

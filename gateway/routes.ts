@@ -5,7 +5,6 @@ import type { Discovery } from '../messaging/client/discovery.ts';
 import { REVIEWS } from '../schemas/access/reviews.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';
-import type { GatewayResponse } from './responses.ts';
 import { groupDocument, groupsResponse, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { resourcesFor } from './discovery/resources.ts';
 import { healthResponse, LIVE, readinessProbe } from './health.ts';
@@ -13,13 +12,14 @@ import { handleObjectRequest } from './objects/dispatch.ts';
 import { handleMetrics } from './objects/metrics.ts';
 import { handleBinding } from './objects/pod-subresources.ts';
 import { handleReview } from './objects/reviews.ts';
-import { methodNotAllowed, resourceNotFound, type PathParams } from './objects/target.ts';
+import { methodNotAllowed, type PathParams, resourceNotFound } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
 import { openapiIndex, openapiOf } from './openapi/documents.ts';
 import { openapiV2 } from './openapi/v2.ts';
 import type { Aggregation } from './proxy/aggregation.ts';
 import { withProxies } from './proxy/routes.ts';
 import type { GatewayRequest } from './request.ts';
+import type { GatewayResponse } from './responses.ts';
 import { serveLogs } from './streams/index.ts';
 import type { GatewayTelemetry } from './telemetry.ts';
 
@@ -32,7 +32,11 @@ const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
 /** The longest Kubernetes name, with every character percent-encoded. */
 const MAX_PARAM_LENGTH = 3 * 253;
 
-export function createRoutes(world: WatchWorld, aggregation: Aggregation, telemetry: GatewayTelemetry): Routes {
+export function createRoutes(
+  world: WatchWorld,
+  aggregation: Aggregation,
+  telemetry: GatewayTelemetry,
+): Routes {
   const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: MAX_PARAM_LENGTH });
   const on = (methods: readonly (typeof METHODS)[number][], path: string, route: Route) =>
     router.on([...methods], path, () => {}, route);
@@ -63,7 +67,9 @@ export function createRoutes(world: WatchWorld, aggregation: Aggregation, teleme
     found(resourcesDocument(await served(), `${group}/${version}`)),
   );
   on(['GET'], '/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discovered(kinds)) }));
-  on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) => openapiResponse(kinds, version!, query));
+  on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) =>
+    openapiResponse(kinds, version!, query),
+  );
   on(['GET'], '/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
     openapiResponse(kinds, `${group}/${version}`, query),
   );

@@ -7,10 +7,10 @@ import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';
 import { isTraceparent, NOT_SAMPLED, type Span, type Tracer } from '../messaging/telemetry/tracer.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { BUILT_IN } from '../schemas/kinds.ts';
-import type { GatewayResponse } from './responses.ts';
 import { requestAttributes } from './attributes.ts';
 import type { PathParams } from './objects/target.ts';
 import { type GatewayRequest, splitUrl } from './request.ts';
+import type { GatewayResponse } from './responses.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
 
 const READS = ['get', 'list', 'watch'];
@@ -104,7 +104,11 @@ export class GatewayTelemetry {
 }
 
 /** Targets behind this gateway, in the format of Prometheus' HTTP service discovery. */
-function targets({ headers }: GatewayRequest, names: readonly string[], pathOf: (name: string) => string): GatewayResponse {
+function targets(
+  { headers }: GatewayRequest,
+  names: readonly string[],
+  pathOf: (name: string) => string,
+): GatewayResponse {
   const labelsOf = (name: string) => ({
     instance: name,
     __metrics_path__: pathOf(name),

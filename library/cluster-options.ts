@@ -9,8 +9,8 @@ import {
   type SimulatedImage,
   type SimulatedRun,
 } from '../actors/node/drivers/simulated/runtime-images.ts';
-import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
+import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
 import {

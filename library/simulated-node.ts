@@ -13,7 +13,7 @@ import {
 import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
-import type { PodResponse, PodRequest } from '../actors/node/ports/pod-requests.ts';
+import type { PodRequest, PodResponse } from '../actors/node/ports/pod-requests.ts';
 import type { Prober } from '../actors/node/ports/prober.ts';
 import type { World } from '../messaging/ports.ts';
 

@@ -1,19 +1,19 @@
 // A Bus whose connection is still pending. It behaves as a disconnected bus until the connection exists, and then
 // delegates to it. This lets a component start before the cluster is reachable.
 import { TroupeError } from '../schemas/errors.ts';
-import { streamReplies } from './reply-stream.ts';
 import type {
-  ReplyChannel,
   Bus,
   BusStatus,
   Clock,
   Headers,
   Message,
+  ReplyChannel,
   RequestOptions,
   ServiceDescription,
   StreamOptions,
   Subscription,
 } from './ports.ts';
+import { streamReplies } from './reply-stream.ts';
 
 /** The default `max_payload` of NATS servers. */
 const MAX_PAYLOAD_BYTES = 1_048_576;
@@ -53,7 +53,9 @@ export class AwaitedBus implements Bus {
   }
 
   stream(subject: string, data: Uint8Array, options: StreamOptions): AsyncIterable<Message> {
-    return this.bus?.stream(subject, data, options) ?? streamReplies(this, this.clock, subject, data, options);
+    return (
+      this.bus?.stream(subject, data, options) ?? streamReplies(this, this.clock, subject, data, options)
+    );
   }
 
   channel(

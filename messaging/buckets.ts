@@ -51,7 +51,9 @@ export function canTrim(newest: Entry | undefined, revision: number): boolean {
 export function staleRevision(bucket: string, key: string, expected: number, revision?: number): TroupeError {
   const actual = revision === undefined ? 'another revision' : `revision ${revision}`;
   const details = { bucket, key, expected, ...(revision === undefined ? {} : { revision }) };
-  return new TroupeError('STALE_REVISION', `${key}: expected revision ${expected}, has ${actual}`, { details });
+  return new TroupeError('STALE_REVISION', `${key}: expected revision ${expected}, has ${actual}`, {
+    details,
+  });
 }
 
 export function missingBucket(name: string): TroupeError {

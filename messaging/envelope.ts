@@ -108,7 +108,11 @@ export function statusOf(error: TroupeError): Status {
     field: truncate(cause.field),
   }));
   const small = JSON.stringify(others).length <= MAX_TEXT ? others : { troupeCode: error.code };
-  return { ...status, message: truncate(error.message), details: { ...small, ...(shown && { causes: shown }) } };
+  return {
+    ...status,
+    message: truncate(error.message),
+    details: { ...small, ...(shown && { causes: shown }) },
+  };
 }
 
 function truncate(text: string): string {

@@ -2,7 +2,7 @@
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { decode, encode } from './envelope.ts';
 import type { Fact } from './fact.ts';
-import { type ApiError, JS_ERROR, JetStreamError, fromJetStreamError } from './nats/jetstream-errors.ts';
+import { type ApiError, fromJetStreamError, JetStreamError, JS_ERROR } from './nats/jetstream-errors.ts';
 import type { StreamInfo } from './nats/stream-api.ts';
 import type { Bus, Headers } from './ports.ts';
 import { bucketsOf, factStreamOf, type Subjects, subjectsOf } from './subjects.ts';

@@ -148,7 +148,8 @@ export function subjectsOf(cluster: string) {
       tunnel: `${from(node)}.tunnel`,
       policies: `${from(node)}.policies`,
       drain: (uid: string) => `${from(node)}.drain.${toToken(uid)}`,
-      drained: (requester: string, uid: string) => `${from(node)}.drained.${toToken(requester)}.${toToken(uid)}`,
+      drained: (requester: string, uid: string) =>
+        `${from(node)}.drained.${toToken(requester)}.${toToken(uid)}`,
     }),
     /** The same subjects with a wildcard for the node. Hosts subscribe to them, and nodes to the drain subjects. */
     fromNodes: fromAnyNode(root),

@@ -85,7 +85,12 @@ export function checkImmutable(
 }
 
 function sameValues(before: unknown, after: unknown): boolean {
-  const [oldValues, newValues] = [before ?? {}, after ?? {}] as [Record<string, string>, Record<string, string>];
+  const [oldValues, newValues] = [before ?? {}, after ?? {}] as [
+    Record<string, string>,
+    Record<string, string>,
+  ];
   const keys = Object.keys(oldValues);
-  return keys.length === Object.keys(newValues).length && keys.every((key) => oldValues[key] === newValues[key]);
+  return (
+    keys.length === Object.keys(newValues).length && keys.every((key) => oldValues[key] === newValues[key])
+  );
 }

@@ -3,6 +3,7 @@
 import type * as t from 'io-ts';
 import { BUDGET_COLUMNS } from './columns/core.ts';
 import type { Findings } from './findings.ts';
+import { checkAtMost100Percent, checkIntOrPercent } from './int-or-percent.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { type KubeObject, objectOf } from './object.ts';
@@ -10,7 +11,6 @@ import { labelSelector } from './references.ts';
 import { choice, int32, int64, intOrString, text, time } from './scalars.ts';
 import { checkLabelSelector } from './selector.ts';
 import { list, map, struct } from './shape.ts';
-import { checkIntOrPercent, checkAtMost100Percent } from './int-or-percent.ts';
 
 export const budgetSpec = struct(
   'PodDisruptionBudgetSpec',

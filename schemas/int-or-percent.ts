@@ -5,7 +5,11 @@ import { NOT_NEGATIVE } from './metadata-rules.ts';
 const PERCENT = /^\d+%$/;
 
 /** Reports a value that is neither a non-negative number nor a percentage. */
-export function checkIntOrPercent(amount: number | string | undefined, path: string, findings: Findings): void {
+export function checkIntOrPercent(
+  amount: number | string | undefined,
+  path: string,
+  findings: Findings,
+): void {
   if (typeof amount === 'number' && amount < 0) findings.invalid(path, amount, NOT_NEGATIVE);
   if (typeof amount !== 'string' || PERCENT.test(amount)) return;
   const form = "a valid percent string must be a numeric value followed by an ending '%'";

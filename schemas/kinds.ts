@@ -111,7 +111,8 @@ export class KindTable {
     for (const kind of kinds) {
       this.#byType.set(`${kind.apiVersion}/${kind.kind}`, kind);
       this.#byPath.set(`${kind.apiVersion}/${resourceOf(kind)}`, kind);
-      for (const kindName of namesOfKind(kind)) if (!this.#byName.has(kindName)) this.#byName.set(kindName, kind);
+      for (const kindName of namesOfKind(kind))
+        if (!this.#byName.has(kindName)) this.#byName.set(kindName, kind);
     }
   }
 

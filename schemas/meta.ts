@@ -27,7 +27,10 @@ const METAS = new WeakMap<t.Any, Meta>();
 /** Returns a copy of the codec with these annotations. The original is unchanged, so it can be shared. */
 export function meta<C extends t.Any>(codec: C, annotations: Meta | string): C {
   const copy: C = Object.assign(Object.create(Object.getPrototypeOf(codec)), codec);
-  METAS.set(copy, { ...METAS.get(codec), ...(typeof annotations === 'string' ? { description: annotations } : annotations) });
+  METAS.set(copy, {
+    ...METAS.get(codec),
+    ...(typeof annotations === 'string' ? { description: annotations } : annotations),
+  });
   return copy;
 }
 

@@ -95,7 +95,8 @@ export const resourceQuotaKind: Kind<'resourcequotas'> = {
   rules: checkQuota,
   updateRules(before: ResourceQuota, after: ResourceQuota, findings) {
     const [oldScopes, newScopes] = [before, after].map(({ spec }) => [...new Set(spec?.scopes)].sort());
-    if (!sameJson(oldScopes, newScopes)) findings.invalid('spec.scopes', after.spec?.scopes, 'field is immutable');
+    if (!sameJson(oldScopes, newScopes))
+      findings.invalid('spec.scopes', after.spec?.scopes, 'field is immutable');
   },
 };
 

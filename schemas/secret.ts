@@ -99,7 +99,8 @@ function checkSecret({ data = {}, type = '', metadata }: Secret, findings: Findi
       checkJson(data, '.dockerconfigjson', findings);
       break;
     case SECRET_TYPE.basic:
-      if (!Object.hasOwn(data, 'username') && !Object.hasOwn(data, 'password')) requireKeys('username', 'password');
+      if (!Object.hasOwn(data, 'username') && !Object.hasOwn(data, 'password'))
+        requireKeys('username', 'password');
       break;
     case SECRET_TYPE.ssh:
       if (!data['ssh-privatekey']) findings.required('data[ssh-privatekey]');

@@ -11,7 +11,15 @@ import { join } from 'node:path';
 const WIDTH = 108;
 const SCALARS = ['string', 'int32', 'int64', 'bool', 'bytes'];
 /** Messages that JSON encodes as a scalar or a list. fields/meta.ts defines them. */
-const SPECIAL_MESSAGES = ['Time', 'MicroTime', 'Quantity', 'IntOrString', 'FieldsV1', 'RawExtension', 'ExtraValue'];
+const SPECIAL_MESSAGES = [
+  'Time',
+  'MicroTime',
+  'Quantity',
+  'IntOrString',
+  'FieldsV1',
+  'RawExtension',
+  'ExtraValue',
+];
 
 const [api, machinery, ...wanted] = process.argv.slice(2);
 const packages = new Map();

@@ -14,7 +14,9 @@ export const clusterRoleSummary = summarize(({ record }: ViewEntry<Role>) => {
 
 /** Follows other aggregated roles to their sources, so roles that select each other cannot keep a removed rule. */
 export function aggregatedRules(view: View, { metadata, aggregationRule }: Role): PolicyRule[] {
-  const roles = [...view.all('clusterroles')].map(clusterRoleSummary).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const roles = [...view.all('clusterroles')]
+    .map(clusterRoleSummary)
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
   const visited = new Set([metadata.name]);
   const selectors = [...(aggregationRule?.clusterRoleSelectors ?? [])];
   const rules = new Map<string, PolicyRule>();

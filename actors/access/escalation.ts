@@ -14,7 +14,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import type { AdmissionPlugin, AdmissionRequest } from '../kernel/admission/plugin.ts';
 import type { View } from '../kernel/store/view.ts';
-import { authorize, waitForCurrentView, grantFor, grantsOf, rulesOfRole } from './authorizer.ts';
+import { authorize, grantFor, grantsOf, rulesOfRole, waitForCurrentView } from './authorizer.ts';
 import { FULL_AUTHORITY, permissionCount, uncoveredPermissions } from './rules.ts';
 
 /**
@@ -101,7 +101,10 @@ function checkHeld(
   if (missing.length === 0) return;
   const userText = `user ${JSON.stringify(user.username)} (groups=${listText(user.groups)})`;
   const lines = missingLines(missing.slice(0, MAX_LISTED)).join('\n');
-  throw forbiddenError(request, `${userText} is attempting to grant RBAC permissions not currently held:\n${lines}`);
+  throw forbiddenError(
+    request,
+    `${userText} is attempting to grant RBAC permissions not currently held:\n${lines}`,
+  );
 }
 
 function missingLines(missing: readonly Attributes[]): string[] {

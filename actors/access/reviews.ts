@@ -8,7 +8,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import { authenticate } from './authentication.ts';
-import { waitForCurrentView, type Grant, grantFor, grantsOf } from './authorizer.ts';
+import { type Grant, grantFor, grantsOf, waitForCurrentView } from './authorizer.ts';
 
 /** Errors: `BAD_REQUEST`, `INVALID`. */
 export async function computeReviewStatus(host: VerbHost, request: ReviewRequest): Promise<object> {

@@ -17,7 +17,9 @@ import { ensureDefaultRoles } from './bootstrap.ts';
 import { createPermission, escalationPrevention } from './escalation.ts';
 
 const shared = { machine: passiveMachine, beforeRequest: ensureDefaultRoles };
-const aggregated = new ViewIndex('clusterroles', (entry) => (clusterRoleSummary(entry).aggregationRule ? ['all'] : []));
+const aggregated = new ViewIndex('clusterroles', (entry) =>
+  clusterRoleSummary(entry).aggregationRule ? ['all'] : [],
+);
 
 const ClusterRole = defineKind({
   ...shared,

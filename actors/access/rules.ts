@@ -50,7 +50,10 @@ export function permissionCount(rule: PolicyRule): number {
 }
 
 /** The permissions of `wanted` that `held` does not allow. */
-export function uncoveredPermissions(held: readonly PolicyRule[], wanted: readonly PolicyRule[]): Attributes[] {
+export function uncoveredPermissions(
+  held: readonly PolicyRule[],
+  wanted: readonly PolicyRule[],
+): Attributes[] {
   return wanted.flatMap((rule) =>
     [...permissionsIn(rule)].filter((permission) => !held.some((own) => ruleAllows(own, permission))),
   );

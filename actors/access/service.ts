@@ -49,7 +49,9 @@ export class AccessService {
   private async serveGateway(message: Message): Promise<void> {
     try {
       const isProbe = parseApi(message.subject).plural === 'ready';
-      const reply = isProbe ? checkHostReadiness(this.host) : this.runIfAdmitted(message, () => this.handleGatewayRequest(message));
+      const reply = isProbe
+        ? checkHostReadiness(this.host)
+        : this.runIfAdmitted(message, () => this.handleGatewayRequest(message));
       message.respond(encode(await reply));
     } catch (error) {
       respondError(message, asTroupeError(error));
@@ -94,7 +96,8 @@ export class AccessService {
         await relayStream(world, request, message, { signal: stopped, check });
       }
     } catch (error) {
-      if (isStream() || verb === 'watch') message.respond(new Uint8Array(), streamErrorHeaders(asTroupeError(error)));
+      if (isStream() || verb === 'watch')
+        message.respond(new Uint8Array(), streamErrorHeaders(asTroupeError(error)));
       else respondError(message, asTroupeError(error));
     }
   }

@@ -4,8 +4,8 @@
 import { untilRevoked } from '../../messaging/access.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import type { Message, Subscription, Timer, World } from '../../messaging/ports.ts';
-import { RENDEZVOUS_REQUESTED } from '../../messaging/stream/handshake.ts';
 import { toMessage } from '../../messaging/stream/frame.ts';
+import { RENDEZVOUS_REQUESTED } from '../../messaging/stream/handshake.ts';
 import { STREAM_LIMITS } from '../../messaging/stream/limits.ts';
 import { rendezvousOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -1,7 +1,7 @@
 // Exact arithmetic on lists of resource quantities. Results keep the units of their inputs, as users expect to read.
 
-import { isSidecar } from '../../schemas/pod/resource-amounts.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import { isSidecar } from '../../schemas/pod/resource-amounts.ts';
 import { addQuantities, compareQuantities } from '../../schemas/quantity.ts';
 
 export type Amounts = Readonly<Record<string, string>>;

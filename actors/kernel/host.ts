@@ -3,16 +3,16 @@
 // state is in the records.
 
 import type { AnyEventObject } from 'xstate';
-import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { type ActorId, idOfKey, shardOf } from '../../messaging/identity.ts';
 import type { World } from '../../messaging/ports.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import type { Subjects } from '../../messaging/subjects.ts';
 import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { ActivationHost, ActiveActor } from './activation/activation-host.ts';
 import { Catalog } from './activation/catalog.ts';
-import type { ActorReply, ActorMessage } from './activation/mailbox.ts';
 import { EffectRunner } from './activation/effect-runner.ts';
+import type { ActorMessage, ActorReply } from './activation/mailbox.ts';
 import type { Effect } from './activation/step.ts';
 import { ApiService } from './api/api-service.ts';
 import { NodeRequestHandler } from './api/node-request-handler.ts';
@@ -29,10 +29,10 @@ import { ActorRequester, type ActorResponse } from './sharding/actor-requester.t
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
 import { MailboxListener } from './sharding/mailbox-listener.ts';
-import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
 import { Router, type Sender } from './sharding/router.ts';
-import { Shards } from './sharding/shards.ts';
 import { ShardOwnership } from './sharding/shard-ownership.ts';
+import { Shards } from './sharding/shards.ts';
+import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
 import { backlogLimits } from './store/backlog.ts';
 import { CompactedLog } from './store/compacted-log.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './store/host-buckets.ts';
@@ -119,14 +119,22 @@ export class Host implements ActivationHost, DeadlinesHost {
     const reads = readableVersions(options.definitions);
     const heartbeatFields = { reads, holds: () => this.shards.all, since: () => this.leases.since };
     const onLapsed = () => this.shards?.dropAll();
-    this.hosts = new HostMembership({ ...shared, ...heartbeatFields, bus, subjects, onLapsed, onReplaced: () => this.stopAsReplaced() });
+    this.hosts = new HostMembership({
+      ...shared,
+      ...heartbeatFields,
+      bus,
+      subjects,
+      onLapsed,
+      onReplaced: () => this.stopAsReplaced(),
+    });
     const { hosts, hostedKind } = this;
     this.leases = new Leases({ ...shared, bucket: buckets.leases, hosts, hostedKind });
     this.shards = new Shards({
       ...shared,
       hosts: this.hosts,
       leases: this.leases,
-      capableHosts: (serving) => this.versions.capableHosts(serving, (host) => this.hosts.readableVersionsOf(host)),
+      capableHosts: (serving) =>
+        this.versions.capableHosts(serving, (host) => this.hosts.readableVersionsOf(host)),
       onTake: (shard, finished) => this.ownership.begin(shard, finished),
       onRelease: (shard) => this.ownership.drain(shard),
       isIdle: (shard) => this.catalog.isIdle(shard),
@@ -291,7 +299,12 @@ export class Host implements ActivationHost, DeadlinesHost {
   }
 
   /** See {@link ActorRequester.ask}. */
-  ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: ActorResponse) => void): Promise<void> {
+  ask(
+    id: ActorId,
+    event: AnyEventObject,
+    sender: Sender,
+    onDone: (done: ActorResponse) => void,
+  ): Promise<void> {
     return this.requester.ask(id, event, sender, onDone);
   }
 

@@ -7,7 +7,12 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
-import { type PlainRecord, plainRecord, readPlainRecord, writePlainRecord } from '../kernel/store/plain-records.ts';
+import {
+  type PlainRecord,
+  plainRecord,
+  readPlainRecord,
+  writePlainRecord,
+} from '../kernel/store/plain-records.ts';
 import type { View } from '../kernel/store/view.ts';
 
 /** The prefix length of a node's share of the pod network. */
@@ -62,7 +67,10 @@ const allocate: PerformEffect = async (params: AllocateCidrParams, scope) => {
  * 3. Those that were never allocated.
  * 4. Those of deleted nodes, unless pods still use them. A machine may not yet know that its Node was deleted.
  */
-function* candidates({ podNetwork, avoid, machine }: AllocateCidrParams, scope: EffectScope): Iterable<string> {
+function* candidates(
+  { podNetwork, avoid, machine }: AllocateCidrParams,
+  scope: EffectScope,
+): Iterable<string> {
   const own: string[] = [];
   const free: string[] = [];
   const abandoned: { readonly cidr: string; readonly node: string }[] = [];

@@ -10,7 +10,15 @@ import { readinessIn } from '../../schemas/node-state.ts';
 import type { SourceHost } from '../kernel/dispatch/watch.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import type { NodeContext } from './machine.ts';
-import { type EvictionRateLimits, type NodeHealth, isFullDisruption, nextNodeToEvict, evictionIntervalMs, zoneOf, groupByZone } from './zones.ts';
+import {
+  type EvictionRateLimits,
+  evictionIntervalMs,
+  groupByZone,
+  isFullDisruption,
+  type NodeHealth,
+  nextNodeToEvict,
+  zoneOf,
+} from './zones.ts';
 
 /** States of a Node actor whose agent has registered the node. */
 const REGISTERED_STATES: ReadonlySet<unknown> = new Set(['ready', 'silent']);

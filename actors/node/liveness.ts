@@ -20,7 +20,12 @@ export interface LivenessLimits extends EvictionRateLimits {
   readonly checkMs: number;
 }
 
-export const LIVENESS: LivenessLimits = { ...EVICTION_RATE_LIMITS, silentMs: 40_000, contestedMs: 5_000, checkMs: 1_000 };
+export const LIVENESS: LivenessLimits = {
+  ...EVICTION_RATE_LIMITS,
+  silentMs: 40_000,
+  contestedMs: 5_000,
+  checkMs: 1_000,
+};
 
 interface HeartbeatRecord {
   /** Monotonic time of the last heartbeat, or of when this host started waiting for one. */
@@ -51,7 +56,9 @@ export class Liveness {
     this.evictionLimiter = new EvictionRateLimiter(host, limits);
     const { bus, clock } = host.world;
     // The subject identifies the node. Apart from the epoch, the payload is informational.
-    this.beats = bus.subscribe(host.subjects.beats, ({ subject, data }) => this.onHeartbeat(tokenOf(subject), data));
+    this.beats = bus.subscribe(host.subjects.beats, ({ subject, data }) =>
+      this.onHeartbeat(tokenOf(subject), data),
+    );
     this.stopStatus = bus.onStatus(() => this.nodes.clear());
     this.checkedAt = clock.monotonic();
     this.timer = clock.after(limits.checkMs, () => this.check());

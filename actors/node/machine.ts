@@ -10,7 +10,15 @@ import type { Occurrence } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
 import { clientStatusOf } from './client-status.ts';
 import type { NodeEvent } from './events.ts';
-import { contestedBy, nameConflictEvent, grantNodeName, isHolder, isIdle, isNewContest, takeoverEvent } from './holder.ts';
+import {
+  contestedBy,
+  grantNodeName,
+  isHolder,
+  isIdle,
+  isNewContest,
+  nameConflictEvent,
+  takeoverEvent,
+} from './holder.ts';
 import { withProvisioners } from './provisioners.ts';
 import { conditionsIn } from './status.ts';
 import { withTaints } from './taints.ts';
@@ -59,11 +67,17 @@ const recordNameConflict = {
 const GRANT_IF_UNHELD = { guard: 'isUnheld' as const, actions: 'grantName' as const };
 /** A new holder of the name gets time to become ready before another machine can replace it. */
 const GRANT_IF_HOLDER_IDLE = {
-  'node.claim': [GRANT_IF_UNHELD, { guard: 'isOtherIdle' as const, actions: [recordTakeover, 'grantName' as const] }],
+  'node.claim': [
+    GRANT_IF_UNHELD,
+    { guard: 'isOtherIdle' as const, actions: [recordTakeover, 'grantName' as const] },
+  ],
 };
 /** While the node is silent, any machine that requests the name gets it. */
 const GRANT_TO_ANY = {
-  'node.claim': [GRANT_IF_UNHELD, { guard: 'isOtherMachine' as const, actions: [recordTakeover, 'grantName' as const] }],
+  'node.claim': [
+    GRANT_IF_UNHELD,
+    { guard: 'isOtherMachine' as const, actions: [recordTakeover, 'grantName' as const] },
+  ],
 };
 
 /** Transitions in which the eviction rate limiter starts or stops evicting the pods of a node that is not ready. */

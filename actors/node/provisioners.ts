@@ -8,7 +8,10 @@ export interface ProvisionerReport {
 }
 
 /** Applies the agent's report. Returns the same object if nothing changed. */
-export function withProvisioners(node: KubeObject, { provisioners, topologyKeys }: ProvisionerReport): KubeObject {
+export function withProvisioners(
+  node: KubeObject,
+  { provisioners, topologyKeys }: ProvisionerReport,
+): KubeObject {
   const keys = topologyKeys && JSON.stringify(topologyKeys);
   const named = withAnnotation(node, PROVISIONERS, provisioners?.join(','));
   return withAnnotation(named, TOPOLOGY_KEYS, keys === '{}' ? '' : keys);

@@ -51,7 +51,10 @@ export function zoneOf({ metadata: { labels = {} } }: Pick<KubeObject, 'metadata
   return `${labels[REGION] ?? ''}:${labels[ZONE] ?? ''}`;
 }
 
-export function groupByZone(nodes: Iterable<NodeHealth>, { unhealthyShare }: EvictionRateLimits): Map<string, Zone> {
+export function groupByZone(
+  nodes: Iterable<NodeHealth>,
+  { unhealthyShare }: EvictionRateLimits,
+): Map<string, Zone> {
   const grouped = new Map<string, NodeHealth[]>();
   for (const node of nodes) {
     const zone = grouped.get(node.zone);

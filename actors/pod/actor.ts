@@ -8,12 +8,12 @@ import type { ActorRecord } from '../kernel/store/record.ts';
 import { evictPod } from './disruption/eviction.ts';
 import { podEffects } from './effects.ts';
 import { PodEvent } from './events.ts';
-import { checkPodStatus } from './readiness-gates.ts';
 import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
+import { explainPlacement } from './placement-report.ts';
+import { checkPodStatus } from './readiness-gates.ts';
 import { podStatus } from './status.ts';
 import { newPodRules, POD_SUBRESOURCES } from './subresources.ts';
-import { explainPlacement } from './placement-report.ts';
 
 export const Pod = defineKind({
   schema: podKind,

@@ -19,11 +19,11 @@ import type { PodContext } from './machine.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
 import type { Filter } from './scheduling/plugin.ts';
 import { interPodAffinity } from './scheduling/pod-affinity.ts';
+import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
 import { selects } from './scheduling/pod-set.ts';
 import { type PlacedPod, type SchedulerSnapshot, withoutPods } from './scheduling/scheduler-snapshot.ts';
 import { topologySpread } from './scheduling/spread.ts';
 import { volumeBinding } from './scheduling/volumes.ts';
-import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
 
 /** Time to wait for the view to show the binding. After a timeout, the next run request repeats the check. */
 const VIEW_TIMEOUT_MS = 5_000;
@@ -63,7 +63,11 @@ export async function verifyBinding(
   }
 }
 
-async function checkRules(scope: EffectScope<Pod>, nodeName: string, order?: string): Promise<BindingVerdict> {
+async function checkRules(
+  scope: EffectScope<Pod>,
+  nodeName: string,
+  order?: string,
+): Promise<BindingVerdict> {
   const { view, object } = scope;
   const table = nodeTableOf(view);
   if (!hasRules(object) && !hasAffinityPods(table)) return { verdict: 'stays' };
@@ -110,7 +114,12 @@ function waitForTurn(table: NodeTable, clock: Clock): Promise<void> {
  * True when the pod violates no rule, whichever other pods are unbound. Pods bound later in other domains can make a
  * spread look even, so the rules must also hold without them, especially without those that are only assumed.
  */
-function isUnconditionallyValid(podInfo: PodInfo, table: NodeTable, self: PlacedPod, nodeName: string): boolean {
+function isUnconditionallyValid(
+  podInfo: PodInfo,
+  table: NodeTable,
+  self: PlacedPod,
+  nodeName: string,
+): boolean {
   if (findViolation(podInfo, table, [self], nodeName) !== undefined) return false;
   if (!podInfo.spread.some(({ isRequired }) => isRequired)) return true;
   const later = possibleConflicts(podInfo, table, self, self.boundAt);
@@ -130,7 +139,12 @@ function hasAffinityPods(table: NodeTable): boolean {
 }
 
 /** True when the pod's affinity is satisfied only by earlier pods that may still be unbound. */
-function dependsOnUnverifiedPods(podInfo: PodInfo, table: NodeTable, ignored: readonly PlacedPod[], nodeName: string): boolean {
+function dependsOnUnverifiedPods(
+  podInfo: PodInfo,
+  table: NodeTable,
+  ignored: readonly PlacedPod[],
+  nodeName: string,
+): boolean {
   const labelsOf = (namespace: string) => table.namespaceLabels(namespace);
   const sets = podInfo.rules!.attracts.map(({ set }) => set);
   const unsettled = [...table.placed.all()].filter(
@@ -147,7 +161,11 @@ function dependsOnUnverifiedPods(podInfo: PodInfo, table: NodeTable, ignored: re
 }
 
 /** Returns the pods that are being unbound, and those that were bound later than this pod. */
-async function podsToIgnore(scope: EffectScope<Pod>, podInfo: PodInfo, self: PlacedPod): Promise<PlacedPod[]> {
+async function podsToIgnore(
+  scope: EffectScope<Pod>,
+  podInfo: PodInfo,
+  self: PlacedPod,
+): Promise<PlacedPod[]> {
   const table = nodeTableOf(scope.view);
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const ownRevision = await boundAt(bucket, self);
@@ -186,7 +204,12 @@ function findViolation(
  * Returns the pods that share a rule or claim with this pod, and that may have been bound after it or are being
  * unbound.
  */
-function possibleConflicts(pod: PodInfo, table: NodeTable, self: PlacedPod, ownRevision: number): PlacedPod[] {
+function possibleConflicts(
+  pod: PodInfo,
+  table: NodeTable,
+  self: PlacedPod,
+  ownRevision: number,
+): PlacedPod[] {
   const sets = [
     ...pod.spread.map(({ set }) => set),
     ...(pod.rules ? [...pod.rules.attracts, ...pod.rules.repels].map(({ set }) => set) : []),

@@ -3,8 +3,8 @@
 import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
-import type { PodEvent } from './events.ts';
 import { boundNodeName } from './context-updates.ts';
+import type { PodEvent } from './events.ts';
 import type { PodContext } from './machine.ts';
 
 type Granted = Extract<PodEvent, { type: 'pod.granted' }>;
@@ -14,14 +14,32 @@ type Refused = Extract<PodEvent, { type: 'pod.refused' }>;
 const UNBOUND = { reported: undefined, ready: undefined, scheduledAt: undefined } as const;
 
 /** Binds the pod to the node that reserved resources for it. */
-export function contextAfterBinding(context: PodContext, { node, at, decision }: Granted): Partial<PodContext> {
+export function contextAfterBinding(
+  context: PodContext,
+  { node, at, decision }: Granted,
+): Partial<PodContext> {
   const object = { ...context.object, spec: { ...context.object.spec!, nodeName: node } };
   const counter = context.counted === node ? context.counter : 0;
   const pinned = boundNodeName(context.object) !== '';
-  const scheduling = { unplaced: undefined, unplacedAt: undefined, asked: undefined, helpedBy: undefined, decision };
+  const scheduling = {
+    unplaced: undefined,
+    unplacedAt: undefined,
+    asked: undefined,
+    helpedBy: undefined,
+    decision,
+  };
   // The nomination applies again if the binding is undone before the pod starts.
   const nomination = { nominated: context.nominated === node ? node : undefined, victims: undefined };
-  return { attempts: 0, scheduledAt: at, ...scheduling, ...nomination, object, counter, counted: node, pinned };
+  return {
+    attempts: 0,
+    scheduledAt: at,
+    ...scheduling,
+    ...nomination,
+    object,
+    counter,
+    counted: node,
+    pinned,
+  };
 }
 
 /** Unbinds the pod after its node refused to run it. A pod keeps a `nodeName` that the user set. */

@@ -1,8 +1,8 @@
 // Waits briefly for the claims of a newly bound pod. Some claims are bound or provisioned only after a node is chosen,
 // and that can fail.
 import type { EffectScope } from '../kernel/registry/definition.ts';
-import { storageTableOf } from '../volume/table.ts';
 import { claimKey, podClaimsOf } from '../volume/pod-claims.ts';
+import { storageTableOf } from '../volume/table.ts';
 
 /** Time to wait before the caller checks again whether the pod can get its volumes on the node. */
 const CLAIM_WAIT_MS = 2_000;

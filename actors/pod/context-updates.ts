@@ -5,10 +5,16 @@ import type { Toleration } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { kernelEffect } from '../kernel/registry/machine-types.ts';
-import { BY_TAINT, taintEvictionDeadline, type CurrentNodeHealth, applyNodeReadiness, observedNodeOf } from './disruption.ts';
+import {
+  applyNodeReadiness,
+  BY_TAINT,
+  type CurrentNodeHealth,
+  observedNodeOf,
+  taintEvictionDeadline,
+} from './disruption.ts';
 import type { PodEvent, PodEvict } from './events.ts';
-import { externalConditions, podReadyCondition, keepTransitionTimes } from './readiness-gates.ts';
 import type { PodContext } from './machine.ts';
+import { externalConditions, keepTransitionTimes, podReadyCondition } from './readiness-gates.ts';
 import { type Condition, factForStatusChange, type ReportedStatus } from './status.ts';
 
 export type NodeReportEvent = Extract<PodEvent, { type: 'node.reported' }>;
@@ -44,7 +50,10 @@ export function contextAfterReport(
   return { reported: next, ready: withTransitionTime(now, ready, now?.lastTransitionTime ?? timestamp(at)) };
 }
 
-export function contextAfterStatusUpdate({ object, reported, ready, foreign = [], node }: PodContext, at: number) {
+export function contextAfterStatusUpdate(
+  { object, reported, ready, foreign = [], node }: PodContext,
+  at: number,
+) {
   const next = externalConditions(object, foreign, at);
   const now = applyNodeReadiness(node, podReadyCondition(object, reported, next));
   return { foreign: next, ready: withTransitionTime(now, ready, timestamp(at)) };
@@ -79,7 +88,9 @@ export function runRequestId({ scheduledAt = 0, attempts }: PodContext): string 
 }
 
 /** Returns the reason and grace period of an eviction. */
-export function evictionDetails(event: PodEvent): Pick<PodEvict, 'reason' | 'message' | 'graceSeconds' | 'by'> {
+export function evictionDetails(
+  event: PodEvent,
+): Pick<PodEvict, 'reason' | 'message' | 'graceSeconds' | 'by'> {
   return event.type === 'pod.evict' ? event : BY_TAINT;
 }
 

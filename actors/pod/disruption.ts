@@ -64,7 +64,10 @@ export function tolerationMs(
     const toleration = tolerations.find((one) => tolerates(one, taint));
     if (!toleration) return 0;
     if (toleration.tolerationSeconds === undefined) continue;
-    shortest = Math.min(shortest ?? Number.POSITIVE_INFINITY, Math.max(toleration.tolerationSeconds, 0) * 1_000);
+    shortest = Math.min(
+      shortest ?? Number.POSITIVE_INFINITY,
+      Math.max(toleration.tolerationSeconds, 0) * 1_000,
+    );
   }
   return shortest;
 }
@@ -84,7 +87,10 @@ export function disruptionTargetCondition({ reason, message }: typeof BY_TAINT, 
 }
 
 /** A pod on an unready node is not ready, regardless of its last reported status. */
-export function applyNodeReadiness(node: ObservedNode | undefined, ready: Condition | undefined): Condition | undefined {
+export function applyNodeReadiness(
+  node: ObservedNode | undefined,
+  ready: Condition | undefined,
+): Condition | undefined {
   if (!node || node.ready || ready?.status !== 'True') return ready;
   const { lastTransitionTime: _since, ...condition } = ready;
   return { ...condition, status: 'False' };

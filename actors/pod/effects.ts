@@ -12,16 +12,16 @@ import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/
 import type { View } from '../kernel/store/view.ts';
 import { type BindingVerdict, verifyBinding } from './binding-conflicts.ts';
 import { PREEMPTED } from './disruption.ts';
-import { schedulingHoldReason } from './scheduling-hold.ts';
 import { nodeTableOf } from './node-table.ts';
 import { confirmedVictims } from './preemption.ts';
-import { warnMissingAccount, runRequestBody } from './run-request.ts';
+import { runRequestBody, warnMissingAccount } from './run-request.ts';
 import { planAttempt, scheduledResult, unschedulableResult } from './scheduling/attempt.ts';
 import { antiAffinityOnNode } from './scheduling/colocation.ts';
+import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
 import type { PodSet } from './scheduling/pod-set.ts';
 import { podPriorityOf } from './scheduling/refusals.ts';
 import type { Candidate } from './scheduling/scheduler-snapshot.ts';
-import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
+import { schedulingHoldReason } from './scheduling-hold.ts';
 
 /** Timeout for a node's reply to an offer. */
 const OFFER_TIMEOUT_MS = 3_000;
@@ -113,7 +113,9 @@ async function offer(scope: EffectScope<Pod>, node: Candidate, podInfo: PodInfo)
     fence: scope.fence,
   };
   try {
-    const answer = (await scope.askNode(node.name, 'offer', body, { withinMs: OFFER_TIMEOUT_MS })) as OfferAnswer;
+    const answer = (await scope.askNode(node.name, 'offer', body, {
+      withinMs: OFFER_TIMEOUT_MS,
+    })) as OfferAnswer;
     return answer.granted ? [] : (answer.reasons ?? [answer.reason ?? 'node(s) refused the pod']);
   } catch (error) {
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
@@ -166,7 +168,12 @@ const run: PerformEffect<Pod> = async ({ node, order, isPinned, attempts }: RunP
 /** Sends the changed spec of a running pod to its node. The machine repeats it until the node reports it. */
 const update: PerformEffect<Pod> = async ({ node }: { node: string }, scope) => {
   try {
-    await scope.askNode(node, 'run', { pod: scope.object, fence: scope.fence }, { withinMs: NODE_TIMEOUT_MS });
+    await scope.askNode(
+      node,
+      'run',
+      { pod: scope.object, fence: scope.fence },
+      { withinMs: NODE_TIMEOUT_MS },
+    );
   } catch (error) {
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'STALE_FENCE', 'REFUSED')) throw error;
   }
@@ -179,7 +186,9 @@ const stop: PerformEffect<Pod> = async (params: { node: string }, scope) => {
   const graceSeconds = object.metadata.deletionGracePeriodSeconds ?? 30;
   const body = { uid, namespace, name, graceSeconds, fence };
   try {
-    const answer = (await scope.askNode(params.node, 'stop', body, { withinMs: NODE_TIMEOUT_MS })) as Accepted;
+    const answer = (await scope.askNode(params.node, 'stop', body, {
+      withinMs: NODE_TIMEOUT_MS,
+    })) as Accepted;
     return answer.gone ? { type: 'pod.gone' } : undefined;
   } catch (error) {
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;

@@ -7,25 +7,32 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { withDeletionTimestamp } from '../kernel/api/verbs.ts';
 import { effect, eventOf, kernelEffect, kernelEffects, ownEffect } from '../kernel/registry/machine-types.ts';
-import { contextAfterBinding, failedScheduling, contextAfterYield, contextAfterRefusal, schedulingRetryMs, contextAfterUnschedulable } from './binding.ts';
+import {
+  contextAfterBinding,
+  contextAfterRefusal,
+  contextAfterUnschedulable,
+  contextAfterYield,
+  failedScheduling,
+  schedulingRetryMs,
+} from './binding.ts';
 import type { PodContext } from './context.ts';
-import { setEvictionTimer, setOrphanTimer, armUpdate } from './deadlines.ts';
-import { BY_GARBAGE_COLLECTION, disruptionTargetCondition, PREEMPTED } from './disruption.ts';
-import type { PodEvent } from './events.ts';
-import { schedulingHoldReason } from './scheduling-hold.ts';
 import {
   announceStatusChange,
+  boundNodeName,
+  contextAfterNodeChange,
+  contextAfterReport,
   contextAfterStatusUpdate,
+  evictionDeadline,
+  evictionDetails,
   isDeletionRequested,
   missedStop,
-  contextAfterReport,
-  evictionDeadline,
-  contextAfterNodeChange,
-  boundNodeName,
   runRequestId,
-  evictionDetails,
 } from './context-updates.ts';
-import { taintEvictionEvent, preemptedEvent } from './eviction-events.ts';
+import { armUpdate, setEvictionTimer, setOrphanTimer } from './deadlines.ts';
+import { BY_GARBAGE_COLLECTION, disruptionTargetCondition, PREEMPTED } from './disruption.ts';
+import type { PodEvent } from './events.ts';
+import { preemptedEvent, taintEvictionEvent } from './eviction-events.ts';
+import { schedulingHoldReason } from './scheduling-hold.ts';
 import { isEnded, type ReportedStatus } from './status.ts';
 
 export type { PodContext };
@@ -58,14 +65,18 @@ export const podMachine = setup({
       armUpdate(enqueue);
     }),
     storeNodeState: enqueueActions(({ context, event, enqueue }) => {
-      const after = { ...context, ...contextAfterNodeChange(context, eventOf(event, 'node.state'), event.at) };
+      const after = {
+        ...context,
+        ...contextAfterNodeChange(context, eventOf(event, 'node.state'), event.at),
+      };
       announceStatusChange(context, after, enqueue);
       enqueue.assign({ node: after.node, ready: after.ready });
       setOrphanTimer(context, after, enqueue);
       const [was, is] = [evictionDeadline(context), evictionDeadline(after)];
       if (was === is || isDeletionRequested(context)) return;
       setEvictionTimer(is, event.at, enqueue);
-      if (is === undefined) enqueue(kernelEffect(taintEvictionEvent(context.object, 'Cancelling deletion of')));
+      if (is === undefined)
+        enqueue(kernelEffect(taintEvictionEvent(context.object, 'Cancelling deletion of')));
     }),
     /** Recomputes the eviction deadline, since the tolerations may have changed. */
     resetEvictionTimer: enqueueActions(({ context, event, enqueue }) => {
@@ -85,7 +96,8 @@ export const podMachine = setup({
       const { graceSeconds, by, ...why } = evictionDetails(event);
       const object = withDeletionTimestamp(context.object, graceSeconds, event.at);
       enqueue.assign({ object, disruption: disruptionTargetCondition(why, event.at) });
-      if (event.type === 'eviction.due') enqueue(kernelEffect(taintEvictionEvent(object, 'Marking for deletion')));
+      if (event.type === 'eviction.due')
+        enqueue(kernelEffect(taintEvictionEvent(object, 'Marking for deletion')));
       if (why.reason === PREEMPTED) enqueue(kernelEffect(preemptedEvent(object, by)));
       enqueue(kernelEffect({ type: 'announce', params: { fact: 'evicted', reason: why.reason } }));
       enqueue(kernelEffect({ type: 'announce', params: { fact: 'deleting' } }));
@@ -94,7 +106,9 @@ export const podMachine = setup({
     bind: assign(({ context, event }) => contextAfterBinding(context, eventOf(event, 'pod.granted'))),
     unbind: assign(({ context, event }) => contextAfterRefusal(context, eventOf(event, 'pod.refused'))),
     leave: assign(({ context }) => contextAfterYield(context)),
-    storeSchedulingFailure: assign(({ context, event }) => contextAfterUnschedulable(context, eventOf(event, 'pod.unplaced'))),
+    storeSchedulingFailure: assign(({ context, event }) =>
+      contextAfterUnschedulable(context, eventOf(event, 'pod.unplaced')),
+    ),
     /** A report that only confirms the pod's removal carries no status. */
     storeReport: assign(({ context, event }) => {
       const { counter, status } = eventOf(event, 'node.reported');
@@ -109,7 +123,10 @@ export const podMachine = setup({
     storeCounter: assign({ counter: ({ event }) => eventOf(event, 'node.reported').counter }),
     announceBinding: enqueueActions(({ context, enqueue }) => {
       enqueue(
-        kernelEffect({ type: 'announce', params: { fact: 'scheduled', node: boundNodeName(context.object) } }),
+        kernelEffect({
+          type: 'announce',
+          params: { fact: 'scheduled', node: boundNodeName(context.object) },
+        }),
       );
     }),
     announceYielding: enqueueActions(({ context, event, enqueue }) => {
@@ -118,7 +135,11 @@ export const podMachine = setup({
       enqueue(kernelEffect({ type: 'announce', params }));
     }),
     announceReport: enqueueActions(({ context, event, enqueue }) => {
-      announceStatusChange(context, { ...context, ...contextAfterReport(context, eventOf(event, 'node.reported')) }, enqueue);
+      announceStatusChange(
+        context,
+        { ...context, ...contextAfterReport(context, eventOf(event, 'node.reported')) },
+        enqueue,
+      );
     }),
     countAttempt: assign({ attempts: ({ context }) => context.attempts + 1 }),
     restart: assign({ attempts: 0 }),
@@ -139,9 +160,14 @@ export const podMachine = setup({
     isTerminating: ({ context }) => isDeletionRequested(context),
     /** The eviction targets this pod's UID, and the pod is not already terminating. */
     canEvict: ({ context, event }) =>
-      !isDeletionRequested(context) && (event.type !== 'pod.evict' || event.uid === context.object.metadata.uid),
+      !isDeletionRequested(context) &&
+      (event.type !== 'pod.evict' || event.uid === context.object.metadata.uid),
     hasNoGrace: ({ context, event }) => {
-      const { metadata } = withDeletionTimestamp(context.object, evictionDetails(event).graceSeconds, event.at);
+      const { metadata } = withDeletionTimestamp(
+        context.object,
+        evictionDetails(event).graceSeconds,
+        event.at,
+      );
       return metadata.deletionGracePeriodSeconds === 0;
     },
     isReleased: ({ context }) => schedulingHoldReason(context.object) === undefined,
@@ -231,7 +257,11 @@ export const podMachine = setup({
       on: {
         'node.reported': [
           { guard: and(['isNewerReport', 'isGone']), actions: 'storeCounter' },
-          { guard: and(['isNewerReport', 'isEnded']), target: 'ended', actions: ['announceReport', 'storeReport'] },
+          {
+            guard: and(['isNewerReport', 'isEnded']),
+            target: 'ended',
+            actions: ['announceReport', 'storeReport'],
+          },
           {
             guard: and(['isNodeBehind', 'isNewerReport']),
             target: 'running',
@@ -273,7 +303,11 @@ export const podMachine = setup({
         'update.due': { guard: 'isNodeBehind', actions: 'syncSpec' },
         'node.reported': [
           { guard: and(['isNewerReport', 'isGone']), target: 'bound', actions: 'storeCounter' },
-          { guard: and(['isNewerReport', 'isEnded']), target: 'ended', actions: ['announceReport', 'storeReport'] },
+          {
+            guard: and(['isNewerReport', 'isEnded']),
+            target: 'ended',
+            actions: ['announceReport', 'storeReport'],
+          },
           { guard: 'isNewerReport', actions: ['announceReport', 'storeReport'] },
         ],
         'object.deleted': [{ guard: 'isForced', target: 'forced' }, { target: 'stopping' }],
@@ -297,7 +331,12 @@ export const podMachine = setup({
         'node.reported': [
           // The final status may arrive only now, and a finalizer can keep the record for a long time.
           { guard: and(['isNewerReport', 'isGone']), target: 'gone', actions: 'storeReport' },
-          { guard: and(['isNewerReport', 'missedStop']), target: 'stopping', reenter: true, actions: 'storeReport' },
+          {
+            guard: and(['isNewerReport', 'missedStop']),
+            target: 'stopping',
+            reenter: true,
+            actions: 'storeReport',
+          },
           { guard: 'isNewerReport', actions: 'storeReport' },
           { guard: 'missedStop', target: 'stopping', reenter: true },
         ],

@@ -12,19 +12,26 @@ import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import { isChangeOf } from '../kernel/store/view-entry.ts';
-import { type StorageTable, storageTableOf, type ClaimConsumer } from '../volume/table.ts';
+import { type ClaimConsumer, type StorageTable, storageTableOf } from '../volume/table.ts';
 import type { PodContext } from './context.ts';
 import { isNominated, Nominations, toNominatedPod } from './nominations.ts';
 import { podRequestsOf } from './requests.ts';
+import { compileAffinityRules } from './scheduling/affinity-rules.ts';
 import { replicaOwnerOf } from './scheduling/default-spread.ts';
 import { PlacedPods } from './scheduling/placed-pods.ts';
+import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
 import type { PodSet } from './scheduling/pod-set.ts';
 import type { RequeueTrigger } from './scheduling/queue/requeue-triggers.ts';
-import { compileAffinityRules } from './scheduling/affinity-rules.ts';
-import type { Candidate, Labels, NominatedPod, PlacedPod, AffinityPodGroup, SchedulerSnapshot } from './scheduling/scheduler-snapshot.ts';
+import type {
+  AffinityPodGroup,
+  Candidate,
+  Labels,
+  NominatedPod,
+  PlacedPod,
+  SchedulerSnapshot,
+} from './scheduling/scheduler-snapshot.ts';
 import { ServiceSelectors } from './scheduling/service-selectors.ts';
-import { effectiveTaints, blocksScheduling } from './scheduling/taints.ts';
-import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
+import { blocksScheduling, effectiveTaints } from './scheduling/taints.ts';
 
 const tables = new WeakMap<View, NodeTable>();
 
@@ -117,7 +124,12 @@ export class NodeTable implements SchedulerSnapshot {
    * pod is not counted, since nothing would remove it again. Returns a function that undoes the assumption if the node
    * refuses.
    */
-  assume(pod: { namespace: string; name: string }, podInfo: PodInfo, node: string, fence: number): () => void {
+  assume(
+    pod: { namespace: string; name: string },
+    podInfo: PodInfo,
+    node: string,
+    fence: number,
+  ): () => void {
     const key = keyOf({ plural: 'pods', ...pod });
     if (this.isSuperseded(key, podInfo, fence)) return () => {};
     const { uid, namespace, labels, isEnding, priority, requests, replicaOwner } = podInfo;
@@ -169,7 +181,8 @@ export class NodeTable implements SchedulerSnapshot {
     if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.record, revision);
     else if (isChangeOf(change, 'nodes')) this.updateNode(key, change.now?.record.object);
     else if (key.startsWith('services.')) this.services.set(key, now?.record.object);
-    else if (STORAGE_KINDS.some((plural) => key.startsWith(`${plural}.`))) this.emitTrigger({ help: 'volumes' });
+    else if (STORAGE_KINDS.some((plural) => key.startsWith(`${plural}.`)))
+      this.emitTrigger({ help: 'volumes' });
     else {
       this.placed.clearCounts();
       this.emitTrigger({ help: 'namespaces' });
@@ -183,7 +196,11 @@ export class NodeTable implements SchedulerSnapshot {
   private updateNomination(key: string, record: ActorRecord<Pod> | undefined, revision: number): void {
     const { victims } = (record?.actor.context ?? {}) as Partial<PodContext>;
     const pod = record && isNominated(record.object) ? podInfoOf(record.object) : undefined;
-    const nodes = this.nominations.applyChange(key, pod && toNominatedPod(key, pod, victims, revision), revision);
+    const nodes = this.nominations.applyChange(
+      key,
+      pod && toNominatedPod(key, pod, victims, revision),
+      revision,
+    );
     for (const node of nodes) this.emitTrigger({ help: 'room', node });
     if (nodes.length > 0) this.emitTrigger({ help: 'pods' });
   }
@@ -200,7 +217,8 @@ export class NodeTable implements SchedulerSnapshot {
     const candidate = Object.assign(toCandidate(node), { used: this.placed.used(node.metadata.name) });
     this.candidates.set(key, candidate);
     for (const name of candidate.images.keys()) this.countImage(name, 1);
-    if (!before || !isSameForScheduling(before, candidate)) this.emitTrigger({ help: 'node', node: candidate.name });
+    if (!before || !isSameForScheduling(before, candidate))
+      this.emitTrigger({ help: 'node', node: candidate.name });
   }
 
   private countImage(name: string, delta: number): void {

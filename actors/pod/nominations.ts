@@ -1,8 +1,8 @@
 // Tracks the nominated pods on a host: those in its view, and those that it is about to store. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PodContext } from './context.ts';
-import type { NominatedPod } from './scheduling/scheduler-snapshot.ts';
 import type { PodInfo } from './scheduling/pod-info.ts';
+import type { NominatedPod } from './scheduling/scheduler-snapshot.ts';
 
 const NONE: readonly NominatedPod[] = [];
 

@@ -18,8 +18,8 @@ import type { View } from '../kernel/store/view.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
 import { ephemeralClaimFor } from '../volume/claim/ephemeral-claims.ts';
 import { claimKey, podClaimsOf } from '../volume/pod-claims.ts';
-import type { NodeState } from './events.ts';
 import { boundNodeName } from './context-updates.ts';
+import type { NodeState } from './events.ts';
 import type { PodContext } from './machine.ts';
 import { recheck } from './scheduling/queue/recheck.ts';
 import { SchedulingQueue } from './scheduling/queue/scheduling-queue.ts';
@@ -32,7 +32,11 @@ const DELETED: Health = { exists: false, ready: false, taints: [] };
 
 const nodeHealthSummary = summarize(({ record: { object } }: ViewEntry<Node>): Health => {
   const { conditions = [] } = object.status ?? {};
-  return { exists: true, ready: readinessIn(conditions) === 'True', taints: noExecuteTaints(taintsIn(object)) };
+  return {
+    exists: true,
+    ready: readinessIn(conditions) === 'True',
+    taints: noExecuteTaints(taintsIn(object)),
+  };
 });
 
 const queue = readModel((host, notify) => new SchedulingQueue(host, notify));
@@ -41,7 +45,11 @@ const ephemeralClaims = (pod: KubeObject) =>
   podClaimsOf(pod).flatMap(({ claim, template }) => (template ? [claim] : []));
 
 export const WATCHES: readonly Watch[] = [
-  { kind: nodeKind, summary: nodeHealthSummary, references: ({ spec }) => (spec?.nodeName ? [spec.nodeName] : []) },
+  {
+    kind: nodeKind,
+    summary: nodeHealthSummary,
+    references: ({ spec }) => (spec?.nodeName ? [spec.nodeName] : []),
+  },
   { kind: claimKind, summary: () => 'exists', references: ephemeralClaims },
   queue,
   terminatedPods,

@@ -2,22 +2,22 @@
 // host's view, and the decision made at binding. It is read-only and sends nothing to nodes.
 
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { SchedulingDecision, NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
+import type { NodeVerdict, PlacementReport, SchedulingDecision } from '../../schemas/placement-report.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { notFound } from '../kernel/api/verbs.ts';
 import type { KindVerb } from '../kernel/registry/definition.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
-import { schedulingHoldReason } from './scheduling-hold.ts';
 import type { PodContext } from './machine.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
 import { disruptionBudgetsIn, PREEMPTION_DISABLED } from './preemption.ts';
+import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
 import { type NodeRanking, rankNodes, scoresByPlugin } from './scheduling/ranking.ts';
-import { unschedulableMessage, podPriorityOf } from './scheduling/refusals.ts';
+import { podPriorityOf, unschedulableMessage } from './scheduling/refusals.ts';
 import { type SchedulerSnapshot, withoutPods } from './scheduling/scheduler-snapshot.ts';
 import { type Budget, victimsOn } from './scheduling/victims.ts';
-import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
+import { schedulingHoldReason } from './scheduling-hold.ts';
 
 export const explainPlacement: KindVerb = async (id, _body, { bucket, view }): Promise<PlacementReport> => {
   await view.freshness.confirm();
@@ -33,7 +33,8 @@ function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): 
   const self = table.placed.get(keyOf({ plural: 'pods', namespace, name }));
   // Evaluate the pod as if it were unbound, and free to use any node unless the user set `nodeName`.
   const { nodeName: bound, ...unbound } = podInfoOf(object);
-  const podInfo: PodInfo = pinned || context.scheduledAt === undefined ? { ...unbound, nodeName: bound } : unbound;
+  const podInfo: PodInfo =
+    pinned || context.scheduledAt === undefined ? { ...unbound, nodeName: bound } : unbound;
   const snapshot = withoutPods(table, self ? [self] : []);
   const choice = rankNodes(podInfo, snapshot);
   const nodeRefusals = actor.value === 'unschedulable' ? context.asked : undefined;
@@ -55,7 +56,10 @@ function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): 
 
 function availabilityMessage(pod: Pod, { ranked, refused }: NodeRanking): string {
   if (ranked.length === 0)
-    return unschedulableMessage(refused, podPriorityOf(pod).preemptionPolicy === 'Never' ? { words: PREEMPTION_DISABLED } : {});
+    return unschedulableMessage(
+      refused,
+      podPriorityOf(pod).preemptionPolicy === 'Never' ? { words: PREEMPTION_DISABLED } : {},
+    );
   return `${ranked.length}/${ranked.length + refused.size} nodes are available`;
 }
 

@@ -3,11 +3,16 @@
 import type { View } from '../kernel/store/view.ts';
 import type { NodeTable } from './node-table.ts';
 import { nominatedAheadOf, nominationOf } from './scheduling/nominated.ts';
+import type { PodInfo } from './scheduling/pod-info.ts';
 import { compileLabelSelector, podSet } from './scheduling/pod-set.ts';
 import type { PodPriority, Refusal } from './scheduling/refusals.ts';
 import type { Candidate, PlacedPod } from './scheduling/scheduler-snapshot.ts';
-import { type Budget, cheapestPreemption, isNominationValid, remainingVictims } from './scheduling/victims.ts';
-import type { PodInfo } from './scheduling/pod-info.ts';
+import {
+  type Budget,
+  cheapestPreemption,
+  isNominationValid,
+  remainingVictims,
+} from './scheduling/victims.ts';
 
 export interface PreemptionPlan {
   /** The node on which resources are reserved for the pod. */

@@ -1,8 +1,8 @@
 // Computes the resources and host ports that a pod requests, in the form that an offer sends to a node. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
-import { isSidecar, podRequest } from '../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import { isSidecar, podRequest } from '../../schemas/pod/resource-amounts.ts';
 import type { HostPort, PodRequests } from '../../schemas/protocols/node.ts';
 
 /** Resources that every node has. */
@@ -23,7 +23,10 @@ export function podRequestsOf(pod: KubeObject): PodRequests {
 }
 
 /** Returns the requests for huge pages and extended resources, such as devices. */
-function extendedRequests(spec: PodSpec, containers: readonly Container[]): Record<string, number> | undefined {
+function extendedRequests(
+  spec: PodSpec,
+  containers: readonly Container[],
+): Record<string, number> | undefined {
   const names = new Set<string>();
   for (const { resources } of containers) {
     for (const name in resources?.limits) if (!STANDARD_RESOURCES.has(name)) names.add(name);

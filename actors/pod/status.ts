@@ -4,8 +4,8 @@ import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
-import { GATED_MESSAGE, schedulingHoldReason } from './scheduling-hold.ts';
 import type { PodContext } from './machine.ts';
+import { GATED_MESSAGE, schedulingHoldReason } from './scheduling-hold.ts';
 
 export interface Condition {
   readonly type: string;

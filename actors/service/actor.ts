@@ -2,20 +2,20 @@
 
 import { Findings } from '../../schemas/findings.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { prepareServiceUpdate } from '../../schemas/service/prepare-update.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
+import { prepareServiceUpdate } from '../../schemas/service/prepare-update.ts';
 import { invalid } from '../../schemas/validate.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import { renameStates } from '../kernel/registry/rename-states.ts';
 import { serviceAllocator } from './allocator.ts';
+import type { ServiceRanges } from './cluster-ranges.ts';
 import { serviceEffects } from './effects.ts';
 import { ServiceMessage } from './events.ts';
 import { checkServiceStatus, serviceStatus } from './load-balancer/assignment.ts';
 import { isPending, type ServiceContext, serviceMachine } from './machine.ts';
 import { needsReconcile, observeService, WATCHES } from './observe.ts';
 import { addressPool, portPool } from './ranges.ts';
-import type { ServiceRanges } from './cluster-ranges.ts';
 
 /** Returns the definition of Services that allocate cluster IPs and node ports from these ranges. Throws INVALID. */
 export function serviceActor(ranges: ServiceRanges): ActorDefinition {
@@ -41,6 +41,9 @@ export function serviceActor(ranges: ServiceRanges): ActorDefinition {
       if (findings.causes.length > 0) throw invalid(serviceKind, before.metadata.name, findings.causes);
     },
     carry: prepareServiceUpdate as (before: KubeObject, wanted: KubeObject) => KubeObject,
-    claim: serviceAllocator({ addresses: addressPool(ranges.network), nodePorts: portPool(ranges.nodePorts) }),
+    claim: serviceAllocator({
+      addresses: addressPool(ranges.network),
+      nodePorts: portPool(ranges.nodePorts),
+    }),
   });
 }

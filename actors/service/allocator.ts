@@ -4,26 +4,26 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { Findings } from '../../schemas/findings.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import {
+  allocatesNodePorts,
   HEADLESS,
   hasAddress,
   hasHealthPort,
   hasNodePorts,
-  allocatesNodePorts,
 } from '../../schemas/service/defaults.ts';
 import { type Service, serviceKind } from '../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { Allocate, AllocationRequest } from '../kernel/registry/admission.ts';
 import {
-  type AllocationKind,
-  allocationSpecOf,
-  allocationKey,
-  deleteAllocation,
   type AllocationHolder,
+  type AllocationKind,
+  allocationKey,
+  allocationSpecOf,
+  deleteAllocation,
   isAvailable,
   isSameService,
-  type WrittenAllocation,
   tryAllocate,
+  type WrittenAllocation,
 } from './allocation-records.ts';
 import { allocationsOf } from './allocations.ts';
 import { allocationOrder, type Pool } from './ranges.ts';
@@ -92,7 +92,8 @@ class ServiceAllocation {
     try {
       if (hasAddress(spec)) Object.assign(allocated, await this.allocateClusterIP(spec));
       if (hasNodePorts(spec)) allocated.ports = await this.nodePorts(spec);
-      if (hasHealthPort(spec)) allocated.healthCheckNodePort = await this.allocateHealthPort(spec.healthCheckNodePort);
+      if (hasHealthPort(spec))
+        allocated.healthCheckNodePort = await this.allocateHealthPort(spec.healthCheckNodePort);
       return allocated;
     } catch (error) {
       await this.rollBack();
@@ -108,11 +109,15 @@ class ServiceAllocation {
     const fresh = this.written.filter(({ isNew }) => isNew);
     const { bucket } = this.request;
     await Promise.allSettled(
-      fresh.map(({ kind, value, revision }) => deleteAllocation(bucket, allocationKey(kind, value), revision)),
+      fresh.map(({ kind, value, revision }) =>
+        deleteAllocation(bucket, allocationKey(kind, value), revision),
+      ),
     );
   }
 
-  private async allocateClusterIP({ clusterIP }: ServiceSpec): Promise<Pick<ServiceSpec, 'clusterIP' | 'clusterIPs'>> {
+  private async allocateClusterIP({
+    clusterIP,
+  }: ServiceSpec): Promise<Pick<ServiceSpec, 'clusterIP' | 'clusterIPs'>> {
     const pool = this.pools.addresses;
     if (!clusterIP) {
       const value = await this.allocateAny('address', pool, new Set());
@@ -141,7 +146,8 @@ class ServiceAllocation {
     if (!allocatesNodePorts(spec)) return ports;
     const allocated = [...ports];
     for (const [i, port] of ports.entries()) {
-      if (!port.nodePort) allocated[i] = { ...port, nodePort: sharedPort(port, allocated) ?? (await this.allocateAnyPort()) };
+      if (!port.nodePort)
+        allocated[i] = { ...port, nodePort: sharedPort(port, allocated) ?? (await this.allocateAnyPort()) };
     }
     return allocated;
   }
@@ -188,7 +194,11 @@ class ServiceAllocation {
    * Allocates the first free value. Skips values that the view shows as taken; the store rejects those that it does not
    * show yet.
    */
-  private async allocateAny(kind: AllocationKind, pool: Pool, taken: ReadonlySet<string>): Promise<string | undefined> {
+  private async allocateAny(
+    kind: AllocationKind,
+    pool: Pool,
+    taken: ReadonlySet<string>,
+  ): Promise<string | undefined> {
     const { view } = this.request;
     const { namespace, service } = this.holder;
     for (const value of allocationOrder(`${namespace}/${service}`, pool)) {

@@ -90,7 +90,11 @@ function invalid(kind: 'pod' | 'service', value: string, why: string): TroupeErr
   return new TroupeError('INVALID', `${kind} network: Invalid value: "${value}": ${why}`);
 }
 
-function checkRangesUnchanged(stored: ServiceRanges, configured: Partial<ServiceRanges>, cluster: string): void {
+function checkRangesUnchanged(
+  stored: ServiceRanges,
+  configured: Partial<ServiceRanges>,
+  cluster: string,
+): void {
   for (const field of ['network', 'nodePorts', 'podNetwork'] as const) {
     const value = configured[field];
     if (value === undefined || value === stored[field]) continue;

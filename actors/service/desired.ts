@@ -5,7 +5,7 @@ import { type EndpointSlice, MANAGED_BY, SERVICE_NAME } from '../../schemas/serv
 import type { Endpoints } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import { type Backend, endpointFor, resolveTargetPorts } from './backend.ts';
-import type { SliceContent, EndpointGroup } from './slices.ts';
+import type { EndpointGroup, SliceContent } from './slices.ts';
 import { OVER_CAPACITY, subsetsFor } from './subsets.ts';
 
 /** Values of the managed-by label, matching the names of Kubernetes' controllers. */
@@ -21,7 +21,10 @@ export function groupBackends(
   backends: readonly Backend[],
   zoneOf: (node: string) => string | undefined,
 ): EndpointGroup[] {
-  const groups = new Map<string, { ports: EndpointGroup['ports']; endpoints: EndpointGroup['endpoints'][number][] }>();
+  const groups = new Map<
+    string,
+    { ports: EndpointGroup['ports']; endpoints: EndpointGroup['endpoints'][number][] }
+  >();
   for (const backend of backends) {
     const ports = resolveTargetPorts(service, backend);
     const key = JSON.stringify(ports);
@@ -63,7 +66,10 @@ export function sliceFor(
   managedBy: string,
   { ports, endpoints }: SliceContent,
 ): EndpointSlice {
-  const metadata = metadataFor(service, name, { [SERVICE_NAME]: service.metadata.name, [MANAGED_BY]: managedBy });
+  const metadata = metadataFor(service, name, {
+    [SERVICE_NAME]: service.metadata.name,
+    [MANAGED_BY]: managedBy,
+  });
   return {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
@@ -76,7 +82,9 @@ export function sliceFor(
 
 export function endpointsFor(service: Service, backends: readonly Backend[]): Endpoints {
   const { subsets, isTruncated: isCut } = subsetsFor(service, backends);
-  const metadata = metadataFor(service, service.metadata.name, { [ENDPOINTS_MANAGED_BY]: ENDPOINTS_CONTROLLER });
+  const metadata = metadataFor(service, service.metadata.name, {
+    [ENDPOINTS_MANAGED_BY]: ENDPOINTS_CONTROLLER,
+  });
   if (isCut) metadata.annotations = { [OVER_CAPACITY]: 'truncated' };
   return { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
 }

@@ -3,8 +3,8 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import type { EffectsOf } from '../kernel/registry/define-kind.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 import { type AllocationHolder, releaseAllocation, tryAllocate } from './allocation-records.ts';
-import type { serviceMachine } from './machine.ts';
 import { freeLeaked } from './leak-detector.ts';
+import type { serviceMachine } from './machine.ts';
 
 const bucketOf = ({ world, cluster }: EffectScope) => world.store.bucket(bucketsOf(cluster).objects);
 const holderOf = ({ self, uid }: EffectScope): AllocationHolder => ({

@@ -2,8 +2,8 @@
 // event.
 
 import * as t from 'io-ts';
-import { BalancerAssignment } from './load-balancer/assignment.ts';
 import type { TrackedAllocation } from './leak-detector.ts';
+import { BalancerAssignment } from './load-balancer/assignment.ts';
 
 const kinds = t.union([t.literal('address'), t.literal('port'), t.literal('balancer')]);
 const HeldAllocation = t.type({ kind: kinds, value: t.string }, 'Held');

@@ -1,8 +1,8 @@
 // The `kubernetes` Service, through which pods reach the API. The default namespace recreates it when it is deleted.
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { addressPool } from './ranges.ts';
 import type { ServiceRanges } from './cluster-ranges.ts';
+import { addressPool } from './ranges.ts';
 
 const ID = { plural: 'services', namespace: 'default', name: 'kubernetes' };
 export const KUBERNETES_SERVICE_KEY = keyOf(ID);

@@ -8,9 +8,15 @@ import { readModel } from '../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
-import { ALLOCATION_PLURALS, type AllocationKind, type AllocationSpec, allocationSpecOf, deleteAllocation } from './allocation-records.ts';
-import { KUBERNETES_SERVICE_KEY } from './kubernetes-service.ts';
+import {
+  ALLOCATION_PLURALS,
+  type AllocationKind,
+  type AllocationSpec,
+  allocationSpecOf,
+  deleteAllocation,
+} from './allocation-records.ts';
 import { allocationsInRecord, includesAllocation } from './allocations.ts';
+import { KUBERNETES_SERVICE_KEY } from './kubernetes-service.ts';
 
 /** How long an allocation may exist without its Service before it counts as leaked. */
 export const LEAK_GRACE_MS = 60_000;
@@ -102,7 +108,9 @@ export class LeakDetector {
   /** Returns the allocations whose grace period has expired. */
   due(): TrackedAllocation[] {
     const now = this.host.world.clock.monotonic();
-    return [...this.allocations.values()].filter(({ unusedSince = now }) => now - unusedSince >= LEAK_GRACE_MS);
+    return [...this.allocations.values()].filter(
+      ({ unusedSince = now }) => now - unusedSince >= LEAK_GRACE_MS,
+    );
   }
 }
 

@@ -4,10 +4,15 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
 import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
-import type { ServiceEvent } from './events.ts';
 import { type Allocation, allocationsOf, includesAllocation } from './allocations.ts';
-import { usesBuiltInBalancer, hasAssignmentChanged, type StoredAssignment, loadBalancerEvent } from './load-balancer/assignment.ts';
+import type { ServiceEvent } from './events.ts';
 import type { TrackedAllocation } from './leak-detector.ts';
+import {
+  hasAssignmentChanged,
+  loadBalancerEvent,
+  type StoredAssignment,
+  usesBuiltInBalancer,
+} from './load-balancer/assignment.ts';
 
 export interface ServiceContext {
   readonly object: Service;
@@ -93,7 +98,8 @@ export const serviceMachine = setup({
         'service.released': {
           target: 'active',
           actions: assign({
-            surplus: ({ context, event }) => context.surplus.filter((one) => !includesAllocation(event.released, one)),
+            surplus: ({ context, event }) =>
+              context.surplus.filter((one) => !includesAllocation(event.released, one)),
           }),
         },
         'object.changed': { target: 'releasing', reenter: true, actions: 'trackAllocations' },

@@ -12,10 +12,10 @@ import { endpointsFor } from './desired.ts';
 import { isManaged, slicesOf, sliceWatch } from './endpoints/observe.ts';
 import { podSelectorOf } from './endpoints/plan.ts';
 import { KUBERNETES_SERVICE_KEY } from './kubernetes-service.ts';
+import { leaks } from './leak-detector.ts';
 import { usesBuiltInBalancer } from './load-balancer/assignment.ts';
 import { BALANCER_WATCHES, observeBalancer } from './load-balancer/observe.ts';
 import type { ServiceContext } from './machine.ts';
-import { leaks } from './leak-detector.ts';
 
 export const WATCHES: readonly Watch[] = [
   { kind: endpointsKind, references: ({ metadata }) => [metadata.name], summary: () => 'exists' },
@@ -25,7 +25,11 @@ export const WATCHES: readonly Watch[] = [
 ];
 
 export function needsReconcile({ key, record: { object } }: ViewEntry, view: View): boolean {
-  return key === KUBERNETES_SERVICE_KEY || usesBuiltInBalancer(object.spec) || endpointWrites(key, object, view).length > 0;
+  return (
+    key === KUBERNETES_SERVICE_KEY ||
+    usesBuiltInBalancer(object.spec) ||
+    endpointWrites(key, object, view).length > 0
+  );
 }
 
 export function observeService(network: string): Observe<ServiceContext> {

@@ -93,7 +93,10 @@ function retainedEndpoints(slice: ExistingSlice, unassigned: Map<string, Endpoin
 }
 
 /** Orders slices for filling: first those that must be written anyway, then the fullest. */
-function fillOrder(slices: readonly ExistingSlice[], filled: ReadonlyMap<ExistingSlice, Endpoint[]>): ExistingSlice[] {
+function fillOrder(
+  slices: readonly ExistingSlice[],
+  filled: ReadonlyMap<ExistingSlice, Endpoint[]>,
+): ExistingSlice[] {
   const isWritten = (slice: ExistingSlice) => !sameJson(filled.get(slice)!, slice.endpoints);
   const lengthOf = (slice: ExistingSlice) => filled.get(slice)!.length;
   return slices

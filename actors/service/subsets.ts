@@ -18,7 +18,10 @@ export function subsetsFor(service: Service, backends: readonly Backend[]): Subs
   const isPublished = service.spec?.publishNotReadyAddresses === true;
   const shown = backends.filter(({ isTerminating }) => isPublished || !isTerminating);
   const isServing = ({ isReady }: Backend) => isPublished || isReady;
-  const inOrder = [...shown.filter(isServing), ...shown.filter((one) => !isServing(one))].slice(0, MAX_ENDPOINTS_ADDRESSES);
+  const inOrder = [...shown.filter(isServing), ...shown.filter((one) => !isServing(one))].slice(
+    0,
+    MAX_ENDPOINTS_ADDRESSES,
+  );
   const groups = new Map<string, Backend[]>();
   for (const backend of inOrder) {
     const key = JSON.stringify(resolveTargetPorts(service, backend));

@@ -34,7 +34,10 @@ export function snapshotterSecret(
     'volumesnapshotcontent.name': contentName,
     'volumesnapshot.namespace': metadata.namespace ?? '',
   };
-  return resolveSecretRef('snapshotter', parameters, namespaceVars, { ...namespaceVars, 'volumesnapshot.name': metadata.name });
+  return resolveSecretRef('snapshotter', parameters, namespaceVars, {
+    ...namespaceVars,
+    'volumesnapshot.name': metadata.name,
+  });
 }
 
 /** Returns the Secret reference fields for a volume's `csi` source. Errors: INVALID. */
@@ -46,7 +49,11 @@ export function csiSecretRefs(parameters: StringMap, claim: KubeObject): Record<
   return Object.fromEntries(refs);
 }
 
-function secretRefForCall(call: string, parameters: StringMap, { metadata }: KubeObject): SecretReference | undefined {
+function secretRefForCall(
+  call: string,
+  parameters: StringMap,
+  { metadata }: KubeObject,
+): SecretReference | undefined {
   const namespaceVars = { 'pv.name': `pvc-${metadata.uid}`, 'pvc.namespace': metadata.namespace ?? '' };
   const annotations = Object.entries(metadata.annotations ?? {});
   return resolveSecretRef(call, parameters, namespaceVars, {
@@ -60,7 +67,12 @@ function secretRefForCall(call: string, parameters: StringMap, { metadata }: Kub
  * The namespace may use only `namespaceVars`, while the name may use `nameVars`. The author of an object must not be
  * able to choose the namespace.
  */
-function resolveSecretRef(call: string, parameters: StringMap, namespaceVars: StringMap, nameVars: StringMap): SecretReference | undefined {
+function resolveSecretRef(
+  call: string,
+  parameters: StringMap,
+  namespaceVars: StringMap,
+  nameVars: StringMap,
+): SecretReference | undefined {
   const [nameKey, namespaceKey] = [`${PREFIX}${call}-secret-name`, `${PREFIX}${call}-secret-namespace`];
   const [name, namespace] = [parameters[nameKey], parameters[namespaceKey]];
   if (!name && !namespace) return undefined;
@@ -70,7 +82,10 @@ function resolveSecretRef(call: string, parameters: StringMap, namespaceVars: St
       'Required value: a Secret reference needs both a name and a namespace',
     );
   }
-  return { name: expandTemplate(nameKey, name, nameVars), namespace: expandTemplate(namespaceKey, namespace, namespaceVars) };
+  return {
+    name: expandTemplate(nameKey, name, nameVars),
+    namespace: expandTemplate(namespaceKey, namespace, namespaceVars),
+  };
 }
 
 /** Substitutes each `${…}` template variable. */

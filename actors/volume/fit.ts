@@ -40,6 +40,9 @@ export function requestedNanos({ resources }: ClaimSpec): bigint {
 }
 
 /** True when the claim requests more than this capacity. */
-export function requestsMoreThan(claim: ClaimSpec, capacity: Readonly<Record<string, string>> | undefined): boolean {
+export function requestsMoreThan(
+  claim: ClaimSpec,
+  capacity: Readonly<Record<string, string>> | undefined,
+): boolean {
   return capacity !== undefined && requestedNanos(claim) > nanosOf(capacity.storage ?? '0');
 }

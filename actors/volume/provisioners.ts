@@ -35,7 +35,11 @@ export async function callProvisioner<Answer>(
   scope: Pick<EffectScope, 'askNode' | 'cluster' | 'world'>,
 ): Promise<Answer> {
   const value = isServiceProvisioner(target)
-    ? await callService(subjectsOf(scope.cluster).storage(target.slice(SERVICE_PREFIX.length), verb), body, scope)
+    ? await callService(
+        subjectsOf(scope.cluster).storage(target.slice(SERVICE_PREFIX.length), verb),
+        body,
+        scope,
+      )
     : await scope.askNode(target, verb, body, { withinMs: REQUEST_TIMEOUT_MS, isPatient: true });
   if (answer.is(value)) return value;
   throw new TroupeError('INTERNAL', `invalid response from "${target}" to ${verb}`);

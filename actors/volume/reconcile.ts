@@ -6,8 +6,8 @@ import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { MappedWatch, ObjectName } from '../kernel/dispatch/watch.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
-import { toStorageNode, type StorageTable, storageTableOf } from './table.ts';
 import { podClaimsOf } from './pod-claims.ts';
+import { type StorageTable, storageTableOf, toStorageNode } from './table.ts';
 
 /** An event that the machine did not act on is observed again after this time. */
 const RETRY_MS = 1_000;

@@ -20,11 +20,11 @@ import type { PendingReason } from './claim/events.ts';
 import type { ClaimContext } from './claim/machine.ts';
 import { FreeVolumes } from './free-volumes.ts';
 import { GroupIndex } from './group-index.ts';
-import { isServiceProvisioner } from './provisioners.ts';
 import { type Attachments, lostNodes } from './persistent-volume/attachments.ts';
-import { provisionerTopologies } from './topology.ts';
-import { SnapshotTable } from './snapshot/table.ts';
 import { claimKey, podClaimsOf } from './pod-claims.ts';
+import { isServiceProvisioner } from './provisioners.ts';
+import { SnapshotTable } from './snapshot/table.ts';
+import { provisionerTopologies } from './topology.ts';
 
 const STORAGE_PLURALS = [
   'storageclasses',
@@ -188,7 +188,9 @@ export class StorageTable {
 
   /** True while a bound pod uses the claim, or a driver is cloning it or taking a snapshot of it. */
   isUsed(claim: string): boolean {
-    const isCopied = [...this.claimsBySource.of(claim)].some((key) => this.claims.get(key)?.provisioningNode !== undefined);
+    const isCopied = [...this.claimsBySource.of(claim)].some(
+      (key) => this.claims.get(key)?.provisioningNode !== undefined,
+    );
     const hasPod = this.usersOf(claim).some(({ node }) => node !== undefined);
     return hasPod || isCopied || this.snapshots.isBeingTaken(claim);
   }
@@ -246,7 +248,15 @@ export class StorageTable {
       const { value, context } = record.actor;
       const { waits, asks, order, failedOn = [] } = context as Partial<ClaimContext>;
       const object = record.object;
-      this.claims.set(key, { key, object, state: String(value), waits, bindingVolume: asks, provisioningNode: order?.node, failedOn });
+      this.claims.set(key, {
+        key,
+        object,
+        state: String(value),
+        waits,
+        bindingVolume: asks,
+        provisioningNode: order?.node,
+        failedOn,
+      });
     }
     const { storageClassName, volumeName } = record?.object.spec ?? {};
     const isWaiting = record?.actor.value === 'pending';

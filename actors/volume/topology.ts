@@ -12,7 +12,9 @@ export function provisionerTopologies({ metadata }: KubeObject): Readonly<Record
     const isLabelled = keys.every((key) => labels[key] !== undefined);
     return isLabelled ? keys.map((key) => `${key}=${labels[key]}`).join() : name;
   };
-  return Object.fromEntries(parseTopologyKeys(annotations[TOPOLOGY_KEYS]).map(([name, keys]) => [name, topologyFor(keys)]));
+  return Object.fromEntries(
+    parseTopologyKeys(annotations[TOPOLOGY_KEYS]).map(([name, keys]) => [name, topologyFor(keys)]),
+  );
 }
 
 /** Users can edit the annotation, so invalid content is ignored. */

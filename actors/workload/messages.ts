@@ -1,11 +1,11 @@
 // The messages of workloads and autoscalers, for the generated reference.
 import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 import { MetricsRead, TargetFailed, TargetScaled } from './autoscaler/events.ts';
-import { CronRefused, CronJobsObserved, CronJobNotCreated } from './cronjob/events.ts';
-import { DeploymentCollided, DeploymentRefused, DeploymentObserved } from './deployment/events.ts';
+import { CronJobNotCreated, CronJobsObserved, CronRefused } from './cronjob/events.ts';
+import { DeploymentCollided, DeploymentObserved, DeploymentRefused } from './deployment/events.ts';
 import { JobObserved, JobPodsNotCreated } from './job/events.ts';
-import { SetCounted, SetScaleRequest, SetPodsNotCreated } from './replicaset/events.ts';
-import { PodsObserved, PodsNotCreated } from './revisioned-set/events.ts';
+import { SetCounted, SetPodsNotCreated, SetScaleRequest } from './replicaset/events.ts';
+import { PodsNotCreated, PodsObserved } from './revisioned-set/events.ts';
 
 const toDeployment = 'troupe.<cluster>.mail.<shard>.deployments.<namespace>.<name>';
 const toSet = 'troupe.<cluster>.mail.<shard>.replicasets.<namespace>.<name>';
@@ -43,11 +43,26 @@ export const WORKLOAD_MAIL_MESSAGES: readonly MessageRow[] = [
     about: 'The nodes and the owned pods.',
     body: PodsObserved,
   },
-  { subject: toDaemonSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsNotCreated },
-  { subject: toJob, from: 'its reconcile step', about: 'The pods that the Job still tracks.', body: JobObserved },
+  {
+    subject: toDaemonSet,
+    from: 'itself',
+    about: 'Requested pods could not be created.',
+    body: PodsNotCreated,
+  },
+  {
+    subject: toJob,
+    from: 'its reconcile step',
+    about: 'The pods that the Job still tracks.',
+    body: JobObserved,
+  },
   { subject: toJob, from: 'itself', about: 'Requested pods could not be created.', body: JobPodsNotCreated },
   { subject: toStatefulSet, from: 'its reconcile step', about: 'The owned pods.', body: PodsObserved },
-  { subject: toStatefulSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsNotCreated },
+  {
+    subject: toStatefulSet,
+    from: 'itself',
+    about: 'Requested pods could not be created.',
+    body: PodsNotCreated,
+  },
   { subject: toCronJob, from: 'its reconcile step', about: 'The owned Jobs.', body: CronJobsObserved },
   {
     subject: toCronJob,

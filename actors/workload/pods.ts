@@ -42,7 +42,9 @@ export async function createWorkloadPods(
     if (!('isTerminating' in creation))
       scope.note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${message}` });
   });
-  return notCreated.length === 0 ? undefined : { names: notCreated, ...(message !== undefined && { message }) };
+  return notCreated.length === 0
+    ? undefined
+    : { names: notCreated, ...(message !== undefined && { message }) };
 }
 
 /** Builds a pod from the template, controlled by `owner`. `extraLabels` are added to the template's labels. */
@@ -69,7 +71,10 @@ export function podFromTemplate(
   };
 }
 
-export const deleteWorkloadPods: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+export const deleteWorkloadPods: PerformEffect = async (
+  { pods }: { pods: Readonly<Record<string, string>> },
+  scope,
+) => {
   await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
     try {
       await scope.ask(podId(scope, name), { type: 'object.delete', body: { preconditions: { uid } } });

@@ -1,15 +1,15 @@
 // Shared implementation of `label` and `annotate`: sets and removes keys on one object at a time. Each patch carries
 // the resourceVersion, so a concurrent change causes a conflict and a retry.
 
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import type { Client } from '../../messaging/client/index.ts';
+import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { typedName } from '../print/output.ts';
 import { discoverSelections, resolveClientPaths, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
-import { parseDryRun, markDryRun } from './dry-run.ts';
+import { markDryRun, parseDryRun } from './dry-run.ts';
 import { type Pairs, parsePairs, splitPairs } from './pairs.ts';
 
 export interface ChangeOptions {
@@ -97,12 +97,21 @@ async function updateObject(
     for (const key of pairs.remove) {
       if (!Object.hasOwn(present, key)) session.print(`${spec.noun} "${key}" not found.`);
     }
-    const isChanged = await patchMetadata(client, kind.plural, path, object, { pairs, dryRun, overwrite, spec });
+    const isChanged = await patchMetadata(client, kind.plural, path, object, {
+      pairs,
+      dryRun,
+      overwrite,
+      spec,
+    });
     session.print(markDryRun(`${typedName(object)} ${spec.resultText(pairs, isChanged)}`, dryRun));
   });
 }
 
-function checkConflicts(present: Readonly<Record<string, string>>, { set }: Pairs, spec: MetadataCommandSpec): void {
+function checkConflicts(
+  present: Readonly<Record<string, string>>,
+  { set }: Pairs,
+  spec: MetadataCommandSpec,
+): void {
   const conflicts = Object.entries(set).filter(
     ([key, value]) => Object.hasOwn(present, key) && present[key] !== value,
   );

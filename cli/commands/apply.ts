@@ -45,7 +45,11 @@ export function declareWriteFlags(command: Parameters<CommandDefinition['declare
   return command
     .argument('[args...]')
     .usage('-f FILENAME [options]')
-    .option('-f, --filename <file>', 'file, directory or - for standard input; may be repeated', collectRepeated)
+    .option(
+      '-f, --filename <file>',
+      'file, directory or - for standard input; may be repeated',
+      collectRepeated,
+    )
     .option('-R, --recursive', 'read directories recursively')
     .option('--dry-run [mode]', 'none, or client or server to validate there without storing')
     .option('--validate [mode]', 'handling of unknown fields: strict (reject), warn or ignore', 'strict')

@@ -6,13 +6,24 @@ import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
 import { generateService, type ServiceFlags } from '../services/generate.ts';
 import type { Session } from '../session.ts';
-import { generateConfigMap, generateDockerSecret, generateGenericSecret, generateTlsSecret, type ValueOptions } from '../values.ts';
+import {
+  generateConfigMap,
+  generateDockerSecret,
+  generateGenericSecret,
+  generateTlsSecret,
+  type ValueOptions,
+} from '../values.ts';
 import { type DeploymentFlags, generateDeployment } from '../workloads/generate-deployment.ts';
-import { type JobFlags, generateCronJob, generateJob } from '../workloads/generate-job.ts';
-import { declareWriteFlags, type WriteCommandOptions, writeManifests, createGenerated } from './apply.ts';
+import { generateCronJob, generateJob, type JobFlags } from '../workloads/generate-job.ts';
+import { createGenerated, declareWriteFlags, type WriteCommandOptions, writeManifests } from './apply.ts';
 
 type CreateOptions = ValueOptions & ServiceFlags & DeploymentFlags & JobFlags;
-type ObjectGenerator = (name: string, options: CreateOptions, io: Io, session: Session) => Promise<KubeObject>;
+type ObjectGenerator = (
+  name: string,
+  options: CreateOptions,
+  io: Io,
+  session: Session,
+) => Promise<KubeObject>;
 
 const SECRETS: Readonly<Record<string, ObjectGenerator>> = {
   generic: generateGenericSecret,
@@ -29,7 +40,11 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
           '(deployment | job | cronjob) NAME --image=IMAGE [options] [-- COMMAND ARGS...]',
       )
       .option('--from-literal <key=value>', 'key and literal value; may be repeated', collectRepeated)
-      .option('--from-file <[key=]path>', 'a file, or all files of a directory; may be repeated', collectRepeated)
+      .option(
+        '--from-file <[key=]path>',
+        'a file, or all files of a directory; may be repeated',
+        collectRepeated,
+      )
       .option('--from-env-file <path>', 'file of NAME=value lines; may be repeated', collectRepeated)
       .option('--type <type>', 'type of a generic secret')
       .option('--cert <path>', 'certificate of a tls secret, PEM')
@@ -89,7 +104,10 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
   },
 };
 
-function findGenerator(word: string, rest: readonly string[]): { make: ObjectGenerator; names: readonly string[] } {
+function findGenerator(
+  word: string,
+  rest: readonly string[],
+): { make: ObjectGenerator; names: readonly string[] } {
   if (['configmap', 'configmaps', 'cm'].includes(word)) return { make: generateConfigMap, names: rest };
   if (['deployment', 'deployments', 'deploy'].includes(word))
     return { make: async (name, options) => generateDeployment(name, options), names: rest };

@@ -25,7 +25,11 @@ export const command: CommandDefinition<DashboardFlags> = {
     command
       .option('--port <number>', 'port on 127.0.0.1 (default: a free one)')
       .option('--replay <file>', 'show a run of "troupe sim" instead of a cluster')
-      .option('--module <file>', 'with --replay: a module that the run used; may be repeated', collectRepeated)
+      .option(
+        '--module <file>',
+        'with --replay: a module that the run used; may be repeated',
+        collectRepeated,
+      )
       .addHelpText('after', EXAMPLES);
   },
   async run(session, _args, flags) {

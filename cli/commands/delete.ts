@@ -9,7 +9,7 @@ import { checkNamespace, type FileOptions, forEachManifest } from '../manifests.
 import { parseOutputFormat, typeName } from '../print/output.ts';
 import { parseDuration } from '../print/time.ts';
 import { withProgress } from '../progress.ts';
-import { discoverSelections, clientPath, type Selection } from '../resources.ts';
+import { clientPath, discoverSelections, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface DeleteCommandOptions extends FileOptions {
@@ -188,7 +188,8 @@ class Deletion {
       if (names.length === 0 && !all && !selector) {
         throw new UsageError('resource(s) were provided, but no name was specified');
       }
-      const targets = names.length > 0 ? this.#targetsByName(kind, names) : await this.#targetsBySelector(kind);
+      const targets =
+        names.length > 0 ? this.#targetsByName(kind, names) : await this.#targetsBySelector(kind);
       for (const target of targets) {
         matched += 1;
         try {
@@ -253,7 +254,12 @@ class Deletion {
     await withProgress(this.#session, what, all);
   }
 
-  async #waitForRemoval({ kind, namespace, name, uid }: Target & { readonly uid: string | undefined }): Promise<void> {
+  async #waitForRemoval({
+    kind,
+    namespace,
+    name,
+    uid,
+  }: Target & { readonly uid: string | undefined }): Promise<void> {
     const { clock, io } = this.#session;
     const { timeoutMs } = this.#settings;
     const ended = new AbortController();

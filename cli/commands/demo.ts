@@ -4,8 +4,8 @@ import type { CommandDefinition } from '../command.ts';
 import { demo } from '../demo/demo.ts';
 import { runMirror } from '../demo/images.ts';
 import { Progress } from '../up/progress.ts';
-import { commandName } from '../up/summary.ts';
 import { guardCleanup } from '../up/signals.ts';
+import { commandName } from '../up/summary.ts';
 
 interface DemoFlags {
   readonly keep?: boolean;

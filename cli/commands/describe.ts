@@ -21,15 +21,15 @@ import { describeObject } from '../describe/generic.ts';
 import { describeCronJob, describeJob } from '../describe/job.ts';
 import { describeLimitRange, describeNamespace, describeQuota } from '../describe/namespace.ts';
 import { describeNode } from '../describe/node.ts';
-import { DescribeWriter } from '../describe/writer.ts';
 import { describePod } from '../describe/pod.ts';
 import { describeEndpoints, describeService, describeSlice } from '../describe/service.ts';
 import { describeDaemonSet, describeStatefulSet } from '../describe/sets.ts';
 import { describeClaim, describeClass, describePersistentVolume } from '../describe/storage.ts';
 import { describeConfigMap, describeSecret } from '../describe/values.ts';
 import { describeDeployment, describeReplicaSet } from '../describe/workload.ts';
+import { DescribeWriter } from '../describe/writer.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
-import { discoverSelections, clientPath } from '../resources.ts';
+import { clientPath, discoverSelections } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface DescribeOptions {

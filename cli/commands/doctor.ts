@@ -6,7 +6,7 @@ import { realProbe } from '../../daemon/checks/probe.ts';
 import { chooseContext, contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import type { CommandDefinition } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
-import { formatChecks, runDoctorChecks, allChecksPass } from '../doctor/doctor.ts';
+import { allChecksPass, formatChecks, runDoctorChecks } from '../doctor/doctor.ts';
 import { parseOutputFormat } from '../print/output.ts';
 
 interface DoctorFlags {
@@ -41,7 +41,9 @@ export const command: CommandDefinition<DoctorFlags> = {
     });
     const passed = allChecksPass(checks);
     io.stdout.write(
-      format === 'json' ? `${JSON.stringify({ ok: passed, checks }, null, 2)}\n` : `${formatChecks(checks)}\n`,
+      format === 'json'
+        ? `${JSON.stringify({ ok: passed, checks }, null, 2)}\n`
+        : `${formatChecks(checks)}\n`,
     );
     return passed ? 0 : 1;
   },

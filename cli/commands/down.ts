@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
+import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../../daemon/state-directory.ts';
 import { stateFiles } from '../../daemon/state-files.ts';
 import { takeDown } from '../../daemon/take-down.ts';
 import { bucketsOf, factStreamOf } from '../../messaging/subjects.ts';

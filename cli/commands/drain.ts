@@ -4,10 +4,10 @@ import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { parseDryRun, markDryRun } from '../change/dry-run.ts';
+import { markDryRun, parseDryRun } from '../change/dry-run.ts';
 import type { CommandDefinition } from '../command.ts';
-import { PodEvictor } from '../drain/pod-evictor.ts';
 import { selectPodsToDrain } from '../drain/filters.ts';
+import { PodEvictor } from '../drain/pod-evictor.ts';
 import { AlreadyReportedError, UsageError } from '../errors.ts';
 import { selectNodes, setSchedulable } from '../nodes.ts';
 import { parseDuration } from '../print/time.ts';
@@ -106,7 +106,11 @@ async function drainNode(
 ): Promise<string[]> {
   const criteria = { fieldSelector: `spec.nodeName=${node}`, labelSelector: options.podSelector };
   const pods = (await client.list('pods', criteria)).items as Pod[];
-  const { evictable: leaving, warnings, errors } = selectPodsToDrain(pods, {
+  const {
+    evictable: leaving,
+    warnings,
+    errors,
+  } = selectPodsToDrain(pods, {
     ignoreDaemonsets: options.ignoreDaemonsets === true,
     deleteEmptydirData: options.deleteEmptydirData === true,
     force: options.force === true,

@@ -3,7 +3,7 @@
 import { eventColumns } from '../../schemas/columns/events.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { resolveKindName, kindsFor } from '../resources.ts';
+import { kindsFor, resolveKindName } from '../resources.ts';
 import type { Session } from '../session.ts';
 import { declareListing, type GetOptions, getObjects } from './get.ts';
 

@@ -5,7 +5,7 @@ import { UsageError } from '../errors.ts';
 import { forEachManifest } from '../manifests.ts';
 import { clientPath, parseSelections } from '../resources.ts';
 import { type ExposeFlags, generateExposingService } from '../services/expose.ts';
-import { type WriteCommandOptions, createGenerated } from './apply.ts';
+import { createGenerated, type WriteCommandOptions } from './apply.ts';
 
 export const command: CommandDefinition<WriteCommandOptions & ExposeFlags> = {
   declare(command) {

@@ -9,7 +9,7 @@ import { UsageError } from '../errors.ts';
 import { POINT_FORMS, parsePointFlag } from '../point-in-time.ts';
 import { parseOutputFormat } from '../print/output.ts';
 import { oneLine } from '../print/table.ts';
-import { resolveKindName, kindsFor } from '../resources.ts';
+import { kindsFor, resolveKindName } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface FactsOptions {
@@ -42,7 +42,8 @@ export const command: CommandDefinition<FactsOptions> = {
   async run(session, args, options) {
     const output = parseOutputFormat(options.output, ['json']);
     const limit = options.count === undefined ? Number.POSITIVE_INFINITY : Number(options.count);
-    if (!(limit >= 1)) throw new UsageError(`invalid argument "${options.count}" for "--count" flag`, 'facts');
+    if (!(limit >= 1))
+      throw new UsageError(`invalid argument "${options.count}" for "--count" flag`, 'facts');
     const since = parsePointFlag('--since', options.since, session.clock.now());
     const client = await session.client();
     const facts = client.facts(await parseFilter(session, args), { since });

@@ -10,9 +10,16 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
 import { POINT_FORMS, parsePointFlag } from '../point-in-time.ts';
-import { documentText, listOf, type OutputFormat, parseOutputFormat, typedName, typeName } from '../print/output.ts';
+import {
+  documentText,
+  listOf,
+  type OutputFormat,
+  parseOutputFormat,
+  typedName,
+  typeName,
+} from '../print/output.ts';
 import { Table } from '../print/table.ts';
-import { discoverSelections, clientPath, type Selection } from '../resources.ts';
+import { clientPath, discoverSelections, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface GetOptions {
@@ -80,7 +87,11 @@ export function declareListing(command: Parameters<CommandDefinition['declare']>
     .option('--ignore-not-found', 'exit with 0 when the object does not exist');
 }
 
-export async function getObjects(session: Session, selections: Selection[], options: Listing): Promise<number> {
+export async function getObjects(
+  session: Session,
+  selections: Selection[],
+  options: Listing,
+): Promise<number> {
   const output = parseOutputFormat(options.output);
   const named = selections.some(({ names }) => names.length > 0);
   if (named && (options.selector || options.fieldSelector)) {
@@ -150,7 +161,9 @@ function print(
     const hasSeveralKinds = found.filter(({ objects }) => objects.length > 0).length > 1;
     const tables = found
       .filter(({ objects }) => objects.length > 0)
-      .map(({ kind, objects }) => tableOf(kind, options, output, hasSeveralKinds).rows(objects, session.clock.now()));
+      .map(({ kind, objects }) =>
+        tableOf(kind, options, output, hasSeveralKinds).rows(objects, session.clock.now()),
+      );
     stdout.write(tables.join('\n'));
   }
 }
@@ -161,7 +174,12 @@ function warnNoResources(session: Session, found: { kind: Kind }[], { allNamespa
   session.warn(`No resources found${where}`);
 }
 
-function tableOf(kind: Kind, options: Listing, output: OutputFormat | undefined, hasSeveralKinds: boolean): Table {
+function tableOf(
+  kind: Kind,
+  options: Listing,
+  output: OutputFormat | undefined,
+  hasSeveralKinds: boolean,
+): Table {
   return new Table({
     columns: options.columns?.(output === 'wide') ?? columnsOf(kind, output === 'wide'),
     withNamespace: options.allNamespaces === true && kind.namespaced,

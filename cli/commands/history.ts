@@ -5,7 +5,7 @@ import { UsageError } from '../errors.ts';
 import { POINT_FORMS, parsePointFlag } from '../point-in-time.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
 import { oneLine } from '../print/table.ts';
-import { discoverSelections, clientPath } from '../resources.ts';
+import { clientPath, discoverSelections } from '../resources.ts';
 
 interface HistoryFlags {
   readonly output?: string;
@@ -42,7 +42,9 @@ export const command: CommandDefinition<HistoryFlags> = {
       throw new UsageError('exactly one object is required', 'history');
     const { kind, names } = selection;
     const client = await session.client();
-    const history = await client.history(kind.plural, clientPath(kind, session.namespace, names[0]!), { since });
+    const history = await client.history(kind.plural, clientPath(kind, session.namespace, names[0]!), {
+      since,
+    });
     const changes = flags.diff
       ? history.changes
       : history.changes.map(({ diff: _diff, truncated: _truncated, ...rest }) => rest);

@@ -2,48 +2,48 @@
 // latency. No process holds the lab's state; each command finds the lab by its directory and name.
 import { spawn } from 'node:child_process';
 import { defaultStateDirectory } from '../../daemon/context.ts';
-import { partitionCuts } from '../../lab/machines/partitions.ts';
+import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
 import {
-  partitionMachines,
   fillDisks,
   heal,
   killMachine,
   type LabTools,
-  requireRoot,
+  machineStates,
+  partitionMachines,
   pauseMachine,
-  startLab,
   readLab,
+  requireRoot,
   resumeMachine,
   shiftClocks,
   slow,
+  startLab,
   startMachine,
-  machineStates,
 } from '../../lab/machines/lab.ts';
 import { serveNats } from '../../lab/machines/nats-unit.ts';
-import { type LabPlan, type MachinePlan, labPaths } from '../../lab/machines/plan.ts';
+import { partitionCuts } from '../../lab/machines/partitions.ts';
+import { type LabPlan, labPaths, type MachinePlan } from '../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../lab/machines/power.ts';
 import { killProcesses, pauseProcesses, resumeProcesses } from '../../lab/machines/processes.ts';
 import { removeLab } from '../../lab/machines/removal.ts';
-import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import {
-  parseLabImages,
-  type LabFlags,
-  requireLab,
-  findLabMachines,
-  checkSameTopology,
-  parseClockOffset,
-  parseOneWay,
-  parseFromFlag,
-  locateLab,
-  parseProcessNames,
   checkRunsProcesses,
-  parseSlowFlags,
-  requireLabMachines,
+  checkSameTopology,
+  findLabMachines,
+  type LabFlags,
+  locateLab,
+  parseClockOffset,
+  parseFromFlag,
+  parseLabImages,
   parseLabTopology,
+  parseOneWay,
+  parseProcessNames,
+  parseSlowFlags,
+  requireLab,
+  requireLabMachines,
 } from '../lab/flags.ts';
 import { labTable } from '../lab/print.ts';
 import { declareLab } from '../lab/verbs.ts';
@@ -62,7 +62,11 @@ const VERBS: Readonly<Record<string, Verb>> = {
   cut: onMachines('cut', async (plan, names, flags, tools) => {
     const others = parseFromFlag(flags);
     findLabMachines(plan, others);
-    await partitionMachines(plan, partitionCuts({ machines: names, others, oneWay: parseOneWay(flags) }), tools);
+    await partitionMachines(
+      plan,
+      partitionCuts({ machines: names, others, oneWay: parseOneWay(flags) }),
+      tools,
+    );
   }),
   slow: onMachines('slow', async (plan, names, flags, tools) => {
     await slow(plan, names, parseSlowFlags(flags), tools);
@@ -240,7 +244,9 @@ function nextStepLines({ io }: Session, plan: LabPlan): string[] {
   const name = plan.name === 'lab' ? '' : ` --name ${plan.name}`;
   const lab = isDefaultDirectory ? name : `${name} --directory ${plan.directory}`;
   const where =
-    isDefaultDirectory && plan.cluster === plan.name ? `--cluster ${plan.cluster}` : `--context-file ${context}`;
+    isDefaultDirectory && plan.cluster === plan.name
+      ? `--cluster ${plan.cluster}`
+      : `--context-file ${context}`;
   return [
     'Next:',
     `  ${command} ${where} create deployment web --image=nginx`,

@@ -2,9 +2,14 @@
 import type { Client } from '../../messaging/client/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { parseLogOptions, type LogReadOptions, type LogsFlags, parseIntegerAtLeast } from '../logs/options.ts';
+import {
+  type LogReadOptions,
+  type LogsFlags,
+  parseIntegerAtLeast,
+  parseLogOptions,
+} from '../logs/options.ts';
 import { LinePrefixer } from '../logs/prefix.ts';
-import { type LogSource, findLogPods, listLogSources, parseLogTarget } from '../logs/sources.ts';
+import { findLogPods, type LogSource, listLogSources, parseLogTarget } from '../logs/sources.ts';
 import { WAIT_FLAG } from '../services/pods.ts';
 import type { Session } from '../session.ts';
 
@@ -48,7 +53,11 @@ export const command: CommandDefinition<LogsFlags> = {
   async run(session, args, flags) {
     const target = parseLogTarget(args, flags);
     const logOptions = parseLogOptions(flags);
-    const maxRequests = parseIntegerAtLeast('--max-log-requests', flags.maxLogRequests ?? String(DEFAULT_MAX_LOG_REQUESTS), 1);
+    const maxRequests = parseIntegerAtLeast(
+      '--max-log-requests',
+      flags.maxLogRequests ?? String(DEFAULT_MAX_LOG_REQUESTS),
+      1,
+    );
     const client = await session.client();
     const pods = await findLogPods(session, client, target, flags);
     if (pods.length === 0) session.warn(`No resources found in ${session.namespace} namespace.`);

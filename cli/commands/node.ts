@@ -10,9 +10,9 @@ import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts'
 import { joinIfNeeded } from '../join/foreground.ts';
 import {
   declareNodeLimits,
+  type NodeLimitFlags,
   parseEvictionHard,
   parseImageGcFlags,
-  type NodeLimitFlags,
   parseNodeIpFlag,
   parseNodeLimits,
   parseReservedFlags,

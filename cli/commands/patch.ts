@@ -8,7 +8,7 @@ import { isPlainObject } from '../../schemas/shape.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, parseOutputFormat } from '../print/output.ts';
-import { discoverSelections, clientPath } from '../resources.ts';
+import { clientPath, discoverSelections } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface PatchCommandOptions {

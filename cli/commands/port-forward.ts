@@ -9,7 +9,7 @@ import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { forwardConnection } from '../forward/connection.ts';
 import { listenAt, type PortListener } from '../forward/listen.ts';
-import { parseListenAddresses, type PortPair, parsePortPairs } from '../forward/ports.ts';
+import { type PortPair, parseListenAddresses, parsePortPairs } from '../forward/ports.ts';
 import { translateServicePorts } from '../forward/service-ports.ts';
 import { resolvePodArgument, WAIT_FLAG, type WaitFlags } from '../services/pods.ts';
 import type { Session } from '../session.ts';
@@ -114,7 +114,12 @@ async function listen(
 }
 
 /** Resolves on Ctrl-C. Rejects when the pod terminates or its watch fails. */
-async function waitUntilStopped(session: Session, client: Client, pod: Pod, signal: AbortSignal): Promise<number> {
+async function waitUntilStopped(
+  session: Session,
+  client: Client,
+  pod: Pod,
+  signal: AbortSignal,
+): Promise<number> {
   const { name, namespace = 'default', uid } = pod.metadata;
   const criteria = { namespace, fieldSelector: `metadata.name=${name}`, signal };
   let exists = false;

@@ -4,8 +4,13 @@ import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { type NatsServer, serverPaths } from '../../daemon/nats-server/index.ts';
-import { createStateDirectory, type StateDirectory, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
+import {
+  createStateDirectory,
+  readPlan,
+  type StateDirectory,
+  statePaths,
+} from '../../daemon/state-directory.ts';
 import { checkNamesAreFree } from '../../daemon/state-files.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
@@ -63,7 +68,10 @@ export const command: CommandDefinition<RestoreFlags> = {
 type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & { readonly cluster: string };
 
 /** Undefined if the target is the private server of the directory. */
-async function externalServer({ globals, io }: Session, paths: StateDirectory): Promise<ExternalServer | undefined> {
+async function externalServer(
+  { globals, io }: Session,
+  paths: StateDirectory,
+): Promise<ExternalServer | undefined> {
   const plan = readPlan(paths);
   let choice = globals;
   if (!globals.server && !globals.context && !globals.contextFile && !io.env.TROUPE_SERVER) {

@@ -1,23 +1,27 @@
 // `troupe rollout`: shows the status and history of a workload's rollout, and pauses, resumes, restarts or undoes it.
 import { canonicalTemplate } from '../../actors/workload/deployment/template.ts';
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import type { Client } from '../../messaging/client/index.ts';
+import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import { RolloutError } from '../../messaging/client/rollout/error.ts';
 import { rolloutProgress } from '../../messaging/client/rollout/progress.ts';
-import { type WorkloadRevision, findRollbackTarget, listRevisions } from '../../messaging/client/rollout/revisions.ts';
+import {
+  findRollbackTarget,
+  listRevisions,
+  type WorkloadRevision,
+} from '../../messaging/client/rollout/revisions.ts';
 import { rolledBack } from '../../messaging/client/rollout/undo.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
 import { RESTARTED } from '../../schemas/workload/well-known-keys.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DescribeWriter } from '../describe/writer.ts';
 import { describeTemplate } from '../describe/workload.ts';
+import { DescribeWriter } from '../describe/writer.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, type ObjectFormat, parseOutputFormat, typedName } from '../print/output.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { parseDuration } from '../print/time.ts';
-import { resolveClientPaths, parseSelections, runForEach } from '../resources.ts';
+import { parseSelections, resolveClientPaths, runForEach } from '../resources.ts';
 import type { Session } from '../session.ts';
 import { parseNonNegativeFlag } from '../workloads/generate-deployment.ts';
 
@@ -75,7 +79,9 @@ export const command: CommandDefinition<RolloutOptions> = {
     const selections = parseSelections(args, `rollout ${word}`);
     const other = selections.find(({ kind }) => !ROLLOUT_KINDS.includes(kind.plural));
     if (other) throw new UsageError(`no rollout has been implemented for ${other.kind.plural}`);
-    const unsupported = selections.find(({ kind }) => kind.plural !== 'deployments' && !SET_SUBCOMMANDS.includes(word));
+    const unsupported = selections.find(
+      ({ kind }) => kind.plural !== 'deployments' && !SET_SUBCOMMANDS.includes(word),
+    );
     if (unsupported) throw new UsageError(`rollout ${word} is not supported for ${unsupported.kind.plural}`);
     const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
     const client = await session.client();
@@ -94,7 +100,8 @@ export const command: CommandDefinition<RolloutOptions> = {
   },
 };
 
-const getDeployment = async (client: Client, path: string) => (await client.get('deployments', path)) as Deployment;
+const getDeployment = async (client: Client, path: string) =>
+  (await client.get('deployments', path)) as Deployment;
 const printResult = (session: Session, { output }: StepOptions, object: KubeObject, what: string) =>
   session.io.stdout.write(changeText(object, what, output));
 
@@ -111,7 +118,10 @@ const status: Step = async (session, client, path, options) => {
   const timer = timeoutMs > 0 ? session.clock.after(timeoutMs, end) : undefined;
   const criteria = { namespace: metadata.namespace, fieldSelector: `metadata.name=${metadata.name}` };
   try {
-    for await (const { type, object } of client.watch(options.plural, { ...criteria, signal: stopped.signal })) {
+    for await (const { type, object } of client.watch(options.plural, {
+      ...criteria,
+      signal: stopped.signal,
+    })) {
       if (type === 'BOOKMARK') continue;
       if (type === 'DELETED') throw new UsageError('object has been deleted');
       const { text, isDone } = rolloutProgress(object, revision);
@@ -181,13 +191,23 @@ const restart: Step = async (session, client, path, options) => {
 const pause: Step = async (session, client, path, options) => {
   const deployment = await getDeployment(client, path);
   if (deployment.spec?.paused) throw deploymentError(deployment, 'is already paused');
-  printResult(session, options, await client.patch('deployments', path, { spec: { paused: true } }), 'paused');
+  printResult(
+    session,
+    options,
+    await client.patch('deployments', path, { spec: { paused: true } }),
+    'paused',
+  );
 };
 
 const resume: Step = async (session, client, path, options) => {
   const deployment = await getDeployment(client, path);
   if (!deployment.spec?.paused) throw deploymentError(deployment, 'is not paused');
-  printResult(session, options, await client.patch('deployments', path, { spec: { paused: null } }), 'resumed');
+  printResult(
+    session,
+    options,
+    await client.patch('deployments', path, { spec: { paused: null } }),
+    'resumed',
+  );
 };
 
 const STEPS = { status, history, undo, restart, pause, resume };

@@ -1,7 +1,7 @@
 // `troupe stop`: terminates the cluster's processes and containers on this machine and keeps its data.
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
-import { statePaths, readPlan } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import type { CommandDefinition } from '../command.ts';
 import { Progress } from '../up/progress.ts';

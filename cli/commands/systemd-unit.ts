@@ -3,15 +3,15 @@
 import type { Command } from 'commander';
 import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import {
-  terminateProcesses,
   programPath,
   roleArguments,
   roleProcesses,
   SUPERVISE,
   serverProcesses,
+  terminateProcesses,
 } from '../../daemon/roles.ts';
+import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../../daemon/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -55,7 +55,11 @@ async function stopProcesses(paths: StateDirectory, clock: Clock): Promise<void>
   await terminateProcesses(serverProcesses(paths.nats), options);
 }
 
-function unitText(directory: string, { cluster, criSocket }: ClusterPlan, natsServer: string | undefined): string {
+function unitText(
+  directory: string,
+  { cluster, criSocket }: ClusterPlan,
+  natsServer: string | undefined,
+): string {
   const stop = commandLine([programPath(), 'systemd-unit', '--stop', '--directory', directory]);
   const environment = [`PATH=${systemPath()}`, ...(natsServer ? [`NATS_SERVER=${natsServer}`] : [])];
   return `[Unit]

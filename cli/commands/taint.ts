@@ -2,7 +2,7 @@
 
 import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import type { Node } from '../../schemas/node.ts';
-import { parseDryRun, markDryRun } from '../change/dry-run.ts';
+import { markDryRun, parseDryRun } from '../change/dry-run.ts';
 import { applyTaintChange, parseTaintChange, taintResultText } from '../change/taints.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

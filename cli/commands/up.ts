@@ -8,15 +8,15 @@ import {
   type Context,
   DEFAULT_CLUSTER,
   DIRECTORY_HELP,
-  explicitContext,
   defaultStateDirectory,
+  explicitContext,
 } from '../../daemon/context.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/keys.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
-import { type ClusterPlan, statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { isAlive, roleProcesses } from '../../daemon/roles.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
+import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
@@ -35,11 +35,11 @@ import { declareProxy } from '../up/proxy-flags.ts';
 import { declareRemembered, inheritedLine, mergeFlags, type SavedFlags } from '../up/remembered-flags.ts';
 import { declareReplicas } from '../up/replicas.ts';
 import { declareRetention } from '../up/retention-flags.ts';
-import { commandName, contextFileFlag, nextStepHints, nodeLine } from '../up/summary.ts';
 import { declareServices } from '../up/service-flags.ts';
-import { checkRuntime, type SettingFlags, parseSettings } from '../up/settings.ts';
+import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
 import { guardCleanup } from '../up/signals.ts';
 import { declareStore } from '../up/store-flags.ts';
+import { commandName, contextFileFlag, nextStepHints, nodeLine } from '../up/summary.ts';
 
 interface UpFlags extends SettingFlags, StoreFlags {
   readonly detach?: boolean;

@@ -19,7 +19,8 @@ export type FileSpec = LocalFileSpec | RemoteFileSpec;
 /** A colon marks a remote path, unless the text starts like a local path: `./a:b`, `/a:b`. */
 export function parseFileSpec(text: string): FileSpec {
   const colon = text.indexOf(':');
-  const formatError = () => new UsageError('filespec must match the canonical format: [[namespace/]pod:]file/path');
+  const formatError = () =>
+    new UsageError('filespec must match the canonical format: [[namespace/]pod:]file/path');
   if (colon === 0) throw formatError();
   if (colon < 0 || /^(\.{0,2}\/|~)/.test(text)) return { isRemote: false, path: requirePath(text) };
   const parts = text.slice(0, colon).split('/');

@@ -5,9 +5,9 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { realProbe } from '../../daemon/checks/probe.ts';
-import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
+import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { takeDown } from '../../daemon/take-down.ts';
 import { publicRegistryReachable } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -15,10 +15,10 @@ import { packageFile } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Progress } from '../up/progress.ts';
 import { nodeLine } from '../up/summary.ts';
-import { connectAndRunDemo } from './steps.ts';
 import { startMirror } from './images.ts';
 import { type Difference, diffMachineState, type MachineState, machineState } from './machine-state.ts';
 import { containerProblem, simulatedDemo } from './simulated.ts';
+import { connectAndRunDemo } from './steps.ts';
 
 /** A Unix socket path is limited to 107 bytes, so a longer temporary directory cannot be used. */
 const MAX_TMP_LENGTH = 50;
@@ -111,7 +111,11 @@ async function cleanUp(directory: string, { clock, progress, print }: DemoOption
 }
 
 /** Waits for the machine to return to its earlier state. Returns the differences that remain at the timeout. */
-async function waitUntilRestored(before: MachineState, directory: string, clock: Clock): Promise<Difference[]> {
+async function waitUntilRestored(
+  before: MachineState,
+  directory: string,
+  clock: Clock,
+): Promise<Difference[]> {
   const until = clock.monotonic() + SETTLE_MS;
   for (;;) {
     const left = diffMachineState(before, await machineState(realProbe(), directory));

@@ -3,9 +3,9 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { untilAborted } from '../../daemon/host-process.ts';
-import { spawnRole } from '../../daemon/supervised-process.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
 import { isAlive } from '../../daemon/roles.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
+import { spawnRole } from '../../daemon/supervised-process.ts';
 import { serveDebianImages } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -63,7 +63,10 @@ export async function startMirror(options: MirrorOptions): Promise<Record<string
     step.done();
   }
   if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
-  throw new TroupeError('SETUP', `failed to serve the images:\n${lastLogLines(paths.log('demo')).join('\n')}`);
+  throw new TroupeError(
+    'SETUP',
+    `failed to serve the images:\n${lastLogLines(paths.log('demo')).join('\n')}`,
+  );
 }
 
 function lastLogLines(path: string): string[] {

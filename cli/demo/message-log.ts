@@ -137,7 +137,8 @@ function actorMessageText(body: Body): string {
 /** Formats the messages as aligned lines. Consecutive duplicates are collapsed into a count. */
 export function formatMessageLog(lines: readonly MessageSummary[]): string[] {
   const first = lines[0]?.atMs ?? 0;
-  const widest = (pick: (line: MessageSummary) => string) => Math.max(0, ...lines.map((line) => pick(line).length));
+  const widest = (pick: (line: MessageSummary) => string) =>
+    Math.max(0, ...lines.map((line) => pick(line).length));
   const from = widest((line) => line.from);
   const to = widest((line) => line.to);
   const shown: string[] = [];

@@ -12,7 +12,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { Table } from '../print/table.ts';
 import type { Progress } from '../up/progress.ts';
-import { PodMessageLog, formatMessageLog } from './message-log.ts';
+import { formatMessageLog, PodMessageLog } from './message-log.ts';
 import { fetchPage, pageTitle } from './page.ts';
 
 /** The first pull from the public registry can be slow. */
@@ -30,7 +30,9 @@ export interface DemoStepOptions {
   readonly signal: AbortSignal;
 }
 
-export async function connectAndRunDemo(options: DemoStepOptions & { readonly up: StartedCluster }): Promise<void> {
+export async function connectAndRunDemo(
+  options: DemoStepOptions & { readonly up: StartedCluster },
+): Promise<void> {
   const { up, clock, signal } = options;
   const { cluster } = up.plan;
   const connection = {
@@ -80,7 +82,11 @@ async function runPod(client: Client, messageLog: PodMessageLog, options: DemoSt
   print('');
 }
 
-async function showPage(pod: Pod, startedAt: number, { clock, print, signal }: DemoStepOptions): Promise<void> {
+async function showPage(
+  pod: Pod,
+  startedAt: number,
+  { clock, print, signal }: DemoStepOptions,
+): Promise<void> {
   const { podIP } = pod.status!;
   const page = await fetchPage(`http://${podIP}/`, clock, signal);
   if (page.status !== 200) throw new TroupeError('INTERNAL', `http://${podIP}/ answers ${page.status}`);

@@ -40,7 +40,10 @@ function amountsOf({ spec }: Pod, which: keyof RequestsAndLimits): Amounts {
   const overhead = Object.entries(spec?.overhead ?? {});
   if (which === 'requests') return add(effective, spec?.overhead ?? {});
   // Overhead is added only to limits that are set.
-  return add(effective, Object.fromEntries(overhead.filter(([resource]) => effective[resource] !== undefined)));
+  return add(
+    effective,
+    Object.fromEntries(overhead.filter(([resource]) => effective[resource] !== undefined)),
+  );
 }
 
 function add(left: Amounts, right: Amounts): Amounts {

@@ -7,7 +7,11 @@ import { formatSelector, selectorOf } from '../../schemas/selector.ts';
 import { describeEvents } from './events.ts';
 import type { DescribeWriter } from './writer.ts';
 
-export function describeBudget(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
+export function describeBudget(
+  page: DescribeWriter,
+  object: KubeObject,
+  events: readonly Event[] | undefined,
+): void {
   const { metadata, spec = {}, status = {} } = object as DisruptionBudget;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);

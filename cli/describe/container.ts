@@ -73,7 +73,11 @@ function describeStatus(page: DescribeWriter, status: ContainerStatus): void {
   page.field(2, 'Restart Count', status.restartCount);
 }
 
-function describeState(page: DescribeWriter, label: string, { running, terminated, waiting }: ContainerState): void {
+function describeState(
+  page: DescribeWriter,
+  label: string,
+  { running, terminated, waiting }: ContainerState,
+): void {
   if (running) {
     page.field(2, label, 'Running');
     page.field(3, 'Started', page.time(running.startedAt));
@@ -91,7 +95,11 @@ function describeState(page: DescribeWriter, label: string, { running, terminate
   }
 }
 
-export function describeResources(page: DescribeWriter, level: number, resources: Container['resources']): void {
+export function describeResources(
+  page: DescribeWriter,
+  level: number,
+  resources: Container['resources'],
+): void {
   for (const [label, map] of [
     ['Limits', resources?.limits],
     ['Requests', resources?.requests],

@@ -4,7 +4,11 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { describeEvents } from './events.ts';
 import type { DescribeWriter } from './writer.ts';
 
-export function describeObject(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
+export function describeObject(
+  page: DescribeWriter,
+  object: KubeObject,
+  events: readonly Event[] | undefined,
+): void {
   const { apiVersion, kind, metadata, ...fields } = object;
   const { name, namespace = '', labels, annotations, managedFields: _managed, ...rest } = metadata;
   page.field(0, 'Name', name);
@@ -19,7 +23,11 @@ export function describeObject(page: DescribeWriter, object: KubeObject, events:
   describeEvents(page, events);
 }
 
-function describeFields(page: DescribeWriter, level: number, fields: Readonly<Record<string, unknown>>): void {
+function describeFields(
+  page: DescribeWriter,
+  level: number,
+  fields: Readonly<Record<string, unknown>>,
+): void {
   const sorted = Object.entries(fields).sort(([left], [right]) => (left < right ? -1 : 1));
   for (const [key, value] of sorted) {
     if (value === null || value === undefined) continue;

@@ -6,8 +6,8 @@ import { controllerOf } from '../../schemas/owner.ts';
 import type { CronJob } from '../../schemas/workload/cron-job.ts';
 import type { Job } from '../../schemas/workload/job.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './writer.ts';
 import { describeTemplate } from './workload.ts';
+import type { DescribeWriter } from './writer.ts';
 
 const UNSET = '<unset>';
 
@@ -40,12 +40,17 @@ export function describeJob(page: DescribeWriter, job: Job, events: readonly Eve
     page.field(0, 'Active Deadline Seconds', `${activeDeadlineSeconds}s`);
   const counts = `${active} Active (${ready} Ready) / ${succeeded} Succeeded / ${failed} Failed`;
   page.field(0, 'Pods Statuses', counts);
-  if (spec!.completionMode === 'Indexed') page.field(0, 'Completed Indexes', truncateIndexes(status.completedIndexes));
+  if (spec!.completionMode === 'Indexed')
+    page.field(0, 'Completed Indexes', truncateIndexes(status.completedIndexes));
   describeTemplate(page, spec!.template);
   describeEvents(page, events);
 }
 
-export function describeCronJob(page: DescribeWriter, cronJob: CronJob, events: readonly Event[] | undefined): void {
+export function describeCronJob(
+  page: DescribeWriter,
+  cronJob: CronJob,
+  events: readonly Event[] | undefined,
+): void {
   const { metadata, spec, status = {} } = cronJob;
   const { startingDeadlineSeconds: deadline, suspend, jobTemplate } = spec!;
   const { parallelism, completions, activeDeadlineSeconds, template } = jobTemplate.spec;

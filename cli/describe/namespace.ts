@@ -21,7 +21,11 @@ export function describeNamespace(
   for (const range of ranges ?? []) describeLimitRange(page, range, 1);
 }
 
-export function describeQuota(page: DescribeWriter, { metadata, spec, status }: ResourceQuota, level = 0): void {
+export function describeQuota(
+  page: DescribeWriter,
+  { metadata, spec, status }: ResourceQuota,
+  level = 0,
+): void {
   page.field(level, 'Name', metadata.name);
   if (level === 0) page.field(0, 'Namespace', metadata.namespace);
   if (spec?.scopes) page.field(level, 'Scopes', spec.scopes.join(', '));

@@ -83,7 +83,11 @@ function describeSystem(page: DescribeWriter, info: NonNullable<Node['status']>[
   page.field(1, 'Kube-Proxy Version', info?.kubeProxyVersion ?? '');
 }
 
-function describePods(page: DescribeWriter, pods: readonly Pod[], allocatable: Readonly<Record<string, string>>): void {
+function describePods(
+  page: DescribeWriter,
+  pods: readonly Pod[],
+  allocatable: Readonly<Record<string, string>>,
+): void {
   page.line(0, `Non-terminated Pods:\t(${pods.length} in total)`);
   page.line(1, 'Namespace\tName\t\tCPU Requests\tCPU Limits\tMemory Requests\tMemory Limits\tAge');
   page.line(1, '---------\t----\t\t------------\t----------\t---------------\t-------------\t---');

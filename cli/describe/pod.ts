@@ -8,8 +8,8 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { type Container, describeContainers, describeResources } from './container.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './writer.ts';
 import { describeVolumes } from './volumes.ts';
+import type { DescribeWriter } from './writer.ts';
 
 type Toleration = NonNullable<NonNullable<Pod['spec']>['tolerations']>[number];
 

@@ -99,7 +99,11 @@ function describePorts(
   }
 }
 
-export function describeSlice(page: DescribeWriter, object: KubeObject, events: readonly Event[] | undefined): void {
+export function describeSlice(
+  page: DescribeWriter,
+  object: KubeObject,
+  events: readonly Event[] | undefined,
+): void {
   const { addressType, ports = [], endpoints } = object as EndpointSlice;
   describeMetadata(page, object);
   page.field(0, 'AddressType', addressType);

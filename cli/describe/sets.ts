@@ -6,8 +6,8 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './writer.ts';
 import { describePhases, describeTemplate } from './workload.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export function describeDaemonSet(
   page: DescribeWriter,

@@ -12,8 +12,8 @@ import { isDefaultClass } from '../../schemas/volume/default-class.ts';
 import type { PersistentVolume, VolumeSpec } from '../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../schemas/volume/storage-class.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './writer.ts';
 import { volumeSourceRows } from './volumes.ts';
+import type { DescribeWriter } from './writer.ts';
 
 type Events = readonly Event[] | undefined;
 const NONE = '<none>';
@@ -102,7 +102,11 @@ export function describeClass(page: DescribeWriter, object: KubeObject, events: 
   const pairs = Object.entries(parameters).map(([name, value]) => `${name}=${value}`);
   page.field(0, 'Parameters', pairs.sort().join(',') || NONE);
   const { allowVolumeExpansion: allowsExpansion } = more;
-  page.field(0, 'AllowVolumeExpansion', allowsExpansion === undefined ? '<unset>' : allowsExpansion ? 'True' : 'False');
+  page.field(
+    0,
+    'AllowVolumeExpansion',
+    allowsExpansion === undefined ? '<unset>' : allowsExpansion ? 'True' : 'False',
+  );
   page.list('MountOptions', mountOptions);
   page.field(0, 'ReclaimPolicy', more.reclaimPolicy ?? '');
   page.field(0, 'VolumeBindingMode', more.volumeBindingMode ?? '');

@@ -7,12 +7,17 @@ import type { Secret } from '../../schemas/secret.ts';
 import { describeEvents } from './events.ts';
 import type { DescribeWriter } from './writer.ts';
 
-export function describeConfigMap(page: DescribeWriter, map: ConfigMap, events: readonly Event[] | undefined): void {
+export function describeConfigMap(
+  page: DescribeWriter,
+  map: ConfigMap,
+  events: readonly Event[] | undefined,
+): void {
   describeMetadata(page, map);
   page.line(0, '\nData\n====');
   for (const [key, value] of sortedEntries(map.data)) page.line(0, `${key}:\n----\n${value}\n`);
   page.line(0, '\nBinaryData\n====');
-  for (const [key, value] of sortedEntries(map.binaryData)) page.line(0, `${key}: ${bytesOfBase64(value)} bytes`);
+  for (const [key, value] of sortedEntries(map.binaryData))
+    page.line(0, `${key}: ${bytesOfBase64(value)} bytes`);
   page.line(0, '');
   describeEvents(page, events);
 }
@@ -21,7 +26,8 @@ export function describeSecret(page: DescribeWriter, secret: Secret): void {
   describeMetadata(page, secret);
   page.line(0, `\nType:\t${secret.type ?? ''}`);
   page.line(0, '\nData\n====');
-  for (const [key, value] of sortedEntries(secret.data)) page.line(0, `${key}:\t${bytesOfBase64(value)} bytes`);
+  for (const [key, value] of sortedEntries(secret.data))
+    page.line(0, `${key}:\t${bytesOfBase64(value)} bytes`);
 }
 
 function describeMetadata(page: DescribeWriter, { metadata }: KubeObject): void {

@@ -11,9 +11,9 @@ import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import type { ReplicaSet } from '../../schemas/workload/replica-set.ts';
 import { describeContainers } from './container.ts';
 import { describeEvents } from './events.ts';
-import type { DescribeWriter } from './writer.ts';
 import { tolerationText } from './pod.ts';
 import { describeVolumes } from './volumes.ts';
+import type { DescribeWriter } from './writer.ts';
 
 export function describeDeployment(
   page: DescribeWriter,

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
 import type { Check, MachineProbe } from '../../daemon/checks/check.ts';
 import { nodeChecks } from '../../daemon/checks/preflight.ts';
-import { statePaths, readPlan } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { leftoverChecks } from './leftovers.ts';
 import { machineChecks } from './machine-checks.ts';

@@ -1,7 +1,7 @@
 // Finds labs on this machine by the network namespaces of their switches. A switch without processes is a leftover,
 // because a lab's registry runs there for as long as the lab is up.
 
-import { type Check, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
+import { type Check, type MachineProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { labOfSwitch, namespaceOf, SWITCH } from '../../lab/machines/plan.ts';
 
 export async function labChecks(probe: MachineProbe): Promise<Check[]> {

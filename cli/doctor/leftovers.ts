@@ -4,9 +4,9 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
 import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
-import { type Check, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
-import { type ClusterPlan, statePaths, readPlan } from '../../daemon/state-directory.ts';
+import { type Check, type MachineProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { supervisorPid } from '../../daemon/start.ts';
+import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { labChecks } from './lab-checks.ts';
 
@@ -66,7 +66,10 @@ function directoryCheck(
 }
 
 /** Reports resources with a Troupe name whose state directory no longer exists. Skips bridges that pods still use. */
-function orphanChecks({ bridges, tables, cgroups, inUse }: MachineResources, knownBridges: ReadonlySet<string>): Check[] {
+function orphanChecks(
+  { bridges, tables, cgroups, inUse }: MachineResources,
+  knownBridges: ReadonlySet<string>,
+): Check[] {
   const orphaned = (names: readonly string[]) =>
     names.filter((name) => !knownBridges.has(bridgeIn(name)) && !inUse.includes(bridgeIn(name)));
   return [
@@ -97,7 +100,8 @@ export async function findMachineResources(probe: MachineProbe): Promise<Machine
   const tables = (await probe.run('nft', ['list', 'tables'])).stdout;
   const cgroups = new Set<string>();
   for (const tree of ['', ...(await probe.list('/sys/fs/cgroup'))]) {
-    for (const name of await probe.list(join('/sys/fs/cgroup', tree))) if (TROUPE_NAME.test(name)) cgroups.add(name);
+    for (const name of await probe.list(join('/sys/fs/cgroup', tree)))
+      if (TROUPE_NAME.test(name)) cgroups.add(name);
   }
   return {
     directories: [...new Set([...(await processDirectories(probe)), ...(await mountDirectories(probe))])],

@@ -1,6 +1,6 @@
 // Checks the machine itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
 import { readFileSync } from 'node:fs';
-import { type Check, missing, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
+import { type Check, type MachineProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 
 const MIN_NODE_VERSION = [20, 11] as const;
@@ -152,5 +152,7 @@ async function diskCheck(probe: MachineProbe, directory: string): Promise<Check>
   if (free === undefined) return warning('disk', `free space at ${directory} is not known`);
   const text = `${(free / GIB).toFixed(1)} GiB free at ${directory}`;
   if (free < MIN_FREE_BYTES) return missing('disk', text, 'free some space: images need it');
-  return free < RECOMMENDED_FREE_BYTES ? warning('disk', text, 'larger images will not fit') : ok('disk', text);
+  return free < RECOMMENDED_FREE_BYTES
+    ? warning('disk', text, 'larger images will not fit')
+    : ok('disk', text);
 }

@@ -1,12 +1,12 @@
 // Checks NATS: the nats-server binary on this machine, and the reachability and durability of the server in the context
 // file.
 
-import { type Check, missing, ok, type MachineProbe, warning } from '../../daemon/checks/check.ts';
+import { type Check, type MachineProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { durabilityFix } from '../../daemon/checks/durability-fix.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
 import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
-import { statePaths, readPlan } from '../../daemon/state-directory.ts';
+import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';
 import type { Clock, Durability, World } from '../../messaging/ports.ts';

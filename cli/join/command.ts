@@ -3,16 +3,16 @@ import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { startJoined } from '../../daemon/join/start.ts';
-import { statePaths, readPlan, type PlanSettings } from '../../daemon/state-directory.ts';
 import { machineName } from '../../daemon/start.ts';
+import { type PlanSettings, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
-import { checkRuntime, type SettingFlags, parseSettings } from '../up/settings.ts';
-import { readJoinToken, hasJoinToken, type TokenFlags } from './token-source.ts';
+import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
+import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
 
 export interface JoinFlags extends TokenFlags, SettingFlags {
   readonly name?: string;
@@ -31,7 +31,11 @@ export function declareJoin(on: Command, role: JoinRole): Command {
   if (role === 'host') return on;
   return on
     .option('--runtime <name>', 'join: containerd (default), or simulated: no real containers, no root')
-    .option('--registry-mirror <name=url>', "join: pull a registry's images from this mirror", collectRepeated);
+    .option(
+      '--registry-mirror <name=url>',
+      "join: pull a registry's images from this mirror",
+      collectRepeated,
+    );
 }
 
 export async function runJoinCommand(
@@ -53,7 +57,10 @@ export async function runJoinCommand(
   const previous = readPlan(statePaths(directory));
   const merged = mergeFlags(flags, previous?.joined?.role === role ? previous : undefined);
   if (merged.inherited.length > 0) session.warn(inheritedLine(merged.inherited));
-  const plan = { ...parseSettings(merged.flags, role, parseRuntime(merged.flags, role)), flags: merged.saved };
+  const plan = {
+    ...parseSettings(merged.flags, role, parseRuntime(merged.flags, role)),
+    flags: merged.saved,
+  };
   await checkRuntime(plan);
   const name = flags.name ?? previous?.joined?.name ?? defaultName(role);
   const started = await startJoined({

@@ -9,7 +9,7 @@ import type { Clock, Trace } from '../../messaging/ports.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
-import { readJoinToken, hasJoinToken, type TokenFlags } from './token-source.ts';
+import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 2_000;

@@ -43,7 +43,8 @@ async function readText(file: string, io: Io): Promise<string> {
   for await (const part of io.stdin.read(io.signal)) {
     parts.push(part);
     size += part.length;
-    if (size > MAX_TOKEN_BYTES) throw new TroupeError('TOO_LARGE', 'standard input is not a token: it is too long');
+    if (size > MAX_TOKEN_BYTES)
+      throw new TroupeError('TOO_LARGE', 'standard input is not a token: it is too long');
   }
   return Buffer.concat(parts).toString();
 }

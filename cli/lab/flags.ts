@@ -2,28 +2,33 @@
 import { resolve } from 'node:path';
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { findServer } from '../../daemon/nats-server/index.ts';
+import { labRemovalHint } from '../../lab/machines/completeness.ts';
 import { LAB_IMAGES, type LabImage } from '../../lab/machines/images.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import {
-  type LabCapacity,
   LAB_NAME,
+  type LabCapacity,
   type LabPlan,
   type LabPlanOptions,
-  type MachinePlan,
   MAX_LAB_HOSTS,
   MAX_LAB_NODES,
+  type MachinePlan,
   type MachineRole,
 } from '../../lab/machines/plan.ts';
 import { PROCESSES, type ProcessName, processNames } from '../../lab/machines/processes.ts';
 import type { LinkImpairment } from '../../lab/machines/relay.ts';
-import { labRemovalHint } from '../../lab/machines/completeness.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { bytesOf, cpuMillis, parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
 import { type LivenessFlags, parseLivenessFlags } from '../up/liveness-flags.ts';
-import { parseLoadBalancerPool, type ServiceFlags, parseServiceRangeFlags, serviceArguments } from '../up/service-flags.ts';
+import {
+  parseLoadBalancerPool,
+  parseServiceRangeFlags,
+  type ServiceFlags,
+  serviceArguments,
+} from '../up/service-flags.ts';
 
 export interface LabFlags extends LivenessFlags, ServiceFlags {
   readonly name?: string;
@@ -96,7 +101,11 @@ export function parseLabTopology(session: Session, flags: LabFlags): Omit<LabPla
 }
 
 /** Checks that the counts set by flags match the running lab. Errors: `SETUP`. */
-export function checkSameTopology(plan: LabPlan, requested: Pick<LabPlanOptions, CountFlag>, flags: LabFlags): void {
+export function checkSameTopology(
+  plan: LabPlan,
+  requested: Pick<LabPlanOptions, CountFlag>,
+  flags: LabFlags,
+): void {
   const parts = plan.machines.flatMap((machine) => machine.parts);
   const count = (part: MachineRole) => parts.filter((one) => one === part).length;
   const actual = {
@@ -156,7 +165,8 @@ export function parseProcessNames({ process }: LabFlags): ProcessName[] | undefi
 export function checkRunsProcesses(machines: readonly MachinePlan[], names: readonly ProcessName[]): void {
   for (const machine of machines) {
     const absent = names.find((name) => !processNames(machine).includes(name));
-    if (absent) throw new UsageError(`${machine.name} runs no ${absent}: it runs ${machine.parts.join(', ')}`);
+    if (absent)
+      throw new UsageError(`${machine.name} runs no ${absent}: it runs ${machine.parts.join(', ')}`);
   }
 }
 
@@ -209,10 +219,7 @@ export function parseSlowFlags({ delay, loss }: LabFlags): LinkImpairment {
 function parseInRange(flag: string, text: string | undefined, max: number): number {
   if (text === undefined) return 0;
   if (/^\d+(\.\d+)?$/.test(text) && Number(text) <= max) return Number(text);
-  throw new UsageError(
-    `invalid argument "${text}" for "--${flag}" flag: must be in range [0-${max}]`,
-    'lab',
-  );
+  throw new UsageError(`invalid argument "${text}" for "--${flag}" flag: must be in range [0-${max}]`, 'lab');
 }
 
 export function parseLabImages({ image }: LabFlags): LabImage[] {
@@ -224,14 +231,16 @@ export function parseLabImages({ image }: LabFlags): LabImage[] {
   });
 }
 
-export function parseCountFlag(flag: string, text: string | undefined, fallback: number, max: number): number {
+export function parseCountFlag(
+  flag: string,
+  text: string | undefined,
+  fallback: number,
+  max: number,
+): number {
   if (text === undefined) return fallback;
   const number = Number(text);
   if (/^\d+$/.test(text) && number >= 1 && number <= max) return number;
-  throw new UsageError(
-    `invalid argument "${text}" for "--${flag}" flag: must be in range [1-${max}]`,
-    'lab',
-  );
+  throw new UsageError(`invalid argument "${text}" for "--${flag}" flag: must be in range [1-${max}]`, 'lab');
 }
 
 function parseNatsCount(text: string | undefined): number {

@@ -1,7 +1,7 @@
 // Formats a lab's status as a table with one row per machine. Pure.
 
-import { ALL } from '../../lab/machines/partitions.ts';
 import type { MachineState } from '../../lab/machines/lab.ts';
+import { ALL } from '../../lab/machines/partitions.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
 

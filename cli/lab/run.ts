@@ -2,14 +2,14 @@
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { definitionsFor } from '../../lab/engine/request-outcomes.ts';
 import type { RunResult } from '../../lab/engine/result.ts';
+import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { createLab } from '../../lab/machines/creation.ts';
-import { requireRoot, startLab, readLab } from '../../lab/machines/lab.ts';
+import { readLab, requireRoot, startLab } from '../../lab/machines/lab.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
 import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
 import { checkHealthy, cleanupOf, runOnMachines } from '../../lab/machines/scenario/machine-run.ts';
 import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
 import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
-import { requireCompleteLab } from '../../lab/machines/completeness.ts';
 import { singleRunReport } from '../../lab/reports/build.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -18,7 +18,7 @@ import { type Inputs, readInputs } from '../sim/inputs.ts';
 import { deliverReport, prepareOutput } from '../sim/output.ts';
 import { moduleLoader, requireOwn } from '../sim/user-modules.ts';
 import { Progress } from '../up/progress.ts';
-import { parseLabImages, type LabFlags, checkSameTopology, parseLabTopology } from './flags.ts';
+import { checkSameTopology, type LabFlags, parseLabImages, parseLabTopology } from './flags.ts';
 
 type Flags = LabFlags & RunFlags;
 

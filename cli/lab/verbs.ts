@@ -57,7 +57,11 @@ function declareTopology(up: Command): void {
     .option('--shared', "run hosts and NATS servers on the nodes' machines")
     .option('--cpu <quantity>', 'CPU capacity of each node (default: its share of this computer)')
     .option('--memory <quantity>', 'memory capacity of each node (default: its share of this computer)')
-    .option('--image <name>', 'image to serve, busybox or nginx; may be repeated (default: both)', collectRepeated);
+    .option(
+      '--image <name>',
+      'image to serve, busybox or nginx; may be repeated (default: both)',
+      collectRepeated,
+    );
   declareServices(declareLiveness(up));
 }
 
@@ -71,7 +75,11 @@ function declareFaults(lab: Command): void {
       collectRepeated,
     );
   fault('cut', 'Partition machines from the network', 'n3 --from h1 --one-way in')
-    .option('--from <machines>', 'drop only traffic to and from these machines; may be repeated', collectRepeated)
+    .option(
+      '--from <machines>',
+      'drop only traffic to and from these machines; may be repeated',
+      collectRepeated,
+    )
     .option('--one-way <direction>', 'drop only inbound (in) or outbound (out) traffic');
   fault('slow', 'Add network latency or packet loss', 'n1 --delay 50 --loss 2')
     .option('--delay <milliseconds>', 'latency in each direction (default: 0)')

@@ -58,7 +58,8 @@ export function parseLogOptions(flags: LogsFlags): LogReadOptions {
     sinceTime,
     sinceSeconds: sinceMs === undefined ? undefined : Math.ceil(sinceMs / 1_000),
     tailLines: parseTail(flags),
-    limitBytes: flags.limitBytes === undefined ? undefined : parseIntegerAtLeast('--limit-bytes', flags.limitBytes, 1),
+    limitBytes:
+      flags.limitBytes === undefined ? undefined : parseIntegerAtLeast('--limit-bytes', flags.limitBytes, 1),
   };
 }
 

@@ -6,7 +6,7 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { UsageError } from '../errors.ts';
 import { chooseContainer } from '../pods.ts';
 import { parseSelections } from '../resources.ts';
-import { rankSelectedPods, selectsPods, parsePodRunningTimeout } from '../services/pods.ts';
+import { parsePodRunningTimeout, rankSelectedPods, selectsPods } from '../services/pods.ts';
 import type { Session } from '../session.ts';
 import type { LogsFlags } from './options.ts';
 
@@ -73,13 +73,24 @@ async function pickSelectedPod(
   object: KubeObject,
   flags: LogsFlags,
 ): Promise<Pod> {
-  const pods = await rankSelectedPods(session, client, object, 'get the logs of', parsePodRunningTimeout(flags));
+  const pods = await rankSelectedPods(
+    session,
+    client,
+    object,
+    'get the logs of',
+    parsePodRunningTimeout(flags),
+  );
   const [best] = pods;
   if (pods.length > 1) session.warn(`Found ${pods.length} pods, using pod/${best!.metadata.name}`);
   return best!;
 }
 
-export function listLogSources(session: Session, pods: readonly Pod[], target: LogTarget, all: boolean): LogSource[] {
+export function listLogSources(
+  session: Session,
+  pods: readonly Pod[],
+  target: LogTarget,
+  all: boolean,
+): LogSource[] {
   return pods.flatMap((pod) => {
     if (all) return containerNames(pod).map((container) => ({ pod, container }));
     return [{ pod, container: chooseContainer(session, pod, target.container) }];

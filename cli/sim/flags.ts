@@ -17,7 +17,11 @@ export interface RunFlags extends FileOptions {
 
 export function declareInputs(command: Command): Command {
   return command
-    .option('-f, --filename <path>', 'manifest file or directory, or - for stdin; may be repeated', collectRepeated)
+    .option(
+      '-f, --filename <path>',
+      'manifest file or directory, or - for stdin; may be repeated',
+      collectRepeated,
+    )
     .option('-R, --recursive', 'read directories recursively')
     .option('--scenario <file>', 'scenario with the faults and invariants');
 }

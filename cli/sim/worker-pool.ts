@@ -57,7 +57,10 @@ export class WorkerPool implements AsyncDisposable {
   }
 
   #start(): Worker {
-    const worker = new Worker(packageFile('dist/bin/sim-worker.js'), { workerData: this.#modules, stdout: true });
+    const worker = new Worker(packageFile('dist/bin/sim-worker.js'), {
+      workerData: this.#modules,
+      stdout: true,
+    });
     // Standard output is for the report, whatever the user's code prints.
     worker.stdout.setEncoding('utf8').on('data', (text: string) => this.#io.stderr.write(text));
     const fail = (reason: string): void => this.#failed.abort(new Error(`a simulation worker ${reason}`));

@@ -28,7 +28,11 @@ export interface TopTable {
 const MEBIBYTE = 1024 * 1024;
 const UNKNOWN = '<unknown>';
 
-export function podRows({ items }: MetricsList<PodMetrics>, perContainer: boolean, sortBy?: SortBy): TopRow[] {
+export function podRows(
+  { items }: MetricsList<PodMetrics>,
+  perContainer: boolean,
+  sortBy?: SortBy,
+): TopRow[] {
   const rows = items.flatMap(({ metadata, containers }) => {
     const { name, namespace = '' } = metadata;
     const row = (container: string, amounts: readonly UsedAmounts[]): TopRow => ({

@@ -23,7 +23,10 @@ export function declareLiveness(on: Command): Command {
 }
 
 /** Returns undefined if neither flag is set, so that Kubernetes' defaults apply. */
-export function parseLivenessFlags(flags: LivenessFlags, command: string): Partial<LivenessLimits> | undefined {
+export function parseLivenessFlags(
+  flags: LivenessFlags,
+  command: string,
+): Partial<LivenessLimits> | undefined {
   const { nodeMonitorGracePeriod: period, nodeEvictionRate: rate } = flags;
   if (period === undefined && rate === undefined) return undefined;
   const limits: { silentMs?: number; evictEveryMs?: number } = {};

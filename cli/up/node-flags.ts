@@ -1,14 +1,18 @@
 // The flags that set a node's IP address and limits. They are named as in kubelet.
 
 import type { Command } from 'commander';
-import { type Threshold, parseEvictionThresholds } from '../../actors/node/agent/eviction/thresholds.ts';
+import { parseEvictionThresholds, type Threshold } from '../../actors/node/agent/eviction/thresholds.ts';
 import {
   IMAGE_THRESHOLDS,
   type ImageThresholds,
   thresholdProblem,
 } from '../../actors/node/agent/images/thresholds.ts';
 import { nodeIpProblem } from '../../actors/node/agent/real/real-machine.ts';
-import { sumReserved, type ReservedResources, parseReserved } from '../../actors/node/agent/resources/reserved.ts';
+import {
+  parseReserved,
+  type ReservedResources,
+  sumReserved,
+} from '../../actors/node/agent/resources/reserved.ts';
 import type { NodeLimits } from '../../daemon/state-directory.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';

@@ -23,7 +23,10 @@ export function declareProxy(on: Command): Command {
 }
 
 /** Returns undefined if neither flag is set. */
-export function parseProxyFlags({ proxyMode, ipvsScheduler }: ProxyFlags, command: string): ProxyChoice | undefined {
+export function parseProxyFlags(
+  { proxyMode, ipvsScheduler }: ProxyFlags,
+  command: string,
+): ProxyChoice | undefined {
   if (proxyMode === undefined && ipvsScheduler === undefined) return undefined;
   const mode = oneOf<ProxyMode>('--proxy-mode', proxyMode, PROXY_MODES, command);
   const scheduler = oneOf<Scheduler>('--ipvs-scheduler', ipvsScheduler, SCHEDULERS, command);

@@ -46,7 +46,10 @@ export interface MergedFlags<Flags> {
   readonly changed: readonly string[];
 }
 
-export function mergeFlags<Flags extends ForgetFlags>(given: Flags, previous?: ClusterPlan): MergedFlags<Flags> {
+export function mergeFlags<Flags extends ForgetFlags>(
+  given: Flags,
+  previous?: ClusterPlan,
+): MergedFlags<Flags> {
   // COMPAT(0.1.0): reads plans without `flags`.
   const before = previous ? (previous.flags ?? legacyFlags(previous)) : {};
   const kept = Object.entries(before).filter(([name]) => !(name in given || given.forget?.includes(name)));

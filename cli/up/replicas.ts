@@ -17,5 +17,8 @@ export function parseReplicasFlag(text: string | undefined, command: string): nu
   if (text === undefined) return undefined;
   const replicas = Number(text);
   if (/^\d$/.test(text) && replicas % 2 === 1 && replicas <= MAX_REPLICAS) return replicas;
-  throw new UsageError(`invalid argument "${text}" for "--replicas" flag: must be 1, 3 or ${MAX_REPLICAS}`, command);
+  throw new UsageError(
+    `invalid argument "${text}" for "--replicas" flag: must be 1, 3 or ${MAX_REPLICAS}`,
+    command,
+  );
 }

@@ -1,8 +1,8 @@
 // The flags for a cluster's pod and Service address ranges and node ports, named as in Kubernetes. They are validated
 // here, so that an error reaches the user instead of a host's log.
 import type { Command } from 'commander';
-import { balancerPool } from '../../actors/service/load-balancer/pool.ts';
 import { checkedPodNetwork, checkedRanges, type ServiceRanges } from '../../actors/service/cluster-ranges.ts';
+import { balancerPool } from '../../actors/service/load-balancer/pool.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 
@@ -34,7 +34,10 @@ export function declareServices(on: Command): Command {
 }
 
 /** Returns undefined if no flag is set, so that the cluster keeps its ranges. */
-export function parseServiceRangeFlags(flags: ServiceFlags, command: string): Partial<ServiceRanges> | undefined {
+export function parseServiceRangeFlags(
+  flags: ServiceFlags,
+  command: string,
+): Partial<ServiceRanges> | undefined {
   const { serviceClusterIpRange: network, serviceNodePortRange: nodePorts } = flags;
   const pods = checked('cluster-cidr', flags.clusterCidr, command, (text) =>
     network === undefined ? checkedRanges({ podNetwork: text }) : { podNetwork: checkedPodNetwork(text) },

@@ -7,9 +7,9 @@ import { type ClusterLimitFlags, parseClusterLimits } from './cluster-limit-flag
 import { type LivenessFlags, parseLivenessFlags } from './liveness-flags.ts';
 import { parseRegistryMirrors } from './mirrors.ts';
 import {
+  type NodeLimitFlags,
   parseEvictionHard,
   parseImageGcFlags,
-  type NodeLimitFlags,
   parseNodeIpFlag,
   parseNodeLimits,
   parseReservedFlags,
@@ -17,8 +17,8 @@ import {
 import { type ProxyFlags, parseProxyFlags } from './proxy-flags.ts';
 import type { ForgetFlags } from './remembered-flags.ts';
 import { parseReplicasFlag } from './replicas.ts';
-import { parseFactRetention, type RetentionFlags, parseHistoryRetention } from './retention-flags.ts';
-import { parseLoadBalancerPool, type ServiceFlags, parseServiceRangeFlags } from './service-flags.ts';
+import { parseFactRetention, parseHistoryRetention, type RetentionFlags } from './retention-flags.ts';
+import { parseLoadBalancerPool, parseServiceRangeFlags, type ServiceFlags } from './service-flags.ts';
 
 export interface SettingFlags
   extends ApiFlags,
@@ -36,7 +36,11 @@ export interface SettingFlags
 }
 
 /** Errors: a UsageError. */
-export function parseSettings(flags: SettingFlags, command: string, runtime: PlanSettings['runtime']): PlanSettings {
+export function parseSettings(
+  flags: SettingFlags,
+  command: string,
+  runtime: PlanSettings['runtime'],
+): PlanSettings {
   return {
     runtime,
     criSocket: flags.criSocket,

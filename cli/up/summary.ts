@@ -1,7 +1,7 @@
 // The summary that `up` prints when the cluster is ready: the node, and suggested next commands.
 import { basename, relative } from 'node:path';
-import type { StateDirectory } from '../../daemon/state-directory.ts';
 import type { StartedCluster } from '../../daemon/start.ts';
+import type { StateDirectory } from '../../daemon/state-directory.ts';
 import type { Node } from '../../schemas/node.ts';
 
 /** Returns the command with which the user invoked this program, for hints that can be copied. */

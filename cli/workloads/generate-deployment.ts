@@ -25,10 +25,15 @@ export function generateDeployment(
     name: containerNameFor(image),
     image,
     ...(command.length > 0 && { command }),
-    ...(index === 0 && port !== undefined && { ports: [{ containerPort: parseNonNegativeFlag('port', port) }] }),
+    ...(index === 0 &&
+      port !== undefined && { ports: [{ containerPort: parseNonNegativeFlag('port', port) }] }),
   }));
   const template = { metadata: { labels }, spec: { containers } };
-  const spec = { replicas: parseNonNegativeFlag('replicas', replicas), selector: { matchLabels: labels }, template };
+  const spec = {
+    replicas: parseNonNegativeFlag('replicas', replicas),
+    selector: { matchLabels: labels },
+    template,
+  };
   return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name, labels }, spec };
 }
 

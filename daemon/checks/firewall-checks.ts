@@ -2,7 +2,7 @@
 // never edits other programs' tables, so it reports the problem with the command that fixes it.
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
-import { type Check, ok, type MachineProbe, warning } from './check.ts';
+import { type Check, type MachineProbe, ok, warning } from './check.ts';
 
 /** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
 const LEGACY_TABLES = '/proc/net/ip_tables_names';
@@ -10,7 +10,9 @@ const LEGACY_TABLES = '/proc/net/ip_tables_names';
 type AddressField = 'saddr' | 'daddr';
 
 /** For each hook, the directions that pods need, and the impact if they are dropped. */
-const HOOK_REQUIREMENTS: Readonly<Record<string, { readonly ends: readonly AddressField[]; readonly lost: string }>> = {
+const HOOK_REQUIREMENTS: Readonly<
+  Record<string, { readonly ends: readonly AddressField[]; readonly lost: string }>
+> = {
   forward: { ends: ['saddr', 'daddr'], lost: 'pods and Services may be unreachable' },
   input: { ends: ['saddr'], lost: 'pods may be unable to reach cluster DNS' },
 };
@@ -34,10 +36,16 @@ interface DropPolicyChain {
 }
 
 /** Returns no check if the rules cannot be read, for lack of nftables or of privileges. */
-export async function firewallChecks(probe: MachineProbe, podNetwork: string = POD_NETWORK): Promise<Check[]> {
+export async function firewallChecks(
+  probe: MachineProbe,
+  podNetwork: string = POD_NETWORK,
+): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
   const isListed = exitCode === 0;
-  const dropping = [...(isListed ? await nftDropChains(probe, stdout) : []), ...(await legacyDropChains(probe))];
+  const dropping = [
+    ...(isListed ? await nftDropChains(probe, stdout) : []),
+    ...(await legacyDropChains(probe)),
+  ];
   const warnings = dropping.flatMap((chain) => checkChain(chain, podNetwork) ?? []);
   if (warnings.length > 0 || !isListed) return warnings;
   return [ok('firewall', 'no policy drops pod traffic')];
@@ -107,7 +115,9 @@ async function nftDropChains(probe: MachineProbe, chains: string): Promise<DropP
     if (policy !== 'drop' || !(hook in HOOK_REQUIREMENTS) || !['ip', 'inet'].includes(family)) continue;
     const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'table', family, table]);
     if (exitCode !== 0) continue;
-    const rules = parseNftJson(stdout).flatMap(({ rule }) => (rule ? [parseRule(rule.chain, rule.expr)] : []));
+    const rules = parseNftJson(stdout).flatMap(({ rule }) =>
+      rule ? [parseRule(rule.chain, rule.expr)] : [],
+    );
     found.push({ table: `${family} ${table}`, name, hook, rules });
   }
   return found;

@@ -11,7 +11,7 @@ import { networksOf } from '../../actors/service/cluster-ranges.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { type ClusterPlan, statePaths } from '../state-directory.ts';
-import { type Check, missing, ok, type MachineProbe } from './check.ts';
+import { type Check, type MachineProbe, missing, ok } from './check.ts';
 import { firewallChecks } from './firewall-checks.ts';
 import { realProbe } from './probe.ts';
 import { routeChecks } from './route-checks.ts';
@@ -25,7 +25,9 @@ export interface NodeSetup extends Partial<Pick<ClusterPlan, 'runtime' | 'criSoc
 export async function preflight(directory: string, setup: NodeSetup, clock: Clock): Promise<string[]> {
   const checks = await nodeChecks(realProbe(), directory, setup, clock);
   const lines = (wanted: Check['verdict']) =>
-    checks.filter(({ verdict }) => verdict === wanted).map(({ found, cure: fix }) => `${found}. To fix: ${fix}`);
+    checks
+      .filter(({ verdict }) => verdict === wanted)
+      .map(({ found, cure: fix }) => `${found}. To fix: ${fix}`);
   const errors = lines('missing');
   if (errors.length > 0) throw new TroupeError('SETUP', errors.join('\n'));
   return lines('warning');

@@ -5,7 +5,7 @@ import { type KernelRoute, routeText } from '../../actors/node/drivers/network/f
 import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import { NODE_PREFIX } from '../../actors/node/effects.ts';
 import { overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
-import { type Check, missing, ok, type MachineProbe, warning } from './check.ts';
+import { type Check, type MachineProbe, missing, ok, warning } from './check.ts';
 
 /** Candidates for a free network to suggest. Docker allocates from 172.17.0.0 upwards. */
 const SPARE_NETWORKS = ['172.28.0.0/14', '10.240.0.0/12', '100.64.0.0/10', '198.18.0.0/15'];

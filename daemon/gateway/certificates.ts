@@ -11,7 +11,7 @@ import {
   newServerCertificate,
 } from '../nats-server/certificate.ts';
 import { newCredentials, readSeeds, writePrivate } from '../nats-server/index.ts';
-import type { StateDirectory, ClusterPlan } from '../state-directory.ts';
+import type { ClusterPlan, StateDirectory } from '../state-directory.ts';
 
 export const PROXY_NAME = 'front-proxy-client';
 const DAY_MS = 86_400_000;
@@ -25,7 +25,10 @@ const SERVICE_NAME_LABELS = ['kubernetes', 'default', 'svc', 'cluster', 'local']
  * Returns the secret from which the authority is derived, or undefined if this machine has no cluster keys. Errors:
  * `SETUP`.
  */
-export function apiAuthoritySecret({ nats, apiKey }: StateDirectory, plan: ClusterPlan | undefined): string | undefined {
+export function apiAuthoritySecret(
+  { nats, apiKey }: StateDirectory,
+  plan: ClusterPlan | undefined,
+): string | undefined {
   const seeds = readSeeds(nats);
   if (seeds) return seeds.operator;
   // With password-based NATS servers there are no cluster keys, so the first machine generates a secret instead.
@@ -52,7 +55,9 @@ export async function issueApiCertificates(
 ): Promise<ApiCertificates> {
   const authority = await derivedAuthority(secret, `troupe ${cluster} api`, now, AUTHORITY_MS);
   const proxy = await derivedAuthority(secret, `troupe ${cluster} front proxy`, now, AUTHORITY_MS);
-  const serviceNames = SERVICE_NAME_LABELS.map((_name, index) => SERVICE_NAME_LABELS.slice(0, index + 1).join('.'));
+  const serviceNames = SERVICE_NAME_LABELS.map((_name, index) =>
+    SERVICE_NAME_LABELS.slice(0, index + 1).join('.'),
+  );
   const names = [...new Set([...addresses, '127.0.0.1', 'localhost', ...serviceNames])];
   const admin = { name: 'admin', groups: [ADMINISTRATORS] };
   return {

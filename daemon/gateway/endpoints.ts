@@ -62,7 +62,8 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
       for (const other of await register(client, own)) {
         const key = `${other.ip} ${other.port}`;
         failedProbes.set(key, (await isPresent(other)) ? 0 : (failedProbes.get(key) ?? 0) + 1);
-        if (failedProbes.get(key)! >= MAX_FAILED_PROBES) await updateEndpoints(client, (now) => without(now, other));
+        if (failedProbes.get(key)! >= MAX_FAILED_PROBES)
+          await updateEndpoints(client, (now) => without(now, other));
       }
     } catch (error) {
       const fields = { message: String(error) };

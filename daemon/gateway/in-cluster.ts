@@ -2,10 +2,10 @@
 import { X509Certificate } from 'node:crypto';
 import { connect, isIP } from 'node:net';
 import { ROOT_CA_RECORD } from '../../actors/access/service-account/root-ca.ts';
-import { updatePlainRecord, plainRecord, readPlainRecord } from '../../actors/kernel/store/plain-records.ts';
+import { plainRecord, readPlainRecord, updatePlainRecord } from '../../actors/kernel/store/plain-records.ts';
 import type { Client } from '../../messaging/client/index.ts';
-import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import type { Message, World } from '../../messaging/ports.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { acceptStream } from '../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../messaging/stream/tunnel.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
@@ -56,7 +56,13 @@ export function acceptTunnels(
 ): () => void {
   const stopping = sharedAbortController();
   const accept = (message: Message): void => {
-    const stream = acceptStream(message, { ...TUNNEL, bus, clock, peer: 'the node', signal: stopping.signal });
+    const stream = acceptStream(message, {
+      ...TUNNEL,
+      bus,
+      clock,
+      peer: 'the node',
+      signal: stopping.signal,
+    });
     if (!stream) return;
     stream.accept();
     void splice(stream, connect({ ...listener, noDelay: true }));

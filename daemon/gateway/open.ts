@@ -8,8 +8,8 @@ import type { World } from '../../messaging/ports.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { waitAtMost } from '../host-process.ts';
 import { isLoopback, writePrivate } from '../nats-server/index.ts';
-import { type StateDirectory, type ClusterPlan, statePaths, readPlan } from '../state-directory.ts';
-import { type ApiCertificates, issueApiCertificates, apiAuthoritySecret } from './certificates.ts';
+import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state-directory.ts';
+import { type ApiCertificates, apiAuthoritySecret, issueApiCertificates } from './certificates.ts';
 import { publishGatewayEndpoint } from './endpoints.ts';
 import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
@@ -54,7 +54,9 @@ export function openGateway(options: OpenGatewayOptions): { stop(): Promise<void
     const stopping = new AbortController();
     signal.addEventListener('abort', () => stopping.abort(), { once: true });
     const listen = options.listen ?? plan?.apiListen;
-    const task = serveUntilAborted({ paths, cluster, world, secret, listen, signal: stopping.signal }).catch(fail);
+    const task = serveUntilAborted({ paths, cluster, world, secret, listen, signal: stopping.signal }).catch(
+      fail,
+    );
     const stop = () => {
       stopping.abort();
       return task;
@@ -93,7 +95,9 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
     const { gateway, address, certificates } = opened;
     const { url, port } = gateway;
     trace.log('info', 'the Kubernetes API is served', { url, kubeconfig: paths.kubeconfig });
-    const withdraw = isLoopback(address) ? undefined : publishGatewayEndpoint({ client, clock, trace, address, port });
+    const withdraw = isLoopback(address)
+      ? undefined
+      : publishGatewayEndpoint({ client, clock, trace, address, port });
     const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
     // In the background: a failing webhook can deny this write, and the API is needed to remove the webhook.
     void retryUntilAborted(task, 'extension-apiserver-authentication cannot be published yet', async () =>

@@ -3,11 +3,17 @@
 // before, or was interrupted while joining, reuses its key, which proves that it owns its name.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { JoinReply } from '../../actors/cluster/joining/join-handler.ts';
 import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';
+import type { JoinReply } from '../../actors/cluster/joining/join-handler.ts';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
-import { newSealKey, newUser, readCreds, type UserKeys, userKeysFromSeed } from '../../messaging/nats/trust.ts';
+import {
+  newSealKey,
+  newUser,
+  readCreds,
+  type UserKeys,
+  userKeysFromSeed,
+} from '../../messaging/nats/trust.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
@@ -71,7 +77,11 @@ function loadOrCreateKey(paths: StateDirectory, role: JoinRole): UserKeys {
   return user;
 }
 
-async function requestCredential(options: JoinOptions, publicKey: string, sealTo: string): Promise<JoinReply> {
+async function requestCredential(
+  options: JoinOptions,
+  publicKey: string,
+  sealTo: string,
+): Promise<JoinReply> {
   const { token, role, name, paths, clock, signal } = options;
   // The client reads credentials from files only.
   const tokenCreds = join(paths.directory, `${role}-token.creds`);

@@ -11,9 +11,9 @@ import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Context } from '../context.ts';
+import { isReady } from '../ready.ts';
 import { isLocalAgentReady } from '../ready-marker.ts';
 import type { StateDirectory } from '../state-directory.ts';
-import { isReady } from '../ready.ts';
 
 const POLL_MS = 50;
 const PING_WINDOW_MS = 250;

@@ -6,7 +6,7 @@ import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { preflight } from '../checks/preflight.ts';
 import { connectWithContext } from '../connect.ts';
-import { type StateDirectory, type ClusterPlan, readPlan } from '../state-directory.ts';
+import { type ClusterPlan, readPlan, type StateDirectory } from '../state-directory.ts';
 
 const REQUEST_TIMEOUT_MS = 3_000;
 
@@ -28,7 +28,8 @@ async function fetchNetworks(
   const options = { name: 'troupe join', clock, trace: silentTrace, signal: timeout.signal, withinMs: 0 };
   try {
     const { world, nats } = await connectWithContext({ ...options, contextFile: paths.context });
-    return (await fetchClusterShape(world, cluster, node, timeout.signal).finally(() => nats.close()))?.networks;
+    return (await fetchClusterShape(world, cluster, node, timeout.signal).finally(() => nats.close()))
+      ?.networks;
   } catch (error) {
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
     throw error;

@@ -6,15 +6,23 @@ import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { loadContext } from '../context.ts';
-import { spawnRole } from '../supervised-process.ts';
-import { createStateDirectory, nodeResourceNames, type StateDirectory, statePaths, readPlan, type PlanSettings, writePlan } from '../state-directory.ts';
 import { logTails } from '../ready.ts';
 import { isAlive, SUPERVISE } from '../roles.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
+import {
+  createStateDirectory,
+  nodeResourceNames,
+  type PlanSettings,
+  readPlan,
+  type StateDirectory,
+  statePaths,
+  writePlan,
+} from '../state-directory.ts';
 import { checkNamesAreFree, removeStateFiles } from '../state-files.ts';
+import { spawnRole } from '../supervised-process.ts';
 import { UsageError } from '../usage-error.ts';
-import { waitForMember } from './member-readiness.ts';
 import { hasJoined, type JoinOptions, joinCluster } from './join.ts';
+import { waitForMember } from './member-readiness.ts';
 import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
@@ -65,7 +73,13 @@ export async function startJoined(options: StartJoinedOptions): Promise<JoinResu
  * Checks the saved credential. If the cluster is unreachable it is assumed valid, and the started process waits for the
  * cluster.
  */
-async function hasValidCredential({ directory, role, name, token, clock }: StartJoinedOptions): Promise<boolean> {
+async function hasValidCredential({
+  directory,
+  role,
+  name,
+  token,
+  clock,
+}: StartJoinedOptions): Promise<boolean> {
   const paths = statePaths(directory);
   const context = await loadContext(paths.context);
   if (context && hasJoined(paths, role, clock.now())) {

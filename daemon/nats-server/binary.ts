@@ -12,7 +12,10 @@ const VERSION_TIMEOUT_MS = 5_000;
  * Returns `NATS_SERVER` or the first `nats-server` on PATH. Errors: `SETUP`, with install instructions, if there is
  * none.
  */
-export function findServer(environment: NodeJS.ProcessEnv, fallbacks: readonly string[] = STANDARD_DIRECTORIES): string {
+export function findServer(
+  environment: NodeJS.ProcessEnv,
+  fallbacks: readonly string[] = STANDARD_DIRECTORIES,
+): string {
   const given = environment.NATS_SERVER;
   if (given) {
     if (isProgram(given)) return given;

@@ -10,10 +10,17 @@ export {
   serverPaths,
   writePrivate,
 } from './configuration.ts';
+export { hasFreeDiskSpace } from './disk-space.ts';
 export { type GeneratedServerFiles, generateServerFiles } from './generate-servers.ts';
 export { type NatsCluster, type NatsClusterOptions, startNatsCluster } from './nats-cluster.ts';
 export { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
 export { fetchServerInfo } from './process.ts';
 export { renewServers } from './renew-servers.ts';
-export { hasFreeDiskSpace } from './disk-space.ts';
-export { issueTrust, saveSigningKeys, prepareTrust, readSeeds, systemCreds, ensureSystemCreds } from './trust-files.ts';
+export {
+  ensureSystemCreds,
+  issueTrust,
+  prepareTrust,
+  readSeeds,
+  saveSigningKeys,
+  systemCreds,
+} from './trust-files.ts';

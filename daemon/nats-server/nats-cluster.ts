@@ -10,9 +10,15 @@ import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { type Credentials, newCredentials, type Password, serverPaths, writePrivate } from './configuration.ts';
+import {
+  type Credentials,
+  newCredentials,
+  type Password,
+  serverPaths,
+  writePrivate,
+} from './configuration.ts';
 import { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
-import { eventually, freePort, fetchServerInfo } from './process.ts';
+import { eventually, fetchServerInfo, freePort } from './process.ts';
 import { issueTrust, prepareTrust } from './trust-files.ts';
 
 const READY_MS = 30_000;
@@ -73,7 +79,11 @@ export async function startNatsCluster(options: NatsClusterOptions): Promise<Nat
   }
 }
 
-async function startAll(options: NatsClusterOptions, shared: SharedSettings, clock: Clock): Promise<NatsCluster> {
+async function startAll(
+  options: NatsClusterOptions,
+  shared: SharedSettings,
+  clock: Clock,
+): Promise<NatsCluster> {
   const { directory, name = 'troupe', host = '127.0.0.1', syncAlways, detached, environment } = options;
   const { ports } = shared;
   const keys = join(directory, 'keys');

@@ -18,15 +18,15 @@ import {
   isMaintenance,
   newCredentials,
   type Password,
+  prepareDirectory,
+  readSavedSettings,
+  type SavedServerSettings,
   type ServerPaths,
   serverPaths,
-  prepareDirectory,
-  type SavedServerSettings,
-  readSavedSettings,
   writeConfiguration,
 } from './configuration.ts';
 import { storeKey } from './encryption.ts';
-import { eventually, freePort, fetchServerInfo, hasExited, runningServerPid, sendSignal } from './process.ts';
+import { eventually, fetchServerInfo, freePort, hasExited, runningServerPid, sendSignal } from './process.ts';
 import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 

@@ -4,6 +4,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import {
+  buildTrustConfig,
   credsText,
   newSeeds,
   newUser,
@@ -13,13 +14,23 @@ import {
   type Seeds,
   systemJwt,
   type TrustConfig,
-  buildTrustConfig,
   userJwt,
 } from '../../messaging/nats/trust.ts';
 import { type Member, permissionsOf, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type CertificateWithKey, isCertificateUsable, newAuthority, newServerCertificate } from './certificate.ts';
-import { isLoopback, type ServerPaths, serverPaths, prepareDirectory, writePrivate } from './configuration.ts';
+import {
+  type CertificateWithKey,
+  isCertificateUsable,
+  newAuthority,
+  newServerCertificate,
+} from './certificate.ts';
+import {
+  isLoopback,
+  prepareDirectory,
+  type ServerPaths,
+  serverPaths,
+  writePrivate,
+} from './configuration.ts';
 
 const DAY_MS = 86_400_000;
 const AUTHORITY_MS = 3_650 * DAY_MS;
@@ -87,7 +98,11 @@ export async function prepareTrust(
 }
 
 /** Collects the revocations that the servers have stored. The newest account JWT wins, so it must include them. */
-async function storedRevocations(servers: readonly ServerPaths[], seeds: Seeds, cluster: string): Promise<Revocations> {
+async function storedRevocations(
+  servers: readonly ServerPaths[],
+  seeds: Seeds,
+  cluster: string,
+): Promise<Revocations> {
   const { account } = await buildTrustConfig(seeds, cluster);
   const files = servers
     .map(({ accounts }) => join(accounts, `${account}.jwt`))
@@ -149,7 +164,8 @@ export async function prepareTls(
   now: number,
   keys = paths,
 ): Promise<TlsFiles> {
-  const authority = readCertified(keys.authority, keys.authorityKey) ?? (await createAuthority(keys, cluster, now));
+  const authority =
+    readCertified(keys.authority, keys.authorityKey) ?? (await createAuthority(keys, cluster, now));
   const { certificate, key } = paths;
   const before = readCertified(certificate, key);
   const isNew = !before || !isCertificateUsable(before.certificate, authority, names, now, RENEW_BEFORE_MS);
@@ -198,7 +214,11 @@ export async function issueTrust(
   const signer = serverPaths(keys);
   const seeds = loadOrCreateSeeds(signer);
   const serverDirectories = servers.map(({ directory }) => serverPaths(directory));
-  const texts = await buildTrustConfig(seeds, cluster, await storedRevocations(serverDirectories, seeds, cluster));
+  const texts = await buildTrustConfig(
+    seeds,
+    cluster,
+    await storedRevocations(serverDirectories, seeds, cluster),
+  );
   for (const { directory, host } of servers) {
     const paths = serverPaths(directory);
     prepareDirectory(paths);
@@ -208,7 +228,10 @@ export async function issueTrust(
 }
 
 /** Reads the trust files that were issued to this server. Errors: `SETUP` if there are none. */
-export function readIssued(paths: ServerPaths, host: string): { texts: TrustConfig; tls: TlsFiles | undefined } {
+export function readIssued(
+  paths: ServerPaths,
+  host: string,
+): { texts: TrustConfig; tls: TlsFiles | undefined } {
   const { issued, certificate, key, authority } = paths;
   try {
     const texts = JSON.parse(readFileSync(issued, 'utf8')) as TrustConfig;
@@ -220,7 +243,11 @@ export function readIssued(paths: ServerPaths, host: string): { texts: TrustConf
   }
 }
 
-async function createAuthority(paths: ServerPaths, cluster: string, now: number): Promise<CertificateWithKey> {
+async function createAuthority(
+  paths: ServerPaths,
+  cluster: string,
+  now: number,
+): Promise<CertificateWithKey> {
   const authority = await newAuthority(`troupe ${cluster}`, now, AUTHORITY_MS);
   writePrivate(paths.authorityKey, authority.key);
   writePrivate(paths.authority, authority.certificate);

@@ -1,7 +1,12 @@
 // The JetStream stream behind a cluster's objects bucket: the administrative requests that the Store port lacks.
 import { decode, encode } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
-import { type ApiError, JS_ERROR, JetStreamError, fromJetStreamError } from '../../messaging/nats/jetstream-errors.ts';
+import {
+  type ApiError,
+  fromJetStreamError,
+  JetStreamError,
+  JS_ERROR,
+} from '../../messaging/nats/jetstream-errors.ts';
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 

@@ -115,7 +115,10 @@ async function verify(store: PrivateStore, acceptDataLoss: boolean): Promise<str
   ];
 }
 
-function survivingRecords({ cluster, revision, clusterRecord }: Checkpoint, found: Snapshot | undefined): Snapshot {
+function survivingRecords(
+  { cluster, revision, clusterRecord }: Checkpoint,
+  found: Snapshot | undefined,
+): Snapshot {
   const key = clusterKey(cluster);
   const records = [...(found?.records ?? [])];
   if (!records.some((record) => record.key === key))

@@ -1,7 +1,7 @@
 // The Map view: problems, nodes, and one row for each workload. It draws a bounded part of a large cluster.
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { type ClusterMap, groupBy, buildClusterMap } from '../model/map.ts';
+import { buildClusterMap, type ClusterMap, groupBy } from '../model/map.ts';
 import type { Item } from '../model/protocol.ts';
 import { MapRow, ObjectCard } from './map-row.tsx';
 import { Empty, Notice, ProblemNotice } from './notices.tsx';

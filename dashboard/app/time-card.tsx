@@ -3,7 +3,7 @@
 import type { VNode } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
 import { barsOf, type LaneGroup, type Period } from '../model/lanes.ts';
-import { groupBy, buildClusterMap } from '../model/map.ts';
+import { buildClusterMap, groupBy } from '../model/map.ts';
 import type { ActorHistory, SessionInfo } from '../model/protocol.ts';
 import { Timeline } from '../timeline/timeline.tsx';
 import { urlOf } from './api.ts';
@@ -47,7 +47,9 @@ function useLaneKeys(): string[] {
   const family = useFamily(route.object);
   const recent = useMemo(
     () =>
-      route.object ? [] : buildClusterMap(known.values(), filter).items.toSorted((a, b) => b.revision - a.revision),
+      route.object
+        ? []
+        : buildClusterMap(known.values(), filter).items.toSorted((a, b) => b.revision - a.revision),
     [route.object, known, filter],
   );
   return (route.object ? family : recent.map(({ key }) => key)).slice(0, MAX_LANES);

@@ -186,7 +186,8 @@ function applyFilter(
 ): Item[] {
   const words = search.toLowerCase().split(/\s+/).filter(Boolean);
   if (!selector && words.length === 0) return [...items];
-  const ownerChain = (item: Item | undefined): Item[] => (item ? [item, ...ownerChain(ownerOf(item, byKey))] : []);
+  const ownerChain = (item: Item | undefined): Item[] =>
+    item ? [item, ...ownerChain(ownerOf(item, byKey))] : [];
   const hasWords = (item: Item): boolean => {
     const related = [...ownerChain(item), ...(servicesOf.get(item.key) ?? [])].map(({ name }) => name);
     const text = [item.kind, item.status, item.node, ...related].join(' ').toLowerCase();

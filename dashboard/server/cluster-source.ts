@@ -118,10 +118,15 @@ class ClusterSource implements Source {
   }
 
   async #readByName(kind: Kind, namespace: string, atMs: number): Promise<KubeObject[]> {
-    const { items } = await this.#client.list(qualifiedKindName(kind), { namespace, limit: MAX_SINGLE_READS });
+    const { items } = await this.#client.list(qualifiedKindName(kind), {
+      namespace,
+      limit: MAX_SINGLE_READS,
+    });
     const read = ({ metadata }: KubeObject): Promise<KubeObject[]> =>
       this.#client
-        .get(qualifiedKindName(kind), `${metadata.namespace ?? ''}/${metadata.name}`, { asOf: new Date(atMs) })
+        .get(qualifiedKindName(kind), `${metadata.namespace ?? ''}/${metadata.name}`, {
+          asOf: new Date(atMs),
+        })
         .then(
           (object) => [object],
           () => [],

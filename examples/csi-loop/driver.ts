@@ -9,18 +9,18 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
 import {
-  enlargeImage,
-  releaseImage,
-  growImage,
   createDiskImage,
+  enlargeImage,
+  growImage,
+  releaseImage,
 } from '../../actors/node/drivers/storage/real-images.ts';
 import { pathKind } from '../../actors/node/drivers/storage/real-kinds.ts';
 import type { MachineVolume } from '../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 import { bytesOf } from '../../schemas/quantity.ts';
-import { attach, detach, assertDetached } from './attached.ts';
+import { assertDetached, attach, detach } from './attached.ts';
 import { copyImage, thawAll } from './copies.ts';
-import { type RpcHandlers, type Message, serve } from './server.ts';
+import { type Message, type RpcHandlers, serve } from './server.ts';
 
 const NAME = 'csi-loop.troupe.dev';
 const DEFAULT_BYTES = 2 ** 30;
@@ -84,8 +84,10 @@ function controller(settings: Settings): RpcHandlers {
       await releaseImage(path);
       return emptyResponse(rm(path, { force: true }));
     },
-    controllerPublishVolume: ({ volumeId, nodeId }) => emptyResponse(attach(imageOf(settings, volumeId), nodeId)),
-    controllerUnpublishVolume: ({ volumeId, nodeId }) => emptyResponse(detach(imageOf(settings, volumeId), nodeId)),
+    controllerPublishVolume: ({ volumeId, nodeId }) =>
+      emptyResponse(attach(imageOf(settings, volumeId), nodeId)),
+    controllerUnpublishVolume: ({ volumeId, nodeId }) =>
+      emptyResponse(detach(imageOf(settings, volumeId), nodeId)),
     async controllerExpandVolume({ volumeId, capacityRange }) {
       const path = imageOf(settings, volumeId);
       const capacityBytes = Math.max((await stat(path)).size, capacityRange.requiredBytes);

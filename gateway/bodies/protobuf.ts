@@ -38,7 +38,8 @@ export function decodeProtobuf(bytes: Uint8Array): Values {
 
 function decodeEnvelope(body: Buffer): Values {
   const { typeMeta = {}, raw, contentEncoding } = read(body, 'Unknown', SHARED);
-  if (contentEncoding) throw malformedProtobuf(`its encoding is not known: ${JSON.stringify(contentEncoding)}`);
+  if (contentEncoding)
+    throw malformedProtobuf(`its encoding is not known: ${JSON.stringify(contentEncoding)}`);
   const { apiVersion = '', kind = '' } = typeMeta as { apiVersion?: string; kind?: string };
   const messages = messagesOf(apiVersion);
   if (!messages?.has(kind)) {
@@ -56,7 +57,8 @@ function read(bytes: Buffer, name: string, messages: Messages): Values {
     const tag = reader.uint32();
     const number = tag >>> 3;
     const field = messages.get(name)!.get(number);
-    if (field === undefined) throw malformedProtobuf(`${name} has an unknown field ${number}; send JSON instead`);
+    if (field === undefined)
+      throw malformedProtobuf(`${name} has an unknown field ${number}; send JSON instead`);
     if (!field.many && seen.has(number)) throw malformedProtobuf(`${name}.${field.name} is given twice`);
     seen.add(number);
     put(values, field, readField(reader, tag & 7, field, messages, name));
@@ -95,7 +97,8 @@ function readField(
   messageName: string,
 ): unknown {
   const isNumber = ['int32', 'int64', 'bool'].includes(type) && many !== 'map';
-  if (wire !== (isNumber ? VARINT : LENGTH_DELIMITED)) throw malformedProtobuf(`${messageName}.${name} is not of type ${type}`);
+  if (wire !== (isNumber ? VARINT : LENGTH_DELIMITED))
+    throw malformedProtobuf(`${messageName}.${name} is not of type ${type}`);
   if (isNumber) return readVarint(reader, type, `${messageName}.${name}`);
   const bytes = reader.bytes() as Buffer;
   if (many === 'map') return decodeMapEntry(bytes, type, messages, `${messageName}.${name}`);

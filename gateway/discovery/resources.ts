@@ -29,7 +29,12 @@ const ALL_VERBS = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch
 
 type Subresource = Pick<Resource, 'kind' | 'group' | 'version' | 'verbs'>;
 
-const SCALE: Subresource = { kind: 'Scale', group: 'autoscaling', version: 'v1', verbs: ['get', 'patch', 'update'] };
+const SCALE: Subresource = {
+  kind: 'Scale',
+  group: 'autoscaling',
+  version: 'v1',
+  verbs: ['get', 'patch', 'update'],
+};
 const PROXY = ['create', 'delete', 'get', 'patch', 'update'];
 const STREAM = ['create', 'get'];
 
@@ -110,7 +115,10 @@ function resourcesOf(served: Kind): Resource[] {
     ...(categories.length > 0 && { categories }),
     ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),
   };
-  const status: Subresource = { kind, verbs: served.status === 'writable' ? ['get', 'patch', 'update'] : ['get'] };
+  const status: Subresource = {
+    kind,
+    verbs: served.status === 'writable' ? ['get', 'patch', 'update'] : ['get'],
+  };
   const hasStatus = hasStatusSubresource(served);
   const parts = { ...SUBRESOURCES[plural], ...(scale && { scale: SCALE }), ...(hasStatus && { status }) };
   const subresources = Object.entries(parts).map(([name, part]) => {

@@ -3,11 +3,11 @@ import type { Client } from '../../messaging/client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { JsonResponse } from '../responses.ts';
 import type { GatewayLimits } from '../limits.ts';
 import type { GatewayRequest } from '../request.ts';
-import { representationFor } from './representation.ts';
+import type { JsonResponse } from '../responses.ts';
 import { booleanParam, listOptionsOf, wholeNumberParam } from './read.ts';
+import { representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 import { parseDryRunValues } from './write.ts';
 
@@ -16,7 +16,11 @@ interface DeleteRequest {
   readonly options: { readonly dryRun?: true };
 }
 
-export async function deleteObject(client: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+export async function deleteObject(
+  client: Client,
+  request: GatewayRequest,
+  target: Target,
+): Promise<JsonResponse> {
   const { kind, id } = target;
   const deletion = await parseDeleteRequest(request);
   const object = await sendDelete(client, id, deletion);
@@ -42,7 +46,10 @@ export async function deleteCollection(
   const worker = async () => {
     for (let object = remaining.shift(); object && !request.signal.aborted; object = remaining.shift()) {
       const { name, namespace = '', uid } = object.metadata;
-      const one = { ...deletion, body: { ...deletion.body, preconditions: { uid, ...deletion.body.preconditions } } };
+      const one = {
+        ...deletion,
+        body: { ...deletion.body, preconditions: { uid, ...deletion.body.preconditions } },
+      };
       await sendDelete(client, { ...id, name, namespace }, one).catch((error: unknown) => {
         // The object was already deleted, or replaced by another with the same name.
         if (!hasCode(error, 'NOT_FOUND', 'CONFLICT')) throw error;
@@ -54,7 +61,11 @@ export async function deleteCollection(
 }
 
 /** Returns the deleted object, or a Status if the reply that contained the object was lost. */
-async function sendDelete({ door }: Client, id: ActorId, { body, options }: DeleteRequest): Promise<KubeObject> {
+async function sendDelete(
+  { door }: Client,
+  id: ActorId,
+  { body, options }: DeleteRequest,
+): Promise<KubeObject> {
   return (await door.ask('delete', id, { body, options })).value as KubeObject;
 }
 

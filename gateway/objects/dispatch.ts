@@ -1,16 +1,21 @@
 // Dispatches a request for objects to its handler, by method and path.
-import type { GatewayResponse } from '../responses.ts';
+
 import { isWatch } from '../attributes.ts';
 import type { GatewayRequest } from '../request.ts';
+import type { GatewayResponse } from '../responses.ts';
 import { deleteCollection, deleteObject } from './delete.ts';
-import { handleSubresource } from './subresources.ts';
 import { patchObject } from './patch.ts';
 import { getObject, listObjects } from './read.ts';
-import { hasDeleteCollection, methodNotAllowed, resolveApiPath, type PathParams } from './target.ts';
+import { handleSubresource } from './subresources.ts';
+import { hasDeleteCollection, methodNotAllowed, type PathParams, resolveApiPath } from './target.ts';
 import { type WatchWorld, watchObjects } from './watch.ts';
 import { createObject, replaceObject } from './write.ts';
 
-export async function handleObjectRequest(world: WatchWorld, request: GatewayRequest, params: PathParams): Promise<GatewayResponse> {
+export async function handleObjectRequest(
+  world: WatchWorld,
+  request: GatewayRequest,
+  params: PathParams,
+): Promise<GatewayResponse> {
   const { limits } = world;
   const { client, method, query } = request;
   const target = await resolveApiPath(params, client.kinds);

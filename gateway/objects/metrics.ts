@@ -1,13 +1,17 @@
 // metrics.k8s.io: the current resource usage of pods and nodes.
 import type { Client } from '../../messaging/client/index.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
-import type { JsonResponse } from '../responses.ts';
 import type { GatewayRequest } from '../request.ts';
+import type { JsonResponse } from '../responses.ts';
 import { selectorsOf } from './read.ts';
-import { resourceNotFound, type PathParams } from './target.ts';
+import { type PathParams, resourceNotFound } from './target.ts';
 
 /** Errors: `NOT_FOUND`, also for a pod or node that is not running. */
-export async function handleMetrics({ door }: Client, request: GatewayRequest, params: PathParams): Promise<JsonResponse> {
+export async function handleMetrics(
+  { door }: Client,
+  request: GatewayRequest,
+  params: PathParams,
+): Promise<JsonResponse> {
   const { plural = '', namespace = '', name = '' } = params;
   if (plural !== 'pods' && (plural !== 'nodes' || namespace !== '')) throw resourceNotFound();
   const id = { plural, namespace, name };

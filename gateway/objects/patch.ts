@@ -2,8 +2,8 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { JsonResponse } from '../responses.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
+import type { JsonResponse } from '../responses.ts';
 import { booleanParam } from './read.ts';
 import type { Target } from './target.ts';
 import { writeOptions, writeResultResponse } from './write.ts';
@@ -11,14 +11,22 @@ import { writeOptions, writeResultResponse } from './write.ts';
 const APPLY = 'application/apply-patch+yaml';
 
 /** Errors: `CONFLICT` if the patch specifies another revision or UID; `UNSUPPORTED_MEDIA`. */
-export async function patchObject({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+export async function patchObject(
+  { door }: Client,
+  request: GatewayRequest,
+  target: Target,
+): Promise<JsonResponse> {
   const type = mediaTypeOf(request);
   const patch = await request.body();
   const options = { ...writeOptions(request), subresource: target.part || undefined };
   if (type === APPLY) {
     const fieldManager = request.query.get('fieldManager') ?? '';
     const owned = { ...options, fieldManager, serverSide: true, force: booleanParam(request.query, 'force') };
-    return writeResultResponse(request, target, await door.ask('apply', target.id, { body: patch, options: owned }));
+    return writeResultResponse(
+      request,
+      target,
+      await door.ask('apply', target.id, { body: patch, options: owned }),
+    );
   }
   const pinned = { ...options, resourceVersion: versionIn(patch) };
   return writeResultResponse(request, target, await door.patch(target.id, { patch, type, options: pinned }));

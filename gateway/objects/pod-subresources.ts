@@ -3,8 +3,8 @@ import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { JsonResponse } from '../responses.ts';
 import type { GatewayRequest } from '../request.ts';
+import type { JsonResponse } from '../responses.ts';
 import { patchObject } from './patch.ts';
 import { getObject } from './read.ts';
 import type { Target } from './target.ts';
@@ -28,7 +28,11 @@ export async function handleBinding(request: GatewayRequest, namespace: string):
   return BOUND;
 }
 
-export async function handlePodSubresource(client: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+export async function handlePodSubresource(
+  client: Client,
+  request: GatewayRequest,
+  target: Target,
+): Promise<JsonResponse> {
   const { id, part } = target;
   const write = (body: unknown) =>
     client.door.ask('patch', id, { body, options: { ...writeOptions(request), subresource: part } });

@@ -6,14 +6,18 @@ import { encode } from '../../messaging/envelope.ts';
 import type { Options } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { JsonResponse } from '../responses.ts';
 import type { GatewayRequest } from '../request.ts';
+import type { JsonResponse } from '../responses.ts';
 import { representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 
 const COMMA = Buffer.from(',');
 
-export async function getObject({ door }: Client, request: GatewayRequest, { kind, id }: Target): Promise<JsonResponse> {
+export async function getObject(
+  { door }: Client,
+  request: GatewayRequest,
+  { kind, id }: Target,
+): Promise<JsonResponse> {
   const resourceVersion = wholeNumberParam(request.query, 'resourceVersion');
   // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list waits for
   // it.
@@ -24,7 +28,11 @@ export async function getObject({ door }: Client, request: GatewayRequest, { kin
   return { value: representationFor(request, kind).one(value as KubeObject), warnings };
 }
 
-export async function listObjects(client: Client, request: GatewayRequest, { kind, id }: Target): Promise<JsonResponse> {
+export async function listObjects(
+  client: Client,
+  request: GatewayRequest,
+  { kind, id }: Target,
+): Promise<JsonResponse> {
   const representation = representationFor(request, kind);
   const options = listOptionsOf(request.query);
   if (!representation.isPlain) {
@@ -33,7 +41,11 @@ export async function listObjects(client: Client, request: GatewayRequest, { kin
   }
   const { metadata, pages, warnings } = await client.door.listBatches(id, options, request.signal);
   const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(representation.one)) : page));
-  return { value: undefined, json: withItems(encode(representation.list({ metadata, items: [] })), arrays), warnings };
+  return {
+    value: undefined,
+    json: withItems(encode(representation.list({ metadata, items: [] })), arrays),
+    warnings,
+  };
 }
 
 /** Inserts the elements of JSON arrays into a list that ends with `"items":[]}`. */

@@ -2,11 +2,15 @@
 import { REVIEW_GROUPS, type ReviewKind } from '../../schemas/access/reviews.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isPlainObject } from '../../schemas/shape.ts';
-import type { JsonResponse } from '../responses.ts';
 import { sendAccessRequest } from '../permission.ts';
 import type { GatewayRequest } from '../request.ts';
+import type { JsonResponse } from '../responses.ts';
 
-export async function handleReview(request: GatewayRequest, kind: ReviewKind, namespace?: string): Promise<JsonResponse> {
+export async function handleReview(
+  request: GatewayRequest,
+  kind: ReviewKind,
+  namespace?: string,
+): Promise<JsonResponse> {
   const given = await request.body();
   if (!isPlainObject(given) || (given.kind ?? kind) !== kind)
     throw new TroupeError('BAD_REQUEST', `the body of the request must be a ${kind}`);

@@ -1,23 +1,28 @@
 // Handles requests for subresources, such as an object's status and scale and a pod's eviction.
 
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import type { Client } from '../../messaging/client/index.ts';
+import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { hasStatusSubresource } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { PATCH_MEDIA_TYPES, applyPatch } from '../../schemas/patch/apply-patch.ts';
-import type { JsonResponse } from '../responses.ts';
+import { applyPatch, PATCH_MEDIA_TYPES } from '../../schemas/patch/apply-patch.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
+import type { JsonResponse } from '../responses.ts';
 import { patchObject } from './patch.ts';
 import { handlePodSubresource, POD_SPEC_SUBRESOURCES } from './pod-subresources.ts';
 import { getObject } from './read.ts';
-import { type Target, resourceNotFound } from './target.ts';
+import { resourceNotFound, type Target } from './target.ts';
 import { parseDryRunValues, writeOptions, writeResultResponse } from './write.ts';
 
-export function handleSubresource(client: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+export function handleSubresource(
+  client: Client,
+  request: GatewayRequest,
+  target: Target,
+): Promise<JsonResponse> {
   const { method } = request;
   const { part, id } = target;
-  if (id.plural === 'pods' && POD_SPEC_SUBRESOURCES.includes(part)) return handlePodSubresource(client, request, target);
+  if (id.plural === 'pods' && POD_SPEC_SUBRESOURCES.includes(part))
+    return handlePodSubresource(client, request, target);
   // A status request returns the whole object, so without this check a rule for `*/status` would expose Secrets.
   if (part === 'status' && !hasStatusSubresource(target.kind)) throw resourceNotFound();
   if (part === 'status' && method === 'GET') return getObject(client, request, target);
@@ -33,7 +38,11 @@ export function handleSubresource(client: Client, request: GatewayRequest, targe
   throw resourceNotFound();
 }
 
-async function replaceStatus({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+async function replaceStatus(
+  { door }: Client,
+  request: GatewayRequest,
+  target: Target,
+): Promise<JsonResponse> {
   const { status = {}, metadata } = ((await request.body()) ?? {}) as Partial<KubeObject>;
   const options = {
     ...writeOptions(request),
@@ -80,7 +89,10 @@ async function token({ door }: Client, request: GatewayRequest, { id }: Target):
 async function evict({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
   const given = ((await request.body()) ?? {}) as { deleteOptions?: { dryRun?: string[] } };
   const dryRunValues = [...request.query.getAll('dryRun'), given.deleteOptions?.dryRun ?? []].flat();
-  const deleteOptions = { ...given.deleteOptions, ...(parseDryRunValues(dryRunValues) && { dryRun: ['All'] }) };
+  const deleteOptions = {
+    ...given.deleteOptions,
+    ...(parseDryRunValues(dryRunValues) && { dryRun: ['All'] }),
+  };
   const { value, warnings } = await door.ask('evict', id, { body: { ...given, deleteOptions } });
   return { status: 201, value, warnings };
 }

@@ -6,11 +6,11 @@ import type { Clock, Random } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { type StreamingResponse, statusResponse } from '../responses.ts';
 import type { GatewayLimits } from '../limits.ts';
 import type { GatewayRequest } from '../request.ts';
-import { representationFor } from './representation.ts';
+import { type StreamingResponse, statusResponse } from '../responses.ts';
 import { booleanParam, selectorsOf, wholeNumberParam } from './read.ts';
+import { representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 
 /** Marks the BOOKMARK that follows the initial events. */
@@ -52,14 +52,16 @@ export async function watchObjects(
           if (stopped.signal.aborted) return;
           await stream.send(lineOf(representation.event({ type: 'ADDED', object })));
         }
-        if (start.isMarked) stream.push(lineOf(representation.event(bookmark(kind, resourceVersion, INITIAL_END))));
+        if (start.isMarked)
+          stream.push(lineOf(representation.event(bookmark(kind, resourceVersion, INITIAL_END))));
         const criteria = { ...selectorsOf(query), resourceVersion, signal: stopped.signal };
         const events = representation.isPlain
           ? client.door.changeBatches(id, criteria)
           : client.door.changes(id, criteria);
         for await (const event of events) {
           if (event.type === 'BATCH') stream.push(event.lines);
-          else if (event.type !== 'BOOKMARK' || allowsBookmarks) stream.push(lineOf(representation.event(event)));
+          else if (event.type !== 'BOOKMARK' || allowsBookmarks)
+            stream.push(lineOf(representation.event(event)));
         }
       } catch (error) {
         // The headers are already sent, so an error can be reported only as an event.

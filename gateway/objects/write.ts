@@ -4,8 +4,8 @@ import type { ApiResponse } from '../../messaging/client/request.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { JsonResponse } from '../responses.ts';
 import type { GatewayRequest } from '../request.ts';
+import type { JsonResponse } from '../responses.ts';
 import { representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 
@@ -62,14 +62,27 @@ function unsupported(field: string, value: unknown, supported: readonly string[]
   });
 }
 
-export async function createObject({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+export async function createObject(
+  { door }: Client,
+  request: GatewayRequest,
+  target: Target,
+): Promise<JsonResponse> {
   const body = await objectIn(request, target);
   // The host takes the name from the object, or generates one.
   const id = { ...target.id, name: '' };
-  return writeResultResponse(request, target, await door.ask('create', id, { body, options: writeOptions(request) }), 201);
+  return writeResultResponse(
+    request,
+    target,
+    await door.ask('create', id, { body, options: writeOptions(request) }),
+    201,
+  );
 }
 
-export async function replaceObject({ door }: Client, request: GatewayRequest, target: Target): Promise<JsonResponse> {
+export async function replaceObject(
+  { door }: Client,
+  request: GatewayRequest,
+  target: Target,
+): Promise<JsonResponse> {
   const body = await objectIn(request, target);
   const args = { body, options: writeOptions(request) };
   try {
@@ -79,14 +92,28 @@ export async function replaceObject({ door }: Client, request: GatewayRequest, t
     const mayCreate = CREATED_BY_UPDATE.includes(target.kind.plural) && !body.metadata?.uid;
     if (!mayCreate || !hasCode(error, 'NOT_FOUND')) throw error;
     const fresh = { ...body, metadata: { ...body.metadata, resourceVersion: undefined } };
-    return writeResultResponse(request, target, await door.ask('create', target.id, { ...args, body: fresh }), 201);
+    return writeResultResponse(
+      request,
+      target,
+      await door.ask('create', target.id, { ...args, body: fresh }),
+      201,
+    );
   }
 }
 
-export function writeResultResponse(request: GatewayRequest, { kind }: Target, reply: ApiResponse, status?: number): JsonResponse {
+export function writeResultResponse(
+  request: GatewayRequest,
+  { kind }: Target,
+  reply: ApiResponse,
+  status?: number,
+): JsonResponse {
   const { value, warnings, headers } = reply;
   const defaultStatus = headers[HEADER.result] === 'created' ? 201 : 200;
-  return { status: status ?? defaultStatus, value: representationFor(request, kind).one(value as KubeObject), warnings };
+  return {
+    status: status ?? defaultStatus,
+    value: representationFor(request, kind).one(value as KubeObject),
+    warnings,
+  };
 }
 
 /** Errors: `BAD_REQUEST`, with kube-apiserver's wording, if the body has another kind than the path. */

@@ -1,6 +1,7 @@
 // Routes the requests that another server handles: the `proxy` subresources, and the paths of APIServices.
-import type { GatewayResponse } from '../responses.ts';
+
 import { resourceNotFound } from '../objects/target.ts';
+import type { GatewayResponse } from '../responses.ts';
 import type { Routes } from '../routes.ts';
 import type { Aggregation } from './aggregation.ts';
 import { forward, type Upstream } from './forward.ts';
@@ -15,12 +16,15 @@ export function withProxies(world: ProxyWorld, aggregation: Aggregation, local: 
     const proxyTo = (upstream: Upstream): GatewayResponse => ({
       own: (response) => forward(upstream, response, request.signal),
     });
-    if (PROXY_PATH.test(path)) return proxyTo(await proxyUpstream({ ...world, client }, path, request.signal));
+    if (PROXY_PATH.test(path))
+      return proxyTo(await proxyUpstream({ ...world, client }, path, request.signal));
     try {
       return await local(request);
     } catch (error) {
       const upstream =
-        user && (error as Error).message === NOT_FOUND_MESSAGE && (await aggregation.upstream(path, user, request.signal));
+        user &&
+        (error as Error).message === NOT_FOUND_MESSAGE &&
+        (await aggregation.upstream(path, user, request.signal));
       if (!upstream) throw error;
       return proxyTo(upstream);
     }

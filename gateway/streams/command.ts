@@ -3,8 +3,8 @@
 import type { ExecOptions, RemoteProcess } from '../../messaging/client/index.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { flagParam, podKeyOf, type PodStreamRequest } from './stream-request.ts';
 import { parseTerminalSizes } from './sizes.ts';
+import { flagParam, type PodStreamRequest, podKeyOf } from './stream-request.ts';
 
 export type Output = 'stdout' | 'stderr';
 
@@ -77,7 +77,11 @@ export async function relayCommand(
   await caller.end(status);
 }
 
-async function pumpInput(remote: RemoteProcess, caller: CommandClient, requested: CommandStreams): Promise<void> {
+async function pumpInput(
+  remote: RemoteProcess,
+  caller: CommandClient,
+  requested: CommandStreams,
+): Promise<void> {
   for await (const bytes of caller.stdin) if (requested.stdin) await remote.stdin.write(bytes);
   await remote.stdin.end();
 }

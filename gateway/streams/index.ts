@@ -1,5 +1,6 @@
 // Pod streams for Kubernetes clients: logs over HTTP, and exec, attach and port-forward over upgraded connections.
-export type { PodStreamRequest } from './stream-request.ts';
+
 export { serveLogs } from './logs.ts';
 export { serveUpgrade } from './serve-upgrade.ts';
+export type { PodStreamRequest } from './stream-request.ts';
 export { refuseUpgrade } from './upgrade.ts';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { LogOptions } from '../../messaging/client/index.ts';
 import type { ServerResponse } from '../server.ts';
-import { flagParam, integerParam, podKeyOf, type PodStreamRequest } from './stream-request.ts';
+import { flagParam, integerParam, type PodStreamRequest, podKeyOf } from './stream-request.ts';
 
 /**
  * Resolves when the log ends or the client disconnects. Throws only before the response has started. A later error

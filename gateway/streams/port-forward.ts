@@ -3,7 +3,7 @@
 import { asTroupeError } from '../../messaging/envelope.ts';
 import type { SpdyHeaders } from '../../messaging/spdy/headers.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';
-import { podKeyOf, type PodStreamRequest } from './stream-request.ts';
+import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
 
 interface StreamPair {
   readonly data?: SpdyStream;

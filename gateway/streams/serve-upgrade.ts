@@ -4,13 +4,13 @@ import { createWebSocketStream } from 'ws';
 import { combineSignals } from '../../messaging/client/signals.ts';
 import { SpdyConnection, type StreamHandler } from '../../messaging/spdy/connection.ts';
 import type { IncomingMessage, TLSSocket } from '../server.ts';
+import { relayCommand, requestedStreams, startCommand } from './command.ts';
 import { keepAlive } from './keep-alive.ts';
-import { podKeyOf, type PodStreamRequest } from './stream-request.ts';
-import { relayCommand, startCommand, requestedStreams } from './command.ts';
 import { PortForwards } from './port-forward.ts';
 import { SpdyCommandClient } from './spdy-command-client.ts';
+import { type PodStreamRequest, podKeyOf } from './stream-request.ts';
+import { negotiateTransport, type StreamTransport } from './transport.ts';
 import { Upgrade } from './upgrade.ts';
-import { type StreamTransport, negotiateTransport } from './transport.ts';
 import { WebSocketCommandClient } from './websocket-command-client.ts';
 
 /** Resolves when the connection has closed. Never throws. */
@@ -36,7 +36,11 @@ export async function serveUpgrade(
   }
 }
 
-async function serveCommand(streamRequest: PodStreamRequest, upgrade: Upgrade, transport: StreamTransport): Promise<void> {
+async function serveCommand(
+  streamRequest: PodStreamRequest,
+  upgrade: Upgrade,
+  transport: StreamTransport,
+): Promise<void> {
   const requested = requestedStreams(streamRequest.query);
   const { clock } = streamRequest.client;
   await using remote = await startCommand(streamRequest, requested, streamRequest.signal);
@@ -52,10 +56,16 @@ async function serveCommand(streamRequest: PodStreamRequest, upgrade: Upgrade, t
   }
 }
 
-async function servePorts(streamRequest: PodStreamRequest, upgrade: Upgrade, transport: StreamTransport): Promise<void> {
+async function servePorts(
+  streamRequest: PodStreamRequest,
+  upgrade: Upgrade,
+  transport: StreamTransport,
+): Promise<void> {
   await streamRequest.client.get('pods', podKeyOf(streamRequest));
   const ports = new PortForwards(streamRequest);
-  const connection = await openSpdy(streamRequest, upgrade, transport, (stream, headers) => ports.accept(stream, headers));
+  const connection = await openSpdy(streamRequest, upgrade, transport, (stream, headers) =>
+    ports.accept(stream, headers),
+  );
   const close = () => connection.close();
   streamRequest.signal.addEventListener('abort', close);
   if (streamRequest.signal.aborted) close();

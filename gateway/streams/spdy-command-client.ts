@@ -2,7 +2,7 @@
 import type { Clock } from '../../messaging/ports.ts';
 import { SpdyConnection } from '../../messaging/spdy/connection.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';
-import type { CommandClient, Output, CommandStreams } from './command.ts';
+import type { CommandClient, CommandStreams, Output } from './command.ts';
 import { STREAM_LIMITS } from './limits.ts';
 import type { Upgrade } from './upgrade.ts';
 

@@ -1,7 +1,8 @@
 // Runs a scenario in the simulation or on lab machines: applies the manifests and lets them settle, injects the faults,
 // heals them and waits for the recovery. Invariants are checked from the start of the fault phase.
-import { sharedAbortController } from '../../messaging/shared-abort.ts';
+
 import { seededRandom } from '../../messaging/memory/index.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -1,6 +1,7 @@
 // Runs callers and watchers against a cluster during fault injection, and returns their history.
-import { sharedAbortController } from '../../messaging/shared-abort.ts';
+
 import type { Clock, Random } from '../../messaging/ports.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ApiClient } from './api-client.ts';
 import { Callers, CONTESTED, GATE, HOT_KEYS } from './callers.ts';

@@ -7,16 +7,19 @@ import { refuseTakenNames } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { overlaps } from '../../schemas/ipv4-range.ts';
+import { withAllocationLock } from './allocation-lock.ts';
 import { requireRoot } from './lab.ts';
 import { labFiles } from './lab-files.ts';
-import { type LabPlan, type LabPlanOptions, labPlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
+import { type LabPlan, type LabPlanOptions, labPaths, labPlan, namespaceOf, SWITCH } from './plan.ts';
 import { removeLab } from './removal.ts';
 import { createSwitch } from './switch.ts';
 import { listNetworkNamespaces } from './tools.ts';
-import { withAllocationLock } from './allocation-lock.ts';
 
 /** Errors: `SETUP`, after removing everything that was created. */
-export async function createLab(options: Omit<LabPlanOptions, 'taken' | 'box'>, clock: Clock): Promise<LabPlan> {
+export async function createLab(
+  options: Omit<LabPlanOptions, 'taken' | 'box'>,
+  clock: Clock,
+): Promise<LabPlan> {
   requireRoot();
   return withAllocationLock(async () => {
     const plan = await writeLabPlan(options);

@@ -9,7 +9,7 @@ import { issueTrust, prepareTrust, serverPaths, writePrivate } from '../../daemo
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
-import { firstHost, hostNameOf, type LabPlan, type MachinePlan, NATS_PORT, labPaths } from './plan.ts';
+import { firstHost, hostNameOf, type LabPlan, labPaths, type MachinePlan, NATS_PORT } from './plan.ts';
 
 const CONNECT_MS = 10_000;
 const TOKEN_MS = 86_400_000;
@@ -20,7 +20,8 @@ interface WaitOptions {
   readonly signal: AbortSignal;
 }
 
-const stateDirectoryOn = (plan: LabPlan, name: string) => createStateDirectory(labPaths(plan.directory).machine(name));
+const stateDirectoryOn = (plan: LabPlan, name: string) =>
+  createStateDirectory(labPaths(plan.directory).machine(name));
 
 /** Creates the keys, certificates and credentials before anything runs. Resolves to the administrator's context. */
 export async function createLabCredentials(

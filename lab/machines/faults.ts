@@ -5,10 +5,10 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { setClock } from './clock.ts';
-import { type Cut, cutTable, cutsAfterHealing } from './partitions.ts';
 import { fillDisk, freeDisk } from './disk.ts';
-import { type LabPlan, type MachinePlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
 import { type ImpairmentsByMachine, setLinkImpairment } from './link-impairment.ts';
+import { type Cut, cutsAfterHealing, cutTable } from './partitions.ts';
+import { type LabPlan, labPaths, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
 import { connectedMachines } from './switch.ts';
 import { namespacePath } from './tools.ts';
 

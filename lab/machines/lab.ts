@@ -4,21 +4,21 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type Cut, mergeCuts } from './partitions.ts';
+import { markLabComplete } from './completeness.ts';
+import { createLabCredentials, writeJoinTokens } from './credentials.ts';
 import { createNatsDisk } from './disk.ts';
-import { readFaults, faultsAfterHealing, restoreFaults, setFaults } from './faults.ts';
+import { faultsAfterHealing, readFaults, restoreFaults, setFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
+import { removeRelay } from './link-impairment.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
 import { writeNatsSettings } from './nats-unit.ts';
-import { firstHost, type LabPlan, type MachinePlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
+import { type Cut, mergeCuts } from './partitions.ts';
+import { firstHost, type LabPlan, labPaths, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
 import { type Power, pause, powerOf, powerOff, powerOn, resume } from './power.ts';
 import { type ProcessName, pausedProcesses } from './processes.ts';
-import { waitForFirstHost, waitForNatsServers, waitForLabNodes, waitForRegistry } from './ready.ts';
+import { waitForFirstHost, waitForLabNodes, waitForNatsServers, waitForRegistry } from './ready.ts';
 import type { LinkImpairment } from './relay.ts';
-import { removeRelay } from './link-impairment.ts';
 import { connectMachine, disconnectMachine } from './switch.ts';
-import { createLabCredentials, writeJoinTokens } from './credentials.ts';
-import { markLabComplete } from './completeness.ts';
 
 export interface LabTools {
   readonly clock: Clock;
@@ -99,12 +99,20 @@ export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: C
 }
 
 /** Simulates a power failure: kills all processes and removes the machine's network at once. The disk is kept. */
-export async function killMachine(plan: LabPlan, { name }: MachinePlan, { clock }: ClockTools): Promise<void> {
+export async function killMachine(
+  plan: LabPlan,
+  { name }: MachinePlan,
+  { clock }: ClockTools,
+): Promise<void> {
   await powerOff(labPaths(plan.directory).machine(name), clock);
   await disconnectMachine(plan, name);
 }
 
-export async function pauseMachine(plan: LabPlan, { name }: MachinePlan, { clock }: ClockTools): Promise<void> {
+export async function pauseMachine(
+  plan: LabPlan,
+  { name }: MachinePlan,
+  { clock }: ClockTools,
+): Promise<void> {
   await pause(labPaths(plan.directory).machine(name), clock);
 }
 
@@ -112,7 +120,11 @@ export function resumeMachine(plan: LabPlan, { name }: MachinePlan): void {
   resume(labPaths(plan.directory).machine(name));
 }
 
-export async function partitionMachines(plan: LabPlan, cuts: readonly Cut[], { clock }: ClockTools): Promise<void> {
+export async function partitionMachines(
+  plan: LabPlan,
+  cuts: readonly Cut[],
+  { clock }: ClockTools,
+): Promise<void> {
   const faults = readFaults(plan);
   await setFaults(plan, { ...faults, cuts: mergeCuts(faults.cuts, cuts) }, clock);
 }
@@ -142,7 +154,11 @@ export async function shiftClocks(
 }
 
 /** Fills the disks of the nats-servers on these machines. */
-export async function fillDisks(plan: LabPlan, machines: readonly string[], { clock }: ClockTools): Promise<void> {
+export async function fillDisks(
+  plan: LabPlan,
+  machines: readonly string[],
+  { clock }: ClockTools,
+): Promise<void> {
   const faults = readFaults(plan);
   const full = [...new Set([...faults.full, ...machines])];
   await setFaults(plan, { ...faults, full }, clock);

@@ -3,7 +3,7 @@
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type LabPlan, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
-import { stopRelay, relayDevices, relayOf, type LinkImpairment, startRelay } from './relay.ts';
+import { type LinkImpairment, relayDevices, relayOf, startRelay, stopRelay } from './relay.ts';
 import { segmentBridge } from './switch.ts';
 import { ipBatch, linksIn, namespacePath } from './tools.ts';
 
@@ -53,7 +53,11 @@ export async function removeRelay(plan: LabPlan, machine: MachinePlan, clock: Cl
  * Configures netem on the switch for inbound traffic and on the machine for outbound traffic. False if that fails, as
  * on a kernel without netem.
  */
-async function netem(plan: LabPlan, machine: MachinePlan, wanted: LinkImpairment | undefined): Promise<boolean> {
+async function netem(
+  plan: LabPlan,
+  machine: MachinePlan,
+  wanted: LinkImpairment | undefined,
+): Promise<boolean> {
   const ends = [
     [namespaceOf(plan.name, SWITCH), machine.name],
     [namespaceOf(plan.name, machine.name), 'eth0'],

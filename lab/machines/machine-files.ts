@@ -2,16 +2,16 @@
 // runs. They are rewritten before each start. Files that the programs create are left unchanged.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state-directory.ts';
 import { programPath } from '../../daemon/roles.ts';
+import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state-directory.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';
 import {
   firstHost,
   hostNameOf,
   type LabPlan,
-  type MachinePlan,
   labPaths,
+  type MachinePlan,
   registryUrl,
   SWITCH,
 } from './plan.ts';

@@ -9,11 +9,11 @@ import {
   startNatsServer,
   writePrivate,
 } from '../../daemon/nats-server/index.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
 import { isAlive } from '../../daemon/roles.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type LabPlan, type MachinePlan, NATS_PORT, labPaths, ROUTE_PORT } from './plan.ts';
+import { type LabPlan, labPaths, type MachinePlan, NATS_PORT, ROUTE_PORT } from './plan.ts';
 
 const POLL_MS = 200;
 
@@ -44,7 +44,8 @@ export function writeNatsSettings(plan: LabPlan, servers: readonly MachinePlan[]
  * other servers continue without it, and restarts as soon as there is free space. Errors: `SETUP`.
  */
 export async function serveNats(directory: string, clock: Clock, signal: AbortSignal): Promise<void> {
-  if (!existsSync(settingsFile(directory))) throw new TroupeError('SETUP', `${directory} runs no nats-server`);
+  if (!existsSync(settingsFile(directory)))
+    throw new TroupeError('SETUP', `${directory} runs no nats-server`);
   const settings = JSON.parse(readFileSync(settingsFile(directory), 'utf8')) as NatsSettings;
   const { name, cluster, address, routes, routeCredentials } = settings;
   const store = statePaths(directory).nats;
@@ -59,6 +60,7 @@ export async function serveNats(directory: string, clock: Clock, signal: AbortSi
     cluster: routes && { name: `troupe-${cluster}`, port: ROUTE_PORT, routes, credentials: routeCredentials },
     clock,
   });
-  while (!signal.aborted && isAlive(server.pid) && hasFreeDiskSpace(store)) await clock.sleep(POLL_MS, signal);
+  while (!signal.aborted && isAlive(server.pid) && hasFreeDiskSpace(store))
+    await clock.sleep(POLL_MS, signal);
   if (isAlive(server.pid)) await server.stop();
 }

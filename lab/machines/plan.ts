@@ -80,7 +80,11 @@ export function labPlan(options: LabPlanOptions): LabPlan {
   const add = (part: MachineRole, count: number) => {
     for (let index = 1; index <= count; index += 1) {
       const sharedMachine = options.isShared ? machines.find((one) => one.name === `n${index}`) : undefined;
-      if (sharedMachine) machines[machines.indexOf(sharedMachine)] = { ...sharedMachine, parts: [part, ...sharedMachine.parts] };
+      if (sharedMachine)
+        machines[machines.indexOf(sharedMachine)] = {
+          ...sharedMachine,
+          parts: [part, ...sharedMachine.parts],
+        };
       else machines.push(machineOf(part, index, part === 'node' ? segments : segments.slice(0, 1)));
     }
   };

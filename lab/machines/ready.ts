@@ -12,7 +12,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
-import { firstHost, type LabPlan, type MachinePlan, NATS_PORT, labPaths, registryUrl } from './plan.ts';
+import { firstHost, type LabPlan, labPaths, type MachinePlan, NATS_PORT, registryUrl } from './plan.ts';
 
 const SERVER_WITHIN_MS = 30_000;
 const IMAGES_WITHIN_MS = 15_000;
@@ -81,7 +81,11 @@ async function asClient<T>(
   const { context: contextFile } = labPaths(plan.directory);
   const options = { contextFile, name: 'troupe lab', clock, trace: silentTrace, signal };
   const { world, nats } = await connectWithContext({ ...options, withinMs: SERVER_WITHIN_MS });
-  await using client: Client = clientOf({ ...world, cluster: plan.cluster, requestTimeoutMs: ATTEMPT_TIMEOUT_MS });
+  await using client: Client = clientOf({
+    ...world,
+    cluster: plan.cluster,
+    requestTimeoutMs: ATTEMPT_TIMEOUT_MS,
+  });
   try {
     return await work(client);
   } finally {

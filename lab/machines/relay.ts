@@ -6,13 +6,13 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import {
   commandLine,
-  pollUntilTrue,
   killAndWait,
+  pollUntilTrue,
   systemPath,
 } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type LabPlan, namespaceOf, labPaths, SWITCH } from './plan.ts';
+import { type LabPlan, labPaths, namespaceOf, SWITCH } from './plan.ts';
 import { linksIn, namespacePath } from './tools.ts';
 
 const MARK = 'troupe-lab-relay';

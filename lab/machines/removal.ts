@@ -12,13 +12,13 @@ import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { markLabIncomplete } from './completeness.ts';
 import { readLab } from './lab.ts';
 import { labFiles, machineNames } from './lab-files.ts';
 import { isNamespaceOf, type LabPlan, labPaths } from './plan.ts';
 import { machineDirectories, powerOff } from './power.ts';
 import { removeUplink } from './switch.ts';
-import { runChecked, listNetworkNamespaces } from './tools.ts';
-import { markLabIncomplete } from './completeness.ts';
+import { listNetworkNamespaces, runChecked } from './tools.ts';
 
 const REMOVAL_TIMEOUT_MS = 10_000;
 const ROUNDS = 10;
@@ -98,7 +98,9 @@ async function processesIn(namespace: string): Promise<number[]> {
 /** Kills the processes that are still in the namespace, such as a user's shell, and deletes it. */
 async function removeNamespace(namespace: string, clock: Clock): Promise<void> {
   for (const pid of await processesIn(namespace)) signalProcess(pid, 'SIGKILL');
-  if (!(await pollUntilTrue(clock, REMOVAL_TIMEOUT_MS, async () => (await processesIn(namespace)).length === 0))) {
+  if (
+    !(await pollUntilTrue(clock, REMOVAL_TIMEOUT_MS, async () => (await processesIn(namespace)).length === 0))
+  ) {
     throw new TroupeError(
       'SETUP',
       `processes in ${namespace} did not exit: ${(await processesIn(namespace)).join(' ')}`,

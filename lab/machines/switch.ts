@@ -4,16 +4,16 @@
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
-  uplinkAddress,
-  uplinkName,
   gatewayOf,
   type LabPlan,
   type MachinePlan,
   macOf,
   namespaceOf,
   SWITCH,
+  uplinkAddress,
+  uplinkName,
 } from './plan.ts';
-import { ipBatch, linksIn, runChecked, runInNamespace, listNetworkNamespaces } from './tools.ts';
+import { ipBatch, linksIn, listNetworkNamespaces, runChecked, runInNamespace } from './tools.ts';
 
 /** The name of a segment's bridge on the switch. */
 export const segmentBridge = (segment: number) => `seg${segment + 1}`;
@@ -65,7 +65,8 @@ export async function disconnectMachine(plan: LabPlan, name: string): Promise<vo
   if ((await connectedMachines(plan)).includes(name)) {
     await runChecked('ip', ['-n', namespaceOf(plan.name, SWITCH), 'link', 'delete', name]);
   }
-  if ((await listNetworkNamespaces()).includes(namespace)) await runChecked('ip', ['netns', 'delete', namespace]);
+  if ((await listNetworkNamespaces()).includes(namespace))
+    await runChecked('ip', ['netns', 'delete', namespace]);
 }
 
 /** The names of the machines that are connected to the switch. */

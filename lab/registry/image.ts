@@ -150,7 +150,11 @@ export async function pushImage(
 
 async function pushBlob(registry: string, repository: string, blob: Buffer): Promise<void> {
   const digest = digestOf(blob);
-  const existing = await registryRequest('HEAD', new URL(`/v2/${repository}/blobs/${digest}`, registry), undefined);
+  const existing = await registryRequest(
+    'HEAD',
+    new URL(`/v2/${repository}/blobs/${digest}`, registry),
+    undefined,
+  );
   if (existing.status === 200) return;
   const started = await registryRequest('POST', new URL(`/v2/${repository}/blobs/uploads/`, registry), 202);
   const upload = new URL(started.headers.get('location') ?? '', registry);

@@ -100,7 +100,11 @@ export async function buildPause(directory: string): Promise<Image> {
 }
 
 /** Calls `work` with a temporary directory in `parent`, and removes the directory afterwards. */
-async function withTempDirectory<T>(parent: string, name: string, work: (path: string) => Promise<T>): Promise<T> {
+async function withTempDirectory<T>(
+  parent: string,
+  name: string,
+  work: (path: string) => Promise<T>,
+): Promise<T> {
   await mkdir(parent, { recursive: true, mode: 0o700 });
   const path = await mkdtemp(join(parent, `${name}-`));
   try {
@@ -179,7 +183,9 @@ async function addBusybox(root: string): Promise<void> {
     throw new TroupeError('SETUP', `${BUSYBOX} is missing; run: ${hint}`, { cause });
   });
   await chmod(program, 0o755);
-  const names = (await runTool(BUSYBOX, ['--list'], { timeoutMs: TOOL_TIMEOUT_MS })).split('\n').filter(Boolean);
+  const names = (await runTool(BUSYBOX, ['--list'], { timeoutMs: TOOL_TIMEOUT_MS }))
+    .split('\n')
+    .filter(Boolean);
   for (const name of names) {
     if (name === 'busybox') continue;
     await symlink('busybox', join(root, 'bin', name)).catch(keepExisting);

@@ -2,7 +2,7 @@
 // only after its digests are verified. Several processes may share the cache.
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Image, imageOf, hasValidLayer } from './image.ts';
+import { hasValidLayer, type Image, imageOf } from './image.ts';
 
 /** The image cached under `key`, or undefined if it is missing or corrupt. */
 export async function storedImage(directory: string, key: string): Promise<Image | undefined> {

@@ -24,7 +24,9 @@ export function runTool(program: string, args: readonly string[], options: ToolO
       (error, stdout, stderr) => {
         if (error === null) return resolve(stdout);
         const stderrTail = stderr.trim().split('\n').slice(-3).join(' ').slice(0, 500);
-        const reason = error.killed ? `took longer than ${options.timeoutMs} ms` : stderrTail || error.message;
+        const reason = error.killed
+          ? `took longer than ${options.timeoutMs} ms`
+          : stderrTail || error.message;
         reject(new TroupeError('SETUP', `${program} ${args[0] ?? ''}: ${reason}`, { cause: error }));
       },
     );

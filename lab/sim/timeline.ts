@@ -44,7 +44,11 @@ export class Timeline {
   }
 
   after(ms: number, run: () => void): Timer {
-    const timer = new PendingTimer(this.elapsedMs + Math.max(0, ms), this.#ties?.next() ?? this.#created++, run);
+    const timer = new PendingTimer(
+      this.elapsedMs + Math.max(0, ms),
+      this.#ties?.next() ?? this.#created++,
+      run,
+    );
     this.#heap.push(timer);
     return timer;
   }

@@ -6,30 +6,31 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
-import { sharedAbortController } from '../shared-abort.ts';
 import { HEADER } from '../envelope.ts';
 import type { ObjectHistory, PointInTime } from '../history.ts';
 import type { Clock } from '../ports.ts';
 import { Session } from '../session.ts';
+import { sharedAbortController } from '../shared-abort.ts';
 import { subjectsOf } from '../subjects.ts';
 import { checkedOptions, isDryRun } from '../verb-options.ts';
 import { Discovery } from './discovery.ts';
-import { RawClient } from './raw-client.ts';
 import { FactStream } from './facts.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
+import { parseObjects, withNamespace, withoutTrailingWildcard } from './inputs.ts';
 import type { AnyManifest, Kinds } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { readList } from './listing.ts';
 import { PodRef } from './pod.ts';
 import { PodStreams } from './pod-streams.ts';
+import { RawClient } from './raw-client.ts';
 import { RemoteConnection, RemoteProcess } from './remote.ts';
 import { callApi, type Requester } from './request.ts';
 import { type CustomResource, type RefOf, Resource, type ResourceOptions } from './resource.ts';
+import { watchObjects } from './resumable-watch.ts';
 import { requestScale } from './scale.ts';
-import { parseObjects, withNamespace, withoutTrailingWildcard } from './inputs.ts';
 import { unlessAborted } from './signals.ts';
 import { StoredFacts } from './stored-facts.ts';
-import { identifyObject, collectionOf, kindNamed, parseObjectId } from './target.ts';
+import { collectionOf, identifyObject, kindNamed, parseObjectId } from './target.ts';
 import type {
   Applied,
   ClientOptions,
@@ -50,7 +51,6 @@ import type {
   WatchOptions,
   WriteOptions,
 } from './types.ts';
-import { watchObjects } from './resumable-watch.ts';
 
 const WATCH_OPTIONS = ['namespace', 'labelSelector', 'fieldSelector', 'resourceVersion', 'signal'];
 
@@ -156,7 +156,12 @@ export class Client implements AsyncDisposable {
 
   /** Returns the current and desired replicas of a workload. With `replicas`, scales it first. */
   async scale(kind: string, name: string, replicas?: number, options: ScaleOptions = {}): Promise<Scale> {
-    return requestScale(this.#requester, parseObjectId(await this.kinds.named(kind), name), replicas, options);
+    return requestScale(
+      this.#requester,
+      parseObjectId(await this.kinds.named(kind), name),
+      replicas,
+      options,
+    );
   }
 
   /** Gets one object. `name` is `default/web`, or `web` in the default namespace. Errors: `NOT_FOUND`. */
@@ -255,7 +260,8 @@ export class Client implements AsyncDisposable {
   /** Returns the bytes used on a claim's volume; undefined if no pod mounts it. Errors: `NOT_FOUND`. */
   async measure(claim: string): Promise<number | undefined> {
     const id = parseObjectId(kindNamed('persistentvolumeclaims'), claim);
-    return ((await callApi(this.#requester, { verb: 'measure', id })).value as { usedBytes?: number }).usedBytes;
+    return ((await callApi(this.#requester, { verb: 'measure', id })).value as { usedBytes?: number })
+      .usedBytes;
   }
 
   /**

@@ -5,8 +5,8 @@ import type { Kind } from '../../schemas/kind.ts';
 import type { ObjectMeta } from '../../schemas/object.ts';
 import { HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
-import type { RawClient } from './raw-client.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
+import type { RawClient } from './raw-client.ts';
 import type { RequestIdOption } from './types.ts';
 
 /** A kind with the types of its objects and of the events that it accepts. */

@@ -5,7 +5,7 @@ import { HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import type { Options } from '../verb-options.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { type ApiResponse, type ApiRequest, callApi, type Requester } from './request.ts';
+import { type ApiRequest, type ApiResponse, callApi, type Requester } from './request.ts';
 import type { ObjectList } from './types.ts';
 
 export interface ListResult {

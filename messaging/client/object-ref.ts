@@ -79,7 +79,11 @@ export class ObjectRef<T extends UntypedObject> {
 
   #watch(options: WatchOptions): AsyncIterable<WatchEvent> {
     const { namespace, name } = this.id;
-    return this.#client.watch(this.#kindName, { ...options, namespace, fieldSelector: `metadata.name=${name}` });
+    return this.#client.watch(this.#kindName, {
+      ...options,
+      namespace,
+      fieldSelector: `metadata.name=${name}`,
+    });
   }
 
   async #wait(

@@ -2,8 +2,8 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
 import type { ByteStream, StreamVerb } from '../stream/index.ts';
-import { callApi, type Requester } from './request.ts';
 import { containerNamesOf } from './inputs.ts';
+import { callApi, type Requester } from './request.ts';
 import { combineSignals } from './signals.ts';
 import { openApiStream } from './streams.ts';
 import { kindNamed, parseObjectId } from './target.ts';

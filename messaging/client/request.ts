@@ -15,8 +15,8 @@ import type { Session } from '../session.ts';
 import type { Subjects } from '../subjects.ts';
 import { userHeader } from '../user-header.ts';
 import { isMutation } from '../verb-options.ts';
-import { CLIENT_LIMITS } from './limits.ts';
 import { hedgedRequest } from './hedged-request.ts';
+import { CLIENT_LIMITS } from './limits.ts';
 import { WriteCopies } from './write-copies.ts';
 
 export interface Requester {
@@ -96,7 +96,8 @@ export async function callApi(requester: Requester, request: ApiRequest): Promis
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
   // A key expires by its host's clock, so a write that has one is numbered too.
   const copies = new WriteCopies(session, session.begin(name, given[HEADER.id]!), requestId !== undefined);
-  const send: Send = (timeoutMs) => copies.send(bus, subject, data, withTimeoutHeader(headers, timeoutMs), timeoutMs);
+  const send: Send = (timeoutMs) =>
+    copies.send(bus, subject, data, withTimeoutHeader(headers, timeoutMs), timeoutMs);
   try {
     return await sendWithRetries(requester, request, send, copies);
   } catch (error) {
@@ -187,7 +188,9 @@ function withTimeoutHeader(headers: Headers, timeoutMs: number): Headers {
 /** The final error. After a timeout it includes the last explicit error, which is more informative. */
 function finalError(last: TroupeError, lastError: TroupeError | undefined): TroupeError {
   if (last.code !== 'TIMEOUT' || lastError === undefined) return last;
-  return new TroupeError('TIMEOUT', `${last.message}; before that: ${lastError.message}`, { cause: lastError });
+  return new TroupeError('TIMEOUT', `${last.message}; before that: ${lastError.message}`, {
+    cause: lastError,
+  });
 }
 
 function reportWarnings({ onWarning }: Requester, { headers }: Message): string[] {

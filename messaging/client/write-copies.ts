@@ -2,7 +2,7 @@
 // has stored the outcome. So a rejection reaches the caller only if it is final, or if every other copy is known not to
 // have been applied.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { decodeReply, asTroupeError, HEADER } from '../envelope.ts';
+import { asTroupeError, decodeReply, HEADER } from '../envelope.ts';
 import {
   isFinal,
   isNotApplied,

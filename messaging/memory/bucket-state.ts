@@ -2,7 +2,7 @@
 // and injects no faults. Clients access it through `bucket.ts`.
 import { type BucketSettings, canTrim, NO_ENTRY, staleRevision } from '../buckets.ts';
 import type { BucketUsage, Entry } from '../ports.ts';
-import { subjectMatches, SubjectTree } from './subject-tree.ts';
+import { SubjectTree, subjectMatches } from './subject-tree.ts';
 
 /** A live watch. It is notified of each new entry, and when the bucket is closed. */
 export interface Observer {

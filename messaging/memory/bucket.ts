@@ -126,7 +126,10 @@ export class MemoryBucket implements Bucket {
     }
   }
 
-  async #read<T>(key: string, read: (state: BucketState, nowMs: number, isFromDeposedLeader: boolean) => T): Promise<T> {
+  async #read<T>(
+    key: string,
+    read: (state: BucketState, nowMs: number, isFromDeposedLeader: boolean) => T,
+  ): Promise<T> {
     if (!this.#client.alive) return new Promise(() => {});
     this.#requireConnection();
     const network = this.#network;
@@ -166,7 +169,9 @@ export class MemoryBucket implements Bucket {
     const fate: WriteFate = hook ? hook.call(network.faults, this.#client.name, this.name, key) : 'ok';
     if (fate === 'ok' || fate === undefined) return store(value);
     const bytes = value.slice();
-    return new Promise((resolve, reject) => this.#writeWithFault(fate, key, () => store(bytes), resolve, reject));
+    return new Promise((resolve, reject) =>
+      this.#writeWithFault(fate, key, () => store(bytes), resolve, reject),
+    );
   }
 
   #writeWithFault(

@@ -1,19 +1,19 @@
 // The Bus port of one client of a memory network.
 import { TroupeError } from '../../schemas/errors.ts';
-import { streamReplies } from '../reply-stream.ts';
 import { checkPattern, checkSubject } from '../checks.ts';
 import type {
-  ReplyChannel,
   Bus,
   BusStatus,
   Clock,
   Headers,
   Message,
+  ReplyChannel,
   RequestOptions,
   ServiceDescription,
   StreamOptions,
   Subscription,
 } from '../ports.ts';
+import { streamReplies } from '../reply-stream.ts';
 import { serveMicroService } from '../service.ts';
 import { type Client, crashAwareClock } from './client.ts';
 import type { Interest, MemoryNetwork } from './network.ts';

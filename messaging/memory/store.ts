@@ -1,10 +1,16 @@
 // The Store port of one client of a memory network.
 
 import { TroupeError } from '../../schemas/errors.ts';
-import { type BucketSettings, checkOptions, checkSettings, missingBucket, bucketSettings } from '../buckets.ts';
+import {
+  type BucketSettings,
+  bucketSettings,
+  checkOptions,
+  checkSettings,
+  missingBucket,
+} from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
-import { sharedAbortController } from '../shared-abort.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
+import { sharedAbortController } from '../shared-abort.ts';
 import { MemoryBucket } from './bucket.ts';
 import { BucketState } from './bucket-state.ts';
 import type { Client } from './client.ts';

@@ -6,11 +6,11 @@ import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
 import type { Bucket, BucketUsage, Entry, Headers, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import type { Elections } from './elections.ts';
+import { fromJetStreamError, isJetStreamError, type JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
-import { isFailoverError, retryDuringFailover, READ_MS } from './retry.ts';
 import { Quorum } from './quorum.ts';
 import type { QuotaGuard } from './quota-guard.ts';
-import { isJetStreamError, JS_ERROR, type JetStreamError, fromJetStreamError } from './jetstream-errors.ts';
+import { isFailoverError, READ_MS, retryDuringFailover } from './retry.ts';
 import { entryOf, MARKER_HEADER, type StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
@@ -200,7 +200,8 @@ export class NatsBucket implements Bucket {
 
   #writeError(error: unknown, key: string, expected: number): unknown {
     const stale =
-      isJetStreamError(error, JS_ERROR.wrongLastSequence) || isJetStreamError(error, JS_ERROR.wrongLastSequenceConstant);
+      isJetStreamError(error, JS_ERROR.wrongLastSequence) ||
+      isJetStreamError(error, JS_ERROR.wrongLastSequenceConstant);
     if (!stale) return fromJetStreamError(error, `${this.name}/${key}`);
     const actual = /: (\d+)$/.exec((error as JetStreamError).message)?.[1];
     return staleRevision(this.name, key, expected, actual === undefined ? undefined : Number(actual));
@@ -216,7 +217,8 @@ export class NatsBucket implements Bucket {
     try {
       return await withRetries();
     } catch (error) {
-      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${this.name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound))
+        throw fromJetStreamError(error, `bucket "${this.name}"`);
     }
     await this.#input.ensureStream();
     try {

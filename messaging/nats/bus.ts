@@ -2,24 +2,24 @@
 
 import type { Msg } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
-import { streamReplies } from '../reply-stream.ts';
 import { checkHeaders, checkPattern, checkSize, checkSubject, safeReplySubject } from '../checks.ts';
 import type {
-  ReplyChannel,
   Bus,
   BusStatus,
   Headers,
   Message,
+  ReplyChannel,
   RequestOptions,
   ServiceDescription,
   StreamOptions,
   Subscription,
 } from '../ports.ts';
+import { streamReplies } from '../reply-stream.ts';
 import { serveMicroService } from '../service.ts';
 import { credentialOfInbox } from '../user-subjects.ts';
 import { type Link, noResponders, offline } from './link.ts';
 import { isStrayAck } from './publish-ack.ts';
-import { forbidden, fromWire, controlStatusOf, toWire } from './wire.ts';
+import { controlStatusOf, forbidden, fromWire, toWire } from './wire.ts';
 
 export class NatsBus implements Bus {
   readonly #link: Link;

@@ -1,10 +1,10 @@
 // Pushes updated account JWTs to the NATS servers. The servers disconnect revoked users, store the JWTs, and pass them
 // on to servers that are currently offline.
 import { TroupeError } from '../../schemas/errors.ts';
-import { requestFromAll } from './scatter-gather.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
+import { requestFromAll } from './scatter-gather.ts';
 
 const UPDATE = '$SYS.REQ.CLAIMS.UPDATE';
 /** How long to wait for replies if some known server has not responded. */

@@ -96,7 +96,8 @@ function syncWarnings(servers: readonly StoreServerInfo[]): string[] {
     warnings.push(old === undefined ? text : `${text} nats-server ${old} cannot sync every write.`);
   }
   if (unknown.length > 0) {
-    const subject = unknown.length === servers.length ? 'The server does' : `NATS server ${quotedNames(unknown)} does`;
+    const subject =
+      unknown.length === servers.length ? 'The server does' : `NATS server ${quotedNames(unknown)} does`;
     warnings.push(`${subject} not report whether it syncs each write: set sync_interval: always.`);
   }
   return warnings;

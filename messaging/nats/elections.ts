@@ -6,23 +6,23 @@
 import { decode } from '../envelope.ts';
 import type { Timer } from '../ports.ts';
 import { silentTrace } from '../system/trace.ts';
-import { requestFromAll, knownServerAddresses } from './scatter-gather.ts';
 import { featuresOf } from './features.ts';
+import { isNoLeaderError } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import { asSystem, type NatsOptions } from './options.ts';
 import {
   encodeVoteRequest,
-  isLeaderActive,
-  needsElection,
   hasRaftLeader,
+  isLeaderActive,
   isQuorum,
   isStuck,
-  type RaftMember,
   mayRequestVotes,
+  needsElection,
   parseRaftMembers,
+  type RaftMember,
 } from './raft-group.ts';
-import { isNoLeaderError } from './jetstream-errors.ts';
+import { knownServerAddresses, requestFromAll } from './scatter-gather.ts';
 import { SharedConnections } from './shared-connections.ts';
 import type { StreamInfo } from './stream-api.ts';
 
@@ -69,7 +69,9 @@ export class Elections {
     this.#link = link;
     this.#options = options;
     const own = { name: `${options.name} (elections)`, connectTimeoutMs: CONNECT_MS, trace: silentTrace };
-    this.#connections = new SharedConnections((servers) => openLink({ ...asSystem(options), ...own, servers }));
+    this.#connections = new SharedConnections((servers) =>
+      openLink({ ...asSystem(options), ...own, servers }),
+    );
     // The lost server may have been the leader of any of these streams.
     link.onStatus((status) => {
       if (status !== 'connected') return;
@@ -170,7 +172,10 @@ export class Elections {
   }
 
   async #viewFrom(address: string, stream: string): Promise<GroupView> {
-    const link = await Promise.race([this.#connections.get(address), this.#link.clock.sleep(REPLY_TIMEOUT_MS)]);
+    const link = await Promise.race([
+      this.#connections.get(address),
+      this.#link.clock.sleep(REPLY_TIMEOUT_MS),
+    ]);
     if (link?.status !== 'connected') return { members: [], requestVotes: () => {} };
     const group = this.#groups.get(stream)!;
     const account = stream === META_GROUP ? undefined : await this.#account;
@@ -187,14 +192,20 @@ export class Elections {
     // Query again, because the state may have changed while waiting for the lost server.
     const members = needsElection(before) ? await request(({ length }) => length >= before.length) : before;
     const reply = link.newInbox();
-    const requestVotes = () => link.connection.publish(voteSubject(group), encodeVoteRequest(members), { reply });
+    const requestVotes = () =>
+      link.connection.publish(voteSubject(group), encodeVoteRequest(members), { reply });
     return { members, requestVotes };
   }
 
   /** Queries the name of the account that owns the streams. */
   async #fetchAccount(): Promise<string | undefined> {
     try {
-      const { data } = await this.#link.request(USER_INFO_SUBJECT, new Uint8Array(0), undefined, REPLY_TIMEOUT_MS);
+      const { data } = await this.#link.request(
+        USER_INFO_SUBJECT,
+        new Uint8Array(0),
+        undefined,
+        REPLY_TIMEOUT_MS,
+      );
       return (decode(data) as { data?: { account?: string } }).data?.account;
     } catch {
       this.#account = undefined;

@@ -50,7 +50,11 @@ export function isJetStreamError(error: unknown, code: number): boolean {
 
 /** True if the stream has no responders, or the responding server reports that it has no leader. */
 export function isNoLeaderError(error: unknown): boolean {
-  return error === 'nobody' || hasCode(error, 'UNAVAILABLE') || NO_LEADER_CODES.some((code) => isJetStreamError(error, code));
+  return (
+    error === 'nobody' ||
+    hasCode(error, 'UNAVAILABLE') ||
+    NO_LEADER_CODES.some((code) => isJetStreamError(error, code))
+  );
 }
 
 const NO_LEADER_CODES = [JS_ERROR.clusterNotAvailable, JS_ERROR.clusterNotLeader, JS_ERROR.clusterIncomplete];

@@ -12,8 +12,8 @@ import {
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BusStatus, Clock, Headers, Random, Trace } from '../ports.ts';
 import { asUserSubject, credentialOfInbox } from '../user-subjects.ts';
-import { PeerMonitor } from './peer-monitor.ts';
 import type { NatsOptions } from './options.ts';
+import { PeerMonitor } from './peer-monitor.ts';
 import { PingMonitor } from './ping-monitor.ts';
 import { type NoReply, ReplyMux } from './reply-mux.ts';
 import { secretToken } from './secret-token.ts';
@@ -60,8 +60,12 @@ export class Link {
     this.#events = connection.status();
     this.#inboxPrefix = options.inboxPrefix ?? '_INBOX';
     this.credential = credentialOfInbox(this.#inboxPrefix);
-    this.#pingMonitor = new PingMonitor(connection, options.clock, () => this.#switchServer('is not responding'));
-    this.#peerMonitor = new PeerMonitor(options.clock, () => this.#switchServer('has lost contact with its peers'));
+    this.#pingMonitor = new PingMonitor(connection, options.clock, () =>
+      this.#switchServer('is not responding'),
+    );
+    this.#peerMonitor = new PeerMonitor(options.clock, () =>
+      this.#switchServer('has lost contact with its peers'),
+    );
     this.#mux = new ReplyMux(connection, options.clock, this.newInbox());
     this.#startMonitors();
     void this.#followStatus();
@@ -184,7 +188,8 @@ export class Link {
    */
   leaveIsolatedServer(isSure: boolean): void {
     const now = this.clock.monotonic();
-    if (this.#status !== 'connected' || now < this.#nextSwitchAt || !(isSure || this.#pingMonitor.isOverdue)) return;
+    if (this.#status !== 'connected' || now < this.#nextSwitchAt || !(isSure || this.#pingMonitor.isOverdue))
+      return;
     this.#nextSwitchAt = now + MIN_SWITCH_INTERVAL_MS;
     this.#switchServer('has lost contact with its peers');
   }

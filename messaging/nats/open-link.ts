@@ -25,7 +25,8 @@ export async function openLink(options: NatsOptions): Promise<Link> {
       servers,
       name: options.name,
       ...secure,
-      timeout: options.connectTimeoutMs ?? (servers.length > 1 ? FAILOVER_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS),
+      timeout:
+        options.connectTimeoutMs ?? (servers.length > 1 ? FAILOVER_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS),
       ...reconnectPolicy(options, outage),
       pingInterval: PING_INTERVAL_MS,
       maxPingOut: 2,

@@ -6,7 +6,7 @@ import type { TroupeError } from '../../schemas/errors.ts';
 import type { Clock, Headers, Timer } from '../ports.ts';
 import { isStrayAck } from './publish-ack.ts';
 import { secretToken } from './secret-token.ts';
-import { forbidden, controlStatusOf, toWire } from './wire.ts';
+import { controlStatusOf, forbidden, toWire } from './wire.ts';
 
 /**
  * Why no reply arrived. With `nobody` (no responders) the request was certainly not delivered. Otherwise it may have

@@ -1,8 +1,8 @@
 // Retries operations while a NATS cluster elects a leader. Only for operations that were not applied or are idempotent.
 // A standalone server has no elections, so its errors are not retried.
 import { hasCode } from '../../schemas/errors.ts';
-import type { Link } from './link.ts';
 import { isNoLeaderError } from './jetstream-errors.ts';
+import type { Link } from './link.ts';
 
 /** A NATS leader election takes at most 9 s. That limit is compiled into the server. */
 export const ELECTION_MS = 12_000;

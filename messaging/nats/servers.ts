@@ -6,11 +6,11 @@ import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
 import type { StoreServerInfo } from '../ports.ts';
 import { connect } from './dial.ts';
-import { requestFromAll, knownServerAddresses } from './scatter-gather.ts';
 import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import { asSystem, authOptions, type NatsOptions } from './options.ts';
+import { knownServerAddresses, requestFromAll } from './scatter-gather.ts';
 
 /** Every server replies to this, but only for a user of the system account. */
 const JSZ_SUBJECT = '$SYS.REQ.SERVER.PING.JSZ';
@@ -38,7 +38,9 @@ export async function queryServers(link: Link, options: NatsOptions): Promise<Se
   return { servers, system };
 }
 
-async function queryAsSystemUser(options: NatsOptions): Promise<{ system: SystemUser; found: StoreServerInfo[] }> {
+async function queryAsSystemUser(
+  options: NatsOptions,
+): Promise<{ system: SystemUser; found: StoreServerInfo[] }> {
   if (options.system === undefined) return { system: 'missing', found: [] };
   let link: Link;
   try {
@@ -88,7 +90,10 @@ export function parseServerInfo(reply: unknown): StoreServerInfo | undefined {
   return { name: server.name, version: server.ver, syncAlways, ...interval };
 }
 
-function syncsEveryWrite(version: string, config: NonNullable<JszReply['data']>['config']): boolean | undefined {
+function syncsEveryWrite(
+  version: string,
+  config: NonNullable<JszReply['data']>['config'],
+): boolean | undefined {
   // Older servers do not have the setting, and sync every two minutes.
   if (!featuresOf(version).syncAlways) return false;
   // `sync_always` is omitted when false. `sync_interval` is present if the server reports these settings at all.
@@ -107,7 +112,13 @@ async function probeServers(link: Link, options: NatsOptions): Promise<StoreServ
 
 async function probeServer(server: string, secure: ConnectionOptions): Promise<StoreServerInfo | undefined> {
   try {
-    const options = { ...secure, servers: [server], timeout: QUERY_TIMEOUT_MS, reconnect: false, noAsyncTraces: true };
+    const options = {
+      ...secure,
+      servers: [server],
+      timeout: QUERY_TIMEOUT_MS,
+      reconnect: false,
+      noAsyncTraces: true,
+    };
     const connection = await connect(options);
     const { info } = connection;
     await connection.close();

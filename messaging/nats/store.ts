@@ -3,20 +3,20 @@
 // cluster.
 
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { checkOptions, checkSettings, missingBucket, bucketSettings } from '../buckets.ts';
+import { bucketSettings, checkOptions, checkSettings, missingBucket } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
-import { sharedAbortController } from '../shared-abort.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
+import { sharedAbortController } from '../shared-abort.ts';
 import { fitToAccount, isTransient } from './account-limits.ts';
 import { NatsBucket } from './bucket.ts';
 import { durabilityOf } from './durability.ts';
 import { Elections } from './elections.ts';
 import { featuresOf } from './features.ts';
+import { fromJetStreamError, isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import type { NatsOptions } from './options.ts';
-import { ELECTION_MS, PEER_DISCOVERY_MS, isFailoverError, retryDuringFailover } from './retry.ts';
 import { QuotaGuard } from './quota-guard.ts';
-import { isJetStreamError, JS_ERROR, fromJetStreamError } from './jetstream-errors.ts';
+import { ELECTION_MS, isFailoverError, PEER_DISCOVERY_MS, retryDuringFailover } from './retry.ts';
 import { queryServers } from './servers.ts';
 import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 
@@ -52,7 +52,9 @@ export class NatsStore implements Store {
   async bucket(name: string, options: BucketOptions = {}): Promise<Bucket> {
     checkBucketName(name);
     checkOptions(name, options);
-    const info = this.#opened.has(name) ? await this.#ensureStream(name) : await this.#openStream(name, options);
+    const info = this.#opened.has(name)
+      ? await this.#ensureStream(name)
+      : await this.#openStream(name, options);
     checkSettings(name, settingsOfStream(info.config), options);
     this.#opened.set(name, info.config);
     return new NatsBucket({
@@ -76,7 +78,8 @@ export class NatsStore implements Store {
     try {
       await this.#api.remove(streamOf(name));
     } catch (error) {
-      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound))
+        throw fromJetStreamError(error, `bucket "${name}"`);
     }
     this.#opened.delete(name);
   }
@@ -88,7 +91,10 @@ export class NatsStore implements Store {
     const lost: string[] = [];
     for (const name of buckets) {
       try {
-        streams.set(name, await (this.#opened.has(name) ? this.#ensureStream(name) : this.#info(streamOf(name))));
+        streams.set(
+          name,
+          await (this.#opened.has(name) ? this.#ensureStream(name) : this.#info(streamOf(name))),
+        );
       } catch (error) {
         if (!hasCode(error, 'NOT_FOUND') && !isJetStreamError(error, JS_ERROR.streamNotFound)) throw error;
         lost.push(name);
@@ -109,7 +115,8 @@ export class NatsStore implements Store {
     try {
       return await this.#info(stream);
     } catch (error) {
-      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound))
+        throw fromJetStreamError(error, `bucket "${name}"`);
     }
     if (options.create === false) throw missingBucket(name);
     const replicas = options.replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : undefined);
@@ -126,7 +133,8 @@ export class NatsStore implements Store {
   /** Creates the stream. If another process created it first, returns the existing stream. */
   async #create(config: StreamConfig, hasDefaultReplicas = false): Promise<StreamInfo> {
     const hasTooFewPeers = (error: unknown) => isJetStreamError(error, JS_ERROR.clusterNoPeers);
-    const create = () => retryDuringFailover(this.#link, ELECTION_MS, isFailoverError, () => this.#api.create(config));
+    const create = () =>
+      retryDuringFailover(this.#link, ELECTION_MS, isFailoverError, () => this.#api.create(config));
     try {
       return await retryDuringFailover(this.#link, PEER_DISCOVERY_MS, hasTooFewPeers, create);
     } catch (error) {
@@ -136,7 +144,10 @@ export class NatsStore implements Store {
         return this.#create({ ...config, num_replicas: 1 });
       const fitted = await fitToAccount(config, error, () => this.#api.account());
       if (fitted) return this.#create(fitted, hasDefaultReplicas);
-      if (isJetStreamError(error, JS_ERROR.clusterNoPeers) || isJetStreamError(error, JS_ERROR.replicasNotSupported)) {
+      if (
+        isJetStreamError(error, JS_ERROR.clusterNoPeers) ||
+        isJetStreamError(error, JS_ERROR.replicasNotSupported)
+      ) {
         throw tooFewServers(config, error);
       }
       throw fromJetStreamError(error, `stream ${config.name}`);
@@ -148,7 +159,8 @@ export class NatsStore implements Store {
     try {
       return await this.#info(stream);
     } catch (error) {
-      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw fromJetStreamError(error, `bucket "${name}"`);
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound))
+        throw fromJetStreamError(error, `bucket "${name}"`);
     }
     const config = this.#opened.get(name);
     if (config?.storage !== 'memory') {

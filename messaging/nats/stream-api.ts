@@ -3,9 +3,9 @@ import { hasCode } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import { fromToken } from '../identity.ts';
 import type { Entry } from '../ports.ts';
-import { META_GROUP, type Elections } from './elections.ts';
+import { type Elections, META_GROUP } from './elections.ts';
+import { type ApiError, isJetStreamError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
-import { type ApiError, isJetStreamError, JS_ERROR, JetStreamError } from './jetstream-errors.ts';
 
 export interface StreamConfig {
   readonly name: string;

@@ -8,7 +8,7 @@
 import type { Msg, Subscription } from '@nats-io/transport-node';
 import { encode } from '../envelope.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
-import { JetStreamError, fromJetStreamError } from './jetstream-errors.ts';
+import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
 import { MARKER_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
 import { controlStatusOf } from './wire.ts';
@@ -104,7 +104,9 @@ export class WatchConsumer {
       pending = (created as { num_pending?: number }).num_pending ?? 0;
     } catch (error) {
       this.close();
-      throw error instanceof JetStreamError ? fromJetStreamError(error, `watch of "${this.#input.name}"`) : error;
+      throw error instanceof JetStreamError
+        ? fromJetStreamError(error, `watch of "${this.#input.name}"`)
+        : error;
     }
     if (pending === 0) this.#onIdle();
     this.#pull();

@@ -12,11 +12,11 @@
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
-import { WatchConsumer } from './watch-consumer.ts';
-import type { Link } from './link.ts';
-import { WatchCursor } from './watch-cursor.ts';
 import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import type { Link } from './link.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
+import { WatchConsumer } from './watch-consumer.ts';
+import { WatchCursor } from './watch-cursor.ts';
 
 /** The bounds of the exponential backoff between consumers, before jitter. */
 const RETRY_MIN_MS = 100;

@@ -2,7 +2,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { storeFull } from '../buckets.ts';
 import { decode } from '../envelope.ts';
-import { type ApiError, JS_ERROR, JetStreamError } from './jetstream-errors.ts';
+import { type ApiError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { NoReply } from './reply-mux.ts';
 
 export const RAISE_QUOTA = 'raise the JetStream quota of the NATS account';

@@ -2,6 +2,7 @@
 // Kubernetes and containerd, the only flow control is the socket's: reading pauses while too much data is unread.
 // Invalid data closes the connection and never crashes the process.
 import type { Duplex } from 'node:stream';
+import { Backlog } from './chunk-queue.ts';
 import {
   CONTROL,
   controlFrame,
@@ -14,7 +15,6 @@ import {
 } from './frames.ts';
 import { HeaderReader, HeaderWriter, SpdyError, type SpdyHeaders } from './headers.ts';
 import { SpdyStream, type StreamHost } from './stream.ts';
-import { Backlog } from './chunk-queue.ts';
 
 /** The maximum number of streams that the peer may have open. Each forwarded connection uses two. */
 const MAX_STREAMS = 2_000;

@@ -90,8 +90,7 @@ export class FrameReader {
         continue;
       }
       if (first >>> 16 !== VERSION) throw new SpdyError('the received data is not SPDY/3.1');
-      if (length > MAX_CONTROL_BYTES)
-        throw new SpdyError(`a control frame of ${length} bytes is too large`);
+      if (length > MAX_CONTROL_BYTES) throw new SpdyError(`a control frame of ${length} bytes is too large`);
       if (bytes.length < HEAD_BYTES + length) break;
       const body = bytes.subarray(HEAD_BYTES, HEAD_BYTES + length);
       frames.push({ kind: 'control', type: first & 0xffff, isLast, body });

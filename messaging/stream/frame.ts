@@ -66,7 +66,8 @@ export function toFrame({ data, headers }: Pick<Message, 'data' | 'headers'>): F
     return { type: 'credit', last, channel, readBytes: wholeNumberHeader(headers, 'credit') };
   }
   const sequence = wholeNumberHeader(headers, 'sequence');
-  if (channel === undefined) return { type: 'accept', sequence, windowBytes: wholeNumberHeader(headers, 'window') };
+  if (channel === undefined)
+    return { type: 'accept', sequence, windowBytes: wholeNumberHeader(headers, 'window') };
   return { type: 'bytes', sequence, channel, bytes: data, isLast: headers[HEADER.close] === '1' };
 }
 

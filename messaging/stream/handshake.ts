@@ -9,7 +9,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { HEADER } from '../envelope.ts';
 import type { Bus, Clock, Headers, Message, Subscription } from '../ports.ts';
-import { rendezvousOf, rendezvousId } from '../subjects.ts';
+import { rendezvousId, rendezvousOf } from '../subjects.ts';
 import { toMessage } from './frame.ts';
 import { STREAM_LIMITS, type StreamLimits } from './limits.ts';
 import { ByteStream } from './stream.ts';
@@ -122,7 +122,10 @@ export function acceptStream(message: Message, options: AcceptOptions): ByteStre
   const requestedBytes = Number(headers[HEADER.window] ?? Number.NaN);
   // Data in flight also uses memory on this side, so the window that the peer requests is capped.
   const maxBytes = Math.max(limits.windowBytes, STREAM_LIMITS.windowBytes);
-  const windowBytes = Number.isSafeInteger(requestedBytes) && requestedBytes > 0 ? Math.min(requestedBytes, maxBytes) : maxBytes;
+  const windowBytes =
+    Number.isSafeInteger(requestedBytes) && requestedBytes > 0
+      ? Math.min(requestedBytes, maxBytes)
+      : maxBytes;
   const hasRendezvous = rendezvous !== undefined && headers[HEADER.meeting] === RENDEZVOUS_REQUESTED;
   const greeting = hasRendezvous ? { [HEADER.meeting]: text! } : undefined;
   const settings = { bus, clock, limits, target: reply, greeting, incoming, outgoing, peer, windowBytes };
@@ -133,7 +136,8 @@ export function acceptStream(message: Message, options: AcceptOptions): ByteStre
   });
   if (hasRendezvous) stream.sendKeepAlive();
   const stopStatus = bus.onStatus((status) => {
-    if (status !== 'connected') stream.onUnreachable(new TroupeError('UNAVAILABLE', 'there is no connection to NATS'));
+    if (status !== 'connected')
+      stream.onUnreachable(new TroupeError('UNAVAILABLE', 'there is no connection to NATS'));
   });
   const stop = () => stream.fail(new TroupeError('UNAVAILABLE', 'the peer is shutting down'));
   signal?.addEventListener('abort', stop);

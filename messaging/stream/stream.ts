@@ -162,7 +162,12 @@ export class ByteStream {
   fail(reason: unknown): void {
     if (this.signal.aborted) return;
     const error = asTroupeError(reason);
-    this.#sendSequenced({ type: 'end', sequence: 0, end: JSON.stringify(statusOf(error)), result: undefined });
+    this.#sendSequenced({
+      type: 'end',
+      sequence: 0,
+      end: JSON.stringify(statusOf(error)),
+      result: undefined,
+    });
     this.#finish(error, undefined);
   }
 

@@ -1,6 +1,6 @@
 // Metrics over NATS: hosts and agents reply with the Prometheus text format, so they need no listener of their own.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { decodeReply, asTroupeError, HEADER, respondError } from '../envelope.ts';
+import { asTroupeError, decodeReply, HEADER, respondError } from '../envelope.ts';
 import type { Bus, Clock, Message } from '../ports.ts';
 import type { Subjects } from '../subjects.ts';
 import { render } from './exposition.ts';

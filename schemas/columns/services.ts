@@ -16,7 +16,8 @@ export function externalIpsText({ spec = {}, status }: Service, isWide = false):
   if (type === 'LoadBalancer') {
     const given = status?.loadBalancer?.ingress?.map(({ ip, hostname }) => ip || hostname || '') ?? [];
     const text = [...new Set(given)].filter(Boolean).sort().join(',');
-    const short = isWide || text.length <= MAX_INGRESS_WIDTH ? text : `${text.slice(0, MAX_INGRESS_WIDTH - 3)}...`;
+    const short =
+      isWide || text.length <= MAX_INGRESS_WIDTH ? text : `${text.slice(0, MAX_INGRESS_WIDTH - 3)}...`;
     return [short, ...externalIPs].filter(Boolean).join(',') || '<pending>';
   }
   return externalIPs.join(',') || NONE;

@@ -35,7 +35,12 @@ function locate({ context }: t.ValidationError, root: string): { field: string; 
 }
 
 /** Returns the value without the fields that the codec does not list. */
-function withoutUnknownFields(value: unknown, { fields, items }: Description, path: string, findings: Findings): unknown {
+function withoutUnknownFields(
+  value: unknown,
+  { fields, items }: Description,
+  path: string,
+  findings: Findings,
+): unknown {
   if (Array.isArray(value) && items)
     return value.map((item, at) => withoutUnknownFields(item, items, `${path}[${at}]`, findings));
   if (!isPlainObject(value) || !(fields ?? items)) return value;

@@ -8,7 +8,7 @@ import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { subdomainErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { labelSelector, ATOMIC_MAP } from '../references.ts';
+import { ATOMIC_MAP, labelSelector } from '../references.ts';
 import { choice, int64, text, time } from '../scalars.ts';
 import { checkLabelSelector } from '../selector.ts';
 import { list, struct } from '../shape.ts';

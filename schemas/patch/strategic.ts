@@ -33,7 +33,13 @@ function mergedObject(current: Json, patch: Json, description: Description | und
   checkDirective(patch, path);
   const values = new Map(Object.entries(retained(current, patch, path)));
   for (const name of fieldsOf(patch)) {
-    const value = mergedField(values.get(name), patch, name, description, path === '' ? name : `${path}.${name}`);
+    const value = mergedField(
+      values.get(name),
+      patch,
+      name,
+      description,
+      path === '' ? name : `${path}.${name}`,
+    );
     if (value === undefined) values.delete(name);
     else values.set(name, value);
   }
@@ -77,7 +83,16 @@ function mergedField(
       field?.items,
       `${path}[${String(keyOf(item, mergeKey, path))}]`,
     );
-  return mergeListPatch({ current: old ?? [], given: given ?? [], order, leaving: deletions, mergeKey, path, merge, plain });
+  return mergeListPatch({
+    current: old ?? [],
+    given: given ?? [],
+    order,
+    leaving: deletions,
+    mergeKey,
+    path,
+    merge,
+    plain,
+  });
 }
 
 function listIn(patch: Json, key: string, path: string): unknown[] | undefined {
@@ -93,7 +108,8 @@ function retained(current: Json, patch: Json, path: string): Json {
   if (!Array.isArray($retainKeys)) throw patchError(path, 'needs a list as the value of $retainKeys');
   const keys = new Set($retainKeys);
   const unlisted = [...fieldsOf(patch)].find((name) => patch[name] != null && !keys.has(name));
-  if (unlisted !== undefined) throw patchError(path, `has the field ${unlisted}, which its $retainKeys does not list`);
+  if (unlisted !== undefined)
+    throw patchError(path, `has the field ${unlisted}, which its $retainKeys does not list`);
   return Object.fromEntries(Object.entries(current).filter(([name]) => keys.has(name)));
 }
 

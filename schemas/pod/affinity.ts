@@ -1,7 +1,7 @@
 // A pod's scheduling constraints: node and pod affinity, tolerations and topology spread.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { labelSelector, ATOMIC_MAP } from '../references.ts';
+import { ATOMIC_MAP, labelSelector } from '../references.ts';
 import { anyText, choice, int32, int64, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 

@@ -1,7 +1,7 @@
 // One container of a pod: image, command, environment, ports, resources, mounts.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { localObjectReference, optionalKey, quantities, ATOMIC_MAP } from '../references.ts';
+import { ATOMIC_MAP, localObjectReference, optionalKey, quantities } from '../references.ts';
 import { choice, flag, int32, quantity, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import { lifecycle, probe } from './probe.ts';

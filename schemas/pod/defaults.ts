@@ -48,7 +48,12 @@ function fillTolerations(spec: PodSpec): void {
       (one) => (!one.key || one.key === key) && (!one.effect || one.effect === 'NoExecute'),
     );
     if (hasToleration) continue;
-    const toleration = { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: DEFAULT_TOLERATION_SECONDS } as const;
+    const toleration = {
+      key,
+      operator: 'Exists',
+      effect: 'NoExecute',
+      tolerationSeconds: DEFAULT_TOLERATION_SECONDS,
+    } as const;
     spec.tolerations = [...(spec.tolerations ?? []), toleration];
   }
 }

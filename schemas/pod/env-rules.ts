@@ -80,7 +80,11 @@ interface ResourceFieldRef {
 }
 
 /** Validates a resourceFieldRef, of an environment variable or a downward API file. */
-export function checkResourceFieldRef({ resource, divisor = '0' }: ResourceFieldRef, at: string, findings: Findings): void {
+export function checkResourceFieldRef(
+  { resource, divisor = '0' }: ResourceFieldRef,
+  at: string,
+  findings: Findings,
+): void {
   if (resource === '') return;
   const isHuge = /^(limits|requests)\.hugepages-/.test(resource);
   if (!RESOURCES.includes(resource) && !isHuge) {

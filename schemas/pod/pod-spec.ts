@@ -1,7 +1,7 @@
 // The spec of a Pod: Kubernetes' v1 PodSpec, all fields.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
-import { localObjectReference, quantities, ATOMIC_MAP } from '../references.ts';
+import { ATOMIC_MAP, localObjectReference, quantities } from '../references.ts';
 import { choice, flag, int32, int64, text } from '../scalars.ts';
 import { list, map, struct } from '../shape.ts';
 import { affinity, toleration, topologySpreadConstraint } from './affinity.ts';

@@ -15,7 +15,12 @@ const TIMES = [
 type Action = LifecycleAction & Pick<Probe, 'grpc'>;
 
 /** `single`: the probe is a liveness or startup probe, whose successThreshold must be 1. */
-export function checkProbe(probe: Probe, path: string, isLivenessOrStartup: boolean, findings: Findings): void {
+export function checkProbe(
+  probe: Probe,
+  path: string,
+  isLivenessOrStartup: boolean,
+  findings: Findings,
+): void {
   checkAction(probe, path, findings);
   for (const field of TIMES) {
     const value = probe[field];

@@ -1,10 +1,10 @@
 // A pod's QoS class and the OOM score adjustment that follows from it, by kubelet's rules. Pure.
 
-import { isSidecar, limitOf, requestOf } from './resource-amounts.ts';
 import type { Container } from './container.ts';
 import { containersOf } from './containers.ts';
 import type { PodSpec } from './pod-spec.ts';
 import type { PodStatus } from './pod-status.ts';
+import { isSidecar, limitOf, requestOf } from './resource-amounts.ts';
 
 export type QosClass = NonNullable<PodStatus['qosClass']>;
 
@@ -21,7 +21,9 @@ const RESOURCES = ['cpu', 'memory'] as const;
 export function qosClassOf(spec: PodSpec): QosClass {
   const own = spec.resources && [{ resources: spec.resources }];
   const all = own ?? containersOf(spec);
-  const hasResources = all.some((one) => RESOURCES.some((name) => requestOf(one, name) + limitOf(one, name) > 0));
+  const hasResources = all.some((one) =>
+    RESOURCES.some((name) => requestOf(one, name) + limitOf(one, name) > 0),
+  );
   if (!hasResources) return 'BestEffort';
   const exact = all.every((one) =>
     RESOURCES.every((name) => limitOf(one, name) > 0 && requestOf(one, name) === limitOf(one, name)),

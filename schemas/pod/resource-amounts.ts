@@ -52,7 +52,10 @@ export function isSidecar({ restartPolicy }: Pick<Container, 'restartPolicy'>): 
   return restartPolicy === 'Always';
 }
 
-function peakAmount({ containers, initContainers }: ResourceSpec, of: (container: Container) => number): number {
+function peakAmount(
+  { containers, initContainers }: ResourceSpec,
+  of: (container: Container) => number,
+): number {
   let sidecars = 0;
   let largest = 0;
   for (const container of initContainers ?? []) {

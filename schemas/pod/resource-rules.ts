@@ -95,7 +95,8 @@ function checkAmounts(amounts: Readonly<Record<string, string>>, path: string, f
     if (name.startsWith(HUGE_PAGES)) checkHugePages(name, amount, field, findings);
     const nanos = nanosOf(amount);
     if (nanos < 0n) findings.invalid(field, amount, NOT_NEGATIVE);
-    if (name.includes('/') && nanos % NANOS_PER_UNIT !== 0n) findings.invalid(field, amount, 'must be an integer');
+    if (name.includes('/') && nanos % NANOS_PER_UNIT !== 0n)
+      findings.invalid(field, amount, 'must be an integer');
   }
 }
 

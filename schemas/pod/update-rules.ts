@@ -58,11 +58,17 @@ export function checkEphemeralUpdate(before: Pod, after: Pod, findings: Findings
 function checkDeadline(oldValue: number | undefined, newValue: number | undefined, findings: Findings): void {
   const path = 'spec.activeDeadlineSeconds';
   if (oldValue === undefined || oldValue === newValue) return;
-  if (newValue === undefined) findings.invalid(path, newValue, 'must not update from a positive integer to nil value');
-  else if (newValue > oldValue) findings.invalid(path, newValue, 'must be less than or equal to previous value');
+  if (newValue === undefined)
+    findings.invalid(path, newValue, 'must not update from a positive integer to nil value');
+  else if (newValue > oldValue)
+    findings.invalid(path, newValue, 'must be less than or equal to previous value');
 }
 
-function checkTolerations(oldValue: readonly Toleration[], newValue: readonly Toleration[], findings: Findings): void {
+function checkTolerations(
+  oldValue: readonly Toleration[],
+  newValue: readonly Toleration[],
+  findings: Findings,
+): void {
   const kept = oldValue.every((old) =>
     newValue.some(
       (next) =>
@@ -81,7 +87,8 @@ function checkTolerations(oldValue: readonly Toleration[], newValue: readonly To
 function withoutAllowed(oldValue: PodSpec, newValue: PodSpec): PodSpec {
   const images = (next: Container[] | undefined, old: Container[] | undefined) =>
     next?.map((container, i) => ({ ...container, image: old?.[i]?.image }));
-  const graceAllowed = (oldValue.terminationGracePeriodSeconds ?? 0) < 0 && newValue.terminationGracePeriodSeconds === 1;
+  const graceAllowed =
+    (oldValue.terminationGracePeriodSeconds ?? 0) < 0 && newValue.terminationGracePeriodSeconds === 1;
   const gated = (oldValue.schedulingGates ?? []).length > 0;
   return {
     ...newValue,

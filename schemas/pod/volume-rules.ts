@@ -139,7 +139,8 @@ export function checkMounts(
   container.volumeMounts?.forEach((mount, i) => {
     const at = `${path}.volumeMounts[${i}]`;
     if (mount.name !== '' && !volumes.has(mount.name)) findings.notFound(`${at}.name`, mount.name);
-    if (mountPaths.has(mount.mountPath)) findings.invalid(`${at}.mountPath`, mount.mountPath, 'must be unique');
+    if (mountPaths.has(mount.mountPath))
+      findings.invalid(`${at}.mountPath`, mount.mountPath, 'must be unique');
     mountPaths.add(mount.mountPath);
     if (mount.subPath && mount.subPathExpr) {
       findings.invalid(

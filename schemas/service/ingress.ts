@@ -7,7 +7,7 @@ import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { portNameErrors, portNumberErrors, serviceNameErrors, subdomainErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { typedLocalObjectReference, ATOMIC_MAP } from '../references.ts';
+import { ATOMIC_MAP, typedLocalObjectReference } from '../references.ts';
 import { choice, int32, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import { protocol } from './spec.ts';

@@ -1,11 +1,11 @@
 // Prepares an update of a Service before it is validated. Allocated IPs and node ports are kept if the update omits
 // them, and fields that only the previous type supports are dropped.
 import {
+  allocatesNodePorts,
   hasAddress,
   hasHealthPort,
   hasNodePorts,
   isExternallyAccessible,
-  allocatesNodePorts,
   isHeadless,
 } from './defaults.ts';
 import type { Service } from './kind.ts';
@@ -30,7 +30,8 @@ function keepAllocated(oldSpec: ServiceSpec, newSpec: ServiceSpec): void {
   }
   if (keepsAddress && !newSpec.ipFamilies?.length) newSpec.ipFamilies = oldSpec.ipFamilies;
   if (keepsAddress && !newSpec.ipFamilyPolicy) newSpec.ipFamilyPolicy = oldSpec.ipFamilyPolicy;
-  if (hasNodePorts(oldSpec) && allocatesNodePorts(newSpec)) newSpec.ports = withNodePorts(oldSpec.ports ?? [], newSpec.ports);
+  if (hasNodePorts(oldSpec) && allocatesNodePorts(newSpec))
+    newSpec.ports = withNodePorts(oldSpec.ports ?? [], newSpec.ports);
   if (hasHealthPort(oldSpec) && hasHealthPort(newSpec) && !newSpec.healthCheckNodePort) {
     newSpec.healthCheckNodePort = oldSpec.healthCheckNodePort;
   }
@@ -71,10 +72,18 @@ function dropTypeDependentFields(oldSpec: ServiceSpec, newSpec: ServiceSpec): vo
       nodePort && !former.has(nodePort) ? { nodePort, ...port } : port,
     );
   }
-  if (hasHealthPort(oldSpec) && !hasHealthPort(newSpec) && newSpec.healthCheckNodePort === oldSpec.healthCheckNodePort) {
+  if (
+    hasHealthPort(oldSpec) &&
+    !hasHealthPort(newSpec) &&
+    newSpec.healthCheckNodePort === oldSpec.healthCheckNodePort
+  ) {
     delete newSpec.healthCheckNodePort;
   }
-  if (isExternallyAccessible(oldSpec) && !isExternallyAccessible(newSpec) && newSpec.externalTrafficPolicy === oldSpec.externalTrafficPolicy) {
+  if (
+    isExternallyAccessible(oldSpec) &&
+    !isExternallyAccessible(newSpec) &&
+    newSpec.externalTrafficPolicy === oldSpec.externalTrafficPolicy
+  ) {
     delete newSpec.externalTrafficPolicy;
   }
   if (oldSpec.type !== 'LoadBalancer' || newSpec.type === 'LoadBalancer') return;

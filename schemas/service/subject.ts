@@ -11,7 +11,9 @@ export type SubjectProtocol = 'http' | 'nats';
 
 /** Undefined if the Service has no valid annotation. */
 export function subjectProtocolOf({ metadata }: Service): SubjectProtocol | undefined {
-  return ANNOTATION_SYNTAX.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '')?.[1] as SubjectProtocol | undefined;
+  return ANNOTATION_SYNTAX.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '')?.[1] as
+    | SubjectProtocol
+    | undefined;
 }
 
 /**

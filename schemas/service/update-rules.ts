@@ -24,7 +24,11 @@ export function checkServiceUpdate(before: Service, after: Service, findings: Fi
   ) {
     findings.invalid('spec.loadBalancerClass', newSpec.loadBalancerClass, 'may not change once set');
   }
-  if (hasHealthPort(oldSpec) && hasHealthPort(newSpec) && oldSpec.healthCheckNodePort !== newSpec.healthCheckNodePort) {
+  if (
+    hasHealthPort(oldSpec) &&
+    hasHealthPort(newSpec) &&
+    oldSpec.healthCheckNodePort !== newSpec.healthCheckNodePort
+  ) {
     findings.invalid('spec.healthCheckNodePort', newSpec.healthCheckNodePort, 'field is immutable');
   }
 }

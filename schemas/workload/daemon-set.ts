@@ -4,6 +4,7 @@ import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
 import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
+import { checkAtMost100Percent, checkIntOrPercent } from '../int-or-percent.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
@@ -12,7 +13,6 @@ import { templateDefaults } from '../pod/defaults.ts';
 import { labelSelector } from '../references.ts';
 import { choice, int32, int64, intOrString, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkIntOrPercent, checkAtMost100Percent } from '../int-or-percent.ts';
 import { checkReplicated, checkSelectorUnchanged, podTemplate } from './pod-template.ts';
 
 const rollingUpdate = struct(

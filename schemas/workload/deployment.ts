@@ -4,6 +4,7 @@ import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
 import { WORKLOAD_COLUMNS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
+import { checkAtMost100Percent, checkIntOrPercent } from '../int-or-percent.ts';
 import type { Kind } from '../kind.ts';
 import { REPLICAS } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -11,7 +12,6 @@ import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { choice, flag, int32, intOrString, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkIntOrPercent, checkAtMost100Percent } from '../int-or-percent.ts';
 import {
   checkReplicated,
   checkSelectorUnchanged,

@@ -118,6 +118,9 @@ export function checkTemplate({ metadata = {}, spec }: PodTemplate, path: string
 
 /** The selector is immutable, because it identifies the workload's pods. */
 export function checkSelectorUnchanged(before: KubeObject, after: KubeObject, findings: Findings): void {
-  const [oldSelector, newSelector] = [before, after].map(({ spec }) => (spec as Partial<Replicated> | undefined)?.selector);
-  if (describeChanges(oldSelector, newSelector, '').length > 0) findings.invalid('spec.selector', newSelector, 'field is immutable');
+  const [oldSelector, newSelector] = [before, after].map(
+    ({ spec }) => (spec as Partial<Replicated> | undefined)?.selector,
+  );
+  if (describeChanges(oldSelector, newSelector, '').length > 0)
+    findings.invalid('spec.selector', newSelector, 'field is immutable');
 }

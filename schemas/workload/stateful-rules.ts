@@ -2,9 +2,9 @@
 
 import { describeChanges } from '../changes.ts';
 import type { Findings } from '../findings.ts';
+import { checkAtMost100Percent, checkIntOrPercent } from '../int-or-percent.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { labelErrors } from '../names.ts';
-import { checkIntOrPercent, checkAtMost100Percent } from '../int-or-percent.ts';
 import { checkClaimSpec } from '../volume/claim.ts';
 import { checkReplicated, type PodTemplate, replicatedDefaults } from './pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from './stateful-set.ts';

@@ -36,9 +36,17 @@ export function withoutTracking({ finalizers = [] }: Pick<ObjectMeta, 'finalizer
 /** On a pod template: the time of the last `rollout restart`. */
 export const RESTARTED = 'kubectl.kubernetes.io/restartedAt';
 
-const SYSTEM_ANNOTATIONS: ReadonlySet<string> = new Set([LAST_APPLIED, REVISION, REVISION_HISTORY, DESIRED, ALLOWED]);
+const SYSTEM_ANNOTATIONS: ReadonlySet<string> = new Set([
+  LAST_APPLIED,
+  REVISION,
+  REVISION_HISTORY,
+  DESIRED,
+  ALLOWED,
+]);
 
 /** The user's annotations on a workload, which are copied to its newest revision. */
 export function userAnnotationsOf({ metadata }: KubeObject): Record<string, string> {
-  return Object.fromEntries(Object.entries(metadata.annotations ?? {}).filter(([key]) => !SYSTEM_ANNOTATIONS.has(key)));
+  return Object.fromEntries(
+    Object.entries(metadata.annotations ?? {}).filter(([key]) => !SYSTEM_ANNOTATIONS.has(key)),
+  );
 }

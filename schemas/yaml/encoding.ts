@@ -5,7 +5,9 @@ import { TroupeError } from '../errors.ts';
 /** Errors: `BAD_REQUEST`, naming the encoding. kubectl would replace invalid bytes with U+FFFD and store that. */
 export function decodeText(bytes: Uint8Array, file: string): string {
   const encodingError = (reason: string) =>
-    new TroupeError('BAD_REQUEST', `error parsing ${file}: ${reason}; save it as UTF-8`, { details: { file } });
+    new TroupeError('BAD_REQUEST', `error parsing ${file}: ${reason}; save it as UTF-8`, {
+      details: { file },
+    });
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const start = buffer.toString('hex', 0, 4);
   if (/^(fffe0000|0000feff|000000..|..000000)/.test(start)) throw encodingError('UTF-32 is not supported');

@@ -64,6 +64,8 @@ async function newestImage(runOrThrow) {
   const found = async () => / (linux-image-\S+)$/m.exec((await run(...dependencies, quiet)).output)?.[1];
   // A machine that already has all its packages may never have fetched the package lists.
   return (
-    (await found()) ?? ((await runOrThrow('apt-get', ['update', ...APT_OPTIONS])) && (await found())) ?? METAPACKAGE
+    (await found()) ??
+    ((await runOrThrow('apt-get', ['update', ...APT_OPTIONS])) && (await found())) ??
+    METAPACKAGE
   );
 }

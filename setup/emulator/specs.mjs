@@ -34,7 +34,11 @@ export async function runJestInside(program, args, options) {
     ];
     await run(program, [jest, cached, ...none, ...specs], { cwd, quiet: true });
     const shared = dirname(env.TROUPE_SPEC_COUNTS);
-    return await runInside('timeout', [...TIMEOUT_ARGS, program, ...args, cached], { ...options, kernel, shared });
+    return await runInside('timeout', [...TIMEOUT_ARGS, program, ...args, cached], {
+      ...options,
+      kernel,
+      shared,
+    });
   } finally {
     rmSync(cache, { recursive: true, force: true });
   }

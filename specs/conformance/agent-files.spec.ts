@@ -35,7 +35,7 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
   });
   afterEach(() => side.close());
 
-  test("reads, replaces, lists and removes written files", async () => {
+  test('reads, replaces, lists and removes written files', async () => {
     const { files } = side;
     expect(await files.read('pods/a.json')).toBeUndefined();
     await files.write('pods/b.json', bytes('b'));
@@ -54,7 +54,7 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
     expect(await files.sizeBytes('pods/b.json')).toBeUndefined();
   });
 
-  test("renames a file over an existing one", async () => {
+  test('renames a file over an existing one', async () => {
     const { files } = side;
     await files.write('log/0.log', bytes('new'));
     await files.write('log/0.log.1', bytes('old'));
@@ -66,7 +66,7 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
     await files.remove('log');
   });
 
-  test("truncates a byte range at the end of the file", async () => {
+  test('truncates a byte range at the end of the file', async () => {
     const { files } = side;
     await files.write('log', bytes('0123456789'));
     expect(text(await files.readRange('log', 3, 4))).toBe('3456');
@@ -75,7 +75,7 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
     expect(text(await files.readRange('nothing', 0, 100))).toBe('');
   });
 
-  test("notifies of appends until the signal is aborted", async () => {
+  test('notifies of appends until the signal is aborted', async () => {
     const { files } = side;
     await files.makeDirectory('logs/web');
     await files.write('logs/web/0.log', bytes('one\n'));
@@ -90,7 +90,7 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
   });
 
   test.each(['../x', 'a/../../x', '/etc/passwd', '', 'a//b', './a', 'a/.', '.hidden', 'a\0b', 'a\nb'])(
-    "rejects the path %j in every operation",
+    'rejects the path %j in every operation',
     async (path) => {
       const { files } = side;
       expect(() => files.absolute(path)).toThrow('is not a path inside');
@@ -116,7 +116,7 @@ describeReal('files: real alone', () => {
   });
   afterEach(() => side.close());
 
-  test("creates private files and leaves no temporary file", async () => {
+  test('creates private files and leaves no temporary file', async () => {
     const { files } = side;
     await files.write('pods/a.json', bytes('a'));
     const modes = await Promise.all(['pods', 'pods/a.json'].map((path) => stat(files.absolute(path))));
@@ -124,7 +124,7 @@ describeReal('files: real alone', () => {
     expect(await files.list('pods')).toEqual(['a.json']);
   });
 
-  test("hides the temporary file of a killed process and removes it when the directory is opened", async () => {
+  test('hides the temporary file of a killed process and removes it when the directory is opened', async () => {
     const { files } = side;
     await files.write('pods/a.json', bytes('a'));
     const staleFile = join(files.absolute('pods'), '~1-1');
@@ -135,7 +135,7 @@ describeReal('files: real alone', () => {
     expect(text(await again.read('pods/a.json'))).toBe('a');
   });
 
-  test("rejects paths through symbolic links", async () => {
+  test('rejects paths through symbolic links', async () => {
     const { files } = side;
     const outside = join(files.absolute('x'), '..', '..', 'outside');
     await writeFile(outside, 'secret');

@@ -3,7 +3,7 @@
 import { decode, encode, HEADER, respondError } from '../../messaging/envelope.ts';
 import type { Bus, Message } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { Arrivals, codeOf, read, type ConformanceWorld, text, untilStatus, WORLDS } from './worlds.ts';
+import { Arrivals, type ConformanceWorld, codeOf, read, text, untilStatus, WORLDS } from './worlds.ts';
 
 describe.each(WORLDS)('bus in %s', (_name, open) => {
   let world: ConformanceWorld;
@@ -30,7 +30,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     return { arrivals, subscription };
   };
 
-  test("delivers a request and its reply with their headers", async () => {
+  test('delivers a request and its reply with their headers', async () => {
     b.subscribe(`${topic}.*`, (message) => {
       message.respond(text(`${message.subject} ${read(message.data)}`), {
         Seen: message.headers['Troupe-Id']!,
@@ -46,7 +46,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
   });
 
   test.each(['$JS.API.STREAM.DELETE.KV_x', 'troupe.x.node.n1.stop', 'a.*', '>', 'a..b', 'x'.repeat(2_040)])(
-    "does not reply to the unsafe reply subject %s",
+    'does not reply to the unsafe reply subject %s',
     async (reply) => {
       const observer = await listen(b, '>');
       const responder = await listen(b, `${topic}.ask`);
@@ -56,7 +56,9 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       message!.respond(text('an answer'));
       // This would arrive after the reply, if one had been sent.
       b.publish(`${topic}.last`, text('last'));
-      const all = await observer.arrivals.until((messages) => messages.some((one) => read(one.data) === 'last'));
+      const all = await observer.arrivals.until((messages) =>
+        messages.some((one) => read(one.data) === 'last'),
+      );
       expect(all.filter((one) => read(one.data) === 'an answer')).toEqual([]);
       for (const { subscription } of [observer, responder]) subscription.unsubscribe();
       // Otherwise the server might still count the wildcard subscription in the next spec.
@@ -64,7 +66,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     },
   );
 
-  test("fails a request with UNAVAILABLE without responders and with TIMEOUT without a reply", async () => {
+  test('fails a request with UNAVAILABLE without responders and with TIMEOUT without a reply', async () => {
     expect(await codeOf(a.request(topic, text(''), { timeoutMs: 30_000 }))).toBe('UNAVAILABLE');
     await listen(b, topic);
     expect(await codeOf(a.request(topic, text(''), { timeoutMs: 50 }))).toBe('TIMEOUT');
@@ -79,7 +81,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     ['a.b', 'a.b.c', false],
     ['a.b.c', 'a.b.c', true],
     ['*.*.>', 'a.b.c', true],
-  ])("matches the pattern %s against the subject %s: %s", async (pattern, subject, matches) => {
+  ])('matches the pattern %s against the subject %s: %s', async (pattern, subject, matches) => {
     const { arrivals } = await listen(b, `${topic}.${pattern}`);
     const last = await listen(b, `${topic}.last`);
     a.publish(`${topic}.${subject}`, text('x'));
@@ -88,7 +90,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(arrivals.all.length).toBe(matches ? 1 : 0);
   });
 
-  test("delivers each message to one member of a queue group and to every plain subscriber", async () => {
+  test('delivers each message to one member of a queue group and to every plain subscriber', async () => {
     const members = [await listen(a, topic, 'g'), await listen(b, topic, 'g')];
     const plain = await listen(b, topic);
     for (let index = 0; index < 100; index += 1) a.publish(topic, text(String(index)));
@@ -99,7 +101,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(Math.min(...counts)).toBeGreaterThan(10);
   });
 
-  test("preserves the order of one publisher on one subject", async () => {
+  test('preserves the order of one publisher on one subject', async () => {
     const { arrivals } = await listen(b, topic);
     for (let index = 0; index < 1_000; index += 1) a.publish(topic, text(String(index)));
     const all = await arrivals.count(1_000);
@@ -108,7 +110,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     );
   });
 
-  test("delivers a copy of the payload asynchronously", async () => {
+  test('delivers a copy of the payload asynchronously', async () => {
     const { arrivals } = await listen(a, topic);
     const data = text('before');
     a.publish(topic, data);
@@ -127,7 +129,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(arrivals.all).toEqual([]);
   });
 
-  test("delivers pending messages to a draining subscription, but no later ones", async () => {
+  test('delivers pending messages to a draining subscription, but no later ones', async () => {
     const observer = await listen(b, topic);
     for (let index = 0; index < 500; index += 1) a.publish(topic, text(String(index)));
     await a.flush();
@@ -141,7 +143,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(observer.arrivals.all.length).toBe(500);
   });
 
-  test("delivers a payload at the size limit and rejects a larger one with TOO_LARGE", async () => {
+  test('delivers a payload at the size limit and rejects a larger one with TOO_LARGE', async () => {
     const { arrivals } = await listen(b, topic);
     const limit = a.maxPayloadBytes;
     expect(limit).toBe(8 * 1_048_576);
@@ -157,25 +159,28 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     await arrivals.count(2);
   });
 
-  test.each(['', 'a b', 'a..b', 'a.', 'a.*', 'a.>', '.a'])("rejects the invalid subject \"%s\"", async (subject) => {
-    expect(() => a.publish(subject, text(''))).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
-    expect(await codeOf(a.request(subject, text(''), { timeoutMs: 100 }))).toBe('BAD_REQUEST');
-  });
+  test.each(['', 'a b', 'a..b', 'a.', 'a.*', 'a.>', '.a'])(
+    'rejects the invalid subject "%s"',
+    async (subject) => {
+      expect(() => a.publish(subject, text(''))).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
+      expect(await codeOf(a.request(subject, text(''), { timeoutMs: 100 }))).toBe('BAD_REQUEST');
+    },
+  );
 
-  test("rejects a header with a line break", () => {
+  test('rejects a header with a line break', () => {
     expect(() => a.publish(topic, text(''), { A: 'b\r\nC: d' })).toThrow(
       expect.objectContaining({ code: 'BAD_REQUEST' }),
     );
   });
 
-  describe("streamed replies", () => {
+  describe('streamed replies', () => {
     const options = { idleMs: 3_000 };
     const serve = async (act: (message: Message) => void) => {
       b.subscribe(topic, act);
       await b.flush();
     };
 
-    test("yields all replies in order and ends", async () => {
+    test('yields all replies in order and ends', async () => {
       await serve((message) => {
         for (let index = 0; index < 100; index += 1) message.respond(text(String(index)));
         message.respond(text(''), { [HEADER.end]: 'ok' });
@@ -185,7 +190,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       expect(got).toEqual(Array.from({ length: 100 }, (_, index) => index));
     });
 
-    test("throws the error in the final message", async () => {
+    test('throws the error in the final message', async () => {
       const status = new TroupeError('NOT_FOUND', 'pods "x" not found').toStatus();
       await serve((message) => {
         message.respond(text('1'));
@@ -199,7 +204,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       expect(got).toEqual(['1']);
     });
 
-    test("notifies the responder when the consumer stops reading", async () => {
+    test('notifies the responder when the consumer stops reading', async () => {
       const cancelled = new Arrivals<string>();
       await serve((message) => {
         b.subscribe(`${message.reply}.cancel`, (cancel) => cancelled.add(cancel.subject.slice(-7)));
@@ -223,7 +228,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       expect(count).toBe(1);
     });
 
-    test("fails with TIMEOUT when idle and with UNAVAILABLE without responders", async () => {
+    test('fails with TIMEOUT when idle and with UNAVAILABLE without responders', async () => {
       const first = (subject: string, idleMs: number) =>
         a.stream(subject, text(''), { idleMs })[Symbol.asyncIterator]().next();
       expect(await codeOf(first(topic, 1_000))).toBe('UNAVAILABLE');
@@ -232,7 +237,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     });
   });
 
-  describe("NATS micro service", () => {
+  describe('NATS micro service', () => {
     const describeService = (name: string) => ({
       name,
       version: '1.2.3',
@@ -241,7 +246,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       endpoints: [{ name: 'add', subject: `${name}.add.*`, metadata: { answer: 'json' } }],
     });
 
-    test("replies, balances load, and serves PING, INFO and STATS as in ADR-32", async () => {
+    test('replies, balances load, and serves PING, INFO and STATS as in ADR-32', async () => {
       const name = `svc${number}`;
       const handled = [0, 0];
       const services = [a, b].map((bus, index) =>
@@ -292,7 +297,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     });
   });
 
-  test("reports disconnect and reconnect, fails requests in flight, and resubscribes", async () => {
+  test('reports disconnect and reconnect, fails requests in flight, and resubscribes', async () => {
     const { arrivals } = await listen(b, topic);
     const seen: string[] = [];
     const stop = a.onStatus((status) => seen.push(status));
@@ -318,7 +323,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     expect(seen.at(-1)).toBe('connected');
   });
 
-  test("fails requests and stops receiving after close", async () => {
+  test('fails requests and stops receiving after close', async () => {
     const { bus } = await world.client('c');
     const { arrivals } = await listen(bus, topic);
     const seen: string[] = [];

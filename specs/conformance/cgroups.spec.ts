@@ -19,12 +19,12 @@ describe.each(
     ['in memory', () => new MemoryCgroups()],
     ['on this machine', () => podCgroups()],
   ]),
-)("cgroups %s", (_, open) => {
+)('cgroups %s', (_, open) => {
   const cgroups = open();
 
   afterAll(() => cgroups.remove(GROUP));
 
-  test("keeps the latest limits until the cgroup or its parent is removed", async () => {
+  test('keeps the latest limits until the cgroup or its parent is removed', async () => {
     const group = `${GROUP}/pod1`;
     expect(await cgroups.boundsOf(group)).toBeUndefined();
     await cgroups.bound(group, unlimited);
@@ -41,7 +41,7 @@ describe.each(
     await cgroups.remove(group);
   });
 
-  test("refuses to limit or remove the root cgroup", async () => {
+  test('refuses to limit or remove the root cgroup', async () => {
     for (const group of ['/', '/..', 'a/../..']) {
       await expect(cgroups.bound(group, unlimited)).rejects.toThrow('root control group');
       await expect(cgroups.remove(group)).rejects.toThrow('root control group');
@@ -51,7 +51,7 @@ describe.each(
 
 describeReal('the real side', () => {
   /** Uses a fake cgroup v2 tree in a temporary directory, so that the spec also runs on cgroup v1. */
-  test("writes cgroup v2 weights and limits, and enables the controllers in ancestors", async () => {
+  test('writes cgroup v2 weights and limits, and enables the controllers in ancestors', async () => {
     const root = await mkdtemp('/tmp/troupe-cgroup2-');
     const put = async (file: string) => {
       await mkdir(path.dirname(path.join(root, file)), { recursive: true });

@@ -11,7 +11,7 @@ const CLOCKS: [string, Clock, <T>(promise: Promise<T>) => Promise<T>][] = [
 ];
 
 describe.each(selectSides(CLOCKS))('the %s clock', (_name, clock, run) => {
-  test("runs timers in time order, and simultaneous timers in creation order", async () => {
+  test('runs timers in time order, and simultaneous timers in creation order', async () => {
     const seen: string[] = [];
     await run(
       new Promise<void>((resolve) => {
@@ -27,7 +27,7 @@ describe.each(selectSides(CLOCKS))('the %s clock', (_name, clock, run) => {
     expect(seen).toEqual(['now', '0', '50 first', '50 second', '100']);
   });
 
-  test("does not run a cancelled timer", async () => {
+  test('does not run a cancelled timer', async () => {
     const seen: string[] = [];
     const first = clock.after(5, () => seen.push('first'));
     const second = clock.after(0, () => seen.push('second'));
@@ -50,7 +50,7 @@ describe.each(selectSides(CLOCKS))('the %s clock', (_name, clock, run) => {
     expect(clock.monotonic() - since).toBeLessThan(30_000);
   });
 
-  test("never moves monotonic time backwards", async () => {
+  test('never moves monotonic time backwards', async () => {
     const readings: number[] = [];
     for (let index = 0; index < 5; index += 1) {
       readings.push(clock.monotonic());

@@ -62,14 +62,14 @@ describe.each(selectSides(Object.keys(sides)))('the disk usage port: %s', (name)
 
   afterEach(() => side.close());
 
-  test("reports the full capacity of an empty disk as available", async () => {
+  test('reports the full capacity of an empty disk as available', async () => {
     expect(await side.disk.space(side.mountpoint)).toEqual({
       capacityBytes: CAPACITY,
       availableBytes: CAPACITY,
     });
   });
 
-  test("subtracts written bytes from the available space, for any path on the disk", async () => {
+  test('subtracts written bytes from the available space, for any path on the disk', async () => {
     await side.fill('a', 3 * MIB);
     const space = { capacityBytes: CAPACITY, availableBytes: 5 * MIB };
     expect(await side.disk.space(side.mountpoint)).toEqual(space);
@@ -79,12 +79,12 @@ describe.each(selectSides(Object.keys(sides)))('the disk usage port: %s', (name)
     expect((await side.disk.space(side.mountpoint)).availableBytes).toBe(6 * MIB);
   });
 
-  test("reports 0 bytes available on a full disk", async () => {
+  test('reports 0 bytes available on a full disk', async () => {
     await side.fill('a', 9 * MIB);
     expect((await side.disk.space(side.mountpoint)).availableBytes).toBe(0);
   });
 
-  test("fails with ENOENT for a missing path", async () => {
+  test('fails with ENOENT for a missing path', async () => {
     await expect(side.disk.space(`${side.mountpoint}-nowhere`)).rejects.toThrow('ENOENT');
     await expect(side.disk.space('')).rejects.toThrow('ENOENT');
   });

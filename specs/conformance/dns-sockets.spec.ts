@@ -11,7 +11,7 @@ const worlds: Record<string, () => DnsSockets> = {
   memory: () => new MemoryDnsSockets(clock),
 };
 
-describe.each(selectSides(Object.keys(worlds)))("DNS sockets: %s", (world) => {
+describe.each(selectSides(Object.keys(worlds)))('DNS sockets: %s', (world) => {
   let sockets: DnsSockets;
   let listener: DnsListener;
 
@@ -28,7 +28,11 @@ describe.each(selectSides(Object.keys(worlds)))("DNS sockets: %s", (world) => {
   });
   afterEach(() => listener.close());
 
-  const query = (payload: string, transport: 'udp' | 'tcp', more: { timeoutMs?: number; wanted?: string } = {}) =>
+  const query = (
+    payload: string,
+    transport: 'udp' | 'tcp',
+    more: { timeoutMs?: number; wanted?: string } = {},
+  ) =>
     sockets.exchange({
       server: listener.place,
       bytes: text(payload),
@@ -40,34 +44,34 @@ describe.each(selectSides(Object.keys(worlds)))("DNS sockets: %s", (world) => {
           .startsWith(more.wanted ?? ''),
     });
 
-  test.each(['udp', 'tcp'] as const)("answers a query over %s", async (transport) => {
+  test.each(['udp', 'tcp'] as const)('answers a query over %s', async (transport) => {
     expect(Buffer.from(await query('hello', transport)).toString()).toBe(`${transport} hello`);
   });
 
-  test("answers 100 concurrent queries", async () => {
+  test('answers 100 concurrent queries', async () => {
     const payloads = Array.from({ length: 100 }, (_, index) => `q${index}`);
     const answers = await Promise.all(payloads.map((one, index) => query(one, index % 2 ? 'tcp' : 'udp')));
     expect(answers.map((one) => Buffer.from(one).toString().slice(4))).toEqual(payloads);
   });
 
-  test("carries a 60 KB message over TCP", async () => {
+  test('carries a 60 KB message over TCP', async () => {
     const long = 'x'.repeat(60_000);
     expect((await query(long, 'tcp')).length).toBe(60_004);
   });
 
-  test("fails with TIMEOUT if there is no response or only a mismatched one", async () => {
+  test('fails with TIMEOUT if there is no response or only a mismatched one', async () => {
     expect(await codeOf(query('silence', 'udp', { timeoutMs: 50 }))).toBe('TIMEOUT');
     expect(await codeOf(query('silence', 'tcp', { timeoutMs: 50 }))).toBe('TIMEOUT');
     expect(await codeOf(query('hello', 'udp', { timeoutMs: 50, wanted: 'other' }))).toBe('TIMEOUT');
   });
 
-  test("fails with UNAVAILABLE if no server listens", async () => {
+  test('fails with UNAVAILABLE if no server listens', async () => {
     await listener.close();
     expect(await codeOf(query('hello', 'tcp'))).toBe('UNAVAILABLE');
     expect(await codeOf(query('hello', 'udp'))).toBe('UNAVAILABLE');
   });
 
-  test("holds its port exclusively until the listener is closed", async () => {
+  test('holds its port exclusively until the listener is closed', async () => {
     const again = () =>
       sockets.listen(
         listener.place,

@@ -41,18 +41,25 @@ test.each(
     ['real', real],
     ['memory', memory],
   ] as const),
-)("%s: serves the current status, holds its port exclusively and releases it on close", async (_, createFixture) => {
-  const { servers, check } = createFixture();
-  const port = await freePort();
-  let status: 200 | 503 = 200;
-  const healthServer = await servers.open(port, () => ({ status, headers: { 'x-own': 'yes' }, body: `${status}` }));
-  expect(await check(port)).toEqual([200, 'yes', '200']);
-  status = 503;
-  expect(await check(port)).toEqual([503, 'yes', '503']);
-  await expect(servers.open(port, () => ({ status, headers: {}, body: '' }))).rejects.toMatchObject({
-    code: 'SETUP',
-    message: `cannot listen on port ${port}: address already in use`,
-  });
-  await healthServer.close();
-  expect(await check(port)).toBeUndefined();
-});
+)(
+  '%s: serves the current status, holds its port exclusively and releases it on close',
+  async (_, createFixture) => {
+    const { servers, check } = createFixture();
+    const port = await freePort();
+    let status: 200 | 503 = 200;
+    const healthServer = await servers.open(port, () => ({
+      status,
+      headers: { 'x-own': 'yes' },
+      body: `${status}`,
+    }));
+    expect(await check(port)).toEqual([200, 'yes', '200']);
+    status = 503;
+    expect(await check(port)).toEqual([503, 'yes', '503']);
+    await expect(servers.open(port, () => ({ status, headers: {}, body: '' }))).rejects.toMatchObject({
+      code: 'SETUP',
+      message: `cannot listen on port ${port}: address already in use`,
+    });
+    await healthServer.close();
+    expect(await check(port)).toBeUndefined();
+  },
+);

@@ -1,10 +1,20 @@
 // Conformance spec for the HeldAddresses adapters, which announce load balancer IPs. The real one runs in private
 // network namespaces with real sockets, so it needs root and does not change the machine.
-import { ADDRESS_LIFETIME_SECONDS, MemoryHeldAddresses } from '../../actors/node/drivers/network/held-addresses.ts';
+import {
+  ADDRESS_LIFETIME_SECONDS,
+  MemoryHeldAddresses,
+} from '../../actors/node/drivers/network/held-addresses.ts';
 import { ipvsDeviceName } from '../../actors/node/drivers/network/ipvs/device.ts';
 import { RealHeldAddresses } from '../../actors/node/drivers/network/real-held-addresses.ts';
 import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
-import { ADDRESS, BRIDGE, type NetnsPacketWorld, netnsPacketWorld, OWN_POD_CIDR, PORT } from '../support/packet-world.ts';
+import {
+  ADDRESS,
+  BRIDGE,
+  type NetnsPacketWorld,
+  netnsPacketWorld,
+  OWN_POD_CIDR,
+  PORT,
+} from '../support/packet-world.ts';
 import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';
 import { describeReal, RUNS_REAL, selectSides } from '../support/sides.ts';
@@ -34,7 +44,7 @@ const untilReachable = (to: string) =>
   until(`${to} is answered for`, async () => (await isReachable(to)) || undefined);
 
 describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) => {
-  test("announces exactly the requested addresses", async () => {
+  test('announces exactly the requested addresses', async () => {
     const memory = new MemoryHeldAddresses();
     const held = name === 'memory' ? memory : real();
     const announced = async () => {
@@ -54,7 +64,7 @@ describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) =>
 });
 
 test.each(selectSides(['memory', 'kernel']))(
-  "held addresses: %s: reports a failure to add an address and still removes stale ones",
+  'held addresses: %s: reports a failure to add an address and still removes stale ones',
   async (name) => {
     const memory = new MemoryHeldAddresses();
     const isMemory = name === 'memory';
@@ -79,18 +89,20 @@ test.each(selectSides(['memory', 'kernel']))(
 );
 
 describeReal('the real side', () => {
-  test("checks without changing rules, and fails if no interface has the node address", async () => {
+  test('checks without changing rules, and fails if no interface has the node address', async () => {
     const rules = async () => (await world.run('nft', ['list', 'ruleset'])).stdout;
     const before = await rules();
     await real().check();
     expect(await rules()).toBe(before);
     const withoutUplink = real(BRIDGE, '203.0.113.9');
     await expect(withoutUplink.check()).rejects.toThrow("no network interface has this machine's address");
-    await expect(withoutUplink.keep([ONE!])).rejects.toThrow("no network interface has this machine's address");
+    await expect(withoutUplink.keep([ONE!])).rejects.toThrow(
+      "no network interface has this machine's address",
+    );
     await withoutUplink.keep([]);
   });
 
-  test("exposes the Service but not the servers of the machine on the address, over TCP and UDP", async () => {
+  test('exposes the Service but not the servers of the machine on the address, over TCP and UDP', async () => {
     const targets = [{ ip: ADDRESS.p1, port: PORT, isLocal: true }];
     const routes = (['tcp', 'udp'] as const).map((protocol) =>
       portRoute('web', { protocol, targets, balancerIPs: [ONE!], nodePort: 30_080 }),
@@ -107,7 +119,7 @@ describeReal('the real side', () => {
     await real().keep([]);
   });
 
-  test("announces an address that is also on the IPVS dummy interface", async () => {
+  test('announces an address that is also on the IPVS dummy interface', async () => {
     const device = ipvsDeviceName(BRIDGE);
     // An address that is in no neighbour's ARP cache.
     const third = '192.0.2.52';
@@ -122,7 +134,7 @@ describeReal('the real side', () => {
     await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '0\n');
   });
 
-  test("updates the ARP caches of neighbours when an address moves to this machine", async () => {
+  test('updates the ARP caches of neighbours when an address moves to this machine', async () => {
     const neighbour = (...words: string[]) => world.runAt('outside', 'ip', ['neigh', ...words]);
     await neighbour('replace', ONE!, 'lladdr', '02:00:00:00:00:01', 'dev', 'eth0', 'nud', 'stale');
     await real().keep([ONE!]);
@@ -134,7 +146,7 @@ describeReal('the real side', () => {
     await real().keep([]);
   });
 
-  test("lets the kernel expire an address that is not renewed", async () => {
+  test('lets the kernel expire an address that is not renewed', async () => {
     const remainingSeconds = async () => {
       const { stdout } = await world.run('ip', ['-j', '-4', 'address', 'show', 'dev', 'up0']);
       return JSON.parse(stdout)[0].addr_info.find((one: any) => one.local === ONE)?.valid_life_time;
@@ -154,7 +166,7 @@ describeReal('the real side', () => {
     await real().keep([]);
   });
 
-  test("preserves addresses of users and of other nodes on the machine", async () => {
+  test('preserves addresses of users and of other nodes on the machine', async () => {
     await world.run('ip', ['address', 'add', `${OTHER}/32`, 'dev', 'up0']);
     const other = real('troupe999999999');
     await other.keep([ONE!]);

@@ -43,14 +43,14 @@ const sides: Record<string, () => Promise<Side>> = {
   },
 };
 
-describe.each(selectSides(Object.keys(sides)))("machine resource levels: %s", (name) => {
+describe.each(selectSides(Object.keys(sides)))('machine resource levels: %s', (name) => {
   let side: Side;
   beforeEach(async () => {
     side = await sides[name]!();
   });
   afterEach(() => side.close());
 
-  test("reports available memory, PIDs and disk space between 0 and the capacity", async () => {
+  test('reports available memory, PIDs and disk space between 0 and the capacity', async () => {
     const levels = await side.levels.read();
     const names = Object.keys(levels);
     expect(names).toEqual(expect.arrayContaining(['memory.available', 'pid.available', 'nodefs.available']));
@@ -61,7 +61,7 @@ describe.each(selectSides(Object.keys(sides)))("machine resource levels: %s", (n
     }
   });
 
-  test("keeps the capacity constant when space is used", async () => {
+  test('keeps the capacity constant when space is used', async () => {
     const before = (await side.levels.read())['nodefs.available']!;
     await side.write();
     const after = (await side.levels.read())['nodefs.available']!;
@@ -70,7 +70,7 @@ describe.each(selectSides(Object.keys(sides)))("machine resource levels: %s", (n
 });
 
 describeReal('the real side', () => {
-  test("omits the signals of file systems that cannot be read", async () => {
+  test('omits the signals of file systems that cannot be read', async () => {
     const levels = realLevels({
       nodePath: '/nowhere/at/all',
       imagePath: () => Promise.reject(new Error('the runtime is away')),

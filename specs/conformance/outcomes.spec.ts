@@ -1,7 +1,7 @@
 // Checks that the errors of the Bus and Bucket ports match the actual outcome, even when the server is lost with
 // hundreds of calls in flight.
 import { NO_ENTRY } from '../../messaging/buckets.ts';
-import { clock, codeOf, read, type ConformanceWorld, text, untilStatus, WORLDS } from './worlds.ts';
+import { type ConformanceWorld, clock, codeOf, read, text, untilStatus, WORLDS } from './worlds.ts';
 
 describe.each(WORLDS)('outcomes in %s', (_name, open) => {
   let world: ConformanceWorld;
@@ -60,7 +60,8 @@ describe.each(WORLDS)('outcomes in %s', (_name, open) => {
     const bucket = await store.bucket('outcomes');
     const codes = await acrossOutage(
       (status) => untilStatus(bus, status),
-      (name) => (name.endsWith('1') ? bucket.put(name, text(name)) : bucket.update(name, text(name), NO_ENTRY)),
+      (name) =>
+        name.endsWith('1') ? bucket.put(name, text(name)) : bucket.update(name, text(name), NO_ENTRY),
     );
     expect([codes.get('without0'), codes.get('after0')]).toEqual(['UNAVAILABLE', 'none']);
     const allowed: Record<string, number[]> = { none: [1], UNSURE: [0, 1], UNAVAILABLE: [0] };

@@ -21,9 +21,9 @@ import {
 import {
   ADDRESS,
   BRIDGE,
+  memoryWorld,
   type NetnsPacketWorld,
   netnsPacketWorld,
-  memoryWorld,
   OWN_POD_CIDR,
   PORT,
 } from '../support/packet-world.ts';
@@ -62,7 +62,7 @@ describeReal('in the kernel', () => {
     world.written.length = 0;
   });
 
-  test("writes nothing after an agent restart with unchanged routes, and preserves session affinity", async () => {
+  test('writes nothing after an agent restart with unchanged routes, and preserves session affinity', async () => {
     const installedRoutes = routesOf(
       route({ affinitySeconds: 600, nodePort: NODE_PORT, isOutsideLocal: true, externalIPs: ['10.96.7.1'] }),
       route({ protocol: 'udp', targets: [], nodePort: NODE_PORT }),
@@ -85,7 +85,7 @@ describeReal('in the kernel', () => {
     expect(countByResponder(await world.ask(request))).toEqual(before);
   });
 
-  test("rejects an ongoing UDP flow to a Service that was deleted while the agent was down", async () => {
+  test('rejects an ongoing UDP flow to a Service that was deleted while the agent was down', async () => {
     const request = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'alone' } as const;
     await open().keep(OWN_POD_CIDR, routesOf(route(), route({ protocol: 'udp', targets: [target('p1')] })));
     expect(countByResponder(await world.ask(request))).toEqual({ p1: 1 });
@@ -93,7 +93,7 @@ describeReal('in the kernel', () => {
     expect(await world.ask(request)).toEqual(['refused']);
   });
 
-  test("writes only the differences from the rules of the previous agent", async () => {
+  test('writes only the differences from the rules of the previous agent', async () => {
     await open().keep(OWN_POD_CIDR, many(3));
     world.written.length = 0;
     await open().keep(OWN_POD_CIDR, new Map([...many(3), ...many(1, [target('p2')])]));
@@ -104,14 +104,17 @@ describeReal('in the kernel', () => {
     expect(world.written[0]).toContain('mod 1 map { 0 : 10.244.1.3 . 8080 }');
   });
 
-  test("rewrites only the changed Service among 1,000 with 10 endpoints each", async () => {
+  test('rewrites only the changed Service among 1,000 with 10 endpoints each', async () => {
     const ten = Array.from({ length: 10 }, (_, index) => ({ ...target('p1'), ip: `10.244.2.${1 + index}` }));
     const rules = open();
     const id = 'default/s999/tcp/80';
     const routes = new Map(many(1_000, ten));
     await rules.keep(OWN_POD_CIDR, routes);
     world.written.length = 0;
-    await rules.keep(OWN_POD_CIDR, new Map([...routes, [id, { ...routes.get(id)!, targets: [target('p2')] }]]));
+    await rules.keep(
+      OWN_POD_CIDR,
+      new Map([...routes, [id, { ...routes.get(id)!, targets: [target('p2')] }]]),
+    );
     expect(world.written).toHaveLength(1);
     expect(new Set(world.written[0]!.match(/svc\/\S+/g))).toEqual(new Set([`svc/${id}`]));
     const answers = await world.ask({ from: 'p1', to: routes.get(id)!.clusterIP!, port: 80, times: 5 });
@@ -132,7 +135,7 @@ describeReal('in the kernel', () => {
     ['a rule more', ['insert', 'rule', 'ip', serviceTableName(BRIDGE), 'svc/default/s1/tcp/80', 'drop']],
     ['a hook is empty', ['flush', 'chain', 'ip', serviceTableName(BRIDGE), 'lead-incoming']],
     ['the table is gone', ['delete', 'table', 'ip', serviceTableName(BRIDGE)]],
-  ])("detects and repairs drift when %s", async (_what, drift) => {
+  ])('detects and repairs drift when %s', async (_what, drift) => {
     const rules = open();
     await rules.keep(OWN_POD_CIDR, many(3));
     const before = await tables();
@@ -143,7 +146,7 @@ describeReal('in the kernel', () => {
     expect((await tables()).split('\n').sort()).toEqual(before.split('\n').sort());
   });
 
-  test("masquerades outgoing pod traffic, and restores the rule after the ruleset is flushed", async () => {
+  test('masquerades outgoing pod traffic, and restores the rule after the ruleset is flushed', async () => {
     const rules = new NodeRules(open(), new Masquerade(BRIDGE, world.run));
     const outside = { from: 'p1', to: ADDRESS.outside, port: PORT } as const;
     await rules.keep(OWN_POD_CIDR, many(1));
@@ -165,7 +168,7 @@ describeReal('in the kernel', () => {
     expect(await world.ask(outside)).toEqual([{ by: 'outside', kept: false }]);
   });
 
-  test("keeps the old rules when nftables rejects an update, and succeeds on a later attempt", async () => {
+  test('keeps the old rules when nftables rejects an update, and succeeds on a later attempt', async () => {
     const failing: string[] = [];
     const rules = new RealPacketRules({
       bridge: BRIDGE,
@@ -194,7 +197,7 @@ describeReal('in the kernel', () => {
     ['it hands them over', (input?: string) => [input?.slice(0, 65_536)]],
     ['nft reads them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.02']],
     ['nft writes them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.2']],
-  ])("leaves either the old or the new rules if the agent dies while %s", async (_when, crash) => {
+  ])('leaves either the old or the new rules if the agent dies while %s', async (_when, crash) => {
     await open().keep(OWN_POD_CIDR, many(3));
     const directory = await mkdtemp(join(tmpdir(), 'troupe-rules-'));
     const run: Run = (program, args, input) => {
@@ -202,7 +205,9 @@ describeReal('in the kernel', () => {
       const [first, ...rest] = args[0] === '-f' ? [...before, program, ...args] : [program, ...args];
       return world.run(first!, rest as string[], piped);
     };
-    await new RealPacketRules({ bridge: BRIDGE, directory, run }).keep(OWN_POD_CIDR, many(2_000)).catch(() => {});
+    await new RealPacketRules({ bridge: BRIDGE, directory, run })
+      .keep(OWN_POD_CIDR, many(2_000))
+      .catch(() => {});
     expect([3, 2_000]).toContain((await tables()).match(/chain svc/g)?.length);
     const next = open();
     await next.keep(OWN_POD_CIDR, many(4));
@@ -210,7 +215,7 @@ describeReal('in the kernel', () => {
     await rm(directory, { recursive: true });
   });
 
-  test("never changes tables of other nodes or users, even on removal", async () => {
+  test('never changes tables of other nodes or users, even on removal', async () => {
     await world.run('nft', ['-f', '-'], 'table ip mine { chain mine { ip daddr 10.96.0.1 accept; }; }');
     const other = open('troupe999999999');
     await other.keep('10.244.9.0/24', many(2));
@@ -223,7 +228,7 @@ describeReal('in the kernel', () => {
     expect(await tables()).toBe(before);
   });
 
-  test("returns a warning for UDP Services if conntrack is not installed", async () => {
+  test('returns a warning for UDP Services if conntrack is not installed', async () => {
     const rules = new RealPacketRules({
       bridge: BRIDGE,
       run: async (program, args, input) =>

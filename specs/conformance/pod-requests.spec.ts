@@ -119,7 +119,7 @@ describe.each(
     ['simulated', simulated],
     ['real', real],
   ] as const),
-)("pod requests: %s", (_name, createWorld) => {
+)('pod requests: %s', (_name, createWorld) => {
   let world: RequestsWorld;
   beforeAll(async () => {
     world = await createWorld();
@@ -141,13 +141,13 @@ describe.each(
     return [status, headers['content-type'], new TextDecoder().decode(body)];
   };
 
-  test("sends the method, path, headers and body, and returns the status, headers and body", async () => {
+  test('sends the method, path, headers and body, and returns the status, headers and body', async () => {
     const more = { method: 'PUT', headers: { 'x-given': 'yes' }, body: bytes('hello') };
     expect(await send('/echo?a=1', more)).toEqual([200, 'text/plain', 'PUT /echo?a=1 yes hello']);
     expect(await send('/missing')).toEqual([404, 'text/plain', 'no such page']);
   });
 
-  test("sends a request to a pod that runs a NATS server and returns the reply", async () => {
+  test('sends a request to a pod that runs a NATS server and returns the reply', async () => {
     const { nats, closed } = world.ports;
     const message = (subject: string, more: object = {}) =>
       world.requests.ask({
@@ -171,7 +171,7 @@ describe.each(
     await expect(message('echo', { port: closed })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  test("fails with TOO_LARGE if the response exceeds the limit", async () => {
+  test('fails with TOO_LARGE if the response exceeds the limit', async () => {
     expect((await send('/long', { mostBytes: LONG.length }))[2]).toBe(LONG);
     await expect(send('/long', { mostBytes: LONG.length - 1 })).rejects.toMatchObject({
       code: 'TOO_LARGE',
@@ -179,7 +179,7 @@ describe.each(
     });
   });
 
-  test("reports a timeout, a refused connection and a closed connection", async () => {
+  test('reports a timeout, a refused connection and a closed connection', async () => {
     await expect(send('/slow', { timeoutMs: 50 })).rejects.toMatchObject({
       code: 'TIMEOUT',
       message: `the pod at 127.0.0.1:${world.ports.http} did not respond within 50 ms`,
@@ -192,7 +192,7 @@ describe.each(
     await expect(send('/', { port: rude })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
-  test("leaves no connection open", async () => {
+  test('leaves no connection open', async () => {
     await send('/echo');
     const until = clock.monotonic() + 30_000;
     while (world.open() > 0 && clock.monotonic() < until) await clock.sleep(10);

@@ -86,12 +86,12 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
 
   afterEach(() => side.close());
 
-  test("starts without routes and reports the directly connected subnets", async () => {
+  test('starts without routes and reports the directly connected subnets', async () => {
     expect(await side.routes.list()).toEqual([]);
     expect(await side.routes.segments()).toEqual(['192.0.2.0/24']);
   });
 
-  test("replaces the installed direct and VXLAN routes", async () => {
+  test('replaces the installed direct and VXLAN routes', async () => {
     const { routes } = side;
     await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3), vxlanRoute(3, 4)]);
     expect(await routes.list()).toEqual([directRoute(1, 2), vxlanRoute(2, 3), vxlanRoute(3, 4)]);
@@ -105,14 +105,14 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
     expect(await routes.list()).toEqual([]);
   });
 
-  test("updates a VXLAN route when the address of its peer changes", async () => {
+  test('updates a VXLAN route when the address of its peer changes', async () => {
     const { routes } = side;
     await routes.keep(OWN, [vxlanRoute(2, 3), vxlanRoute(3, 4)]);
     await routes.keep(OWN, [vxlanRoute(2, 4), vxlanRoute(3, 3)]);
     expect(await routes.list()).toEqual([vxlanRoute(2, 4), vxlanRoute(3, 3)]);
   });
 
-  test("reports foreign routes that take precedence and ignores those to other CIDRs", async () => {
+  test('reports foreign routes that take precedence and ignores those to other CIDRs', async () => {
     const { routes, addForeignRoute } = side;
     await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3), directRoute(3, 4)]);
     const ranges = [1, 2, 3].map((third) => `10.244.${third}.0/24`);
@@ -125,10 +125,12 @@ describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name)
     ]);
   });
 
-  test("rejects a route with an unreachable gateway and installs the others", async () => {
+  test('rejects a route with an unreachable gateway and installs the others', async () => {
     const { routes } = side;
     const unreachable: PodRoute = { podCIDR: '10.244.7.0/24', via: '203.0.113.7', how: 'direct' };
-    await expect(routes.keep(OWN, [directRoute(1, 2), unreachable, directRoute(2, 3)])).rejects.toMatchObject({ code: 'SETUP' });
+    await expect(routes.keep(OWN, [directRoute(1, 2), unreachable, directRoute(2, 3)])).rejects.toMatchObject(
+      { code: 'SETUP' },
+    );
     expect(await routes.list()).toEqual([directRoute(1, 2), directRoute(2, 3)]);
   });
 });
@@ -147,7 +149,7 @@ describeReal('in the kernel', () => {
     await space.close();
   });
 
-  test("writes only the differences", async () => {
+  test('writes only the differences', async () => {
     const routes = open();
     await routes.keep(OWN, [directRoute(1, 2), vxlanRoute(2, 3)]);
     space.written.length = 0;
@@ -159,7 +161,7 @@ describeReal('in the kernel', () => {
     ]);
   });
 
-  test("reports a foreign route with a lower metric or a longer prefix, in the format of ip route", async () => {
+  test('reports a foreign route with a lower metric or a longer prefix, in the format of ip route', async () => {
     const routes = open();
     await routes.keep(OWN, [directRoute(1, 2), directRoute(2, 3)]);
     await space.ip('route', 'add', '10.244.1.0/24', 'via', '192.0.2.77', 'metric', '4000000000');
@@ -172,13 +174,13 @@ describeReal('in the kernel', () => {
     ]);
   });
 
-  test("reports no conflict between two nodes on one machine", async () => {
+  test('reports no conflict between two nodes on one machine', async () => {
     const nodes = [open(), open({ bridge: 'troupe999999999' })];
     for (const routes of nodes) await routes.keep(OWN, [directRoute(1, 2), directRoute(2, 3)]);
     for (const routes of nodes) expect(await routes.foreign(['10.244.1.0/24', '10.244.2.0/24'])).toEqual([]);
   });
 
-  test("restores deleted routes, neighbour entries, addresses and devices", async () => {
+  test('restores deleted routes, neighbour entries, addresses and devices', async () => {
     const routes = open();
     const desired = [directRoute(1, 2), vxlanRoute(2, 3)];
     const device = vxlanDevice(bridge);
@@ -197,7 +199,7 @@ describeReal('in the kernel', () => {
     expect(await space.ip('-4', '-br', 'address', 'show', 'dev', device)).toContain('10.244.0.0/32');
   });
 
-  test("never changes routes or devices of other programs and nodes, even on removal", async () => {
+  test('never changes routes or devices of other programs and nodes, even on removal', async () => {
     await space.ip('route', 'add', '10.244.1.0/24', 'via', '192.0.2.77');
     await space.ip('route', 'add', '10.99.0.0/16', 'via', '192.0.2.77', 'proto', '84', 'metric', '70');
     const other = open({ bridge: 'troupe999999999', cluster: 'other' });
@@ -213,7 +215,7 @@ describeReal('in the kernel', () => {
     expect(await other.list()).toEqual([directRoute(5, 6), vxlanRoute(6, 7)]);
   });
 
-  test("creates the VXLAN device with the cluster VNI, a reduced MTU and no learning, and removes it when unused", async () => {
+  test('creates the VXLAN device with the cluster VNI, a reduced MTU and no learning, and removes it when unused', async () => {
     const routes = open();
     const device = vxlanDevice(bridge);
     await routes.keep(OWN, [vxlanRoute(2, 3)]);

@@ -8,7 +8,7 @@ describe.each(
     ['simulated', simulatedWorld],
     ['real', realWorld],
   ] as const),
-)("prober: %s", (name, createWorld) => {
+)('prober: %s', (name, createWorld) => {
   let world: ProberWorld;
   beforeAll(async () => {
     world = await createWorld();
@@ -27,22 +27,22 @@ describe.each(
     });
   const at = (port: number, timeoutMs = 30_000) => ({ host: world.host, port, timeoutMs });
 
-  test.each([200, 204, 399, 404, 503])("HTTP: returns the status %d", async (status) => {
+  test.each([200, 204, 399, 404, 503])('HTTP: returns the status %d', async (status) => {
     expect(await http(`/status/${status}`)).toMatchObject({ status });
   });
 
-  test("HTTP: sends the query string and headers", async () => {
+  test('HTTP: sends the query string and headers', async () => {
     const response = await http('/echo?a=1', { headers: [{ name: 'X-Given', value: 'yes' }] });
     expect(response).toEqual({ status: 200, body: '/echo?a=1 yes' });
   });
 
-  test("HTTPS: does not verify the certificate", async () => {
+  test('HTTPS: does not verify the certificate', async () => {
     expect(await http('/status/200', { scheme: 'HTTPS', port: world.ports.https })).toMatchObject({
       status: 200,
     });
   });
 
-  test("HTTP: follows at most 10 redirects on the same host", async () => {
+  test('HTTP: follows at most 10 redirects on the same host', async () => {
     expect(await http('/moved')).toMatchObject({ status: 204 });
     const { host, ports } = world;
     expect(await http('/round')).toEqual({
@@ -50,12 +50,12 @@ describe.each(
     });
   });
 
-  test("HTTP: truncates a long body at the limit", async () => {
+  test('HTTP: truncates a long body at the limit', async () => {
     const response = (await http('/long')) as { body: string };
     expect(response.body.length).toBe(MAX_PROBE_BODY_BYTES);
   });
 
-  test("HTTP: reports a timeout and a refused connection", async () => {
+  test('HTTP: reports a timeout and a refused connection', async () => {
     const { host, ports } = world;
     expect(await http('/slow', { timeoutMs: 100 })).toEqual({
       failure:
@@ -67,7 +67,7 @@ describe.each(
     });
   });
 
-  test("TCP: succeeds for an open port and fails for a closed one", async () => {
+  test('TCP: succeeds for an open port and fails for a closed one', async () => {
     const { host, ports, prober } = world;
     expect(await prober.tcp(at(ports.http))).toBeUndefined();
     expect(await prober.tcp(at(ports.mute))).toBeUndefined();
@@ -76,13 +76,13 @@ describe.each(
     });
   });
 
-  test("gRPC: returns the serving status of a service", async () => {
+  test('gRPC: returns the serving status of a service', async () => {
     const { ports, prober } = world;
     expect(await prober.grpc({ ...at(ports.grpc), service: '' })).toEqual({ serving: 'SERVING' });
     expect(await prober.grpc({ ...at(ports.grpc), service: 'ill' })).toEqual({ serving: 'NOT_SERVING' });
   });
 
-  test("gRPC: reports a connection failure for a server that does not speak gRPC", async () => {
+  test('gRPC: reports a connection failure for a server that does not speak gRPC', async () => {
     const { ports, prober } = world;
     for (const port of [ports.http, ports.rude]) {
       const response = await prober.grpc({ ...at(port), service: '' });
@@ -90,7 +90,7 @@ describe.each(
     }
   });
 
-  test("gRPC: reports a timeout and a refused connection", async () => {
+  test('gRPC: reports a timeout and a refused connection', async () => {
     const { host, ports, prober } = world;
     expect(await prober.grpc({ ...at(ports.mute, 300), service: '' })).toEqual({
       failure: 'timeout: health rpc did not complete within 0.3s',
@@ -102,11 +102,12 @@ describe.each(
     });
   });
 
-  test("leaves no connection open", async () => {
+  test('leaves no connection open', async () => {
     for (let n = 0; n < 50; n += 1)
       await Promise.all([http('/status/200'), world.prober.tcp(at(world.ports.http))]);
     const until = performance.now() + 30_000;
-    while (world.connections() > 0 && performance.now() < until) await new Promise((resolve) => setImmediate(resolve));
+    while (world.connections() > 0 && performance.now() < until)
+      await new Promise((resolve) => setImmediate(resolve));
     expect([name, world.connections()]).toEqual([name, 0]);
   });
 });

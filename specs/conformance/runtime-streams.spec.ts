@@ -79,7 +79,7 @@ describe.each(
     expect(await world.remove()).toEqual([]);
   }, 60_000);
 
-  test("exec returns stdout, stderr and the exit code", async () => {
+  test('exec returns stdout, stderr and the exit code', async () => {
     const process = await exec(['sh', '-c', 'echo out; echo err >&2; exit 7']);
     expect(await Promise.all([text(process.stdout), text(process.stderr), process.exited])).toEqual([
       'out\n',
@@ -88,14 +88,14 @@ describe.each(
     ]);
   });
 
-  test("exec delivers output after stdin is closed", async () => {
+  test('exec delivers output after stdin is closed', async () => {
     const process = await exec(['wc', '-c']);
     await process.write(Buffer.from('abc\n'));
     await process.endInput();
     expect([await text(process.stdout), await process.exited]).toEqual(['4\n', 0]);
   });
 
-  test("exec transfers 3 MiB intact in both directions", async () => {
+  test('exec transfers 3 MiB intact in both directions', async () => {
     const payload = Buffer.alloc(3 * 1024 * 1024 + 1, 'abcdefg');
     const process = await exec(['cat']);
     const output = all(process.stdout);
@@ -105,12 +105,13 @@ describe.each(
     expect(await process.exited).toBe(0);
   });
 
-  test("exec blocks the writer while the output is unread, and loses no data", async () => {
+  test('exec blocks the writer while the output is unread, and loses no data', async () => {
     const payload = Buffer.alloc(32 * 1024 * 1024, 'x');
     const process = await exec(['cat']);
     let isWritten = false;
     const writing = (async () => {
-      for (let at = 0; at < payload.length; at += 65_536) await process.write(payload.subarray(at, at + 65_536));
+      for (let at = 0; at < payload.length; at += 65_536)
+        await process.write(payload.subarray(at, at + 65_536));
       isWritten = true;
       await process.endInput();
     })();
@@ -120,7 +121,7 @@ describe.each(
     await writing;
   });
 
-  test("exec with a TTY applies the terminal size and merges stderr into stdout", async () => {
+  test('exec with a TTY applies the terminal size and merges stderr into stdout', async () => {
     const process = await exec(['sh', '-c', 'read x; stty size; echo got $x >&2'], {
       tty: true,
       stderr: false,
@@ -133,7 +134,7 @@ describe.each(
     expect([error, await process.exited]).toEqual(['', 0]);
   });
 
-  test("exec of a missing command fails with the error message of the runtime", async () => {
+  test('exec of a missing command fails with the error message of the runtime', async () => {
     const exited = async (process: Process) => process.exited;
     const failed = exec(['/no/such/program']).then(exited);
     await expect(failed).rejects.toMatchObject({
@@ -145,7 +146,7 @@ describe.each(
   test.each([
     ['without a terminal', { stdin: false }, ['sleep', '1234']],
     ['with a terminal', { tty: true, stderr: false }, ['sh', '-c', 'trap "" HUP; sleep 1234']],
-  ])("terminates an exec command when its streams are closed: %s", async (_what, more, command) => {
+  ])('terminates an exec command when its streams are closed: %s', async (_what, more, command) => {
     const process = await exec(command, more);
     await untilSearchExits(0);
     process.close();
@@ -159,12 +160,13 @@ describe.each(
     for (;;) {
       const { exitCode } = await world.runtime.execSync(id, FIND_SLEEP, 10);
       if (exitCode === expected) return;
-      if (world.clock.monotonic() > end) throw new Error(`the command: expected ${expected}, not ${exitCode}`);
+      if (world.clock.monotonic() > end)
+        throw new Error(`the command: expected ${expected}, not ${exitCode}`);
       await world.clock.sleep(50);
     }
   }
 
-  test("terminates only the closed one of two identical exec commands", async () => {
+  test('terminates only the closed one of two identical exec commands', async () => {
     const [first, second] = await Promise.all([1, 2].map(() => exec(['cat'])));
     first!.close();
     await expect(first!.exited).rejects.toMatchObject({ code: 'RUNTIME' });
@@ -176,14 +178,14 @@ describe.each(
 
   const streams = { tty: false, stdin: false, stdout: true, stderr: true };
 
-  test("attach streams the container output, and the container keeps running after detach", async () => {
+  test('attach streams the container output, and the container keeps running after detach', async () => {
     const process = await world.runtime.attach({ ...streams, containerId: id });
     expect(await until(process.stdout, /tick\ntick\n/)).toContain('tick');
     process.close();
     expect((await world.runtime.containerStatus(id)).state).toBe('running');
   });
 
-  test("attach forwards stdin to the container", async () => {
+  test('attach forwards stdin to the container', async () => {
     const reader = await start('reading', PROGRAMS.reading, { stdin: true });
     const process = await world.runtime.attach({ ...streams, stdin: true, containerId: reader.id });
     await process.write(Buffer.from('to the container\n'));
@@ -192,7 +194,7 @@ describe.each(
     await world.runtime.removePodSandbox(reader.sandbox);
   });
 
-  test("ends the attached streams when the container exits", async () => {
+  test('ends the attached streams when the container exits', async () => {
     const brief = await start('brief', PROGRAMS.obedient);
     const process = await world.runtime.attach({ ...streams, containerId: brief.id });
     await world.runtime.stopContainer(brief.id, 0);
@@ -200,7 +202,7 @@ describe.each(
     await world.runtime.removePodSandbox(brief.sandbox);
   });
 
-  test("forwards concurrent connections to a pod port", async () => {
+  test('forwards concurrent connections to a pod port', async () => {
     const fetch = async () => {
       const connection = await world.runtime.portForward(sandbox, 80);
       await connection.write(Buffer.from('GET / HTTP/1.0\r\n\r\n'));
@@ -212,7 +214,7 @@ describe.each(
     expect(pages).toEqual(Array.from({ length: 10 }, () => expect.stringMatching(/^HTTP\/1\.\d 200 OK$/)));
   });
 
-  test("reports a refused connection when forwarding to a closed port", async () => {
+  test('reports a refused connection when forwarding to a closed port', async () => {
     const connection = await world.runtime.portForward(sandbox, 81);
     await expect(connection.failed).rejects.toMatchObject({
       code: 'RUNTIME',
@@ -222,7 +224,7 @@ describe.each(
     connection.close();
   });
 
-  test("refuses streams to unknown or exited containers", async () => {
+  test('refuses streams to unknown or exited containers', async () => {
     const { runtime } = world;
     const kindOf = (promise: Promise<unknown>) => promise.then(() => 'none', runtimeErrorKind);
     const unknown = { ...streams, containerId: 'unknown' };

@@ -55,7 +55,11 @@ describe.each(
         resolve(found);
       };
       const timer = world.clock.after(WAIT_TIMEOUT_MS, () =>
-        reject(new Error(`no such event within ${WAIT_TIMEOUT_MS} ms; seen: ${JSON.stringify(events.slice(from))}`)),
+        reject(
+          new Error(
+            `no such event within ${WAIT_TIMEOUT_MS} ms; seen: ${JSON.stringify(events.slice(from))}`,
+          ),
+        ),
       );
       listeners.push(check);
       check();
@@ -103,12 +107,12 @@ describe.each(
 
   const kindOf = async (promise: Promise<unknown>) => runtimeErrorKind(await failure(promise));
 
-  test("reports its version and readiness", async () => {
+  test('reports its version and readiness', async () => {
     expect((await world.runtime.version()).apiVersion).toBe('v1');
     expect(await world.runtime.status()).toEqual({ ready: true, networkReady: true, message: '' });
   });
 
-  test("assigns each sandbox a unique IP from the pod CIDR until it is stopped", async () => {
+  test('assigns each sandbox a unique IP from the pod CIDR until it is stopped', async () => {
     const before = world.clock.now();
     const config = pod({ labels: { app: 'a' }, annotations: { note: 'n' } });
     const id = await world.runtime.runPodSandbox(config);
@@ -139,13 +143,13 @@ describe.each(
     await world.runtime.removePodSandbox(other);
   });
 
-  test("assigns no IP to a hostNetwork sandbox", async () => {
+  test('assigns no IP to a hostNetwork sandbox', async () => {
     const id = await world.runtime.runPodSandbox(pod({ hostname: '', namespaces: { network: 'node' } }));
     expect(await world.runtime.podSandboxStatus(id)).toMatchObject({ ip: undefined, netns: undefined });
     await world.runtime.removePodSandbox(id);
   });
 
-  test("reports the status of a container as it is created, started, stopped and removed", async () => {
+  test('reports the status of a container as it is created, started, stopped and removed', async () => {
     const config = pod();
     const sandbox = await world.runtime.runPodSandbox(config);
     const id = await world.runtime.createContainer(
@@ -194,7 +198,7 @@ describe.each(
   test.each([
     ['succeeding', 0, 'Completed'],
     ['failing', 3, 'Error'],
-  ] as const)("a %s program exits with code %d and reason %s", async (program, exitCode, reason) => {
+  ] as const)('a %s program exits with code %d and reason %s', async (program, exitCode, reason) => {
     const { id, sandbox } = await run(program);
     expect(await exitOf(id)).toMatchObject({ exitCode });
     const status = await waitUntilExited(id);
@@ -213,7 +217,7 @@ describe.each(
     }
   }
 
-  test("reports OOMKilled for a container that exceeds its memory limit", async () => {
+  test('reports OOMKilled for a container that exceeds its memory limit', async () => {
     const { id, sandbox } = await run('greedy', { resources: { memoryLimitBytes: 16 * 1024 * 1024 } });
     expect(await exitOf(id)).toMatchObject({ exitCode: 137 });
     expect(await waitUntilExited(id)).toMatchObject({ exitCode: 137, reason: 'OOMKilled' });
@@ -221,7 +225,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test("fails with startError for a missing command", async () => {
+  test('fails with startError for a missing command', async () => {
     const config = pod();
     const sandbox = await world.runtime.runPodSandbox(config);
     const id = await world.runtime.createContainer(sandbox, container('missing'), config);
@@ -238,7 +242,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test("pulls, lists and removes images, and rejects missing images and invalid names", async () => {
+  test('pulls, lists and removes images, and rejects missing images and invalid names', async () => {
     expect(await world.runtime.imageStatus('busybox')).toMatchObject({
       id: image,
       tags: ['docker.io/library/busybox:latest'],
@@ -264,7 +268,7 @@ describe.each(
     expect(filesystems.map(({ mountpoint }) => mountpoint.startsWith('/'))).toEqual([true]);
   });
 
-  test("kills a container that ignores the stop signal after the grace period", async () => {
+  test('kills a container that ignores the stop signal after the grace period', async () => {
     const { id, sandbox } = await run('sleeping');
     const before = world.clock.monotonic();
     await world.runtime.stopContainer(id, 1);
@@ -275,14 +279,14 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test("kills a container immediately if the grace period is 0", async () => {
+  test('kills a container immediately if the grace period is 0', async () => {
     const { id, sandbox } = await run('obedient');
     await world.runtime.stopContainer(id, 0);
     expect(await waitUntilExited(id)).toMatchObject({ exitCode: 137 });
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test("kills the containers of a stopped sandbox", async () => {
+  test('kills the containers of a stopped sandbox', async () => {
     const { id, sandbox, config } = await run('obedient');
     const unstarted = await world.runtime.createContainer(
       sandbox,
@@ -298,7 +302,7 @@ describe.each(
     expect(await kindOf(world.runtime.containerStatus(id))).toBe('notFound');
   });
 
-  test("stops and removes idempotently, also for unknown IDs", async () => {
+  test('stops and removes idempotently, also for unknown IDs', async () => {
     const { id, sandbox } = await run('sleeping');
     for (let round = 0; round < 2; round += 1) await world.runtime.stopContainer(id, 0);
     for (let round = 0; round < 2; round += 1) await world.runtime.removeContainer(id);
@@ -311,14 +315,14 @@ describe.each(
     expect(await world.runtime.listPodSandbox({ id: sandbox })).toEqual([]);
   });
 
-  test("removes a running container", async () => {
+  test('removes a running container', async () => {
     const { id, sandbox } = await run('sleeping');
     await world.runtime.removeContainer(id);
     expect(await world.runtime.listContainers({ sandboxId: sandbox })).toEqual([]);
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test("fails with notFound for an unknown ID", async () => {
+  test('fails with notFound for an unknown ID', async () => {
     const { runtime } = world;
     const calls = [
       runtime.podSandboxStatus('unknown'),
@@ -333,7 +337,7 @@ describe.each(
     expect(await Promise.all(calls.map(kindOf))).toEqual(calls.map(() => 'notFound'));
   });
 
-  test("returns the existing ID for a duplicate name and attempt, so that it can be adopted", async () => {
+  test('returns the existing ID for a duplicate name and attempt, so that it can be adopted', async () => {
     const { id, sandbox, config } = await run('sleeping');
     const sameSandbox = await failure(world.runtime.runPodSandbox(config));
     expect(sameSandbox.details).toMatchObject({ kind: 'alreadyExists', id: sandbox });
@@ -349,7 +353,7 @@ describe.each(
     await world.runtime.removePodSandbox(recreated);
   });
 
-  test("filters lists by label, state, sandbox and ID", async () => {
+  test('filters lists by label, state, sandbox and ID', async () => {
     const { runtime } = world;
     const labels = { app: 'list', tier: 'one' };
     const config = pod({ labels });
@@ -372,7 +376,7 @@ describe.each(
     await runtime.removePodSandbox(sandbox);
   });
 
-  test("returns the output and exit code of execSync, and enforces its timeout", async () => {
+  test('returns the output and exit code of execSync, and enforces its timeout', async () => {
     const { id, sandbox } = await run('sleeping');
     const result = await world.runtime.execSync(id, ['sh', '-c', 'echo out; echo err >&2; exit 4'], 10);
     expect(result.exitCode).toBe(4);
@@ -383,7 +387,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test("updates the resources and reports the usage of a running container", async () => {
+  test('updates the resources and reports the usage of a running container', async () => {
     const { id, sandbox } = await run('sleeping', { logPath: 'main_0.log' });
     await world.runtime.updateContainerResources(id, { cpuPeriodMicros: 100_000, cpuQuotaMicros: 20_000 });
     await world.runtime.reopenContainerLog(id);
@@ -396,7 +400,7 @@ describe.each(
     await world.runtime.removePodSandbox(sandbox);
   });
 
-  test("is unavailable while killed, then emits resync and reports surviving containers and exit codes", async () => {
+  test('is unavailable while killed, then emits resync and reports surviving containers and exit codes', async () => {
     const longRunning = await run('sleeping');
     const shortLived = await run('brief');
     const before = await world.runtime.containerStatus(longRunning.id);

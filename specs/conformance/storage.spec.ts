@@ -120,7 +120,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
   }
 
   test.each([LOCAL_PATH, LOOP])(
-    "%s: keeps data from one pod to the next until the volume is deleted",
+    '%s: keeps data from one pod to the next until the volume is deleted',
     async (kind) => {
       const { storage, volumes } = side;
       const volume = await provision(kind);
@@ -150,7 +150,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     },
   );
 
-  test("shares a staged volume between two pods, and keeps it for one when the other unpublishes", async () => {
+  test('shares a staged volume between two pods, and keeps it for one when the other unpublishes', async () => {
     const { storage, volumes } = side;
     const volume = await provision(LOOP);
     await storage.stage(volume);
@@ -166,7 +166,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await storage.unstage(volume);
   });
 
-  test("limits an image to its requested size until it is expanded", async () => {
+  test('limits an image to its requested size until it is expanded', async () => {
     const { storage, volumes } = side;
     const volume = await provision(LOOP);
     const use = async (work: (directory: string) => Promise<void>) => {
@@ -186,7 +186,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await use((directory) => side.write(join(directory, 'large'), large));
   });
 
-  test("publishes a block volume as a raw device", async () => {
+  test('publishes a block volume as a raw device', async () => {
     const { storage, volumes } = side;
     const volume = await provision(LOOP, { volumeMode: 'Block' });
     await storage.stage(volume);
@@ -199,7 +199,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await storage.unstage(volume);
   });
 
-  test("applies the fsGroup of the pod to the volume", async () => {
+  test('applies the fsGroup of the pod to the volume', async () => {
     const { storage, volumes } = side;
     const volume = await provision(LOCAL_PATH);
     await storage.stage(volume);
@@ -238,12 +238,12 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     ],
     [LOOP, { parameters: { colour: 'red' } }, 'parameters.colour: troupe.dev/loop has no such parameter'],
     [LOOP, { sizeBytes: 0 }, 'sizeBytes: must be greater than zero'],
-  ])("%s rejects the request %j", async (kind, more, message) => {
+  ])('%s rejects the request %j', async (kind, more, message) => {
     await expect(side.storage.provision(request(kind, more))).rejects.toThrow(message);
     expect(await side.resourcesInUse()).toEqual([]);
   });
 
-  test("creates a missing hostPath without a type, and checks an explicit type", async () => {
+  test('creates a missing hostPath without a type, and checks an explicit type', async () => {
     const { storage, volumes } = side;
     const base = volumes.absolute('host');
     const volume = volumeOf('pv-1', { hostPath: { path: `${base}/made`, type: '' } });
@@ -266,7 +266,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     expect(await side.read(`${base}/made/file`)).toBe('kept');
   });
 
-  test("rejects snapshot calls for an unregistered CSI driver", async () => {
+  test('rejects snapshot calls for an unregistered CSI driver', async () => {
     const driver = 'none.example.com';
     const take = { name: 's', driver, source: { volumeHandle: 'v' }, parameters: {} };
     const unknown = `driver name ${driver} not found in the list of registered CSI drivers`;
@@ -274,7 +274,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     await expect(side.storage.unsnapshot({ name: 's', driver, handle: 'h' })).rejects.toThrow(unknown);
   });
 
-  test("reports a missing local path and rejects invalid volume names", async () => {
+  test('reports a missing local path and rejects invalid volume names', async () => {
     const missing = volumeOf('pv-1', { local: { path: '/no/such/place' } });
     await expect(side.storage.stage(missing)).rejects.toThrow('path "/no/such/place" does not exist');
     for (const path of ['../out', '/etc']) {
@@ -312,7 +312,7 @@ describeReal('on the machine', () => {
     { mountOptions: ['vers=4.2', 'soft'], accessModes: ['ReadWriteMany'] },
   );
 
-  test("mounts an NFS export once for all pods, with its mount options", async () => {
+  test('mounts an NFS export once for all pods, with its mount options', async () => {
     const { storage, volumes } = side;
     const callLog = join(programs, 'asked');
     await stubNfsMount(`echo "$@" >> ${callLog}; exec mount --bind ${programs} "$6"`);
@@ -327,7 +327,7 @@ describeReal('on the machine', () => {
     expect(await side.read(callLog)).toBe(`-t nfs -o vers=4.2,soft 192.0.2.1:/srv ${staged}\n`);
   });
 
-  test("applies mount options to a local directory and rejects them for a hostPath", async () => {
+  test('applies mount options to a local directory and rejects them for a hostPath', async () => {
     const { storage, volumes } = side;
     const more = { mountOptions: ['noexec', 'nosuid'] };
     const local = volumeOf('pv-1', { local: { path: programs } }, more);
@@ -362,7 +362,7 @@ describeReal('on the machine', () => {
     process.env.PATH = `${programs}:${PATH}`;
   }
 
-  test("sets a project quota on a local-path volume if the file system supports it", async () => {
+  test('sets a project quota on a local-path volume if the file system supports it', async () => {
     const callLog = join(programs, 'asked');
     await stubPrograms(['setquota', 'chattr'], callLog);
     const findmntStub = '#!/bin/sh\necho "rw,relatime,prjquota /a disk"\n';
@@ -379,9 +379,13 @@ describeReal('on the machine', () => {
     );
   });
 
-  test("expands an XFS volume while a pod uses it, on any kernel", async () => {
+  test('expands an XFS volume while a pod uses it, on any kernel', async () => {
     const { storage, volumes } = side;
-    const xfsRequest = { ...localPath, provisioner: LOOP, parameters: { 'csi.storage.k8s.io/fstype': 'xfs' } };
+    const xfsRequest = {
+      ...localPath,
+      provisioner: LOOP,
+      parameters: { 'csi.storage.k8s.io/fstype': 'xfs' },
+    };
     await expect(storage.provision({ ...xfsRequest, sizeBytes: 100 * MIB })).rejects.toThrow(
       'mkfs.xfs failed: Filesystem must be larger than 300MB.',
     );
@@ -409,7 +413,7 @@ describeReal('on the machine', () => {
     await storage.unstage(volume);
   });
 
-  test("detaches leaked loop devices, including those of deleted images", async () => {
+  test('detaches leaked loop devices, including those of deleted images', async () => {
     const { storage, volumes } = side;
     const request = { name: 'pvc-1', provisioner: LOOP, parameters: {}, sizeBytes: MIB, accessModes: [] };
     const result = await storage.provision({ ...request, volumeMode: 'Block' });
@@ -437,7 +441,7 @@ describeReal('on the machine', () => {
   const onDisk = (path: string, more: object = {}, mountOptions: string[] = []) =>
     volumeOf('disk', { local: { path, ...more } }, { mountOptions });
 
-  test.each([[{}], [{ fsType: 'xfs' }]])("formats a blank disk only once: %j", async (more) => {
+  test.each([[{}], [{ fsType: 'xfs' }]])('formats a blank disk only once: %j', async (more) => {
     const { storage, volumes } = side;
     const volume = onDisk(await createDisk(320 * MIB), more);
     for (const text of [undefined, 'kept']) {
@@ -453,23 +457,20 @@ describeReal('on the machine', () => {
     }
   });
 
-  test.each([0, 1 * MIB + 5_000, 63 * MIB + 9])(
-    "does not format a disk with data at byte %d",
-    async (at) => {
-      const path = await createDisk(64 * MIB);
-      const file = await open(path, 'r+');
-      await file.write('precious', at);
-      await file.sync();
-      await expect(side.storage.stage(onDisk(path))).rejects.toThrow(
-        `disk ${path} has no file system, but is not empty; it is formatted only if its first and last 8 MiB are zeros`,
-      );
-      const { buffer } = await file.read(Buffer.alloc(8), 0, 8, at);
-      expect(buffer.toString()).toBe('precious');
-      await file.close();
-    },
-  );
+  test.each([0, 1 * MIB + 5_000, 63 * MIB + 9])('does not format a disk with data at byte %d', async (at) => {
+    const path = await createDisk(64 * MIB);
+    const file = await open(path, 'r+');
+    await file.write('precious', at);
+    await file.sync();
+    await expect(side.storage.stage(onDisk(path))).rejects.toThrow(
+      `disk ${path} has no file system, but is not empty; it is formatted only if its first and last 8 MiB are zeros`,
+    );
+    const { buffer } = await file.read(Buffer.alloc(8), 0, 8, at);
+    expect(buffer.toString()).toBe('precious');
+    await file.close();
+  });
 
-  test("does not format a blank disk that is read-only or that blkid fails to probe", async () => {
+  test('does not format a blank disk that is read-only or that blkid fails to probe', async () => {
     const path = await createDisk(64 * MIB);
     await expect(side.storage.stage(onDisk(path, {}, ['ro']))).rejects.toThrow(
       `cannot mount unformatted disk ${path} as we are manipulating it in read-only mode`,
@@ -482,7 +483,7 @@ describeReal('on the machine', () => {
     expect((await readFile(join(programs, 'disk'))).equals(Buffer.alloc(64 * MIB))).toBe(true);
   });
 
-  test("reports a missing NFS client", async () => {
+  test('reports a missing NFS client', async () => {
     await stubNfsMount('echo "mount.nfs: No such device" >&2; exit 32');
     await expect(side.storage.stage(exported)).rejects.toThrow(
       'mount failed: mount.nfs: No such device; this machine has no NFS client: it needs nfs-common and kernel NFS support',

@@ -1,8 +1,8 @@
 // Conformance spec for watches on the NATS and in-memory Store adapters.
 import type { Bucket, Bus, Store } from '../../messaging/ports.ts';
-import { codeOf, observe, type ConformanceWorld, text, untilStatus, WORLDS } from './worlds.ts';
+import { type ConformanceWorld, codeOf, observe, text, untilStatus, WORLDS } from './worlds.ts';
 
-describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
+describe.each(WORLDS)('bucket watch in %s', (_name, open) => {
   let world: ConformanceWorld;
   let a: Store;
   let b: Store;
@@ -29,7 +29,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     for (let index = 0; index < count; index += 1) await bucket.put(key(index), text(String(index)));
   };
 
-  test("yields current immediately for an empty bucket", async () => {
+  test('yields current immediately for an empty bucket', async () => {
     const watch = observe(bucket);
     expect(await watch.arrivals.count(1)).toEqual(['current@0']);
     await bucket.put('a', text('x'));
@@ -37,7 +37,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     await watch.stop();
   });
 
-  test("yields the latest entry of each key, then current, then every change", async () => {
+  test('yields the latest entry of each key, then current, then every change', async () => {
     await bucket.put('a', text('1'));
     await bucket.put('b', text('2'));
     await bucket.put('c', text('3'));
@@ -52,7 +52,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     await watch.stop();
   });
 
-  test("skips revisions that the history limit removed while the consumer lagged", async () => {
+  test('skips revisions that the history limit removed while the consumer lagged', async () => {
     await bucket.put('cold', text('1'));
     const watch = other.watch({ fromRevision: 1 })[Symbol.asyncIterator]();
     await watch.next();
@@ -67,7 +67,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     expect(revisions.slice(-64)).toEqual(Array.from({ length: 64 }, (_, index) => 637 + index));
   });
 
-  test("yields only the keys that match its filter", async () => {
+  test('yields only the keys that match its filter', async () => {
     await bucket.put('pods.default.a', text('1'));
     await bucket.put('nodes._.n', text('2'));
     const watch = observe(bucket, { filter: 'pods.*.*' });
@@ -94,7 +94,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     await Promise.all([watch.stop(), next.stop()]);
   });
 
-  test("fails with GONE for a compacted or future start revision", async () => {
+  test('fails with GONE for a compacted or future start revision', async () => {
     await fill(70, () => 'k');
     for (const fromRevision of [1, 6, 72]) {
       expect(await observe(bucket, { fromRevision }).finished).toMatchObject({ code: 'GONE' });
@@ -104,7 +104,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     await watch.stop();
   });
 
-  test("neither blocks writers nor loses events while the consumer is slow", async () => {
+  test('neither blocks writers nor loses events while the consumer is slow', async () => {
     const count = 12_000;
     const events = bucket.watch()[Symbol.asyncIterator]();
     expect((await events.next()).value).toMatchObject({ type: 'current' });
@@ -120,7 +120,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     await events.return?.();
   });
 
-  test("delivers more 1 MB values than fit in one batch", async () => {
+  test('delivers more 1 MB values than fit in one batch', async () => {
     const count = 24;
     for (let index = 0; index < count; index += 1) await bucket.put(`k${index}`, new Uint8Array(1_048_000));
     const watch = observe(bucket);
@@ -131,7 +131,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     await watch.stop();
   });
 
-  test("becomes current and yields each revision once under constant writes", async () => {
+  test('becomes current and yields each revision once under constant writes', async () => {
     await fill(50, (index) => `k${index}`);
     let isWriting = true;
     const writing = (async () => {
@@ -168,7 +168,7 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     for await (const event of bucket.watch({ signal: aborted.signal })) expect(event).toBe('nothing');
   });
 
-  test("fails instead of continuing in a recreated bucket of the same name", async () => {
+  test('fails instead of continuing in a recreated bucket of the same name', async () => {
     await bucket.put('k', text('1'));
     const watch = observe(bucket);
     await watch.arrivals.count(2);
@@ -179,14 +179,14 @@ describe.each(WORLDS)("bucket watch in %s", (_name, open) => {
     expect(watch.arrivals.all).toEqual(['put k@1', 'current@1']);
   }, 30_000);
 
-  test("fails with NOT_FOUND when the bucket is destroyed", async () => {
+  test('fails with NOT_FOUND when the bucket is destroyed', async () => {
     const watch = observe(bucket);
     await watch.arrivals.count(1);
     await a.destroy(bucket.name);
     expect(await watch.finished).toMatchObject({ code: 'NOT_FOUND' });
   }, 30_000);
 
-  test("resumes without a gap after a server restart for file storage, and fails with GONE for memory storage", async () => {
+  test('resumes without a gap after a server restart for file storage, and fails with GONE for memory storage', async () => {
     const volatile = await a.bucket(`memory${number}`, { storage: 'memory' });
     const kept = observe(bucket);
     const lost = observe(volatile);

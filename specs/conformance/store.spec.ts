@@ -1,7 +1,7 @@
 // Conformance spec for the NATS and in-memory Store adapters.
 import { MAX_MARKER_BYTES, NO_ENTRY } from '../../messaging/buckets.ts';
 import type { Bucket, Store } from '../../messaging/ports.ts';
-import { clock, codeOf, read, type ConformanceWorld, text, WORLDS } from './worlds.ts';
+import { type ConformanceWorld, clock, codeOf, read, text, WORLDS } from './worlds.ts';
 
 describe.each(WORLDS)('store in %s', (worldName, open) => {
   let world: ConformanceWorld;
@@ -85,7 +85,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(Math.abs(entry!.createdAt - clock.now())).toBeLessThan(60_000);
     });
 
-    test("accepts exactly one of 50 concurrent creates", async () => {
+    test('accepts exactly one of 50 concurrent creates', async () => {
       const codes = await Promise.all(
         Array.from({ length: 50 }, (_, index) =>
           codeOf((index % 2 ? bucket : other).update('k', text('x'), 0)),
@@ -95,7 +95,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(codes.filter((code) => code === 'STALE_REVISION').length).toBe(49);
     });
 
-    test("reports the actual revision in a STALE_REVISION error", async () => {
+    test('reports the actual revision in a STALE_REVISION error', async () => {
       await bucket.put('k', text('x'));
       await expect(bucket.update('k', text('y'), 9)).rejects.toMatchObject({
         code: 'STALE_REVISION',
@@ -104,14 +104,14 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       });
     });
 
-    test("writes unconditionally with put", async () => {
+    test('writes unconditionally with put', async () => {
       await fill(3, () => 'k');
       expect(read((await bucket.get('k'))!.value)).toBe('2');
     });
   });
 
   describe('deletions', () => {
-    test("leave a tombstone, after which the key can be created again", async () => {
+    test('leave a tombstone, after which the key can be created again', async () => {
       await bucket.update('k', text('one'), 0);
       expect(await codeOf(bucket.delete('k', 7))).toBe('STALE_REVISION');
       expect(await bucket.delete('k', 1)).toBe(2);
@@ -123,7 +123,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect((await bucket.history('k')).map(({ operation }) => operation)).toEqual(['put', 'delete', 'put']);
     });
 
-    test("distinguish a deleted key from one that never existed", async () => {
+    test('distinguish a deleted key from one that never existed', async () => {
       expect(await bucket.update('k', text('one'), NO_ENTRY)).toBe(1);
       expect(await codeOf(other.update('k', text('bad'), NO_ENTRY))).toBe('STALE_REVISION');
       await bucket.delete('k', 1);
@@ -131,7 +131,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await other.update('k', text('again'), 2)).toBe(3);
     });
 
-    test("allow exactly one of ten concurrent creates over a tombstone", async () => {
+    test('allow exactly one of ten concurrent creates over a tombstone', async () => {
       await bucket.update('k', text('one'), 0);
       await bucket.delete('k', 1);
       const codes = await Promise.all(
@@ -140,7 +140,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(codes.sort()).toEqual(['STALE_REVISION', ...Array(8).fill('STALE_REVISION'), 'none']);
     });
 
-    test("require the expected revision", async () => {
+    test('require the expected revision', async () => {
       await bucket.update('k', text('one'), 0);
       expect(await codeOf(bucket.delete('k', 0))).toBe('STALE_REVISION');
       await bucket.update('k', text('two'), 1);
@@ -149,8 +149,8 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     });
   });
 
-  describe("stored entries", () => {
-    test("share one revision sequence across all keys", async () => {
+  describe('stored entries', () => {
+    test('share one revision sequence across all keys', async () => {
       expect(await bucket.lastRevision()).toBe(0);
       expect(await bucket.put('a', text(''))).toBe(1);
       expect(await other.put('b', text(''))).toBe(2);
@@ -159,7 +159,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await bucket.get('c')).toBeUndefined();
     });
 
-    test("are limited to the last 64 values per key, oldest first", async () => {
+    test('are limited to the last 64 values per key, oldest first', async () => {
       await fill(70, () => 'k');
       const history = await bucket.history('k');
       expect(history.map(({ revision }) => revision)).toEqual(
@@ -171,7 +171,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await bucket.getRevision('k', 71)).toBeUndefined();
     });
 
-    test("are copied on write and on read", async () => {
+    test('are copied on write and on read', async () => {
       const value = text('before');
       await bucket.put('k', value);
       value.set(text('after!'));
@@ -180,7 +180,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(read((await bucket.get('k'))!.value)).toBe('before');
     });
 
-    test("expire after the maximum age", async () => {
+    test('expire after the maximum age', async () => {
       const short = await a.bucket(`age${number}`, { maxAgeMs: 300 });
       await short.update('k', text('x'), 0);
       const deadline = clock.monotonic() + 10_000;
@@ -190,7 +190,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     });
   });
 
-  test("rejects oversized values and keys that are invalid in NATS", async () => {
+  test('rejects oversized values and keys that are invalid in NATS', async () => {
     const large = new Uint8Array(8 * 1_048_576 + 1);
     expect(await codeOf(bucket.update('k', large, 0))).toBe('TOO_LARGE');
     expect(await codeOf(bucket.put('k', large))).toBe('TOO_LARGE');
@@ -202,7 +202,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
   });
 
   describe('buckets', () => {
-    test("are created once under concurrent opens", async () => {
+    test('are created once under concurrent opens', async () => {
       const name = `race${number}`;
       const all = await Promise.all(
         Array.from({ length: 10 }, (_, index) => (index % 2 ? a : b).bucket(name)),
@@ -217,7 +217,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await codeOf(b.bucket(bucket.name, { create: false }))).toBe('none');
     });
 
-    test("fail with CONFLICT when opened with different settings", async () => {
+    test('fail with CONFLICT when opened with different settings', async () => {
       const name = `settings${number}`;
       await a.bucket(name, { history: 5, storage: 'memory', maxAgeMs: 60_000 });
       expect(await codeOf(b.bucket(name))).toBe('none');
@@ -227,13 +227,13 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await codeOf(b.bucket(name, { maxAgeMs: 1_000 }))).toBe('CONFLICT');
     });
 
-    test("require a valid name and history limit", async () => {
+    test('require a valid name and history limit', async () => {
       for (const name of ['', 'a.b', 'a b', '*']) expect(await codeOf(a.bucket(name))).toBe('BAD_REQUEST');
       expect(await codeOf(a.bucket('history', { history: 0 }))).toBe('BAD_REQUEST');
       expect(await codeOf(a.bucket('history', { history: 65 }))).toBe('BAD_REQUEST');
     });
 
-    test("with file storage are not recreated implicitly after they are destroyed", async () => {
+    test('with file storage are not recreated implicitly after they are destroyed', async () => {
       await bucket.put('k', text('x'));
       await b.destroy(bucket.name);
       await b.destroy(bucket.name);
@@ -243,7 +243,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await codeOf(bucket.lastRevision())).toBe('NOT_FOUND');
     });
 
-    test("report their durability", async () => {
+    test('report their durability', async () => {
       const { name } = await a.bucket('told', { storage: 'memory', history: 1 });
       const durability = await a.durability([name, 'nowhere']);
       // Since nats-server 2.10, syncing is a setting that only the system account can read.

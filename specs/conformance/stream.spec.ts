@@ -8,7 +8,7 @@ import {
   type StreamLimits,
 } from '../../messaging/stream/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { Arrivals, clock, codeOf, read, type ConformanceWorld, text, WORLDS } from './worlds.ts';
+import { Arrivals, type ConformanceWorld, clock, codeOf, read, text, WORLDS } from './worlds.ts';
 
 const CHANNELS = { incoming: ['out', 'err'], outgoing: ['in'] };
 const LIMITS: Partial<StreamLimits> = { windowBytes: 1_000, pieceBytes: 100 };
@@ -73,7 +73,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     return { near: await opening, far: await accepted };
   }
 
-  test("transfers bytes both ways, closes channels independently, and delivers the result last", async () => {
+  test('transfers bytes both ways, closes channels independently, and delivers the result last', async () => {
     const { near: clientEnd, far: nodeEnd } = await pair();
     const echoed = all(nodeEnd.read('in'));
     const out = all(clientEnd.read('out'));
@@ -90,7 +90,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect([await out, await clientEnd.done]).toEqual(['one two', { exitCode: 7 }]);
   });
 
-  test("splits large writes and delivers them intact", async () => {
+  test('splits large writes and delivers them intact', async () => {
     const { near: clientEnd, far: nodeEnd } = await pair({ windowBytes: 64 * 1024, pieceBytes: 16 * 1024 });
     const sent = Buffer.alloc(1_000_003, 'abcdefghijklm');
     const out = all(clientEnd.read('out'));
@@ -99,7 +99,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect((await out) === sent.toString()).toBe(true);
   });
 
-  test("blocks the sender at the window if a channel is unread, without blocking other channels", async () => {
+  test('blocks the sender at the window if a channel is unread, without blocking other channels', async () => {
     const { near: clientEnd, far: nodeEnd } = await pair();
     const written = new Arrivals<number>();
     const writing = (async () => {
@@ -119,14 +119,14 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect((await out).length).toBe(3_000);
   });
 
-  test("fails to open with the error of a peer that rejects the stream", async () => {
+  test('fails to open with the error of a peer that rejects the stream', async () => {
     const refused = pair(LIMITS, (end) =>
       end.fail(new TroupeError('NOT_FOUND', 'container not found ("x")')),
     );
     await expect(refused).rejects.toMatchObject({ code: 'NOT_FOUND', message: 'container not found ("x")' });
   });
 
-  test("fails to open with UNAVAILABLE without responders", async () => {
+  test('fails to open with UNAVAILABLE without responders', async () => {
     const opening = openStream({
       bus: client,
       clock,
@@ -138,7 +138,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect(await codeOf(opening)).toBe('UNAVAILABLE');
   });
 
-  test("delivers the data sent before a failure, then the error", async () => {
+  test('delivers the data sent before a failure, then the error', async () => {
     const { near: clientEnd, far: nodeEnd } = await pair();
     await nodeEnd.write('out', text('last words'));
     nodeEnd.fail(new TroupeError('NOT_FOUND', 'the pod was deleted'));
@@ -152,7 +152,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     expect(chunks).toEqual(['last words']);
   });
 
-  test("notifies the peer when one side leaves", async () => {
+  test('notifies the peer when one side leaves', async () => {
     const { near: clientEnd, far: nodeEnd } = await pair();
     clientEnd.cancel();
     expect(await nodeEnd.done).toBeUndefined();
@@ -160,7 +160,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     await nodeEnd.write('out', text('nobody reads this'));
   });
 
-  test("breaks the stream on both sides when a peer stops sending keep-alives", async () => {
+  test('breaks the stream on both sides when a peer stops sending keep-alives', async () => {
     const limits = { keepAliveMs: 40, silenceMs: 200 };
     const { near: clientEnd, far: nodeEnd } = await pair(limits);
     await clock.sleep(400);
@@ -199,7 +199,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     await nodeEnd.done;
   });
 
-  test("breaks both ends immediately when the server connection is lost", async () => {
+  test('breaks both ends immediately when the server connection is lost', async () => {
     const { near: clientEnd, far: nodeEnd } = await pair();
     await world.serverDown();
     await expect(clientEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });

@@ -103,7 +103,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
   });
   afterEach(() => side.close());
 
-  test("creates a directory with its mode and group, keeps an existing one, and removes it recursively", async () => {
+  test('creates a directory with its mode and group, keeps an existing one, and removes it recursively', async () => {
     expect(await volumes.makeDirectory('pods/u/data', { mode: 0o777 })).toBe(true);
     await side.write(join(volumes.absolute('pods/u/data'), 'f'), 'kept');
     expect(await volumes.makeDirectory('pods/u/data', { mode: 0o700 })).toBe(false);
@@ -118,7 +118,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await volumes.list('pods/u/none')).toEqual([]);
   });
 
-  test("mounts a tmpfs once and enforces its size limit", async () => {
+  test('mounts a tmpfs once and enforces its size limit', async () => {
     expect(await volumes.mountMemory('pods/u/m', { mode: 0o777, group: 7 }, 64 * 1024)).toBe(true);
     expect(await volumes.mountMemory('pods/u/m', { mode: 0o777, group: 7 }, 64 * 1024)).toBe(false);
     const at = volumes.absolute('pods/u/m');
@@ -129,7 +129,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(at, 'small'))).toBeUndefined();
   });
 
-  test("publishes a file tree atomically, detects an unchanged payload, and removes deleted files", async () => {
+  test('publishes a file tree atomically, detects an unchanged payload, and removes deleted files', async () => {
     const at = volumes.absolute(`${IN_MEMORY}/u/cfg`);
     await volumes.makeDirectory(`${IN_MEMORY}/u/cfg`, { mode: 0o777 });
     const publish = (files: Record<string, string>) => volumes.publish(`${IN_MEMORY}/u/cfg`, payload(files));
@@ -148,7 +148,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(at, 'a'))).toBeUndefined();
   });
 
-  test("applies the modes of published files and makes them readable by the group", async () => {
+  test('applies the modes of published files and makes them readable by the group', async () => {
     await volumes.makeDirectory('pods/u/s', { mode: 0o777, group: 2000 });
     expect(await volumes.publish('pods/u/s', payload({ k: 'v' }, 0o400), 2000)).toBe(true);
     expect(await volumes.publish('pods/u/s', payload({ k: 'v' }, 0o600), 2000)).toBe(true);
@@ -157,7 +157,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
   });
 
   test.each(['../x', '/x', 'a/../../x', '..data', '..x/y', '', 'a//b'])(
-    "rejects a payload file named %j",
+    'rejects a payload file named %j',
     async (path) => {
       await volumes.makeDirectory('pods/u/v', { mode: 0o755 });
       await expect(volumes.publish('pods/u/v', payload({ [path]: 'x' }))).rejects.toThrow(/invalid path/);
@@ -165,7 +165,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     },
   );
 
-  test("overwrites a file in place and reads its tail", async () => {
+  test('overwrites a file in place and reads its tail', async () => {
     await volumes.writeFile('pods/u/hosts', bytes('one'), 0o644);
     await volumes.writeFile('pods/u/hosts', bytes('longer than that'), 0o644);
     expect(await side.read(volumes.absolute('pods/u/hosts'))).toBe('longer than that');
@@ -175,7 +175,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await volumes.readTail('pods/u/none', 10)).toHaveLength(0);
   });
 
-  test("binds a subPath, creates it if missing, and follows symlinks inside the volume", async () => {
+  test('binds a subPath, creates it if missing, and follows symlinks inside the volume', async () => {
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     const at = volumes.absolute('pods/u/v');
     const bound = await volumes.bind(at, 'new/deep', 'pods/u/parts/0');
@@ -194,7 +194,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(at, 'new/deep/f'))).toBe('through the part');
   });
 
-  test("does not update a bound subPath when the file tree changes", async () => {
+  test('does not update a bound subPath when the file tree changes', async () => {
     await volumes.makeDirectory('pods/u/c', { mode: 0o755 });
     await volumes.publish('pods/u/c', payload({ a: '1', 'd/b': '1' }));
     const file = await volumes.bind(volumes.absolute('pods/u/c'), 'a', 'pods/u/parts/0');
@@ -206,7 +206,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(folder, 'b'))).not.toBe('2');
   });
 
-  test("rejects a subPath that escapes the volume", async () => {
+  test('rejects a subPath that escapes the volume', async () => {
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     const at = volumes.absolute('pods/u/v');
     await side.write(join(side.outside, 'secret'), 'hands off');
@@ -225,7 +225,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await side.read(join(side.outside, 'secret'))).toBe('hands off');
   });
 
-  test("checks hostPath types and creates the paths of OrCreate types", async () => {
+  test('checks hostPath types and creates the paths of OrCreate types', async () => {
     const { outside } = side;
     const file = join(outside, 'file');
     await side.write(file, 'x');
@@ -275,7 +275,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     );
   });
 
-  test("reports the disk usage of the files in a volume", async () => {
+  test('reports the disk usage of the files in a volume', async () => {
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     const before = await volumes.usageBytes('pods/u/v');
     await side.write(join(volumes.absolute('pods/u/v'), 'f'), 'x'.repeat(1_000_000));
@@ -285,7 +285,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
     expect(await volumes.usageBytes('pods/none')).toBe(0);
   });
 
-  test("reads host files and rejects volume paths outside its directory", async () => {
+  test('reads host files and rejects volume paths outside its directory', async () => {
     expect(new TextDecoder().decode(await volumes.readMachine('/etc/hosts'))).toContain('localhost');
     expect(await volumes.readMachine('/etc/no-such-file')).toBeUndefined();
     expect(() => volumes.absolute('../x')).toThrow(/is not a path/);
@@ -303,7 +303,7 @@ describeReal('on the machine', () => {
     await rm(root, { recursive: true });
   });
 
-  test("reuses existing mounts when the volumes are opened again", async () => {
+  test('reuses existing mounts when the volumes are opened again', async () => {
     const first = await openVolumes(join(root, 'v'));
     await first.mountMemory('pods/u/m', { mode: 0o777 }, 65_536);
     await writeFile(join(first.absolute('pods/u/m'), 'f'), 'still here');
@@ -319,7 +319,7 @@ describeReal('on the machine', () => {
     expect(await readdir(root)).toEqual([]);
   });
 
-  test("fails instead of reporting 0 bytes if du fails", async () => {
+  test('fails instead of reporting 0 bytes if du fails', async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('d', { mode: 0o755 });
     const { PATH } = process.env;
@@ -335,7 +335,7 @@ describeReal('on the machine', () => {
     }
   });
 
-  test("never deletes bind-mounted data when it removes a directory", async () => {
+  test('never deletes bind-mounted data when it removes a directory', async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await mkdir(join(root, 'machine/x'), { recursive: true });
     await writeFile(join(root, 'machine/x/f'), 'precious');
@@ -344,7 +344,7 @@ describeReal('on the machine', () => {
     expect(await readFile(join(root, 'machine/x/f'), 'utf8')).toBe('precious');
   });
 
-  test("ignores and removes a partial tree left by a crash", async () => {
+  test('ignores and removes a partial tree left by a crash', async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('pods/u/c', { mode: 0o755 });
     await volumes.publish('pods/u/c', payload({ a: '1' }));
@@ -358,7 +358,7 @@ describeReal('on the machine', () => {
     expect((await lstat(join(at, '..data'))).isSymbolicLink()).toBe(true);
   });
 
-  test("never exposes a partial update to a reader", async () => {
+  test('never exposes a partial update to a reader', async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('pods/u/c', { mode: 0o755 });
     const at = volumes.absolute('pods/u/c');
@@ -383,7 +383,7 @@ describeReal('on the machine', () => {
     expect(seen.size).toBeGreaterThan(1);
   });
 
-  test("does not escape the volume if a symlink is swapped in during subPath resolution", async () => {
+  test('does not escape the volume if a symlink is swapped in during subPath resolution', async () => {
     const volumes = await openVolumes(join(root, 'v'));
     await volumes.makeDirectory('pods/u/v', { mode: 0o777 });
     await mkdir(join(root, 'outside'));
@@ -418,7 +418,7 @@ describeReal('on the machine', () => {
     expect(outcomes.inside + outcomes.refused).toBe(60);
   });
 
-  test("rejects volumes that need mounts if the runtime cannot see them", async () => {
+  test('rejects volumes that need mounts if the runtime cannot see them', async () => {
     const socket = join(root, 'runtime.sock');
     const listen = `require('node:net').createServer().listen(${JSON.stringify(socket)}, () => console.log('up'))`;
     const args = ['-m', '--propagation', 'private', process.execPath, '-e', listen];
@@ -431,7 +431,9 @@ describeReal('on the machine', () => {
       const expectedError = /cannot see mounts under/;
       await expect(hidden.mountMemory('pods/u/m', { mode: 0o777 })).rejects.toThrow(expectedError);
       await expect(hidden.makeDirectory(`${IN_MEMORY}/u/s`, { mode: 0o777 })).rejects.toThrow(expectedError);
-      await expect(hidden.bind(hidden.absolute('pods/u/d'), 'x', 'pods/u/parts/0')).rejects.toThrow(expectedError);
+      await expect(hidden.bind(hidden.absolute('pods/u/d'), 'x', 'pods/u/parts/0')).rejects.toThrow(
+        expectedError,
+      );
       expect(() => hidden.mountPoint('claims/u/d')).toThrow(expectedError);
     } finally {
       runtime.kill('SIGKILL');

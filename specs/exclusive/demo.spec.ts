@@ -6,7 +6,7 @@ import { leftovers, troupe, until } from '../support/real-cluster.ts';
 
 const demoDirectories = () => readdirSync('/tmp').filter((name) => name.startsWith('troupe-demo-'));
 
-test("the demo prints facts, the page, the pod table and the messages, and leaves the machine unchanged", async () => {
+test('the demo prints facts, the page, the pod table and the messages, and leaves the machine unchanged', async () => {
   const before = demoDirectories();
   const { code, stdout, stderr } = await troupe(['demo']);
   expect({ code, said: code === 0 ? '' : stdout + stderr }).toEqual({ code: 0, said: '' });
@@ -25,13 +25,15 @@ test("the demo prints facts, the page, the pod table and the messages, and leave
   expect(demoDirectories()).toEqual(before);
 }, 180_000);
 
-test("Ctrl-C during the demo cleans up everything", async () => {
+test('Ctrl-C during the demo cleans up everything', async () => {
   const before = demoDirectories();
   let interrupt: (signal: NodeJS.Signals) => void = () => {};
   const exited = troupe(['demo'], (kill) => {
     interrupt = kill;
   });
-  const name = await until('the demo has a directory', () => demoDirectories().find((one) => !before.includes(one)));
+  const name = await until('the demo has a directory', () =>
+    demoDirectories().find((one) => !before.includes(one)),
+  );
   const directory = path.join('/tmp', name);
   await until('the node has begun', () => (readdirSync(directory).includes('node.log') ? true : undefined));
   interrupt('SIGINT');
@@ -41,7 +43,7 @@ test("Ctrl-C during the demo cleans up everything", async () => {
   expect(await leftovers(directory)).toEqual([]);
 }, 180_000);
 
-test("--keep leaves the cluster running, and down --directory removes it", async () => {
+test('--keep leaves the cluster running, and down --directory removes it', async () => {
   const { code, stdout } = await troupe(['demo', '--keep']);
   const directory = /down --directory (\S+)$/m.exec(stdout)?.[1] ?? '';
   try {

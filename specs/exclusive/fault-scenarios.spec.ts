@@ -10,11 +10,11 @@ import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { compareVersions } from '../../messaging/nats/index.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';
-import { ConvergenceCheck } from '../support/convergence-check.ts';
 import { Churn } from '../support/churn.ts';
+import { ConvergenceCheck } from '../support/convergence-check.ts';
+import { faultScenarios, healAll } from '../support/fault-scenarios.ts';
 import { type SpecLab, startLab } from '../support/lab.ts';
 import { newerServer } from '../support/newer-server.ts';
-import { healAll, faultScenarios } from '../support/fault-scenarios.ts';
 
 const MACHINE_FLAGS = ['--nodes', '3', '--hosts', '3', '--nats', '3'];
 /** A short grace period detects a lost node quickly. Each node has capacity for all pods. */
@@ -59,7 +59,9 @@ beforeAll(async () => {
   });
   agreement = new ConvergenceCheck(lab);
   churn = new Churn(client, { users: USERS, hangMs: HANG_MS });
-  await Promise.all(Array.from({ length: LONG_LIVED_PODS }, (_, index) => churn.createPod(`resident-${index + 1}`)));
+  await Promise.all(
+    Array.from({ length: LONG_LIVED_PODS }, (_, index) => churn.createPod(`resident-${index + 1}`)),
+  );
   await agreement.untilSettled(churn.expectedPods, HANG_MS);
 }, 3 * HANG_MS);
 
@@ -70,9 +72,10 @@ afterAll(async () => {
 }, HANG_MS);
 
 test.each(faultScenarios({ servers, isWhole: runsAll }))(
-  "$name: the cluster converges",
+  '$name: the cluster converges',
   async ({ name, inject: strike, stopsAll }) => {
-    if (failedScenario !== undefined) throw new Error(`not tried, since not all settled after "${failedScenario}"`);
+    if (failedScenario !== undefined)
+      throw new Error(`not tried, since not all settled after "${failedScenario}"`);
     failedScenario = name;
     churn.start();
     try {
@@ -90,7 +93,7 @@ test.each(faultScenarios({ servers, isWhole: runsAll }))(
 );
 
 test(
-  "after more than a hundred pods were created and deleted, every node reaches each remaining pod by its IP",
+  'after more than a hundred pods were created and deleted, every node reaches each remaining pod by its IP',
   async () => {
     await agreement.untilReachable(churn.expectedPods, HANG_MS);
     expect(churn.acknowledged).toBeGreaterThan(800);

@@ -12,8 +12,8 @@ import type { Durability } from '../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock, observe, text } from '../conformance/worlds.ts';
-import { partitionProcess } from '../support/process-partition.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { partitionProcess } from '../support/process-partition.ts';
 import { steadyReader } from '../support/steady-reader.ts';
 import { expectGapless, expectStored, retryUntilClustered, steadyWriter } from '../support/steady-writer.ts';
 
@@ -100,7 +100,7 @@ test("only the owner can read the servers' configuration, and routes have a sepa
   }
 });
 
-test("a new bucket has a replica on each server, and an existing bucket keeps its replica count", async () => {
+test('a new bucket has a replica on each server, and an existing bucket keeps its replica count', async () => {
   const world = await connect('replicas');
   await world.store.bucket('kept', {});
   await world.store.bucket('volatile', { storage: 'memory', history: 1 });
@@ -127,7 +127,10 @@ test("a new bucket has a replica on each server, and an existing bucket keeps it
 test("durability() reports the servers' versions, sync settings and replicas, and any offline server", async () => {
   const world = await connect('durability');
   await world.store.bucket('told');
-  const healthy = await untilDurability(world, ({ away, servers }) => away.length === 0 && servers.length === 3);
+  const healthy = await untilDurability(
+    world,
+    ({ away, servers }) => away.length === 0 && servers.length === 3,
+  );
   const { version: serverVersion } = cluster.servers[0]!;
   expect(healthy).toMatchObject({ replicas: 3, syncAlways: false });
   expect(healthy.servers).toEqual(
@@ -164,7 +167,7 @@ test.each([
   ['a wrong password', () => ({ ...cluster.system, pass: 'wrong' })],
   ['a user of another account', () => cluster.credentials],
 ])(
-  "warns when the system user has no system account access: %s",
+  'warns when the system user has no system account access: %s',
   async (_which, system) => {
     const world = await connect('no-system', system());
     await world.store.bucket('told');
@@ -177,7 +180,10 @@ test.each([
   60_000,
 );
 
-async function untilDurability(world: NatsWorld, predicate: (durability: Durability) => boolean): Promise<Durability> {
+async function untilDurability(
+  world: NatsWorld,
+  predicate: (durability: Durability) => boolean,
+): Promise<Durability> {
   for (const until = clock.monotonic() + HANG_MS; ; await clock.sleep(200)) {
     try {
       const durability = await world.store.durability();
@@ -193,7 +199,7 @@ test.each([
   ['in_memory', 'memory', false],
   ['deny_delete', 'file', true],
 ] as const)(
-  "a leader without a quorum serves plain reads and rejects confirmed reads: %s",
+  'a leader without a quorum serves plain reads and rejects confirmed reads: %s',
   async (name, storage, denies) => {
     const world = await connect('quorum');
     const until = clock.monotonic() + HANG_MS;
@@ -204,7 +210,12 @@ test.each([
     });
     const leader = await leaderOf(world, name);
     const ports = { clock, random: systemRandom(), trace: silentTrace };
-    const leaderConnection = await connectNats({ servers: leader.url, ...cluster.credentials, name: 'near', ...ports });
+    const leaderConnection = await connectNats({
+      servers: leader.url,
+      ...cluster.credentials,
+      name: 'near',
+      ...ports,
+    });
     open.push(leaderConnection);
     const bucket = await leaderConnection.store.bucket(name);
     for (const value of ['1', '2']) await bucket.put('k', text(value));
@@ -254,7 +265,10 @@ function routePorts(server: NatsServer): number[] {
 /** Waits until all replicas of both streams are current and the streams have the same leader. */
 async function sameLeader(world: NatsWorld, one: string, other: string): Promise<NatsServer> {
   for (const until = clock.monotonic() + HANG_MS; ; await clock.sleep(50)) {
-    const [left, right] = await Promise.all([streamInfo(world, `KV_${one}`), streamInfo(world, `KV_${other}`)]);
+    const [left, right] = await Promise.all([
+      streamInfo(world, `KV_${one}`),
+      streamInfo(world, `KV_${other}`),
+    ]);
     const isReplicated = [left, right].every(
       (info) => info?.cluster.replicas?.filter(({ current, offline }) => current && !offline).length === 2,
     );
@@ -277,7 +291,7 @@ async function startHostOn(name: string, until: number): Promise<void> {
 }
 
 test.each(FAULT_CASES)(
-  "%s %s: writes, reads and watches continue without data loss",
+  '%s %s: writes, reads and watches continue without data loss',
   async (which, how) => {
     const name = bucketNameOf(which, how);
     const isLeader = which === 'the leader';
@@ -321,7 +335,7 @@ test.each(FAULT_CASES)(
   240_000,
 );
 
-test("the watches leave no consumers behind", async () => {
+test('the watches leave no consumers behind', async () => {
   const world = await connect('consumers');
   const left = async () => {
     const infos = FAULT_CASES.map(async ([which, how]) => [
@@ -332,7 +346,10 @@ test("the watches leave no consumers behind", async () => {
     return (await Promise.all(infos)).filter(([, , consumers]) => consumers !== 0);
   };
   let found = await left();
-  for (const until = clock.monotonic() + CONSUMER_REMOVAL_MS; found.length > 0 && clock.monotonic() < until; ) {
+  for (
+    const until = clock.monotonic() + CONSUMER_REMOVAL_MS;
+    found.length > 0 && clock.monotonic() < until;
+  ) {
     await clock.sleep(200);
     found = await left();
   }

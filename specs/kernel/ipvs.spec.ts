@@ -17,7 +17,14 @@ import {
   routesOf,
   target,
 } from '../support/packet-rules.ts';
-import { ADDRESS, BRIDGE, ipvsWorld, type NetnsPacketWorld, netnsPacketWorld, OWN_POD_CIDR } from '../support/packet-world.ts';
+import {
+  ADDRESS,
+  BRIDGE,
+  ipvsWorld,
+  type NetnsPacketWorld,
+  netnsPacketWorld,
+  OWN_POD_CIDR,
+} from '../support/packet-world.ts';
 
 // Under emulation, each program takes about 0.1 s.
 jest.setTimeout(120_000);
@@ -42,7 +49,7 @@ const SYSCTLS = [
   'conf/all/arp_ignore',
 ];
 
-describe("a node in IPVS proxy mode", () => {
+describe('a node in IPVS proxy mode', () => {
   const web = routesOf(
     route({ nodePort: NODE_PORT, balancerIPs: ['10.96.7.1'] }),
     route({ protocol: 'udp', targets: [target('p2')] }),
@@ -96,7 +103,7 @@ describe("a node in IPVS proxy mode", () => {
     }
   });
 
-  test("preserves the rules of other programs, and restores the machine state on removal", async () => {
+  test('preserves the rules of other programs, and restores the machine state on removal', async () => {
     await world.run('nft', ['-f', '-'], 'table ip mine { chain mine { ip daddr 10.96.0.1 accept; }; }');
     await world.run(
       'ipvsadm',
@@ -120,7 +127,7 @@ describe("a node in IPVS proxy mode", () => {
     await world.run('nft', ['flush', 'ruleset']);
   });
 
-  test("detects and repairs a deleted device or a changed sysctl", async () => {
+  test('detects and repairs a deleted device or a changed sysctl', async () => {
     const rules = open();
     await rules.keep(OWN_POD_CIDR, web);
     for (const [program, ...args] of [
@@ -135,7 +142,7 @@ describe("a node in IPVS proxy mode", () => {
     expect(await respondingPods()).toEqual(['p1', 'p2', 'p3']);
   });
 
-  test("recovers from a crash during an update and removes the partial changes", async () => {
+  test('recovers from a crash during an update and removes the partial changes', async () => {
     const interrupted = routesOf(route({ targets: [target('p3')], balancerIPs: ['10.96.7.2'] }));
     for (const last of ['ipvsadm', 'ip']) {
       const crashing: Run = async (program, args, input) => {
@@ -153,7 +160,7 @@ describe("a node in IPVS proxy mode", () => {
     expect(await respondingPods()).toEqual(['p1', 'p2', 'p3']);
   });
 
-  test("uses IPVS for the first node on a machine, and nftables with a reason for the second", async () => {
+  test('uses IPVS for the first node on a machine, and nftables with a reason for the second', async () => {
     const [first, second] = [
       await selectPacketRules({ bridge: BRIDGE, run: world.run }),
       await selectPacketRules({ bridge: OTHER, run: world.run }),
@@ -182,9 +189,14 @@ describe("a node in IPVS proxy mode", () => {
       'route add default via 10.244.9.1',
     );
     await first.rules.keep(OWN_POD_CIDR, routesOf(route({ targets: all.slice(0, 2) })));
-    await second.rules.keep('10.244.9.0/24', routesOf(route({ targets: [{ ...target('p3'), ip: otherPodIP }] })));
+    await second.rules.keep(
+      '10.244.9.0/24',
+      routesOf(route({ targets: [{ ...target('p3'), ip: otherPodIP }] })),
+    );
     expect(await respondingPods()).toEqual(['p1', 'p2']);
-    expect(Object.keys(countByResponder(await world.ask({ from: 'p3', to: IP, port: 80, times: 4 })))).toEqual(['p3']);
+    expect(
+      Object.keys(countByResponder(await world.ask({ from: 'p3', to: IP, port: 80, times: 4 }))),
+    ).toEqual(['p3']);
     // This cluster's IPVS must not route the other cluster's pods to a Service that they lack.
     await second.rules.keep('10.244.9.0/24', routesOf());
     expect(await world.ask({ from: 'p3', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);

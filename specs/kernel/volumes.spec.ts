@@ -68,7 +68,7 @@ async function fill(directory: string, maxMib: number): Promise<number> {
   return (await stat(file)).size / MIB;
 }
 
-describe("NFS volumes", () => {
+describe('NFS volumes', () => {
   const EXPORTS = '/etc/exports';
   beforeEach(async () => {
     await mkdir(join(root, 'exported'));
@@ -86,7 +86,7 @@ describe("NFS volumes", () => {
     await unmount('/proc/fs/nfsd');
   });
 
-  test("shares files between pods on different nodes", async () => {
+  test('shares files between pods on different nodes', async () => {
     const shared: MachineVolume = {
       name: 'shared',
       source: { nfs: { server: '127.0.0.1', path: '/' } },
@@ -130,14 +130,14 @@ async function expectOnlineExpansion(parts: Parts, provisioner: string): Promise
   await parts.machine.unprovision({ name, provisioner, source });
 }
 
-test("expands the file system of an image while it is in use", async () => {
+test('expands the file system of an image while it is in use', async () => {
   await expectOnlineExpansion(await open(root), LOOP);
 });
 
 test.each([
   ['ext4', ['-q', '-O', 'quota,project', '-E', 'quotatype=prjquota']],
   ['xfs', ['-q']],
-])("enforces and expands the quota of a local-path volume on %s", async (fsType, options) => {
+])('enforces and expands the quota of a local-path volume on %s', async (fsType, options) => {
   const disk = join(root, 'disk');
   const directory = join(root, 'persistent');
   await mkdir(directory);

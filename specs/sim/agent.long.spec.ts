@@ -7,7 +7,7 @@ import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import type { Random } from '../../messaging/ports.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { aPod, type AgentFixture, agentFixture } from '../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../support/fake-host.ts';
 
 const SEEDS = 150;
 const STEPS = 15;
@@ -108,7 +108,9 @@ class AgentFaultRun {
 
   /** A late run request must not recreate a pod that the same agent has reported as gone. */
   private checkNotRecreated(name: string): void {
-    const gone = this.fixture.host.reportsOf(name).some((report) => report.gone && report.at >= this.startedAt);
+    const gone = this.fixture.host
+      .reportsOf(name)
+      .some((report) => report.gone && report.at >= this.startedAt);
     if (gone) this.recreated.push(name);
   }
 
@@ -175,12 +177,12 @@ test(`the agent converges after faults in ${SEEDS} seeds`, async () => {
       const newest = ownContainers.sort((a, b) => a.attempt - b.attempt).at(-1);
       const last = [...host.reportsOf(name)].sort((a, b) => a.counter - b.counter).at(-1);
       if (!isWanted) {
-        expect([seed, name, ownContainers.length, (await files.read(`pods/uid-${name}.json`)) === undefined]).toEqual([
+        expect([
           seed,
           name,
-          0,
-          true,
-        ]);
+          ownContainers.length,
+          (await files.read(`pods/uid-${name}.json`)) === undefined,
+        ]).toEqual([seed, name, 0, true]);
         continue;
       }
       const shown = last!.status.containerStatuses![0]!;

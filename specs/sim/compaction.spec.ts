@@ -72,7 +72,7 @@ test.each(SEEDS)('seed %i: deleted pods stay deleted everywhere', async (seed) =
   expect(await run(seed)).toEqual([]);
 });
 
-test("planted bug: a view that ignores the compaction mark keeps and lists deleted pods", async () => {
+test('planted bug: a view that ignores the compaction mark keeps and lists deleted pods', async () => {
   const bug = replaceMethod(CompactedLog, 'mark', () => async () => ({
     compactedRevision: 0,
     tombstoneRevision: 0,

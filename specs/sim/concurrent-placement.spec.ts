@@ -107,7 +107,7 @@ const RULE_CHECKS: Readonly<Record<string, (zones: readonly string[]) => boolean
 const COUNT: Readonly<Record<string, number>> = { far: 6, near: 6, spread: 9 };
 
 test.each(Object.keys(RULE_CHECKS))(
-  "concurrent scheduling satisfies the %s rule in every seed",
+  'concurrent scheduling satisfies the %s rule in every seed',
   async (rule) => {
     for (let seed = 0; seed < SEEDS; seed += 1) {
       const { zones, broken } = await scheduleConcurrently(seed, podsWithRule(COUNT[rule]!, rule));
@@ -124,7 +124,7 @@ test.each(Object.keys(RULE_CHECKS))(
 );
 
 test.each(Object.keys(RULE_CHECKS))(
-  "planted bug: some seed violates the %s rule if bound pods are not checked again",
+  'planted bug: some seed violates the %s rule if bound pods are not checked again',
   async (rule) => {
     const holds = async (seed: number) =>
       RULE_CHECKS[rule]!((await scheduleConcurrently(seed, podsWithRule(COUNT[rule]!, rule))).zones);
@@ -142,14 +142,14 @@ test.each(Object.keys(RULE_CHECKS))(
   120_000,
 );
 
-test("no node is overcommitted when there are more pods than fit", async () => {
+test('no node is overcommitted when there are more pods than fit', async () => {
   for (let seed = 0; seed < SEEDS; seed += 1) {
     const { broken } = await scheduleConcurrently(seed, podsWithRule(40, 'none', '400m'));
     expect({ seed, broken }).toEqual({ seed, broken: [] });
   }
 }, 120_000);
 
-test("planted bug: a node that reserves without checking its capacity is found to be overcommitted", async () => {
+test('planted bug: a node that reserves without checking its capacity is found to be overcommitted', async () => {
   const model = AgentModel.prototype as unknown as { free: () => number };
   const { free } = model;
   model.free = () => Number.POSITIVE_INFINITY;

@@ -97,12 +97,15 @@ const CASES: Record<FaultType, [fields: object, steps: object[], check: (result:
   'disk-full': [{ ...ITS_NODE, duration: '25s' }, [], stores('"reason":"Evicted"')],
 };
 
-test.each(Object.entries(CASES))("the %s fault has its effect, counts its hits and heals", async (type, [fields, steps, check]) => {
-  const result = await run(WEB, { faults: [{ type, at: '1s', ...fields }], steps });
-  expect(result.explanation).toEqual([]);
-  expect(result.steps[0]!.hits).toBeGreaterThan(0);
-  check(result);
-});
+test.each(Object.entries(CASES))(
+  'the %s fault has its effect, counts its hits and heals',
+  async (type, [fields, steps, check]) => {
+    const result = await run(WEB, { faults: [{ type, at: '1s', ...fields }], steps });
+    expect(result.explanation).toEqual([]);
+    expect(result.steps[0]!.hits).toBeGreaterThan(0);
+    check(result);
+  },
+);
 
 test.each([
   ['in', 'to'],
@@ -148,7 +151,7 @@ test('a fault waits for the state of its target', async () => {
   expect(Math.abs(startMs - bound.atMs)).toBeLessThan(3);
 });
 
-test("steps run in series and in parallel, and a skipped step still takes its time", async () => {
+test('steps run in series and in parallel, and a skipped step still takes its time', async () => {
   const pause = (target: string, duration: string) => ({ type: 'node-pause', target, duration });
   const both = { type: 'parallel', steps: [pause('n1', '2s'), { ...pause('n2', '3s'), at: '1s' }] };
   const steps = [pause('n1', '5s'), both, { type: 'wait', duration: '1s' }, pause('n2', '1h')];
@@ -160,7 +163,7 @@ test("steps run in series and in parallel, and a skipped step still takes its ti
   ]);
 });
 
-test("seeds draw different steps and start times, and every step fits into the fault phase", () => {
+test('seeds draw different steps and start times, and every step fits into the fault phase', () => {
   const steps = [
     { type: 'node-kill', duration: '9m' },
     { type: 'host-crash', duration: '9m' },

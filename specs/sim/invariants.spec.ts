@@ -6,7 +6,7 @@ import { run } from './support/scenarios.ts';
 /** Shorter than the time after which a node is marked NotReady, so no status shows it. */
 const NODE_KILL = { type: 'node-kill', target: { kind: 'Pod' }, at: '1s', duration: '20s' };
 
-test("service-available fails for one replica on a killed node and holds for two", async () => {
+test('service-available fails for one replica on a killed node and holds for two', async () => {
   const spec = { faults: [NODE_KILL], invariants: [{ type: 'service-available', maxGap: '10s' }] };
   const { violation, timeline } = await run(app('web', 1), spec);
   expect(violation).toMatchObject({
@@ -28,7 +28,7 @@ test('a gap that opens at the end of the fault phase is measured in full', async
   expect((await run(app('web', 1), spec)).violation?.atMs).toBeCloseTo(109_000, -2);
 });
 
-test("min-ready fails when a node failure leaves too few serving pods", async () => {
+test('min-ready fails when a node failure leaves too few serving pods', async () => {
   const spec = { faults: [NODE_KILL], invariants: [{ type: 'min-ready', selector: 'app=web', min: 2 }] };
   expect((await run(app('web', 2), spec)).violation?.message).toBe(
     '1 of the required 2 pods with app=web are ready and serve',
@@ -36,7 +36,7 @@ test("min-ready fails when a node failure leaves too few serving pods", async ()
   expect((await run(app('web', 4), spec)).explanation).toEqual([]);
 });
 
-test("disruption-budgets fails when a drain coincides with a node failure", async () => {
+test('disruption-budgets fails when a drain coincides with a node failure', async () => {
   const objects = [...app('web', 2), budget('web', { maxUnavailable: 1 })];
   const invariants = [{ type: 'disruption-budgets' }];
   const drain = { type: 'node-drain', count: 'all', duration: '10s' };
@@ -53,7 +53,7 @@ test("disruption-budgets fails when a drain coincides with a node failure", asyn
   expect((await run(objects, { invariants, steps: [drain, scale(5), scale(2)] })).explanation).toEqual([]);
 });
 
-test("single-writer fails for a rolling update that shares a claim and holds for Recreate", async () => {
+test('single-writer fails for a rolling update that shares a claim and holds for Recreate', async () => {
   const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
   const objects = (type: string) => [
     DISK,
@@ -70,7 +70,7 @@ test("single-writer fails for a rolling update that shares a claim and holds for
   expect((await run(objects('Recreate'), spec)).explanation).toEqual([]);
 });
 
-test("converges fails when a Deployment cannot schedule its replicas", async () => {
+test('converges fails when a Deployment cannot schedule its replicas', async () => {
   const spec = (replicas: number) => ({
     steps: [{ type: 'scale', object: 'deployment/web', replicas }],
     invariants: [{ type: 'converges', within: '20s' }],
@@ -117,6 +117,9 @@ test('eventually counts from the end of the fault phase', async () => {
 test.each([
   [async () => false, 'must synchronously return'],
   [(cluster: ClusterState) => cluster.list('pdos').length === 0, 'resource type "pdos"'],
-])("an invariant with a mistake throws an error instead of reporting a violation", async (condition, message) => {
-  await expect(run([], {}, { invariants: [always('mine', condition)] })).rejects.toThrow(message);
-});
+])(
+  'an invariant with a mistake throws an error instead of reporting a violation',
+  async (condition, message) => {
+    await expect(run([], {}, { invariants: [always('mine', condition)] })).rejects.toThrow(message);
+  },
+);

@@ -8,7 +8,7 @@ const SEEDS = Number(process.env.SEEDS ?? 2);
 /** The search ends at the first seed that finds the bug. */
 const PLANTED_SEEDS = 10;
 
-test("a Job stays within its limits at every revision and settles, in every seed", async () => {
+test('a Job stays within its limits at every revision and settles, in every seed', async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
   for (const seed of seeds) expect([seed, await new JobSimulation(seed).run()]).toEqual([seed, undefined]);
 }, 120_000);
@@ -17,7 +17,7 @@ test.each([
   ['pods that run are taken for ended', { state: 'failed', action: 'Ignore' }, /pods >/],
   ['a success is counted before it is one', { state: 'succeeded' }, /successes counted/],
 ])(
-  "detects the planted bug: %s",
+  'detects the planted bug: %s',
   async (_what, wrong, expected) => {
     const owner = Job as any;
     const { observe } = owner;

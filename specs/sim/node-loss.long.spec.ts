@@ -4,7 +4,7 @@
 import { EvictionRateLimiter } from '../../actors/node/eviction-rate-limiter.ts';
 import { Pod } from '../../actors/pod/actor.ts';
 import { PodDisruptionBudget } from '../../actors/pod/disruption/actor.ts';
-import { NodeLossSimulation, type NodeLossMode } from '../support/node-loss-simulation.ts';
+import { type NodeLossMode, NodeLossSimulation } from '../support/node-loss-simulation.ts';
 
 const only = process.env.SEED;
 const SEEDS = 8;
@@ -80,7 +80,7 @@ const PLANTED_BUGS: readonly PlantedBug[] = [
 ];
 
 test.each(PLANTED_BUGS)(
-  "detects the planted bug: $name",
+  'detects the planted bug: $name',
   async ({ theme, noticed, plant }) => {
     const remove = plant();
     let found: string | undefined;

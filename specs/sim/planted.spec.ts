@@ -4,7 +4,7 @@ import { PLANTED_BUGS } from './support/planted.ts';
 import { runSeed } from './support/run.ts';
 
 test.each(PLANTED_BUGS)(
-  "detects the planted bug within $withinSeeds seeds: $name",
+  'detects the planted bug within $withinSeeds seeds: $name',
   async ({ plant, noticed, withinSeeds, swarm }) => {
     const { options, remove } = plant();
     let seed = -1;

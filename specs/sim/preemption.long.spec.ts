@@ -131,7 +131,7 @@ describe.each(Array.from({ length: SEEDS }, (_, seed) => seed))('seed %i', (seed
     expect(victims.size).toBe(8);
   }, 60_000);
 
-  test("a host crash during preemption causes no extra evictions", async () => {
+  test('a host crash during preemption causes no extra evictions', async () => {
     await using cluster = await start(seed, 6);
     await fill(cluster, 24, '2');
     const victims = victimsIn(cluster);

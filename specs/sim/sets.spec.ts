@@ -14,7 +14,7 @@ test.each([
   ['DaemonSet', DaemonSetSimulation],
   ['StatefulSet', StatefulSetSimulation],
 ])(
-  "a %s stays within its limits at every revision and settles, in every seed",
+  'a %s stays within its limits at every revision and settles, in every seed',
   async (_kind, FaultRun) => {
     const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
     for (const seed of seeds) expect([seed, await new FaultRun(seed).run()]).toEqual([seed, undefined]);
@@ -27,11 +27,16 @@ const withoutTerminating = (pods: Pods) => pods.filter(({ leaving }) => !leaving
 const markedReady = (pods: Pods) => pods.map((pod) => ({ ...pod, phase: 'Running', readySince: 1 }));
 
 test.each([
-  ['DaemonSet: pods on their way out are overlooked', DaemonSetSimulation, withoutTerminating, /more than one pod on/],
+  [
+    'DaemonSet: pods on their way out are overlooked',
+    DaemonSetSimulation,
+    withoutTerminating,
+    /more than one pod on/,
+  ],
   ['DaemonSet: pods count as ready before they are', DaemonSetSimulation, markedReady, /no pod is ready on/],
   ['StatefulSet: pods count as ready before they are', StatefulSetSimulation, markedReady, /are not ready/],
 ])(
-  "detects the planted bug: %s",
+  'detects the planted bug: %s',
   async (_what, FaultRun, planted, expected) => {
     const owner: any = FaultRun === DaemonSetSimulation ? daemon : stateful;
     const { plan } = owner;

@@ -161,7 +161,7 @@ test.each([
   await expect(run(app('web', 0), spec)).rejects.toThrow(message);
 });
 
-test("invalid manifests and options are rejected", async () => {
+test('invalid manifests and options are rejected', async () => {
   await expect(run(app('web', -1), {})).rejects.toMatchObject({
     code: 'INVALID',
     details: { objectIndex: 1 },

@@ -4,7 +4,7 @@
 // holds, no acknowledged change is lost, and everything settles after healing.
 // `SEED=7 npx jest specs/sim/fault-scenarios` runs one seed.
 import { runSeed } from './support/run.ts';
-import { type ProcessFaults, NO_FAULTS, type Swarm } from './support/swarm.ts';
+import { NO_FAULTS, type ProcessFaults, type Swarm } from './support/swarm.ts';
 
 const only = process.env.SEED;
 const SEEDS = 2;
@@ -39,7 +39,7 @@ const swarmFor = (fault: keyof ProcessFaults): Partial<Swarm> => ({
 });
 
 test.each(FAULT_TYPES)(
-  "the cluster keeps every invariant and settles under %s faults",
+  'the cluster keeps every invariant and settles under %s faults',
   async (fault) => {
     const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
     for (const seed of seeds) {

@@ -9,14 +9,14 @@ function ordered(timeline: Timeline): string[] {
   return ran;
 }
 
-test("timers of one instant run in order of creation", async () => {
+test('timers of one instant run in order of creation', async () => {
   const timeline = new Timeline();
   const ran = ordered(timeline);
   await timeline.advance(10);
   expect(ran.join('')).toBe('abcdefgh');
 });
 
-test("with a seed, timers of one instant run in a random but reproducible order", async () => {
+test('with a seed, timers of one instant run in a random but reproducible order', async () => {
   const orders = await Promise.all(
     [1, 1, 2].map(async (seed) => {
       const timeline = new Timeline(seededRandom(seed));
@@ -30,7 +30,7 @@ test("with a seed, timers of one instant run in a random but reproducible order"
   expect([...orders[0]!].sort().join('')).toBe('abcdefgh');
 });
 
-test("pending promises settle before time advances", async () => {
+test('pending promises settle before time advances', async () => {
   const timeline = new Timeline();
   const seen: number[] = [];
   timeline.after(5, () => {
@@ -43,7 +43,7 @@ test("pending promises settle before time advances", async () => {
   expect(seen).toEqual([5, 6]);
 });
 
-test("a paused process runs its timers late, and cancelled timers and those of a terminated process never run", async () => {
+test('a paused process runs its timers late, and cancelled timers and those of a terminated process never run', async () => {
   const timeline = new Timeline();
   const clock = new ProcessClock(timeline);
   const ran: string[] = [];
@@ -61,7 +61,7 @@ test("a paused process runs its timers late, and cancelled timers and those of a
   expect(ran).toEqual(['late@50']);
 });
 
-test("an infinite loop of zero-delay timers fails the simulation instead of hanging it", async () => {
+test('an infinite loop of zero-delay timers fails the simulation instead of hanging it', async () => {
   const timeline = new Timeline();
   const spin = () => void timeline.after(0, spin);
   spin();

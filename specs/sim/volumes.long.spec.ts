@@ -9,7 +9,7 @@ const only = process.env.SEED;
 const FROM = Number(process.env.FROM ?? 0);
 const SEEDS = Number(process.env.SEEDS ?? 12);
 
-test("claims and volumes keep every invariant and settle under random faults", async () => {
+test('claims and volumes keep every invariant and settle under random faults', async () => {
   const seeds = only ? [Number(only)] : Array.from({ length: SEEDS }, (_, index) => FROM + index);
   const broken: string[] = [];
   for (const seed of seeds) {

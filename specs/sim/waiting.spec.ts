@@ -99,13 +99,13 @@ async function queueUp(seed: number, swarm: Partial<Swarm> = {}, withinMs = SOON
   return { unused, unfair, broken };
 }
 
-test("freed capacity goes to the waiting pod with the highest priority", async () => {
+test('freed capacity goes to the waiting pod with the highest priority', async () => {
   for (let seed = 0; seed < SEEDS; seed += 1) {
     expect({ seed, ...(await queueUp(seed)) }).toEqual({ seed, unused: 0, unfair: 0, broken: [] });
   }
 }, 120_000);
 
-test("freed capacity is used even when messages and watches are delayed", async () => {
+test('freed capacity is used even when messages and watches are delayed', async () => {
   const rates = { ...NO_FAULTS.rates, delayed: 0.2, doubled: 0.1, lost: 0.05, lateWatch: 0.3 };
   for (let seed = 0; seed < SEEDS; seed += 1) {
     const { unused, broken } = await queueUp(seed, { rates }, LATE_MS);
@@ -118,7 +118,7 @@ async function foundWithin(seeds: number, isFound: (outcome: Outcome) => boolean
   return false;
 }
 
-test("planted bug: detects a change that requeues no waiting pod", async () => {
+test('planted bug: detects a change that requeues no waiting pod', async () => {
   const waker = SchedulingQueue.prototype as unknown as { gather: () => void };
   const { gather } = waker;
   waker.gather = () => {};
@@ -129,7 +129,7 @@ test("planted bug: detects a change that requeues no waiting pod", async () => {
   }
 }, 120_000);
 
-test("planted bug: detects requeueing in name order instead of priority order", async () => {
+test('planted bug: detects requeueing in name order instead of priority order', async () => {
   const pods = QueuedPods.prototype;
   const { queue } = pods;
   pods.queue = function byName(this: QueuedPods) {

@@ -8,16 +8,17 @@ const SEEDS = Number(process.env.SEEDS ?? 3);
 /** The search ends at the first seed that finds the bug. */
 const PLANTED_SEEDS = 10;
 
-test("a Deployment stays within its limits at every revision and settles, in every seed", async () => {
+test('a Deployment stays within its limits at every revision and settles, in every seed', async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-  for (const seed of seeds) expect([seed, await new RolloutSimulation(seed).run()]).toEqual([seed, undefined]);
+  for (const seed of seeds)
+    expect([seed, await new RolloutSimulation(seed).run()]).toEqual([seed, undefined]);
 }, 120_000);
 
 test.each([
   ['pods that have not left yet are not reckoned with', 'most', (set: any) => set.wanted, /pods >/],
   ['pods count as available before they are', 'available', (set: any) => set.wanted, /ready </],
 ])(
-  "detects the planted bug: %s",
+  'detects the planted bug: %s',
   async (_what, field, value, expected) => {
     const owner = Deployment as any;
     const { observe } = owner;

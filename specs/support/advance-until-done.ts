@@ -5,7 +5,10 @@ import type { Timeline } from '../../lab/sim/timeline.ts';
 const MAX_SECONDS = 60;
 
 /** Advances the clock one second at a time until all promises have resolved. */
-export async function advanceUntilDone(timeline: Pick<Timeline, 'advance'>, work: Promise<unknown>[]): Promise<void> {
+export async function advanceUntilDone(
+  timeline: Pick<Timeline, 'advance'>,
+  work: Promise<unknown>[],
+): Promise<void> {
   let isDone = false;
   const done = Promise.all(work).then(() => {
     isDone = true;

@@ -40,7 +40,9 @@ export class Churn {
 
   /** Creates a pod that the workers do not delete. */
   async createPod(name: string): Promise<void> {
-    const { metadata } = await this.#client.create(scriptPod(name, SERVE, { spec: { restartPolicy: 'Always' } }));
+    const { metadata } = await this.#client.create(
+      scriptPod(name, SERVE, { spec: { restartPolicy: 'Always' } }),
+    );
     this.expectedPods.set(name, metadata.uid!);
     this.created += 1;
   }

@@ -31,4 +31,5 @@ export function podWithClaims(name: string, claims: readonly KubeObject[], scrip
 }
 
 /** A script that writes the volume's size in KiB and the file's content to the termination log. */
-export const REPORT_VOLUME_SCRIPT = "echo $(df -k /data | awk 'END { print $2 }') $(cat /data/file) > /dev/termination-log";
+export const REPORT_VOLUME_SCRIPT =
+  "echo $(df -k /data | awk 'END { print $2 }') $(cat /data/file) > /dev/termination-log";

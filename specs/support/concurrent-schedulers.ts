@@ -4,9 +4,9 @@
 import { Reservations } from '../../actors/node/agent/resources/reservations.ts';
 import { verifyBinding } from '../../actors/pod/binding-conflicts.ts';
 import { antiAffinityOnNode } from '../../actors/pod/scheduling/colocation.ts';
+import { podInfoOf } from '../../actors/pod/scheduling/pod-info.ts';
 import { rankNodes } from '../../actors/pod/scheduling/ranking.ts';
 import type { AllocatableResources } from '../../actors/pod/scheduling/scheduler-snapshot.ts';
-import { podInfoOf } from '../../actors/pod/scheduling/pod-info.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -42,7 +42,11 @@ export class ConcurrentSchedulers {
   private readonly views: SchedulingFixture[];
   private readonly nodes: readonly KubeObject[];
 
-  constructor(nodes: readonly KubeObject[], rooms: readonly AllocatableResources[], pods: readonly KubeObject[]) {
+  constructor(
+    nodes: readonly KubeObject[],
+    rooms: readonly AllocatableResources[],
+    pods: readonly KubeObject[],
+  ) {
     this.nodes = nodes;
     this.views = Array.from({ length: HOSTS }, () => new SchedulingFixture());
     for (const [index, node] of nodes.entries()) {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { credentials, type Server, status } from '@grpc/grpc-js';
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
-import { type RpcHandlers, type Message, serve } from '../../examples/csi-loop/server.ts';
+import { type Message, type RpcHandlers, serve } from '../../examples/csi-loop/server.ts';
 
 export interface RelayOptions {
   readonly name: string;

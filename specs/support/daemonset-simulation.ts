@@ -2,7 +2,7 @@
 // pods beyond maxSurge, and that the nodes without a ready pod never exceed maxUnavailable.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
-import { WorkloadSimulation, isServingPod } from './workload-simulation.ts';
+import { isServingPod, WorkloadSimulation } from './workload-simulation.ts';
 import { daemonSet, template } from './workloads.ts';
 
 /** Three nodes always match the node selector, and one matches only at times. */
@@ -50,7 +50,8 @@ export class DaemonSetSimulation extends WorkloadSimulation {
 
   protected check(revision: number): void {
     const on = new Map<string, KubeObject[]>();
-    for (const pod of this.pods.values()) on.set(targetNodeOf(pod), [...(on.get(targetNodeOf(pod)) ?? []), pod]);
+    for (const pod of this.pods.values())
+      on.set(targetNodeOf(pod), [...(on.get(targetNodeOf(pod)) ?? []), pod]);
     const doubled = [...on].filter(([, pods]) => pods.length > 1);
     if (doubled.length > this.surge || doubled.some(([, pods]) => pods.length > 2)) {
       this.fail(`more than one pod on ${doubled.map(([node]) => node)} at ${revision}`);

@@ -1,6 +1,6 @@
 // A fake node agent that implements only the protocol: it grants every offer and reports the statuses that the spec
 // chooses. It is for specs of the actors. The real agent has its own specs.
-import { decodeReply, decode, encode, respondError } from '../../messaging/envelope.ts';
+import { decode, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../messaging/identity.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { parseNodeVerb, subjectsOf } from '../../messaging/subjects.ts';
@@ -62,7 +62,9 @@ export class FakeAgent {
     const subjects = subjectsOf(cluster);
     const id: ActorId = { plural: 'nodes', namespace: '', name: node };
     const body = { apiVersion: 'v1', kind: 'Node', metadata: { name: node } };
-    decodeReply(await bus.request(subjects.fromNode(node).api('apply', id), encode(body), { timeoutMs: 5_000 }));
+    decodeReply(
+      await bus.request(subjects.fromNode(node).api('apply', id), encode(body), { timeoutMs: 5_000 }),
+    );
     const status = {
       capacity: { cpu: '4', memory: '8Gi', pods: '110' },
       allocatable: { cpu: '4', memory: '8Gi', pods: '110', ...this.allocatable },

@@ -10,7 +10,7 @@ import {
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
-import { decodeReply, decode, encode, respondError } from '../../messaging/envelope.ts';
+import { decode, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { ManualClock } from '../../messaging/memory/manual-clock.ts';
 import { memoryNetwork } from '../../messaging/memory/network.ts';

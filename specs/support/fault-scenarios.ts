@@ -1,8 +1,16 @@
 // Fault scenarios for a lab of three racks, each with a node, a host and a nats-server machine. A rack fault hits all
 // three machines, like the failure of one machine that runs all three roles. A fault on one machine stands for the
 // failure of a single process.
+
+import {
+  fillDisks,
+  heal,
+  killMachine,
+  partitionMachines,
+  pauseMachine,
+  shiftClocks,
+} from '../../lab/machines/lab.ts';
 import { partitionCuts } from '../../lab/machines/partitions.ts';
-import { partitionMachines, fillDisks, heal, killMachine, pauseMachine, shiftClocks } from '../../lab/machines/lab.ts';
 import { type LabPlan, labPaths } from '../../lab/machines/plan.ts';
 import { killProcesses, type ProcessName, pauseProcesses } from '../../lab/machines/processes.ts';
 import { clock } from '../conformance/worlds.ts';
@@ -47,7 +55,13 @@ const FAULTS = {
  * With `servers`, nats-servers are faulted too. Before NATS 2.11 their replicas can then diverge permanently, which
  * loses acknowledged writes. With `hasValidLayer`, there is also a scenario for each single machine and process.
  */
-export function faultScenarios({ servers, isWhole }: { servers: boolean; isWhole: boolean }): FaultScenario[] {
+export function faultScenarios({
+  servers,
+  isWhole,
+}: {
+  servers: boolean;
+  isWhole: boolean;
+}): FaultScenario[] {
   const letters = servers ? ['n', 'h', 's'] : ['n', 'h'];
   const rack = (number: number) => letters.map((letter) => `${letter}${number}`);
   const all = RACKS.flatMap(rack);
@@ -82,7 +96,9 @@ export function faultScenarios({ servers, isWhole }: { servers: boolean; isWhole
   if (servers) {
     scenarios.push({ name: 'the disk of s1 is full', inject: (plan) => fillDisks(plan, ['s1'], tools) });
   }
-  return isWhole ? [...scenarios, ...all.flatMap(machineScenarios), ...all.flatMap(processScenarios)] : scenarios;
+  return isWhole
+    ? [...scenarios, ...all.flatMap(machineScenarios), ...all.flatMap(processScenarios)]
+    : scenarios;
 }
 
 /** Removes all injected faults. */

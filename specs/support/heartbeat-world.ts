@@ -38,7 +38,8 @@ export class HeartbeatWorld extends KernelWorld {
   async advanceSeconds(seconds: number): Promise<void> {
     for (let passed = 0; passed < seconds; passed += 1) {
       for (const name of this.agents.keys()) {
-        if (!this.silent.has(name)) this.heartbeatBus.publish(subjectsOf(this.cluster).beat(name), encode({}));
+        if (!this.silent.has(name))
+          this.heartbeatBus.publish(subjectsOf(this.cluster).beat(name), encode({}));
       }
       await this.clock.advance(HEARTBEAT_MS);
     }
@@ -81,7 +82,8 @@ export class HeartbeatWorld extends KernelWorld {
   /** Returns the nodes that have a NoExecute taint, whose pods are being evicted. */
   async evictingNodes(): Promise<string[]> {
     const { items } = await this.clock.until(this.api.list('nodes'));
-    const hasNoExecuteTaint = ({ spec }: any) => spec.taints?.some(({ effect }: any) => effect === 'NoExecute');
+    const hasNoExecuteTaint = ({ spec }: any) =>
+      spec.taints?.some(({ effect }: any) => effect === 'NoExecute');
     return items.filter(hasNoExecuteTaint).map(({ metadata }) => metadata.name);
   }
 

@@ -3,8 +3,8 @@
 import { decode, encode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
-import { partitionProcess } from './process-partition.ts';
 import { type ControlPlane, type HostProcess, SHARDS } from './host-processes.ts';
+import { partitionProcess } from './process-partition.ts';
 import { until } from './real-cluster.ts';
 
 /** Pauses a process with SIGSTOP. Returns the function that resumes it. */
@@ -13,7 +13,11 @@ function pauseProcess(pid: number): () => void {
   return () => void process.kill(pid, 'SIGCONT');
 }
 
-type HostOutage = (plane: ControlPlane, host: HostProcess, sendMessage: () => Promise<void>) => Promise<() => unknown>;
+type HostOutage = (
+  plane: ControlPlane,
+  host: HostProcess,
+  sendMessage: () => Promise<void>,
+) => Promise<() => unknown>;
 
 /** Each fault makes a host unavailable, sends a message during the outage, and resolves to its undo function. */
 export const HOST_OUTAGES: readonly HostOutage[] = [

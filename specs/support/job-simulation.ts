@@ -62,7 +62,12 @@ export class JobSimulation {
     await timeline.advance(10_000);
     const { spec } = template(IMAGE.job);
     const completionMode = this.isIndexed ? 'Indexed' : 'NonIndexed';
-    const counts = { completions: COMPLETIONS, parallelism: this.maxParallelism, backoffLimit: 1_000, completionMode };
+    const counts = {
+      completions: COMPLETIONS,
+      parallelism: this.maxParallelism,
+      backoffLimit: 1_000,
+      completionMode,
+    };
     const rules = [{ action: 'Ignore', onExitCodes: { operator: 'In', values: [1] } }];
     const policy = this.isIndexed && { podFailurePolicy: { rules } };
     const body = job({ ...counts, ...policy, template: { spec: { ...spec, restartPolicy: 'Never' } } });
@@ -71,7 +76,9 @@ export class JobSimulation {
       await timeline.advance(1_000 + random.below(10_000));
       await this.applyRandomChange();
     }
-    await advanceUntilDone(timeline, [this.users.patch('jobs', 'sum', { spec: { suspend: false, parallelism: 3 } })]);
+    await advanceUntilDone(timeline, [
+      this.users.patch('jobs', 'sum', { spec: { suspend: false, parallelism: 3 } }),
+    ]);
     await cluster.nemesis.heal();
     for (let second = 0; second < SETTLE_SECONDS && !this.violation && this.unsettled(); second += 5) {
       await timeline.advance(5_000);
@@ -116,13 +123,15 @@ export class JobSimulation {
       const hasEnded = ['Failed', 'Succeeded'].includes(String(status?.phase)) || actor.value === 'gone';
       return !hasEnded && (this.isIndexed || metadata.deletionTimestamp === undefined);
     });
-    if (active.length > this.maxParallelism) this.violation ??= `${active.length} pods > ${this.maxParallelism} at ${revision}`;
+    if (active.length > this.maxParallelism)
+      this.violation ??= `${active.length} pods > ${this.maxParallelism} at ${revision}`;
   }
 
   private checkJob({ status = {} }: Job, revision: number): void {
     const { succeeded = 0 } = status;
     const possibleSuccesses = this.succeededUids.size + this.ambiguousUids.size;
-    if (succeeded > possibleSuccesses) this.violation ??= `${succeeded} successes counted of ${possibleSuccesses} at ${revision}`;
+    if (succeeded > possibleSuccesses)
+      this.violation ??= `${succeeded} successes counted of ${possibleSuccesses} at ${revision}`;
     if (succeeded > COMPLETIONS) this.violation ??= `${succeeded} successes of ${COMPLETIONS} at ${revision}`;
   }
 

@@ -8,7 +8,7 @@ import { type ProgramResult, runProgram } from '../../actors/node/drivers/runtim
 import { loadContext } from '../../daemon/context.ts';
 import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { readLab } from '../../lab/machines/lab.ts';
-import { uplinkName, type LabPlan, namespaceOf, labPaths, SWITCH } from '../../lab/machines/plan.ts';
+import { type LabPlan, labPaths, namespaceOf, SWITCH, uplinkName } from '../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../lab/machines/power.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';

@@ -85,7 +85,9 @@ export class NodeLossSimulation {
 
   private async create(index: number): Promise<void> {
     const key = UNREACHABLE;
-    const tolerations = [{ key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: TOLERATION_SECONDS }];
+    const tolerations = [
+      { key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: TOLERATION_SECONDS },
+    ];
     const pod = podNamed(`p${index}`, { tolerations, terminationGracePeriodSeconds: 1 });
     pod.metadata.labels = { app: 'web' };
     await this.world.timeline.until(this.world.client.create(pod).catch(() => undefined));
@@ -99,7 +101,8 @@ export class NodeLossSimulation {
     const draw = random.next();
     if (draw < 0.25) world.partition(names[random.below(NODES)]!);
     else if (draw < 0.35) world.partition(...names.filter(() => random.next() < 0.7));
-    else if (draw < 0.6 && partitionedNodes.length > 0) world.reconnect(partitionedNodes[random.below(partitionedNodes.length)]!);
+    else if (draw < 0.6 && partitionedNodes.length > 0)
+      world.reconnect(partitionedNodes[random.below(partitionedNodes.length)]!);
     else if (draw < 0.68) world.reconnect(...partitionedNodes);
   }
 
@@ -139,9 +142,17 @@ export class NodeLossSimulation {
     const [was, is] = [hasUnreachableTaint(before), hasUnreachableTaint(now)];
     if (is && !was) {
       const paceMs = at - this.lastTaintedAt;
-      this.check(paceMs >= EVICTION_INTERVAL_MS - 1_000, 'one node at a time', `${key} ${paceMs} ms after another`);
+      this.check(
+        paceMs >= EVICTION_INTERVAL_MS - 1_000,
+        'one node at a time',
+        `${key} ${paceMs} ms after another`,
+      );
       const disruptedMs = at - this.disruptedSince;
-      this.check(disruptedMs < PROPAGATION_MS, 'a disturbed zone lets nobody go', `${key}, for ${disruptedMs} ms`);
+      this.check(
+        disruptedMs < PROPAGATION_MS,
+        'a disturbed zone lets nobody go',
+        `${key}, for ${disruptedMs} ms`,
+      );
       this.lastTaintedAt = at;
       this.taintPeriods.set(key, { from: at, to: Number.POSITIVE_INFINITY });
     } else if (was && !is) this.taintPeriods.set(key, { ...this.taintPeriods.get(key)!, to: at });
@@ -167,7 +178,11 @@ export class NodeLossSimulation {
         ([one, { object }]) =>
           one.startsWith('pods.') && !object.metadata.deletionTimestamp && isReady(object),
       );
-      this.check(available.length >= MIN_AVAILABLE, 'an eviction keeps to the budget', `${available.length} are left`);
+      this.check(
+        available.length >= MIN_AVAILABLE,
+        'an eviction keeps to the budget',
+        `${available.length} are left`,
+      );
     }
   }
 

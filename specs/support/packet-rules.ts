@@ -1,6 +1,14 @@
 // The conformance spec of the PacketRules port: how each implementation routes packets for a given set of routes.
 import type { PortRoute, Target } from '../../actors/node/ports/proxy.ts';
-import { ADDRESS, type PacketResult, GATEWAY, OWN_POD_CIDR, type PacketWorld, type Peer, PORT } from './packet-world.ts';
+import {
+  ADDRESS,
+  GATEWAY,
+  OWN_POD_CIDR,
+  type PacketResult,
+  type PacketWorld,
+  type Peer,
+  PORT,
+} from './packet-world.ts';
 import { portRoute, routesById } from './port-routes.ts';
 
 export const IP = '10.96.0.20';
@@ -52,12 +60,12 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     ['udp', 'p1', ADDRESS.node, NODE_PORT, false],
     ['udp', 'node', ADDRESS.node, NODE_PORT, false],
     ['udp', 'outside', ADDRESS.node, NODE_PORT, false],
-  ] as const)("routes %s from %s to %s:%i to a pod", async (protocol, from, to, port, kept) => {
+  ] as const)('routes %s from %s to %s:%i to a pod', async (protocol, from, to, port, kept) => {
     await applyRoutes(route({ protocol, nodePort: NODE_PORT, targets: [target('p2')] }));
     expect(await world.ask({ from, to, port, protocol })).toEqual([{ by: 'p2', kept }]);
   });
 
-  test("spreads connections evenly over the pods, from a pod and from outside", async () => {
+  test('spreads connections evenly over the pods, from a pod and from outside', async () => {
     await applyRoutes(route({ nodePort: NODE_PORT }));
     for (const [from, to, port] of [
       ['p1', IP, 80],
@@ -70,15 +78,18 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     }
   });
 
-  test("lets a pod reach itself through its Service", async () => {
-    await applyRoutes(route({ targets: [target('p1')] }), route({ protocol: 'udp', targets: [target('p1')] }));
+  test('lets a pod reach itself through its Service', async () => {
+    await applyRoutes(
+      route({ targets: [target('p1')] }),
+      route({ protocol: 'udp', targets: [target('p1')] }),
+    );
     for (const protocol of ['tcp', 'udp'] as const) {
       const answers = await world.ask({ from: 'p1', to: IP, port: 80, protocol });
       expect(answers).toEqual([{ by: 'p1', kept: false }]);
     }
   });
 
-  test("with session affinity, keeps a client on its pod until that pod is removed", async () => {
+  test('with session affinity, keeps a client on its pod until that pod is removed', async () => {
     const sticky = { affinitySeconds: 600, nodePort: NODE_PORT };
     await applyRoutes(route(sticky));
     const request = { from: 'p1', to: IP, port: 80, times: 12 } as const;
@@ -94,7 +105,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(second).not.toBe(first);
   });
 
-  test("rejects connections to a Service without endpoints, and to a port that it does not have", async () => {
+  test('rejects connections to a Service without endpoints, and to a port that it does not have', async () => {
     await applyRoutes(
       route({ targets: [], nodePort: NODE_PORT }),
       route({ protocol: 'udp', targets: [], nodePort: NODE_PORT }),
@@ -110,7 +121,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'p1', to: IP, port: 81 })).toEqual(['refused']);
   });
 
-  test("with internalTrafficPolicy Local, routes only to local pods and rejects if there are none", async () => {
+  test('with internalTrafficPolicy Local, routes only to local pods and rejects if there are none', async () => {
     const targets = [target('p1'), target('p2', false)];
     await applyRoutes(route({ isInsideLocal: true, targets }));
     expect(countByResponder(await world.ask({ from: 'p3', to: IP, port: 80, times: 9 }))).toEqual({ p1: 9 });
@@ -118,7 +129,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'p3', to: IP, port: 80 })).toEqual(['refused']);
   });
 
-  test("with externalTrafficPolicy Local, routes external traffic to local pods with its source IP, and internal to any", async () => {
+  test('with externalTrafficPolicy Local, routes external traffic to local pods with its source IP, and internal to any', async () => {
     const more = { isOutsideLocal: true, nodePort: NODE_PORT };
     const at = { to: ADDRESS.node, port: NODE_PORT };
     await applyRoutes(route({ ...more, targets: [target('p1'), target('p2', false)] }));
@@ -134,14 +145,16 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'p1', to: IP, port: 80 })).toEqual([{ by: 'p2', kept: true }]);
   });
 
-  test("routes external IPs and load balancer IPs, and enforces source ranges only for the latter", async () => {
+  test('routes external IPs and load balancer IPs, and enforces source ranges only for the latter', async () => {
     const [external, balancer] = ['10.96.7.1', '10.96.7.2'];
     const more = { externalIPs: [external], balancerIPs: [balancer], targets: [target('p2')] };
     await applyRoutes(route(more));
     for (const to of [external, balancer]) {
       expect(await world.ask({ from: 'outside', to, port: 80 })).toEqual([{ by: 'p2', kept: false }]);
     }
-    await applyRoutes(route({ ...more, isRestricted: true, sourceRanges: ['198.51.100.0/24', '192.0.2.8/30'] }));
+    await applyRoutes(
+      route({ ...more, isRestricted: true, sourceRanges: ['198.51.100.0/24', '192.0.2.8/30'] }),
+    );
     expect(await world.ask({ from: 'outside', to: balancer, port: 80 })).toEqual([{ by: 'p2', kept: false }]);
     await applyRoutes(route({ ...more, isRestricted: true, sourceRanges: ['198.51.100.0/24'] }));
     const denied = { from: 'outside', to: balancer, port: 80, isHopeless: true } as const;
@@ -149,7 +162,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ from: 'outside', to: external, port: 80 })).toEqual([{ by: 'p2', kept: false }]);
   });
 
-  test("reroutes an existing UDP flow when its pod is removed", async () => {
+  test('reroutes an existing UDP flow when its pod is removed', async () => {
     const request = { from: 'p3', to: IP, port: 80, protocol: 'udp', socket: 'same' } as const;
     await applyRoutes(route({ protocol: 'udp', targets: [target('p1')] }));
     expect(await world.ask({ ...request, times: 3 })).toEqual(Array(3).fill({ by: 'p1', kept: true }));
@@ -157,7 +170,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await world.ask({ ...request, times: 3 })).toEqual(Array(3).fill({ by: 'p2', kept: true }));
   });
 
-  test("stops routing an existing UDP flow when its port, node port or external IP is removed", async () => {
+  test('stops routing an existing UDP flow when its port, node port or external IP is removed', async () => {
     const [external, protocol] = ['10.96.7.1', 'udp'] as const;
     const web = { protocol, targets: [target('p1')], nodePort: NODE_PORT, externalIPs: [external] };
     const send = (from: Peer, to: string, port: number, isHopeless = false) =>
@@ -174,7 +187,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await send('p3', IP, 80)).toEqual(['refused']);
   });
 
-  test("moves an existing UDP flow off a remote pod when the traffic policy becomes Local", async () => {
+  test('moves an existing UDP flow off a remote pod when the traffic policy becomes Local', async () => {
     const [protocol, elsewhere] = ['udp', target('p2', false)] as const;
     const web = { protocol, nodePort: NODE_PORT, isInsideLocal: true, isOutsideLocal: true };
     const send = async () => [
@@ -198,7 +211,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(await send()).toEqual(['refused', 'refused']);
   });
 
-  test("routes a UDP flow that began before the Service existed", async () => {
+  test('routes a UDP flow that began before the Service existed', async () => {
     for (const [to, port] of [
       [IP, 80],
       [ADDRESS.node, NODE_PORT],
@@ -211,7 +224,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     }
   });
 
-  test("detects a flushed ruleset and restores it on the next sync", async () => {
+  test('detects a flushed ruleset and restores it on the next sync', async () => {
     const kept = routesOf(route());
     await world.rules.keep(OWN_POD_CIDR, kept);
     expect(await world.rules.isIntact()).toBe(true);
@@ -223,7 +236,7 @@ function packetRules(open: () => Promise<PacketWorld>): void {
     expect(countByResponder(await world.ask({ from: 'p1', to: IP, port: 80 }))).not.toHaveProperty('silent');
   });
 
-  test("stops routing a Service that was removed", async () => {
+  test('stops routing a Service that was removed', async () => {
     await applyRoutes(route());
     await applyRoutes();
     expect(await world.ask({ from: 'p1', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);

@@ -153,11 +153,15 @@ export async function netnsPacketWorld(): Promise<NetnsPacketWorld> {
   }
   // Otherwise the kernel limits ICMP rejections to one per second for each client, after a burst of six.
   await runOrThrow('nsenter', inside('node', 'tee', '/proc/sys/net/ipv4/icmp_ratelimit'), '0\n');
-  const processes = new Map(await Promise.all(peers.map(async (peer) => [peer, await startPeer(peer)] as const)));
+  const processes = new Map(
+    await Promise.all(peers.map(async (peer) => [peer, await startPeer(peer)] as const)),
+  );
 
   async function startPeer(peer: Peer): Promise<PeerProcess> {
     const script = join(import.meta.dirname, 'packet-peer.mjs');
-    const peerProcess = new PeerProcess(spawn('nsenter', inside(peer, process.execPath, script, peer, String(PORT))));
+    const peerProcess = new PeerProcess(
+      spawn('nsenter', inside(peer, process.execPath, script, peer, String(PORT))),
+    );
     await peerProcess.ready;
     return peerProcess;
   }

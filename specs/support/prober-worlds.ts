@@ -17,8 +17,8 @@ import { loadSync } from '@grpc/proto-loader';
 import { realProber } from '../../actors/node/drivers/probes/real.ts';
 import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
 import type {
-  SimulatedProbeResponse,
   SimulatedProbeRequest,
+  SimulatedProbeResponse,
 } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { Prober } from '../../actors/node/ports/prober.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
@@ -60,7 +60,10 @@ export async function simulatedWorld(): Promise<ProberWorld> {
   return { prober: runtime.prober, host, ports, connections: () => 0, remove: async () => runtime.close() };
 }
 
-function serve(probe: SimulatedProbeRequest, ports: ProberWorld['ports']): SimulatedProbeResponse | undefined {
+function serve(
+  probe: SimulatedProbeRequest,
+  ports: ProberWorld['ports'],
+): SimulatedProbeResponse | undefined {
   const { way, port, path: requestPath = '', headers = [] } = probe;
   if (port === ports.mute) return { takesMs: way === 'tcp' ? 0 : 60_000 };
   if (way === 'grpc' && port === ports.grpc) return { serving: STATES[probe.service ?? ''] ?? 'UNKNOWN' };

@@ -7,7 +7,10 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
  * Resolves to the function that heals the partition. New connections to `newPorts` are dropped too, so no other process
  * may need to open one in the meantime.
  */
-export async function partitionProcess(pid: number, newPorts: readonly number[]): Promise<() => Promise<void>> {
+export async function partitionProcess(
+  pid: number,
+  newPorts: readonly number[],
+): Promise<() => Promise<void>> {
   const table = `inet troupe_cut_${pid}`;
   const ports = `{ ${[...(await portsOf(pid))].join(', ')} }`;
   const rules = [`tcp dport ${ports} drop`, `tcp sport ${ports} drop`];
@@ -29,7 +32,8 @@ async function portsOf(pid: number): Promise<Set<number>> {
   for (const file of ['/proc/net/tcp', '/proc/net/tcp6']) {
     for (const line of (await readFile(file, 'utf8').catch(() => '')).split('\n').slice(1)) {
       const fields = line.trim().split(/\s+/);
-      if (fields.length > 9 && inodes.has(fields[9]!)) ports.add(Number.parseInt(fields[1]!.split(':')[1]!, 16));
+      if (fields.length > 9 && inodes.has(fields[9]!))
+        ports.add(Number.parseInt(fields[1]!.split(':')[1]!, 16));
     }
   }
   return ports;

@@ -8,8 +8,8 @@ import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../daemon/context.ts';
-import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
 import { type Role, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../../lab/registry/images.ts';
 import { startRegistry } from '../../lab/registry/registry.ts';
@@ -166,7 +166,8 @@ async function currentPid(
   for (const name of await readdir('/proc')) {
     if (!/^\d+$/.test(name)) continue;
     const commandLine = (await readFile(`/proc/${name}/cmdline`, 'utf8').catch(() => '')).split('\0');
-    if (path.basename(commandLine[0] ?? '') === 'containerd' && commandLine.includes(config)) return Number(name);
+    if (path.basename(commandLine[0] ?? '') === 'containerd' && commandLine.includes(config))
+      return Number(name);
   }
   return undefined;
 }

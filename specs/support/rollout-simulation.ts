@@ -106,7 +106,11 @@ export class RolloutSimulation {
   private async settle(): Promise<string | undefined> {
     const { timeline } = this.cluster;
     let why = this.unsettled();
-    for (let second = 0; why !== undefined && second < SETTLE_SECONDS && !this.firstViolation(); second += 1) {
+    for (
+      let second = 0;
+      why !== undefined && second < SETTLE_SECONDS && !this.firstViolation();
+      second += 1
+    ) {
       await timeline.advance(1_000);
       why = this.unsettled();
     }

@@ -10,7 +10,11 @@ export interface ScriptPodOptions {
 }
 
 /** A pod with one busybox container that runs the script. The last argument adds fields. */
-export function scriptPod(name: string, script: string, { container, spec, metadata }: ScriptPodOptions = {}): KubeObject {
+export function scriptPod(
+  name: string,
+  script: string,
+  { container, spec, metadata }: ScriptPodOptions = {},
+): KubeObject {
   const main = {
     name: 'main',
     image: 'busybox',
@@ -27,7 +31,12 @@ export function scriptPod(name: string, script: string, { container, spec, metad
 }
 
 /** Runs the script in a pod and returns the container's output after it exits. */
-export async function runScriptPod(client: Client, name: string, script: string, more?: ScriptPodOptions): Promise<string> {
+export async function runScriptPod(
+  client: Client,
+  name: string,
+  script: string,
+  more?: ScriptPodOptions,
+): Promise<string> {
   await client.create(scriptPod(name, script, more));
   await client.pod(name).until(isPodFinished, { withinMs: 40_000 });
   return (await logOf(client, name)).trim();

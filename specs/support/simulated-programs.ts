@@ -55,7 +55,9 @@ export function streamingRun(): SimulatedRun {
     exec: (command) => {
       const line = command.join(' ');
       if (line.includes('grep -q')) return { exitCode: runningCount > 0 ? 0 : 1 };
-      const program = line.endsWith('sleep 1234') ? longRunning : EXEC_PROGRAMS[line as keyof typeof EXEC_PROGRAMS];
+      const program = line.endsWith('sleep 1234')
+        ? longRunning
+        : EXEC_PROGRAMS[line as keyof typeof EXEC_PROGRAMS];
       return { exitCode: 0, program };
     },
     attached: async ({ write, signal }) => {

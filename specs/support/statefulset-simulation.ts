@@ -3,7 +3,7 @@
 // With odd seeds, agents crash too.
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
 import { SWARM } from './rollout-simulation.ts';
-import { WorkloadSimulation, isServingPod } from './workload-simulation.ts';
+import { isServingPod, WorkloadSimulation } from './workload-simulation.ts';
 import { statefulSet, template } from './workloads.ts';
 
 export class StatefulSetSimulation extends WorkloadSimulation {
@@ -36,9 +36,12 @@ export class StatefulSetSimulation extends WorkloadSimulation {
 
   protected check(revision: number): void {
     const names = [...this.pods.values()].map(({ metadata }) => metadata.name);
-    if (names.length > this.maxReplicas) this.fail(`${names.length} pods > ${this.maxReplicas} at ${revision}`);
+    if (names.length > this.maxReplicas)
+      this.fail(`${names.length} pods > ${this.maxReplicas} at ${revision}`);
     const expected = Array.from({ length: this.minReplicas }, (_, index) => `web-${index}`);
-    const serving = new Set([...this.pods.values()].filter(isServingPod).map(({ metadata }) => metadata.name));
+    const serving = new Set(
+      [...this.pods.values()].filter(isServingPod).map(({ metadata }) => metadata.name),
+    );
     const lacking = expected.filter((name) => !serving.has(name));
     if (this.hasStableAgents && this.isComplete && lacking.length > 1)
       this.fail(`${lacking} are not ready at ${revision}`);

@@ -88,7 +88,8 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
 export async function expectStored(bucket: Bucket, { acknowledged }: Writer): Promise<void> {
   const deadline = clock.monotonic() + ELECTION_TIMEOUT_MS;
   for (const [revision, wrote] of acknowledged) {
-    const readEntry = () => retryUntilClustered(() => bucket.getRevision(wrote.split('=')[0]!, revision), deadline);
+    const readEntry = () =>
+      retryUntilClustered(() => bucket.getRevision(wrote.split('=')[0]!, revision), deadline);
     let entry = await readEntry();
     for (const staleUntil = clock.monotonic() + STALE_LEADER_MS; !entry && clock.monotonic() < staleUntil; ) {
       await clock.sleep(50);

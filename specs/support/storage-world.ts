@@ -3,9 +3,9 @@ import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
-import { HeartbeatWorld } from './heartbeat-world.ts';
 import type { FakeAgent } from './fake-agent.ts';
 import { PROVISIONER } from './fake-storage.ts';
+import { HeartbeatWorld } from './heartbeat-world.ts';
 import { podNamed } from './kernel-world.ts';
 
 export class StorageWorld extends HeartbeatWorld {

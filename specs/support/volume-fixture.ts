@@ -40,7 +40,8 @@ export async function volumeFixture(options: AgentFixtureOptions = {}) {
       await fixture.clock.advance(forMs);
     },
     stateOf: (name: string) => fixture.host.lastReportOf(name).status.containerStatuses?.[0]?.state,
-    noted: (reason: string) => fixture.notes.filter((one) => one.reason === reason).map(({ message }) => message),
+    noted: (reason: string) =>
+      fixture.notes.filter((one) => one.reason === reason).map(({ message }) => message),
   };
 }
 

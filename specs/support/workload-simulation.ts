@@ -8,8 +8,8 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { CLUSTER, SwarmCluster } from '../sim/support/cluster.ts';
 import type { Swarm } from '../sim/support/swarm.ts';
-import { conditionOf } from './heartbeat-world.ts';
 import { advanceUntilDone } from './advance-until-done.ts';
+import { conditionOf } from './heartbeat-world.ts';
 import { SWARM } from './rollout-simulation.ts';
 
 const ROUNDS = 6;

@@ -51,7 +51,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-test("a kubeconfig has the permissions of its role, and revoking it closes its watch", async () => {
+test('a kubeconfig has the permissions of its role, and revoking it closes its watch', async () => {
   const alice = await kubeconfigFlag('alice --clusterrole view --group dev');
   const watch = run(`${alice} get pods -w`);
   expect(await output(`${alice} auth whoami`)).toMatch(/alice\nGroups +\[dev troupe:credential:/);
@@ -145,12 +145,14 @@ describe('a NATS credential', () => {
     expect(await textOf(connection)).toMatch(/^HTTP/);
   });
 
-  test("works with the CLI", async () => {
+  test('works with the CLI', async () => {
     const troupeAsBob = (line: string) => troupe(['--context-file', contextFile, ...line.split(' ')]);
     expect((await troupeAsBob('describe pod web')).stdout).toContain('Running');
     expect((await troupeAsBob('version')).stdout).toContain('Server Version');
     expect((await troupeAsBob('get nodes')).stderr).toContain('User "bob" cannot list resource "nodes"');
-    expect((await troupeAsBob(`kubeconfig create x --nats ${tempDirectory}/x`)).stderr).toContain('no permission');
+    expect((await troupeAsBob(`kubeconfig create x --nats ${tempDirectory}/x`)).stderr).toContain(
+      'no permission',
+    );
   });
 
   test("needs permissions to create a user's kind and to send it events", async () => {

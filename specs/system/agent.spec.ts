@@ -89,7 +89,9 @@ class AgentProcess {
       };
       const timer = setTimeout(() => {
         const last = JSON.stringify(this.reports.at(-1)?.status, null, 1);
-        end(new Error(`within ${WITHIN_MS} ms this did not become true: ${description}; last status: ${last}`));
+        end(
+          new Error(`within ${WITHIN_MS} ms this did not become true: ${description}; last status: ${last}`),
+        );
       }, WITHIN_MS);
       this.waiters.add(check);
       check();
@@ -152,7 +154,7 @@ afterAll(async () => {
   expect(await real.remove()).toEqual([]);
 }, 60_000);
 
-test("a pod runs, keeps its process across an agent restart, and leaves nothing behind when stopped", async () => {
+test('a pod runs, keeps its process across an agent restart, and leaves nothing behind when stopped', async () => {
   const first = start();
   await first.ready();
   expect(await first.request('run', { pod: web, fence: 1 })).toEqual({ accepted: true, gone: false });
@@ -195,7 +197,7 @@ test("a pod runs, keeps its process across an agent restart, and leaves nothing 
   await second.kill();
 }, 120_000);
 
-test("reports crashes, bad commands and missing images with the same reasons as Kubernetes", async () => {
+test('reports crashes, bad commands and missing images with the same reasons as Kubernetes', async () => {
   const agent = start();
   await agent.ready();
   const pods = [
@@ -260,7 +262,7 @@ test("removes an unknown container from a pod's sandbox and keeps the pod runnin
   await agent.kill();
 }, 60_000);
 
-test("restarts a container that exited while containerd was down", async () => {
+test('restarts a container that exited while containerd was down', async () => {
   const agent = start();
   await agent.ready();
   const flaky = pod('flaky', {

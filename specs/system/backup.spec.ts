@@ -123,7 +123,7 @@ test.each([
   ['installed', true, {}],
   ['newer', true, newerServer],
 ])(
-  "kill -9 after Secrets were erased causes no data loss warning (%s server, encrypted: %s)",
+  'kill -9 after Secrets were erased causes no data loss warning (%s server, encrypted: %s)',
   async (name, isEncrypted, env) => {
     const key = join(root, `${name}-${isEncrypted}.key`);
     fs.writeFileSync(key, randomBytes(32).toString('hex'), { mode: 0o600 });

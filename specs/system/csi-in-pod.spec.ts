@@ -161,7 +161,7 @@ test.each(['crun', 'runc'])(
   120_000,
 );
 
-test("down deletes no data on a published volume or below a mount inside a local volume", async () => {
+test('down deletes no data on a published volume or below a mount inside a local volume', async () => {
   await createApp('last');
   await running('last');
   const point = join(cluster.directory, 'node/persistent/local-path/pvc-1/mounted');

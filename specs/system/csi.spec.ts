@@ -88,12 +88,12 @@ async function withPublished(volume: MachineVolume, work: (path: string) => Prom
   expect(await mountsBelow(root)).toEqual(before);
 }
 
-test("the node gets its topology from the driver", () => {
+test('the node gets its topology from the driver', () => {
   expect(storage.topology).toEqual({ [`${DRIVER}/node`]: 'n1' });
   expect(storage.topologyKeys[DRIVER]).toEqual([`${DRIVER}/node`]);
 });
 
-test("a volume keeps its data when it is expanded, and is then deleted", async () => {
+test('a volume keeps its data when it is expanded, and is then deleted', async () => {
   const volume = await provisionVolume('pvc-1');
   expect(await provisionVolume('pvc-1')).toEqual(volume);
   expect(volume.source.csi).toMatchObject({ driver: DRIVER, volumeHandle: 'pvc-1', fsType: 'ext4' });
@@ -117,7 +117,7 @@ test("a volume keeps its data when it is expanded, and is then deleted", async (
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
-test("publishes a Block volume as a raw device", async () => {
+test('publishes a Block volume as a raw device', async () => {
   const volume = await provisionVolume('pvc-2', { volumeMode: 'Block' });
   await withPublished(volume, async (path) => expect((await stat(path)).isBlockDevice()).toBe(true));
   const { stdout } = await runProgram('losetup', ['--associated', join(root, 'data/pvc-2')]);
@@ -125,7 +125,7 @@ test("publishes a Block volume as a raw device", async () => {
   await storage.unprovision({ name: 'pvc-2', provisioner: DRIVER, source: volume.source });
 });
 
-test("a snapshot of a volume in use excludes later writes, and can be restored", async () => {
+test('a snapshot of a volume in use excludes later writes, and can be restored', async () => {
   const volume = await provisionVolume('pvc-7');
   const volumeHandle = 'pvc-7';
   const snapshotRequest = { name: 'snapshot-1', driver: DRIVER, source: { volumeHandle }, parameters: {} };
@@ -149,10 +149,13 @@ test("a snapshot of a volume in use excludes later writes, and can be restored",
   const restored = await storage.provision(larger);
   expect(restored).toMatchObject({ done: true, capacityBytes: 16 * MIB });
   const copied = await provisionVolume('pvc-9', { from: { volumeHandle } });
-  await withPublished({ ...copied, name: 'pvc-8', source: (restored as { source: object }).source }, async (path) => {
-    expect(await read(path)).toBe('old');
-    await writeFile(join(path, 'large'), 'x'.repeat(12 * MIB));
-  });
+  await withPublished(
+    { ...copied, name: 'pvc-8', source: (restored as { source: object }).source },
+    async (path) => {
+      expect(await read(path)).toBe('old');
+      await writeFile(join(path, 'large'), 'x'.repeat(12 * MIB));
+    },
+  );
   await withPublished(copied, async (path) => expect(await read(path)).toBe('new'));
   await expect(storage.provision({ ...larger, name: 'pvc-10', sizeBytes: MIB })).rejects.toThrow(
     `createVolume: ${8 * MIB} bytes are to be copied, ${MIB} are asked for`,
@@ -175,7 +178,7 @@ test("reports the driver's error message", async () => {
   );
 });
 
-test("detaches a volume from a lost node before attaching it here or deleting it", async () => {
+test('detaches a volume from a lost node before attaching it here or deleting it', async () => {
   const volume = await provisionVolume('pvc-4');
   const { source } = volume;
   const holder = join(root, 'data/pvc-4.node');
@@ -192,7 +195,7 @@ test("detaches a volume from a lost node before attaching it here or deleting it
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
-test("an inline ephemeral volume exists only as long as its pod", async () => {
+test('an inline ephemeral volume exists only as long as its pod', async () => {
   const volumeAttributes = { 'csi.storage.k8s.io/ephemeral': 'true', size: '8Mi' };
   const inlineVolume: MachineVolume = {
     name: 'uid-web-scratch',
@@ -209,7 +212,7 @@ test("an inline ephemeral volume exists only as long as its pod", async () => {
   expect(await readdir(join(root, 'data'))).toEqual(['csi.sock']);
 });
 
-test("a killed driver is unavailable until it restarts, and a driver that exits cleanly is unregistered", async () => {
+test('a killed driver is unavailable until it restarts, and a driver that exits cleanly is unregistered', async () => {
   const volume = await provisionVolume('pvc-5');
   driver.kill('SIGKILL');
   await once(driver, 'exit');
@@ -228,5 +231,7 @@ test("a killed driver is unavailable until it restarts, and a driver that exits 
   await expect(storage.stage(volume)).rejects.toThrow(
     `driver name ${DRIVER} not found in the list of registered CSI drivers`,
   );
-  await expect(storage.provision(provisionRequest('pvc-6'))).rejects.toThrow(`this node has no provisioner "${DRIVER}"`);
+  await expect(storage.provision(provisionRequest('pvc-6'))).rejects.toThrow(
+    `this node has no provisioner "${DRIVER}"`,
+  );
 });

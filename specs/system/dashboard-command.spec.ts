@@ -46,7 +46,7 @@ async function serve(...args: string[]) {
   };
 }
 
-test("a limited user sees only what the roles allow, and loses access when the binding is deleted", async () => {
+test('a limited user sees only what the roles allow, and loses access when the binding is deleted', async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   try {
     const { client } = cluster;
@@ -143,7 +143,7 @@ test("a replay shows the statechart of the user's kind", async () => {
   await untilVisible(replay.page, '.panel .state.current');
 });
 
-test("the library serves the dashboard, and the process exits when the cluster is closed", async () => {
+test('the library serves the dashboard, and the process exits when the cluster is closed', async () => {
   const program = `
     const cluster = await require('troupe').startCluster();
     console.log((await cluster.dashboard()).url);

@@ -144,7 +144,7 @@ test('a custom kind has its own statechart, which follows its messages', async (
   await untilVisible(page, '.messages li', /pay.*from admin.*shipping/);
 });
 
-test("renders names, annotations and log lines as plain text, and hides Secret values", async () => {
+test('renders names, annotations and log lines as plain text, and hides Secret values', async () => {
   const pod = await podOf('web');
   await cluster.patch('pods', `shop/${pod}`, { metadata: { annotations: { note: MARKUP } } });
   await cluster.apply({
@@ -265,7 +265,7 @@ test.each([
   expect(await page.locator('#search').inputValue()).toBe('');
 });
 
-test("the page reports a missing token, an unresponsive cluster and a stopped server", async () => {
+test('the page reports a missing token, an unresponsive cluster and a stopped server', async () => {
   await using own = await startCluster();
   const dashboard = await own.dashboard();
   opened = await openPage(browser, dashboard.url.split('#')[0]!);

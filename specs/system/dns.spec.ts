@@ -7,8 +7,8 @@ import { systemClock } from '../../messaging/system/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { resolveService } from '../support/dns.ts';
-import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 import { sliceOf } from '../support/fake-service-view.ts';
+import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const WITHIN = { withinMs: 30_000 };
 const DOMAIN = 'default.svc.cluster.local';
@@ -71,7 +71,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-test("handles unknown names, TCP, EDNS buffer sizes and unsupported queries", async () => {
+test('handles unknown names, TCP, EDNS buffer sizes and unsupported queries', async () => {
   expect(await dig(`none.${DOMAIN}`)).toMatch(
     /status: NXDOMAIN[\s\S]*AUTHORITY: 1[\s\S]*cluster\.local\.\s+5\s+IN\s+SOA/,
   );
@@ -82,7 +82,7 @@ test("handles unknown names, TCP, EDNS buffer sizes and unsupported queries", as
   expect(await dig('CH', 'TXT', 'version.bind')).toMatch(/status: REFUSED/);
 });
 
-test("pods resolve Services by short name, and hostNetwork pods can use cluster DNS", async () => {
+test('pods resolve Services by short name, and hostNetwork pods can use cluster DNS', async () => {
   expect(await nslookup('web')).toContain(`web.${DOMAIN}\nAddress: ${webAddress}\n`);
   expect(await nslookup(`web-0.db.${DOMAIN}`)).toContain(`Address: ${podAddress}\n`);
   const spec = { hostNetwork: true, dnsPolicy: 'ClusterFirstWithHostNet' };
@@ -91,7 +91,7 @@ test("pods resolve Services by short name, and hostNetwork pods can use cluster 
   expect(await nslookup(`web.${DOMAIN}`, 'onhost')).toContain(`Address: ${webAddress}\n`);
 }, 60_000);
 
-test("a container has environment variables for the Services of its namespace", async () => {
+test('a container has environment variables for the Services of its namespace', async () => {
   const { stdout } = await cluster.troupe('exec', 'web-0', '--', 'env');
   const variables = stdout.split('\n');
   expect(variables).toContain(`WEB_SERVICE_HOST=${webAddress}`);
@@ -99,7 +99,7 @@ test("a container has environment variables for the Services of its namespace", 
   expect(variables).toContain(`WEB_PORT=tcp://${webAddress}:80`);
 });
 
-test("DNS records are added and removed with their endpoint", async () => {
+test('DNS records are added and removed with their endpoint', async () => {
   await cluster.client.create(pod('web-1'));
   const address = await running('web-1');
   const name = `${address.replaceAll('.', '-')}.db.${DOMAIN}`;
@@ -110,7 +110,7 @@ test("DNS records are added and removed with their endpoint", async () => {
   expect(await digShort(`db.${DOMAIN}`)).toEqual([podAddress]);
 }, 60_000);
 
-test("DNS records follow each change of an EndpointSlice", async () => {
+test('DNS records follow each change of an EndpointSlice', async () => {
   await cluster.client.create(service('mine', { clusterIP: 'None', ports: [{ port: 80 }] }));
   const clock = systemClock();
   const sockets = new RealDnsSockets(clock, DNS_LIMITS);
@@ -125,7 +125,7 @@ test("DNS records follow each change of an EndpointSlice", async () => {
   expect(await digShort(`mine.${DOMAIN}`)).toEqual([changes.at(-1)]);
 }, 60_000);
 
-test("names still resolve while NATS is down, even after the agent is killed", async () => {
+test('names still resolve while NATS is down, even after the agent is killed', async () => {
   const nats = await cluster.pidOf('nats-server');
   process.kill(nats, 'SIGSTOP');
   let former: number;

@@ -17,7 +17,7 @@ async function doctor(directory: string): Promise<{ code: number; checks: Check[
 
 const checksNamed = (checks: readonly Check[], name: string) => checks.filter((check) => check.name === name);
 
-test("finds nothing missing, and reports a running cluster, a world-readable context file and a dead supervisor", async () => {
+test('finds nothing missing, and reports a running cluster, a world-readable context file and a dead supervisor', async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   const { directory } = cluster;
   try {
@@ -64,12 +64,12 @@ test("finds nothing missing, and reports a running cluster, a world-readable con
     expect(await cluster.remove()).toEqual([]);
   }
   const afterRemoval = await doctor(directory);
-  expect(afterRemoval.checks.filter(({ found }) => found.includes(directory)).map(({ name }) => name)).toEqual([
-    'disk',
-  ]);
+  expect(
+    afterRemoval.checks.filter(({ found }) => found.includes(directory)).map(({ name }) => name),
+  ).toEqual(['disk']);
 }, 60_000);
 
-test("text output has the verdict, name, finding and fix of each check", async () => {
+test('text output has the verdict, name, finding and fix of each check', async () => {
   const { stdout } = await troupe(['doctor', '--directory', '/tmp/troupe-nowhere']);
   const lines = stdout.trimEnd().split('\n');
   expect(lines.find((line) => line.includes('packages'))).toMatch(/^ok +packages +nats-server containerd /);

@@ -45,7 +45,7 @@ async function compute(cluster: Cluster): Promise<string> {
   return log;
 }
 
-test("close leaves only the state directory, which can be reused by one cluster at a time", async () => {
+test('close leaves only the state directory, which can be reused by one cluster at a time', async () => {
   await program(options, 'close');
   expect(await leftovers(directory)).toEqual([`directory ${directory}`]);
   expect((await troupe(['up', '--detach', '--directory', directory])).stderr).toContain(
@@ -65,7 +65,7 @@ test('with a persistent store, the next start adopts the containers of a crashed
   expect(await containerPids(directory, uid)).toEqual(pids);
 }, 180_000);
 
-test("with an in-memory store, the next start or troupe down removes the containers of a crashed program", async () => {
+test('with an in-memory store, the next start or troupe down removes the containers of a crashed program', async () => {
   const first = await program(options, 'crash');
   const second = await program(options, 'crash');
   expect(await containerPids(directory, first)).toEqual([]);

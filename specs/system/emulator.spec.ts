@@ -8,7 +8,7 @@ import { SETUP } from '../unit/setup/in-node.ts';
 
 jest.setTimeout(30_000);
 
-test("the initramfs contains busybox, init, and the required kernel modules with their dependencies", async () => {
+test('the initramfs contains busybox, init, and the required kernel modules with their dependencies', async () => {
   const modules = await mkdtemp(join(tmpdir(), 'troupe-modules-'));
   const paths = [
     'net/9pnet.ko',

@@ -32,7 +32,7 @@ afterAll(async () => {
   expect(left).toEqual([]);
 }, 60_000);
 
-test("evicts only the pod that fills its writable layer, and DiskPressure clears", async () => {
+test('evicts only the pod that fills its writable layer, and DiskPressure clears', async () => {
   const { client } = cluster;
   await client.create(busybox('quiet', ['sleep', '600']));
   await client.pod('quiet').until(({ status }) => status?.phase === 'Running', WITHIN);

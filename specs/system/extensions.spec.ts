@@ -62,7 +62,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 });
 
-test("a webhook behind a Service mutates a large object, and blocks writes while it is missing or unresponsive", async () => {
+test('a webhook behind a Service mutates a large object, and blocks writes while it is missing or unresponsive', async () => {
   const install = (name: string, { url, caBundle }: { url: string; caBundle: string }) => {
     const service = { namespace: 'default', name, path: new URL(url).pathname };
     return apply(

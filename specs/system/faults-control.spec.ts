@@ -9,7 +9,7 @@ import { busybox, containerPids, type RealCluster, startRealCluster } from '../s
 const WITHIN = { withinMs: 60_000 };
 const running = ({ status }: Pod) => status?.phase === 'Running' && Boolean(status.podIP);
 
-test("every acknowledged pod exists and runs after kill -9 of nats-server during 200 creates", async () => {
+test('every acknowledged pod exists and runs after kill -9 of nats-server during 200 creates', async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   try {
     const { client } = cluster;
@@ -61,7 +61,7 @@ const START_STAGES: Readonly<Record<string, (message: BusMessage, name: string) 
     subject.endsWith(`.pods.default.${name}`) && body?.status?.phase === 'Running',
 };
 
-describe("kill -9 of the host", () => {
+describe('kill -9 of the host', () => {
   let cluster: RealCluster;
   beforeAll(async () => {
     cluster = await startRealCluster({ runtime: 'containerd' });
@@ -71,7 +71,7 @@ describe("kill -9 of the host", () => {
   }, 60_000);
 
   test.each(Object.keys(START_STAGES).map((stage, index) => [stage, `start-${index}`] as const))(
-    "when %s: the pod starts exactly once",
+    'when %s: the pod starts exactly once',
     async (stage, name) => {
       const { client, nats, directory } = cluster;
       const host = await cluster.pidOf('host');

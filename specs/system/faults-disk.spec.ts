@@ -52,7 +52,13 @@ test('a store recovers from a full disk, and down leaves an empty disk', async (
     // A client that does not see the disk stores more than was free at the start, and then hits the end of the disk.
     const contextFile = statePaths(DIRECTORY).context;
     const signal = AbortSignal.abort();
-    const { nats } = await connectWithContext({ contextFile, name: 'spec', clock, trace: silentTrace, signal });
+    const { nats } = await connectWithContext({
+      contextFile,
+      name: 'spec',
+      clock,
+      trace: silentTrace,
+      signal,
+    });
     try {
       const bucket = await nats.store.bucket('troupe_full');
       const put = () => codeOf(bucket.put('filler._.large', new Uint8Array(MIB)));

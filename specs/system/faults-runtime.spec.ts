@@ -47,7 +47,7 @@ describe('on a healthy machine', () => {
     await deletePod('absent');
   }, 90_000);
 
-  test("a container that exits immediately shows CrashLoopBackOff with its exit code and restart count", async () => {
+  test('a container that exits immediately shows CrashLoopBackOff with its exit code and restart count', async () => {
     const { client } = cluster;
     await client.create(busybox('crash', ['sh', '-c', 'echo sorry; exit 3']));
     const pod = await client
@@ -65,7 +65,7 @@ describe('on a healthy machine', () => {
     await deletePod('crash');
   }, 90_000);
 
-  test("after kill -9 of the agent, containers keep their processes and the next agent starts new pods", async () => {
+  test('after kill -9 of the agent, containers keep their processes and the next agent starts new pods', async () => {
     const { client, directory } = cluster;
     const { metadata } = await client.create(busybox('stays', ['sleep', '3600']));
     await client.pod('stays').until(running, WITHIN);
@@ -107,7 +107,7 @@ describe('on a healthy machine', () => {
     await deletePod('stays');
   }, 120_000);
 
-  test("after kill -9 of containerd, containers keep running and containerd is restarted", async () => {
+  test('after kill -9 of containerd, containers keep running and containerd is restarted', async () => {
     const { client, directory } = cluster;
     const { metadata } = await client.create(busybox('stays', ['sleep', '3600']));
     await client.pod('stays').until(running, WITHIN);
@@ -123,7 +123,7 @@ describe('on a healthy machine', () => {
     await deletePod('stays');
   }, 120_000);
 
-  test("reports the exit code of a container that exited while the agent and containerd were killed", async () => {
+  test('reports the exit code of a container that exited while the agent and containerd were killed', async () => {
     const { client } = cluster;
     const short = busybox('short', ['sh', '-c', 'sleep 3; exit 4'], { restartPolicy: 'Never' });
     await client.create(short);
@@ -138,7 +138,7 @@ describe('on a healthy machine', () => {
   }, 120_000);
 });
 
-test("a pod reports a full disk during the image pull, and runs once space is free", async () => {
+test('a pod reports a full disk during the image pull, and runs once space is free', async () => {
   let root = '';
   const cluster = await startRealCluster({
     runtime: 'containerd',
@@ -162,10 +162,13 @@ test("a pod reports a full disk during the image pull, and runs once space is fr
     // Fills the disk except for the last few pages.
     await runProgram('dd', ['if=/dev/zero', `of=${fill}`, 'bs=64k']);
     await client.create(busybox('full', ['sleep', '3600']));
-    const reportsNoSpace = (pod: Pod) => JSON.stringify(pod.status?.containerStatuses ?? '').includes('no space left');
+    const reportsNoSpace = (pod: Pod) =>
+      JSON.stringify(pod.status?.containerStatuses ?? '').includes('no space left');
     const inEvents = async () => {
       const { stdout } = await cluster.troupe('describe', 'pod', 'full');
-      return /no space left/i.test(stdout) || reportsNoSpace(await client.pod('full').get()) ? true : undefined;
+      return /no space left/i.test(stdout) || reportsNoSpace(await client.pod('full').get())
+        ? true
+        : undefined;
     };
     await until('the pod says that there is no space left', inEvents, 45_000);
     expect((await client.pod('full').get()).status?.phase).toBe('Pending');

@@ -13,7 +13,7 @@ const goneBefore = (oldestRevision: string) => ({ code: 'GONE', details: { oldes
 describe.each([
   ['nats', process.env],
   ['newer nats', newerServer],
-])("history on %s", (_name, environment) => {
+])('history on %s', (_name, environment) => {
   let server: HistoryServer;
   let cluster: Cluster;
   const api = (subject: string, body?: string) =>
@@ -107,7 +107,7 @@ describe.each([
     );
   });
 
-  test("old Secret values are not served, and nodes cannot read history", async () => {
+  test('old Secret values are not served, and nodes cannot read history', async () => {
     const asOf = revisionOf(await cluster.create(secretOf('s', 'old value')));
     const gone = goneBefore(revisionOf(await cluster.replace(secretOf('s', 'new value'))));
     await expect(cluster.get('secrets', 's', { asOf })).rejects.toMatchObject(gone);
@@ -120,7 +120,7 @@ describe.each([
     expect((await asNode('history')).code).toBe(403);
   });
 
-  test("history restarts at the last revision of a restore", async () => {
+  test('history restarts at the last revision of a restore', async () => {
     const before = revisionOf(await cluster.create(configMapOf('restored', '1')));
     await cluster.close();
     const access = { ...server.world, cluster: cluster.cluster };

@@ -10,7 +10,7 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { HOST_OUTAGES, configMapOwnedBy, publishLatePatch } from '../support/host-outages.ts';
+import { configMapOwnedBy, HOST_OUTAGES, publishLatePatch } from '../support/host-outages.ts';
 import { type ControlPlane, SHARDS, startControlPlane } from '../support/host-processes.ts';
 import { until } from '../support/real-cluster.ts';
 import { untilReplicated } from '../support/replicas.ts';
@@ -140,7 +140,7 @@ async function expectNoLeakedConsumers(): Promise<void> {
 }
 
 /** A host that returns from an outage must not process the messages that its actors were sent during the outage. */
-test("converges when each host in turn is killed with -9 and then becomes unreachable", async () => {
+test('converges when each host in turn is killed with -9 and then becomes unreachable', async () => {
   const { client } = plane;
   await using work = churn('hosts');
   const names: string[] = [];
@@ -180,7 +180,7 @@ async function storedVersions(): Promise<number[]> {
 }
 
 /** The newer host has a new record version for pods, and writes it once all hosts can read it. */
-test("converges during a rolling upgrade of the hosts", async () => {
+test('converges during a rolling upgrade of the hosts', async () => {
   await using work = churn('rolls');
   for (const host of plane.hosts) {
     // No host writes version 2 while any host cannot read it.
@@ -194,7 +194,7 @@ test("converges during a rolling upgrade of the hosts", async () => {
   await expectConverged(work);
 }, 300_000);
 
-test("converges when each nats-server in turn is killed with -9", async () => {
+test('converges when each nats-server in turn is killed with -9', async () => {
   await using work = churn('servers');
   for (const server of plane.servers.servers) {
     await server.kill();
@@ -210,7 +210,7 @@ test("converges when each nats-server in turn is killed with -9", async () => {
   await expectNoLeakedConsumers();
 }, 300_000);
 
-test("recovers after all hosts and nats-servers are killed at once and restarted", async () => {
+test('recovers after all hosts and nats-servers are killed at once and restarted', async () => {
   const { metadata } = await plane.client.create(podNamed('before'));
   await plane.client.pod('before').until(({ status }) => status?.phase === 'Running', { withinMs: HANG_MS });
   for (const host of plane.hosts) host.kill('SIGKILL');

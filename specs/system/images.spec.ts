@@ -94,7 +94,8 @@ async function start(more: Partial<AgentOptions>): Promise<Agent> {
     shards: 64,
     cgroupRoot: real.cgroupRoot,
     cgroups: podCgroups(),
-    note: ({ kind, name: objectName }, { reason, message }) => events.push(`${kind}/${objectName} ${reason}: ${message}`),
+    note: ({ kind, name: objectName }, { reason, message }) =>
+      events.push(`${kind}/${objectName} ${reason}: ${message}`),
     ...more,
   });
   await started.ready;
@@ -155,7 +156,7 @@ function putSecret(password: string): void {
   });
 }
 
-test("two pods that start together share one image pull, and both get progress facts until it completes", async () => {
+test('two pods that start together share one image pull, and both get progress facts until it completes', async () => {
   await Promise.all(['slow', 'slower'].map((name) => host.run(withImage(name, SLOW_IMAGE))));
   await untilRunning('slow');
   await untilRunning('slower');
@@ -175,7 +176,7 @@ test("two pods that start together share one image pull, and both get progress f
   }
 });
 
-test("a pull from a private registry fails with no password or a wrong one, and succeeds with the right one", async () => {
+test('a pull from a private registry fails with no password or a wrong one, and succeeds with the right one', async () => {
   await host.run(withImage('without', IMAGE));
   const refused = await until('refusal', () =>
     waiting('without')?.message ? waiting('without') : undefined,
@@ -198,7 +199,7 @@ test("a pull from a private registry fails with no password or a wrong one, and 
   );
 });
 
-test("pulls an image by digest, with or without a tag", async () => {
+test('pulls an image by digest, with or without a tag', async () => {
   const spec = { imagePullSecrets: [{ name: 'registry' }] };
   const names = {
     digest: `private.example/team/web@${digest}`,
@@ -219,14 +220,14 @@ test("pulls an image by digest, with or without a tag", async () => {
 const reportedImages = (): string[] =>
   (host.descriptions.at(-1)?.status.images ?? []).flatMap(({ names }: { names: string[] }) => names);
 
-test("the node reports its images by digest and by tag, with their sizes", async () => {
+test('the node reports its images by digest and by tag, with their sizes', async () => {
   await until('the image is told', () => (reportedImages().includes(IMAGE) ? true : undefined));
   expect(reportedImages()).toContain(`private.example/team/web@${digest}`);
   const { images } = host.descriptions.at(-1).status;
   expect(images.every(({ sizeBytes }: { sizeBytes: number }) => sizeBytes > 0)).toBe(true);
 });
 
-test("above the threshold, garbage collection removes an unused image and keeps used images and the pause image", async () => {
+test('above the threshold, garbage collection removes an unused image and keeps used images and the pause image', async () => {
   await agent.stop({ leavePods: true });
   await real.runtime.pullImage('unused:1');
   const tags = async () => (await real.runtime.listImages()).flatMap((image) => image.tags).sort();
@@ -244,7 +245,9 @@ test("above the threshold, garbage collection removes an unused image and keeps 
     'slow.example/slow/web:1',
   ]);
   await until('its absence is told', () =>
-    reportedImages().length > 0 && !reportedImages().includes('docker.io/library/unused:1') ? true : undefined,
+    reportedImages().length > 0 && !reportedImages().includes('docker.io/library/unused:1')
+      ? true
+      : undefined,
   );
   await until('the failure is told', () =>
     events.find((note) => note.startsWith(`Node/${NODE} ImageGCFailed`)),
@@ -257,7 +260,7 @@ test("above the threshold, garbage collection removes an unused image and keeps 
   expect(reportedStatus('right')?.phase).toBe('Running');
 });
 
-test("no credential appears in a fact, an Event, a report or a log line", () => {
+test('no credential appears in a fact, an Event, a report or a log line', () => {
   const output = JSON.stringify([events, traced, host.facts, host.reports]);
   expect(traced.length).toBeGreaterThan(0);
   for (const text of ['horse', btoa('reader:wrong-horse-9'), btoa(`reader:${PASSWORD}`)]) {

@@ -6,11 +6,11 @@ import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { errorText } from '../../cli/errors.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { joinCluster } from '../../daemon/join/join.ts';
-import { parseJoinToken, encodeJoinToken } from '../../daemon/join/token-text.ts';
+import { encodeJoinToken, parseJoinToken } from '../../daemon/join/token-text.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
 import { newAuthority } from '../../daemon/nats-server/certificate.ts';
-import { createStateDirectory, statePaths } from '../../daemon/state-directory.ts';
 import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
+import { createStateDirectory, statePaths } from '../../daemon/state-directory.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
@@ -92,7 +92,7 @@ async function joinError(role: 'node' | 'host', name: string, token: string): Pr
   }
 }
 
-test("a node joins with a single-use token, runs pods, and keeps its files private", async () => {
+test('a node joins with a single-use token, runs pods, and keeps its files private', async () => {
   const created = await cluster.troupe('token', 'create', '--directory', cluster.directory, '-o', 'json');
   expect([created.code, created.stderr]).toEqual([0, '']);
   const { id, token } = JSON.parse(created.stdout) as { id: string; token: string };
@@ -117,7 +117,7 @@ test("a node joins with a single-use token, runs pods, and keeps its files priva
   expect(listed.stdout).not.toContain(token);
 }, 120_000);
 
-test("a joined host serves requests, and with signing keys admits nodes while the first host is unresponsive", async () => {
+test('a joined host serves requests, and with signing keys admits nodes while the first host is unresponsive', async () => {
   const { token } = await newToken({ role: 'host', signs: true });
   expect(await joinError('node', 'n4', token)).toBe(
     'Error from server (Unauthorized): the token is for a host and not for a node: ask for a new one',
@@ -144,10 +144,12 @@ test("a joined host serves requests, and with signing keys admits nodes while th
   } finally {
     process.kill(first, 'SIGCONT');
   }
-  expect((await stat(path.join(statePaths(machineDirectory('h2')).nats, 'trust.json'))).mode & 0o777).toBe(0o600);
+  expect((await stat(path.join(statePaths(machineDirectory('h2')).nats, 'trust.json'))).mode & 0o777).toBe(
+    0o600,
+  );
 }, 180_000);
 
-test("rejects the name of a live node, and lets the node itself rejoin with its saved credential", async () => {
+test('rejects the name of a live node, and lets the node itself rejoin with its saved credential', async () => {
   const { token } = await newToken({ uses: 2 });
   for (const name of ['n1', 'n2']) {
     expect(await joinError('node', name, token)).toBe(
@@ -167,11 +169,13 @@ test("rejects the name of a live node, and lets the node itself rejoin with its 
     ],
   ]);
   // The join waited for the new agent process, and did not take the previous one, which still counts as live, for it.
-  const [, ...starts] = (await readFile(statePaths(machineDirectory('n2')).log('node'), 'utf8')).split('node is ready');
+  const [, ...starts] = (await readFile(statePaths(machineDirectory('n2')).log('node'), 'utf8')).split(
+    'node is ready',
+  );
   expect(starts).toHaveLength(2);
 }, 120_000);
 
-test("a revoked credential is rejected, and a new token issues a new one", async () => {
+test('a revoked credential is rejected, and a new token issues a new one', async () => {
   const own = statePaths(machineDirectory('n2')).context;
   const connectErrorCode = () => codeOf(connectWith(own));
   expect(await connectErrorCode()).toBe('none');
@@ -232,7 +236,7 @@ test("rejects an expired token, a revoked token, and a server that the token's C
   expect(await joinError('node', 'n5', wrongCaToken)).toContain('could not be verified as this cluster');
 }, 120_000);
 
-test("no secret appears in a log, a plan, a stored record or a process command line", async () => {
+test('no secret appears in a log, a plan, a stored record or a process command line', async () => {
   const seeds = JSON.parse(
     await readFile(path.join(cluster.directory, 'nats', 'trust.json'), 'utf8'),
   ) as object;

@@ -76,7 +76,7 @@ function deployments(round: number) {
     }));
 }
 
-test("apply merges like kubectl apply, and keeps the changes of another client", async () => {
+test('apply merges like kubectl apply, and keeps the changes of another client', async () => {
   const namespaces = ['ours', 'theirs'];
   const containers = [
     { name: 'sidecar', image: 'envoy' },

@@ -45,13 +45,13 @@ test.each([
   'create priorityclass high --value=-5 --global-default',
   'create poddisruptionbudget web --selector=app=web --min-available=50%',
   'create poddisruptionbudget web --selector=app=web,tier=x --max-unavailable=0',
-])("decodes the Protocol Buffers body of kubectl %s", async (line) => {
+])('decodes the Protocol Buffers body of kubectl %s', async (line) => {
   const decoded = await sentBy(line);
   const { stdout } = await api.run(line.replace(/( -- .*)?$/, ' --dry-run=client -o json$1'));
   expect(withoutEmpty(decoded)).toEqual(withoutEmpty(JSON.parse(stdout)));
 });
 
-test("every pod field has the same Protocol Buffers field number as in kubectl", async () => {
+test('every pod field has the same Protocol Buffers field number as in kubectl', async () => {
   const pod = everyField(podKind);
   pod.metadata.name = 'web';
   api.answers.set('/api/v1/namespaces/default/pods/web', pod);

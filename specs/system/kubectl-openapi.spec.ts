@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => api[Symbol.asyncDispose]());
 
-test("explain describes a kind, a struct and a scalar field", async () => {
+test('explain describes a kind, a struct and a scalar field', async () => {
   const pod = (await api.run('explain pod')).stdout;
   expect(pod).toMatch(/KIND: +Pod\nVERSION: +v1\n/);
   expect(pod).toMatch(/spec\t<PodSpec>/);
@@ -23,7 +23,7 @@ test("explain describes a kind, a struct and a scalar field", async () => {
   expect((await api.run('explain pod.spec.nope')).stderr).toMatch(/field "nope" does not exist/);
 });
 
-test("create leaves field validation to the server", async () => {
+test('create leaves field validation to the server', async () => {
   const file = join(api.home, 'settings.yaml');
   writeFileSync(file, 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: settings }\nunknown: 1\n');
   const { sent } = await api.run(`create -f ${file}`);

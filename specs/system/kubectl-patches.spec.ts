@@ -69,7 +69,7 @@ test.each<[string, object]>([
     { volumes: [{ name: 'v', $retainKeys: ['name', 'hostPath'], hostPath: { path: '/' } }] },
   ],
   ['nothing more', { volumes: null, tolerations: null, nodeName: null }],
-])("a strategic merge patch gives the same result as kubectl: %s", async (_title, spec) => {
+])('a strategic merge patch gives the same result as kubectl: %s', async (_title, spec) => {
   const file = join(api.home, 'before.json');
   writeFileSync(file, JSON.stringify(before));
   const patch = { metadata: { '$deleteFromPrimitiveList/finalizers': ['a'] }, spec: { template: { spec } } };
@@ -114,7 +114,7 @@ test.each<[string, KubeObject, KubeObject]>([
       spec: { selector: { app: 'b' }, ports: [{ name: 'b', port: 81 }] },
     },
   ],
-])("a second apply of %s gives the same spec as creating it", async (_title, first, second) => {
+])('a second apply of %s gives the same spec as creating it', async (_title, first, second) => {
   const stored = (document: KubeObject) => orThrow(validate(document, { strict: true })).object;
   const live = stored(withLastApplied(first, first));
   const [group, plural] =

@@ -77,13 +77,17 @@ function startProcess(program: string, args: readonly string[], extraEnv: object
 }
 
 async function run(line: string | readonly string[], extraEnv: object = {}, input = '') {
-  const running = startProcess(kubectl, [...globalFlags(), ...(typeof line === 'string' ? line.split(' ') : line)], extraEnv);
+  const running = startProcess(
+    kubectl,
+    [...globalFlags(), ...(typeof line === 'string' ? line.split(' ') : line)],
+    extraEnv,
+  );
   running.child.stdin!.end(input);
   const code = await running.code;
   return { code, out: running.out, err: running.err };
 }
 
-test("logs supports tail, selector, prefix, timestamps, byte limit, since and previous", async () => {
+test('logs supports tail, selector, prefix, timestamps, byte limit, since and previous', async () => {
   const logs = async (line: string) => (await run(`logs ${line}`)).out;
   expect(await logs('web')).toBe('line 1\nline 2\nline 3\n');
   const [tail, one, stamped, bytes] = await Promise.all(
@@ -103,7 +107,7 @@ test("logs supports tail, selector, prefix, timestamps, byte limit, since and pr
   ).toBe('run\n');
 });
 
-test("logs -f streams new lines", async () => {
+test('logs -f streams new lines', async () => {
   const followed = startProcess(kubectl, [...globalFlags(), 'logs', '-f', 'web', '--tail=1']);
   await until('what there is', () => followed.out === 'line 3\n' || undefined);
   expect(await run(['exec', 'web', '--', 'sh', '-c', 'echo more > /proc/1/fd/1'])).toMatchObject({ code: 0 });
@@ -113,7 +117,7 @@ test("logs -f streams new lines", async () => {
 });
 
 describe.each(TRANSPORTS)('over %s', (transport, extraEnv) => {
-  test("exec forwards stdin, stdout, stderr and the exit code", async () => {
+  test('exec forwards stdin, stdout, stderr and the exit code', async () => {
     const command = ['exec', '-i', 'web', '--', 'sh', '-c', 'wc -c; echo err >&2; exit 7'];
     const err = 'err\ncommand terminated with exit code 7\n';
     expect(await run(command, extraEnv, 'abc\n')).toEqual({ code: 7, out: '4\n', err });
@@ -149,15 +153,18 @@ describe.each(TRANSPORTS)('over %s', (transport, extraEnv) => {
     await attached.code;
   });
 
-  test("cp copies 5 MB to a pod and back unchanged", async () => {
-    const [uploaded, downloaded] = [join(tempDirectory, `there-${transport}`), join(tempDirectory, `back-${transport}`)];
+  test('cp copies 5 MB to a pod and back unchanged', async () => {
+    const [uploaded, downloaded] = [
+      join(tempDirectory, `there-${transport}`),
+      join(tempDirectory, `back-${transport}`),
+    ];
     writeFileSync(uploaded, randomBytes(5_000_000));
     expect(await run(['cp', uploaded, `web:/tmp/${transport}`], extraEnv)).toMatchObject({ code: 0 });
     expect(await run(['cp', `web:/tmp/${transport}`, downloaded], extraEnv)).toMatchObject({ code: 0 });
     expect(sha(readFileSync(downloaded))).toBe(sha(readFileSync(uploaded)));
   });
 
-  test("port-forward handles concurrent connections, and reports a closed port", async () => {
+  test('port-forward handles concurrent connections, and reports a closed port', async () => {
     const forward = async (...args: string[]) => {
       const running = startProcess(kubectl, [...globalFlags(), 'port-forward', ...args], extraEnv);
       const port = await until('it listens', () => /127\.0\.0\.1:(\d+) ->/.exec(running.out)?.[1]);

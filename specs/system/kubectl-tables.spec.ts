@@ -15,19 +15,25 @@ beforeAll(async () => {
 });
 afterAll(() => api[Symbol.asyncDispose]());
 
-test.each(KINDS.map((kind) => [kind.plural, kind] as const))("kubectl prints the same table as troupe get: %s", async (plural, kind) => {
-  const objects = ['first', 'the-second'].map((name) => {
-    const object = everyField(kind) as KubeObject;
-    const metadata = { ...object.metadata, name, namespace: kind.namespaced ? 'shop' : undefined };
-    return { ...object, metadata };
-  });
-  const [group, namespacePath] = [
-    kind.apiVersion.includes('/') ? 'apis' : 'api',
-    kind.namespaced ? 'namespaces/shop/' : '',
-  ];
-  api.answers.set(`/${group}/${kind.apiVersion}/${namespacePath}${plural}`, tableOf(kind, objects, { nowMs: NOW_MS }));
-  const name = kind.apiVersion.includes('/') ? `${plural}.${kind.apiVersion.split('/')[0]}` : plural;
-  const { stdout, stderr } = await api.run(`get ${name} -n shop -o wide`);
-  expect(stderr).toBe('');
-  expect(stdout).toBe(new Table({ columns: columnsOf(kind, true) }).rows(objects, NOW_MS));
-});
+test.each(KINDS.map((kind) => [kind.plural, kind] as const))(
+  'kubectl prints the same table as troupe get: %s',
+  async (plural, kind) => {
+    const objects = ['first', 'the-second'].map((name) => {
+      const object = everyField(kind) as KubeObject;
+      const metadata = { ...object.metadata, name, namespace: kind.namespaced ? 'shop' : undefined };
+      return { ...object, metadata };
+    });
+    const [group, namespacePath] = [
+      kind.apiVersion.includes('/') ? 'apis' : 'api',
+      kind.namespaced ? 'namespaces/shop/' : '',
+    ];
+    api.answers.set(
+      `/${group}/${kind.apiVersion}/${namespacePath}${plural}`,
+      tableOf(kind, objects, { nowMs: NOW_MS }),
+    );
+    const name = kind.apiVersion.includes('/') ? `${plural}.${kind.apiVersion.split('/')[0]}` : plural;
+    const { stdout, stderr } = await api.run(`get ${name} -n shop -o wide`);
+    expect(stderr).toBe('');
+    expect(stdout).toBe(new Table({ columns: columnsOf(kind, true) }).rows(objects, NOW_MS));
+  },
+);

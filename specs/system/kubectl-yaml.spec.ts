@@ -52,11 +52,11 @@ const numberLike = joined([...'00112789..__eE+-', '0x', '0o', '0b', '0X', 'f', '
   (text) => text !== '-',
 );
 
-test("parses unquoted values and keys like kubectl", () => {
+test('parses unquoted values and keys like kubectl', () => {
   expectSame([...WORDS, ...sample(numberLike, 1_500)].map((text) => `${text}: ${text}`));
 });
 
-test("accepts any indentation inside brackets and quotes like kubectl", () => {
+test('accepts any indentation inside brackets and quotes like kubectl', () => {
   const gap = fc.constantFrom(' ', '\n', '\n ', '\n  ', '\n      ', '\n\n  ');
   const forms = fc.constantFrom(
     'a: [~"sh",~-c,~two~words~]',
@@ -69,7 +69,7 @@ test("accepts any indentation inside brackets and quotes like kubectl", () => {
   expectSame(cases.map(([form, gaps]) => `${form.replaceAll('~', () => gaps.pop()!)}\n  z: 1`));
 });
 
-test("parses block scalars like kubectl", () => {
+test('parses block scalars like kubectl', () => {
   const header = fc.constantFrom('|', '|-', '|+', '>', '>-', '>+', '|2', '>2');
   const lines = joined(
     ['\n', '\n    b', '\n      c ', '\n    \td', '\n    # e', '\n  ', '\n    ', '\n      '],
@@ -81,7 +81,7 @@ test("parses block scalars like kubectl", () => {
   );
 });
 
-test("parses duplicate keys, aliases, merge keys, tags and other syntax like kubectl", () => {
+test('parses duplicate keys, aliases, merge keys, tags and other syntax like kubectl', () => {
   expectSame([
     'a: {b: 1}\n  a: {c: 2}',
     'a: &a {b: 1, c: 1}\n  d: {b: 2, <<: *a, c: 2}\n  e: {<<: [{b: 3}, *a], "<<": 4}',
@@ -97,7 +97,7 @@ test("parses duplicate keys, aliases, merge keys, tags and other syntax like kub
   ]);
 });
 
-test("handles encodings, line endings, separators, JSON streams and lists like kubectl", () => {
+test('handles encodings, line endings, separators, JSON streams and lists like kubectl', () => {
   const yaml = documentOf('a: "é\n    😀"\n  b: |\n    one\n    two');
   const object = { ...HEAD, spec: { a: 'é/}"\\', b: [1.5, null] } };
   const json = JSON.stringify(object);
@@ -121,7 +121,7 @@ test("handles encodings, line endings, separators, JSON streams and lists like k
   expect(troupeReads(files)).toEqual(kubectlReads(files));
 });
 
-test("kubectl and Troupe both parse the YAML that Troupe prints", () => {
+test('kubectl and Troupe both parse the YAML that Troupe prints', () => {
   const parts = [
     ...'aaa  \n\n\n\t\r#:-?"\'\\|>%@`*&![{,~\0\x1b\x7f\x85\xa0\u2028\ufeff😀',
     '---',

@@ -23,7 +23,7 @@ test('the kubeconfig is private and found by troupe', async () => {
   expect(await output('config current-context')).toBe('troupe-spec\n');
 });
 
-test("version, api-resources, auth, get and describe work on a new cluster", async () => {
+test('version, api-resources, auth, get and describe work on a new cluster', async () => {
   expect(await output('version')).toContain('Server Version: v1.33.0+troupe-');
   const resources = rowsOf(await output('api-resources'));
   expect(resources).toContainEqual(['deployments', 'deploy', 'apps/v1', 'true', 'Deployment']);
@@ -43,7 +43,7 @@ test("version, api-resources, auth, get and describe work on a new cluster", asy
   ]);
 });
 
-test("run, wait, describe, top, watch and delete work on a pod", async () => {
+test('run, wait, describe, top, watch and delete work on a pod', async () => {
   const watched = run('get pods -w --request-timeout=3s');
   expect(await output('run web --image=nginx --labels=app=web')).toBe('pod/web created\n');
   expect(await output('wait --for=condition=Ready pod/web --timeout=15s')).toBe('pod/web condition met\n');
@@ -58,7 +58,7 @@ test("run, wait, describe, top, watch and delete work on a pod", async () => {
   expect((await watched).stdout).toMatch(/^web +1\/1 +Running/m);
 });
 
-test("apply creates, reapplies and updates objects, and rejects unknown fields and kinds", async () => {
+test('apply creates, reapplies and updates objects, and rejects unknown fields and kinds', async () => {
   const manifest = await readFile('examples/configured.yaml', 'utf8');
   const applied = async (text = manifest) => (await output('apply -f -', text)).split('\n').slice(0, 3);
   expect(await applied()).toEqual([
@@ -82,7 +82,7 @@ test("apply creates, reapplies and updates objects, and rejects unknown fields a
   expect(await output('delete --now -f -', manifest)).toContain('configmap "greeting" deleted');
 });
 
-test("a Deployment is rolled out, scaled, exposed, and drained from a node", async () => {
+test('a Deployment is rolled out, scaled, exposed, and drained from a node', async () => {
   expect(await output('create deployment shop --image=nginx --replicas=2')).toBe(
     'deployment.apps/shop created\n',
   );
@@ -97,7 +97,7 @@ test("a Deployment is rolled out, scaled, exposed, and drained from a node", asy
   expect(await output('delete deployment,service shop')).toContain('deployment.apps "shop" deleted');
 });
 
-test("an object can switch between client-side and server-side apply", async () => {
+test('an object can switch between client-side and server-side apply', async () => {
   const shop = (containers: object[]) => {
     const template = { metadata: { labels: { app: 'side' } }, spec: { containers } };
     const spec = { replicas: 0, selector: { matchLabels: { app: 'side' } }, template };
@@ -122,7 +122,7 @@ test("an object can switch between client-side and server-side apply", async () 
   expect(await images()).toBe('c:1');
 });
 
-test("DaemonSets and StatefulSets support rollout, undo, scale and drain", async () => {
+test('DaemonSets and StatefulSets support rollout, undo, scale and drain', async () => {
   const selector = { matchLabels: { app: 'set' } };
   const template = (image: string) => ({
     metadata: { labels: { app: 'set' } },

@@ -2,7 +2,7 @@
 // releases it.
 import { withAllocationLock } from '../../lab/machines/allocation-lock.ts';
 
-test("runs callers one at a time, and continues after one fails", async () => {
+test('runs callers one at a time, and continues after one fails', async () => {
   const log: string[] = [];
   const work = (name: string) =>
     withAllocationLock(async () => {

@@ -3,7 +3,7 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { namespaceOf, labPaths } from '../../lab/machines/plan.ts';
+import { labPaths, namespaceOf } from '../../lab/machines/plan.ts';
 import { initPidOf } from '../../lab/machines/power.ts';
 import { listNetworkNamespaces } from '../../lab/machines/tools.ts';
 import { kubectl } from '../support/kubectl.ts';
@@ -60,7 +60,7 @@ test('kubectl reaches the lab with a limited kubeconfig', async () => {
   await rm(file);
 });
 
-test("status prints one row per machine, or JSON with -o json", async () => {
+test('status prints one row per machine, or JSON with -o json', async () => {
   const { stdout } = await lab.lab('status');
   const [first, second, third] = lab.plan.segments.length === 1 ? [11, 12, 83] : [];
   const start = lab.plan.segments[0]!.replace('.0/24', '');
@@ -82,7 +82,7 @@ test("status prints one row per machine, or JSON with -o json", async () => {
   });
 });
 
-test("a machine has its own hostname, processes, mounts and addresses", async () => {
+test('a machine has its own hostname, processes, mounts and addresses', async () => {
   expect((await lab.on('n1', 'hostname')).stdout).toBe('n1\n');
   expect((await lab.on('n1', 'cat', '/proc/1/cmdline')).stdout).toContain('troupe-lab-machine');
   await lab.on('n1', 'touch', '/run/mine');
@@ -95,7 +95,7 @@ test("a machine has its own hostname, processes, mounts and addresses", async ()
   expect([code, stdout]).toEqual([3, 'n2\n']);
 });
 
-test("the nats-servers form one cluster, and the bucket has three replicas", async () => {
+test('the nats-servers form one cluster, and the bucket has three replicas', async () => {
   const { items } = await lab.client.list('nodes');
   expect(items.map(({ metadata }) => metadata.name)).toEqual(['n1', 'n2']);
   const answer = await lab.nats.bus.request(`$JS.API.STREAM.INFO.KV_troupe_${lab.name}`, new Uint8Array(0), {
@@ -105,7 +105,7 @@ test("the nats-servers form one cluster, and the bucket has three replicas", asy
   expect([config.num_replicas, cluster.replicas.length]).toEqual([3, 2]);
 });
 
-test("cut partitions a machine from some or all others, in one or both directions, until heal", async () => {
+test('cut partitions a machine from some or all others, in one or both directions, until heal', async () => {
   for (const [one, other] of [
     ['n1', 's3'],
     ['s3', 'n1'],
@@ -137,7 +137,7 @@ test("cut partitions a machine from some or all others, in one or both direction
   await untilCanPing('n2', 's3');
 }, 120_000);
 
-test("slow adds delay or packet loss, which survives a restart and lasts until heal", async () => {
+test('slow adds delay or packet loss, which survives a restart and lasts until heal', async () => {
   const minRoundTripMs = async () => {
     const { stdout } = await lab.on('n1', 'busybox', 'ping', '-c', '3', '-W', '2', addressOf('s3'));
     return Number(/min\/avg\/max = ([\d.]+)/.exec(stdout)?.[1] ?? 'NaN');
@@ -155,7 +155,7 @@ test("slow adds delay or packet loss, which survives a restart and lasts until h
   await until('s3 answers quickly', async () => ((await minRoundTripMs()) < 60 ? true : undefined));
 }, 120_000);
 
-test("pause freezes all processes of a machine, and resume continues them", async () => {
+test('pause freezes all processes of a machine, and resume continues them', async () => {
   // Increments a counter while the machine runs.
   const count = 'i=0; while [ -d /run ]; do i=$((i + 1)); echo $i > /run/count; sleep 0.05; done';
   await lab.on('s3', 'sh', '-c', `setsid sh -c '${count}' > /dev/null 2>&1 &`);
@@ -172,7 +172,7 @@ test("pause freezes all processes of a machine, and resume continues them", asyn
   await until('it counts on', async () => ((await counted()) > before ? true : undefined));
 }, 120_000);
 
-test("kill powers off a machine, and start brings it back with its disk and its partitions", async () => {
+test('kill powers off a machine, and start brings it back with its disk and its partitions', async () => {
   await writeFile(join(labPaths(lab.plan.directory).machine('s3'), 'mine'), 'kept');
   await lab.lab('cut', 's3', '--from', 'n1');
   expect(rows((await lab.lab('kill', 's3')).stdout)[3]).toContain('off');
@@ -201,7 +201,7 @@ test("doctor reports a running lab's machines as running, not as leftovers", asy
   expect(own).toEqual([{ name: 'running', verdict: 'ok', found: `lab "${lab.name}"` }]);
 });
 
-test("reports invalid commands, and rejects a second lab with the same name", async () => {
+test('reports invalid commands, and rejects a second lab with the same name', async () => {
   const own = ['--name', lab.name, '--directory', lab.plan.directory];
   const unknown = await troupe(['lab', 'cut', 'n7', ...own]);
   expect([unknown.code, unknown.stderr]).toEqual([
@@ -233,7 +233,7 @@ test("reports invalid commands, and rejects a second lab with the same name", as
   await rm(elsewhere, { recursive: true });
 }, 120_000);
 
-test("down removes a lab whose creation was killed, and leaves other labs running", async () => {
+test('down removes a lab whose creation was killed, and leaves other labs running', async () => {
   const directory = await mkdtemp('/tmp/tlab-');
   const own = ['--name', `${lab.name}-b`, '--directory', directory];
   let kill: (signal: NodeJS.Signals) => void = () => {};
@@ -241,7 +241,9 @@ test("down removes a lab whose creation was killed, and leaves other labs runnin
     kill = killing;
   });
   const namespace = namespaceOf(`${lab.name}-b`, 's1');
-  await until('a machine is there', async () => ((await listNetworkNamespaces()).includes(namespace) ? true : undefined));
+  await until('a machine is there', async () =>
+    (await listNetworkNamespaces()).includes(namespace) ? true : undefined,
+  );
   kill('SIGKILL');
   await exited;
   const machines = ['n1', 's1', 'sw'].map((name) => labPaths(directory).machine(name));
@@ -268,7 +270,7 @@ test("down removes a lab whose creation was killed, and leaves other labs runnin
   await untilCanPing('n1', 'n2');
 }, 120_000);
 
-test("down does not modify a directory that is not a lab", async () => {
+test('down does not modify a directory that is not a lab', async () => {
   const directory = await mkdtemp('/tmp/tlab-');
   await writeFile(join(directory, 'mine'), 'kept');
   const { code, stdout } = await troupe(['lab', 'down', '--name', 'nosuchlab', '--directory', directory]);

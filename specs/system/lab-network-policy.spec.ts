@@ -123,7 +123,7 @@ test('ingress follows the labels of pods and namespaces', async () => {
   await expectClients(['near', 'far', 'other/guest', 'n1']);
 });
 
-test("filters ingress by ipBlock, named port, port range and protocol", async () => {
+test('filters ingress by ipBlock, named port, port range and protocol', async () => {
   await isolate('server', 'Ingress', {
     from: [{ ipBlock: { cidr: '0.0.0.0/0', except: [`${peers.podIP.far}/32`] } }],
   });
@@ -145,7 +145,7 @@ test("filters ingress by ipBlock, named port, port range and protocol", async ()
   await expectClients(['near', 'n1'], ['far', 'n1']);
 });
 
-test("filters egress by selector, named port and ipBlock; the usual DNS rule allows nothing else on the node", async () => {
+test('filters egress by selector, named port and ipBlock; the usual DNS rule allows nothing else on the node', async () => {
   const lookUp = () =>
     lab.inPod('near', 'nslookup', '-type=a', '-timeout=1', 'server.default.svc.cluster.local');
   await isolate('near', 'Egress');
@@ -196,7 +196,7 @@ test('link-local IPv6 does not bypass a policy, and deleting the policy removes 
   expect(await hasTable('n2')).toBe(false);
 });
 
-test("a node that cannot filter bridged traffic reports a condition, and flushed rules are restored", async () => {
+test('a node that cannot filter bridged traffic reports a condition, and flushed rules are restored', async () => {
   const setting = (value: number) =>
     lab.on('n1', 'sh', '-c', `echo ${value} > /proc/sys/net/bridge/bridge-nf-call-iptables`);
   const condition = (status: string) =>

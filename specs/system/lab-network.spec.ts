@@ -82,7 +82,7 @@ test('pods of a joined node reach the Kubernetes API, and its relay refuses othe
   expect((await lab.on('n3', ...request)).stderr).toMatch(/connection reset|EOF/);
 });
 
-test.each(pairs)("a pod on %s reaches the pod on %s with its source IP preserved", async (from, to) => {
+test.each(pairs)('a pod on %s reaches the pod on %s with its source IP preserved', async (from, to) => {
   expect(await until('the pod answers', () => fromPod(from, `http://${address[to]}/`))).toBe(`on-${to}`);
   expect(await fromPod(from, `http://${address[to]}/cgi-bin/who`)).toBe(address[from]);
 });
@@ -91,7 +91,7 @@ test.each(pairs)('machine %s reaches the pod on %s', async (from, to) => {
   expect(await until('the pod answers', () => fromMachine(from, `http://${address[to]}/`))).toBe(`on-${to}`);
 });
 
-test("routes directly to nodes on the same segment, and over VXLAN with a smaller MTU to the others", async () => {
+test('routes directly to nodes on the same segment, and over VXLAN with a smaller MTU to the others', async () => {
   const routes = async (node: string) => (await lab.on(node, 'ip', 'route', 'show', 'proto', '84')).stdout;
   expect(await routes('n1')).toMatch(/via 192\.168\.\d+\.13 dev eth0/);
   expect(await routes('n1')).toMatch(/dev trou[0-9a-f]{9}vx/);
@@ -130,7 +130,7 @@ test("after a power cut, a machine's pods restart and are reachable", async () =
   expect(await until('the pod answers', () => fromPod('n1', `http://${address.n2}/`))).toBe('on-n2');
 }, 120_000);
 
-test("a pod that was replaced during a partition is terminated on its old node after the heal", async () => {
+test('a pod that was replaced during a partition is terminated on its old node after the heal', async () => {
   const { uid } = (await lab.client.pod('on-n3').get()).metadata;
   const machineOf = (node: string) => labPaths(lab.plan.directory).machine(node);
   const onN3 = () => containerPids(machineOf('n3'), uid!);
@@ -147,7 +147,7 @@ test("a pod that was replaced during a partition is terminated on its old node a
   expect((await containerPids(machineOf('n1'), now.metadata.uid!)).length).toBeGreaterThan(0);
 }, 120_000);
 
-test("removes the route of a deleted node, and adds it again when the node rejoins", async () => {
+test('removes the route of a deleted node, and adds it again when the node rejoins', async () => {
   const cidrOf = async (name: string) =>
     ((await lab.client.get('nodes', name)).spec as { podCIDR?: string }).podCIDR;
   const cidr = (await cidrOf('n3'))!;

@@ -65,7 +65,7 @@ const NODE_LOSS: ScenarioSpec = {
   invariants: [{ type: 'service-available', service: 'shop', maxGap: '3s' }],
 };
 
-test("a single replica fails the node-loss scenario, and the run cleans up", async () => {
+test('a single replica fails the node-loss scenario, and the run cleans up', async () => {
   const report = await run(1, commandLine('single.yaml', NODE_LOSS));
   expect(report.seeds[0]!.violation).toMatchObject({
     invariant: 'service-available',
@@ -75,7 +75,7 @@ test("a single replica fails the node-loss scenario, and the run cleans up", asy
   expect((await lab.client.list('deployments')).items).toEqual([]);
 });
 
-test("replicas spread across nodes pass the node-loss scenario", async () => {
+test('replicas spread across nodes pass the node-loss scenario', async () => {
   const report = await run(0, commandLine('spread.yaml', NODE_LOSS));
   expect(report.faults.map(({ hits }) => hits)).toEqual([1, 1]);
   expect(
@@ -83,7 +83,7 @@ test("replicas spread across nodes pass the node-loss scenario", async () => {
   ).toContain('NotServing');
 });
 
-test("all other fault types are injected and healed, even when they overlap", async () => {
+test('all other fault types are injected and healed, even when they overlap', async () => {
   const types = MACHINE_FAULTS.filter((type) => type !== 'node-kill' && type !== 'message-loss');
   const fields: Record<string, object> = {
     'container-kill': { at: '0s' },

@@ -4,11 +4,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasUnacceptedConnections } from '../../actors/node/drivers/network/real-arrivals.ts';
 import { gatewayOf } from '../../lab/machines/plan.ts';
+import { startHttpLoad } from '../support/http-load.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { LabPeers, PEER_PORT } from '../support/lab-peers.ts';
 import { ManyServices } from '../support/many-services.ts';
 import { busybox, until } from '../support/real-cluster.ts';
-import { startHttpLoad } from '../support/http-load.ts';
 
 // The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
@@ -109,7 +109,7 @@ afterAll(async () => {
   expect(await lab?.remove()).toEqual([]);
 }, 60_000);
 
-test("cluster IP, node ports and load balancer IP are reachable from pods, nodes and outside over TCP and UDP", async () => {
+test('cluster IP, node ports and load balancer IP are reachable from pods, nodes and outside over TCP and UDP', async () => {
   const { clusterIP, ports } = await service('one', { type: 'LoadBalancer', selector: { pod: 'p2' } });
   const ip = await loadBalancerIpOf('one');
   await lab.on(SWITCH, 'ip', 'route', 'add', clusterIP, 'via', nodeIP.n1!);
@@ -127,7 +127,7 @@ test("cluster IP, node ports and load balancer IP are reachable from pods, nodes
   expect(await peers.ask('p1', clusterIP, 80)).toEqual([`p2 hears ${peers.podIP.p1}`]);
 });
 
-test("a load balancer IP moves to another node when its node is excluded, and stays reachable", async () => {
+test('a load balancer IP moves to another node when its node is excluded, and stays reachable', async () => {
   const { ingress, announcedBy } = await balancerOf('one');
   const labels = { 'node.kubernetes.io/exclude-from-external-load-balancers': '' };
   await lab.client.patch('nodes', announcedBy, { metadata: { labels } });
@@ -141,7 +141,7 @@ test("a load balancer IP moves to another node when its node is excluded, and st
   await peers.untilResponds('p2', SWITCH, ingress[0].ip, 80);
 });
 
-test("a headless Service resolves to its pods, and an ExternalName Service to its target", async () => {
+test('a headless Service resolves to its pods, and an ExternalName Service to its target', async () => {
   await service('bare', { clusterIP: 'None', selector: { app: 'web' } });
   await service('alias', { type: 'ExternalName', externalName: `one.${DOMAIN}` });
   const resolved = async (name: string) => {
@@ -196,7 +196,7 @@ test("each node's DNS server answers dig for every record type", async () => {
   }
 });
 
-test("balances connections evenly, except with ClientIP session affinity", async () => {
+test('balances connections evenly, except with ClientIP session affinity', async () => {
   const { clusterIP } = await specOf('web');
   const all = await until('all pods answer', async () => {
     const answers = await peers.namesFrom('beside', clusterIP, 80, { times: 300 });
@@ -222,7 +222,7 @@ test("balances connections evenly, except with ClientIP session affinity", async
   expect(new Set(await peers.namesFrom('beside', stickyIP, 80, { times: 50 })).size).toBe(1);
 });
 
-test("every node routes to the new endpoints after each change", async () => {
+test('every node routes to the new endpoints after each change', async () => {
   const { clusterIP } = await service('moving', { selector: { pod: 'p3' } });
   const from = [...NODES, ...WEB];
   const follow = (name: string) =>
@@ -235,7 +235,7 @@ test("every node routes to the new endpoints after each change", async () => {
   }
 });
 
-test("Local traffic policies keep traffic on the node and preserve the client IP", async () => {
+test('Local traffic policies keep traffic on the node and preserve the client IP', async () => {
   const policies = { internalTrafficPolicy: 'Local', externalTrafficPolicy: 'Local' };
   const { clusterIP, ports } = await service('here', {
     type: 'NodePort',
@@ -251,7 +251,7 @@ test("Local traffic policies keep traffic on the node and preserve the client IP
   await peers.untilResponds('refused', 'p1', clusterIP, 80);
 });
 
-test("restores flushed rules, and an agent that was killed applies later changes", async () => {
+test('restores flushed rules, and an agent that was killed applies later changes', async () => {
   const { clusterIP } = await specOf('one');
   const outside = gatewayOf(lab.plan.segments[0]!);
   const asNode = `${SWITCH} hears ${nodeIP.n1}`;
@@ -269,7 +269,7 @@ test("restores flushed rules, and an agent that was killed applies later changes
 });
 
 test(
-  "no request fails while pods are replaced under 200 requests per second",
+  'no request fails while pods are replaced under 200 requests per second',
   async () => {
     const selector = { app: 'front' };
     const { clusterIP } = await service('front', { selector, ports: [{ port: 80 }] });
@@ -318,7 +318,7 @@ test(
   ROLLS_WITHIN_MS,
 );
 
-test("a deleted pod gets SIGTERM only after it has accepted its queued connections", async () => {
+test('a deleted pod gets SIGTERM only after it has accepted its queued connections', async () => {
   const containers = [{ name: 'main', image: 'nginx' }];
   await lab.client.create({
     apiVersion: 'v1',
@@ -345,7 +345,7 @@ test("a deleted pod gets SIGTERM only after it has accepted its queued connectio
   await lab.client.pod('busy').untilGone(WITHIN);
 });
 
-test("with 1,000 Services of ten pods, every node routes to all pods and stops routing to a deleted one", async () => {
+test('with 1,000 Services of ten pods, every node routes to all pods and stops routing to a deleted one', async () => {
   const many = new ManyServices(lab);
   const pods = Array.from({ length: 10 }, (_, index) => `m${index}`);
   await many.createNamespace();

@@ -5,11 +5,11 @@ import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/
 import path from 'node:path';
 import { serveVolumes } from '../../examples/nats-volumes.ts';
 import { BINDING_RULES } from '../support/binding-rules.ts';
+import { podWithClaim, podWithClaims, REPORT_VOLUME_SCRIPT } from '../support/claim-pods.ts';
 import type { SpecLab } from '../support/lab.ts';
 import { until } from '../support/real-cluster.ts';
 import { claim, snapshot, snapshotClass, storageClass, volume } from '../support/storage-world.ts';
 import { running, VolumeLab } from '../support/volume-lab.ts';
-import { REPORT_VOLUME_SCRIPT, podWithClaim, podWithClaims } from '../support/claim-pods.ts';
 
 const WITHIN = { withinMs: 60_000 };
 /** A longer timeout, for an agent that is killed repeatedly. */
@@ -47,7 +47,7 @@ afterAll(async () => {
   expect(await lab?.remove()).toEqual([]);
 }, 60_000);
 
-test("claims bind according to the binding rules, and a pod gets the files or device of the bound volume", async () => {
+test('claims bind according to the binding rules, and a pod gets the files or device of the bound volume', async () => {
   const { client } = lab;
   const paths = path.join(folder, 'rules');
   const bound = BINDING_RULES.filter(({ gets }) => gets);
@@ -70,7 +70,9 @@ test("claims bind according to the binding rules, and a pod gets the files or de
     const { spec, status } = await world.untilObject(CLAIMS, metadata.name, 'has what it gets', isSettled);
     return [metadata.name, status.phase === 'Bound' ? spec.volumeName : undefined];
   });
-  expect(await Promise.all(bindings)).toEqual(BINDING_RULES.map(({ claim, gets }) => [claim.metadata.name, gets]));
+  expect(await Promise.all(bindings)).toEqual(
+    BINDING_RULES.map(({ claim, gets }) => [claim.metadata.name, gets]),
+  );
 
   const claims = bound.map((rule) => rule.claim);
   const device = '/dev/device-for-device';
@@ -89,7 +91,7 @@ test("claims bind according to the binding rules, and a pod gets the files or de
   expect(found.sort()).toEqual([`beside:${bound[1]!.claim.metadata.name}`, ...wanted].sort());
 }, 90_000);
 
-test("of claims that race for a volume across two hosts, one binds, and another binds the next volume", async () => {
+test('of claims that race for a volume across two hosts, one binds, and another binds the next volume', async () => {
   const { client } = lab;
   const names = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `race-${name}`);
   const raceClass = { storageClassName: 'race' };
@@ -111,7 +113,7 @@ test("of claims that race for a volume across two hosts, one binds, and another 
   expect(both.join()).toContain('has race-2');
 }, 60_000);
 
-test("Retain keeps a released volume until its claimRef is cleared; Delete removes it and its data once unused", async () => {
+test('Retain keeps a released volume until its claimRef is cleared; Delete removes it and its data once unused', async () => {
   const { client } = lab;
   const retained = {
     provisioner: 'troupe.dev/local-path',
@@ -179,7 +181,7 @@ test("a pod on another machine reads a network volume's data, after the first po
   service.unsubscribe();
 }, 90_000);
 
-describe("a CSI driver installed on a machine", () => {
+describe('a CSI driver installed on a machine', () => {
   const DRIVER = 'csi-loop.troupe.dev';
   const write = (to: string) => `echo written > ${to}; sync; head -c 7 ${to} > /dev/termination-log`;
   let volumes: string;
@@ -208,15 +210,19 @@ describe("a CSI driver installed on a machine", () => {
     );
   }
 
-  test("provisions Filesystem and Block volumes", async () => {
+  test('provisions Filesystem and Block volumes', async () => {
     await lab.client.create(claim('files', '16Mi', { storageClassName: 'csi' }));
     await lab.client.create(claim('disk', '16Mi', { storageClassName: 'csi', volumeMode: 'Block' }));
-    expect(await world.runToCompletion('n1', podWithClaim('writer', 'files', write('/data/file')))).toBe('written');
-    expect(await world.runToCompletion('n1', podWithClaim('raw', 'disk', write('/dev/disk'), true))).toBe('written');
+    expect(await world.runToCompletion('n1', podWithClaim('writer', 'files', write('/data/file')))).toBe(
+      'written',
+    );
+    expect(await world.runToCompletion('n1', podWithClaim('raw', 'disk', write('/dev/disk'), true))).toBe(
+      'written',
+    );
     await deleteClaims('files', 'disk');
   }, 90_000);
 
-  test("restores a snapshot to a volume with the data from the time of the snapshot", async () => {
+  test('restores a snapshot to a volume with the data from the time of the snapshot', async () => {
     const { client } = lab;
     const writes = async (word: string) => {
       const written = await lab.troupe('exec', 'writing', '--', 'sh', '-c', `echo ${word} > /data/file`);
@@ -234,16 +240,21 @@ describe("a CSI driver installed on a machine", () => {
     await writes('new');
     const dataSource = { apiGroup: 'snapshot.storage.k8s.io', kind: 'VolumeSnapshot', name: 'before' };
     await client.create(claim('restored', '32Mi', { storageClassName: 'csi', dataSource }));
-    const [size, file] = (await world.runToCompletion('n1', podWithClaim('reader', 'restored', REPORT_VOLUME_SCRIPT)))!.split(' ');
+    const [size, file] = (await world.runToCompletion(
+      'n1',
+      podWithClaim('reader', 'restored', REPORT_VOLUME_SCRIPT),
+    ))!.split(' ');
     expect(file).toBe('old');
     expect(Number(size)).toBeGreaterThan(24 * 1_024);
     await world.remove('writing');
-    expect((await world.runToCompletion('n1', podWithClaim('later', 'live', REPORT_VOLUME_SCRIPT)))!.split(' ')[1]).toBe('new');
+    expect(
+      (await world.runToCompletion('n1', podWithClaim('later', 'live', REPORT_VOLUME_SCRIPT)))!.split(' ')[1],
+    ).toBe('new');
     await client.delete('volumesnapshots', 'before');
     await deleteClaims('live', 'restored');
   }, 90_000);
 
-  test("expands a volume while a pod uses it", async () => {
+  test('expands a volume while a pod uses it', async () => {
     const { client } = lab;
     await client.create(claim('growing', '320Mi', { storageClassName: 'xfs' }));
     const isLarge = "[ $(df -k /data | awk 'END { print $2 }') -gt 500000 ]";
@@ -253,12 +264,17 @@ describe("a CSI driver installed on a machine", () => {
     const larger = { spec: { resources: { requests: { storage: '640Mi' } } } };
     await client.patch(CLAIMS, 'growing', larger);
     expect(await world.terminationMessage('grower')).toBe('grown');
-    await world.untilObject(CLAIMS, 'growing', 'has grown', ({ status }) => status.capacity.storage === '640Mi');
+    await world.untilObject(
+      CLAIMS,
+      'growing',
+      'has grown',
+      ({ status }) => status.capacity.storage === '640Mi',
+    );
     await deleteClaims('growing');
   }, 90_000);
 });
 
-test("keeps the data and leaks nothing when the agent is killed after each setup and teardown step", async () => {
+test('keeps the data and leaks nothing when the agent is killed after each setup and teardown step', async () => {
   const { client } = lab;
   const [images, steps] = [path.join(world.node, 'persistent/loop'), path.join(folder, 'steps')];
   const killedSteps = async () => (await readFile(steps, 'utf8')).trim().split('\n');

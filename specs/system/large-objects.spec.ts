@@ -28,7 +28,7 @@ async function run(line: string): Promise<string> {
   return (await promisify(execFile)(kubectl, line.split(' '), { env, maxBuffer: 2 ** 24 })).stdout;
 }
 
-test("kubectl creates, updates, lists and deletes a 1 MiB Secret and ConfigMap, and a pod mounts them", async () => {
+test('kubectl creates, updates, lists and deletes a 1 MiB Secret and ConfigMap, and a pod mounts them', async () => {
   const file = path.join(cluster.directory, 'value');
   await writeFile(file, value);
   await run(`create secret generic big --from-file=${file}`);
@@ -62,7 +62,7 @@ test('an Events watch resumed across a restart of NATS gets 410', async () => {
   expect(JSON.parse(text)).toMatchObject({ type: 'ERROR', object: { code: 410 } });
 }, 120_000);
 
-test("a restarted host loads more Secrets than any buffer holds, and a slow watcher gets each one once", async () => {
+test('a restarted host loads more Secrets than any buffer holds, and a slow watcher gets each one once', async () => {
   const { client } = cluster;
   const names = Array.from({ length: 120 }, (_, index) => `s${100 + index}`);
   for (const name of names) await client.create(secret(name, value));

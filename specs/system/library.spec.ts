@@ -19,7 +19,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test("a cluster on an embedded server keeps its objects after it is closed and restarted", async () => {
+test('a cluster on an embedded server keeps its objects after it is closed and restarted', async () => {
   {
     await using cluster = await startCluster({ nats: 'embedded', directory });
     await cluster.apply(WEB);
@@ -31,7 +31,7 @@ test("a cluster on an embedded server keeps its objects after it is closed and r
   await again.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
 }, 60_000);
 
-test("a client that connects with a URL and credentials reads and writes the same objects", async () => {
+test('a client that connects with a URL and credentials reads and writes the same objects', async () => {
   const server = await startNatsServer({ directory });
   try {
     const target = { servers: server.url, ...server.credentials };
@@ -62,7 +62,7 @@ console.log('all run');
 await cluster.close();
 `;
 
-test("many concurrent waits in one program cause no MaxListenersExceededWarning", async () => {
+test('many concurrent waits in one program cause no MaxListenersExceededWarning', async () => {
   const library = pathToFileURL(join(import.meta.dirname, '..', '..', 'dist', 'index.js')).href;
   const args = ['--input-type=module', '--eval', CONCURRENT_WAITS_PROGRAM, library];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { timeout: 50_000 });

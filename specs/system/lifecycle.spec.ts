@@ -3,8 +3,8 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
-import { statePaths, readPlan } from '../../daemon/state-directory.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
+import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(180_000);
@@ -26,7 +26,8 @@ async function run(line: string, code = 0, env = {}): Promise<string> {
   return result.stdout + result.stderr;
 }
 
-const client = (line: string) => troupe(['--context-file', statePaths(directory).context, ...line.split(' ')]);
+const client = (line: string) =>
+  troupe(['--context-file', statePaths(directory).context, ...line.split(' ')]);
 
 test('a failed or interrupted first start removes only its own files', async () => {
   expect(await run('up -d --runtime simulated --wait 1ms', 1)).toContain('not ready within');
@@ -122,7 +123,7 @@ test('stop removes containers and keeps images', async () => {
   }
 });
 
-test("a lab refuses to overwrite existing files, and removes only its own files", async () => {
+test('a lab refuses to overwrite existing files, and removes only its own files', async () => {
   const name = `--name life${process.pid}`;
   fs.writeFileSync(join(directory, 'n1'), 'mine');
   expect(await run(`lab up ${name}`, 1)).toContain('would overwrite: n1');

@@ -31,7 +31,7 @@ const numbersOf = (text: string) =>
     .map((line) => Number(line.split(' ').at(-1)));
 const ascending = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at);
 
-test("follows a fast writer across rotations with each line once and in order, and limits the number of files", async () => {
+test('follows a fast writer across rotations with each line once and in order, and limits the number of files', async () => {
   // About 20 kB per second for half a minute. The agent checks the log size every 10 s.
   const script =
     'i=0; while [ $i -lt 9000 ]; do echo "a line of this log with the number $i"; i=$((i+1)); [ $((i%300)) = 0 ] && sleep 1; done; true';
@@ -59,7 +59,7 @@ test("follows a fast writer across rotations with each line once and in order, a
   );
 }, 120_000);
 
-test("reads logs of an init container, all containers, pods by label, and the previous run", async () => {
+test('reads logs of an init container, all containers, pods by label, and the previous run', async () => {
   const pod = scriptPod('several', 'echo main', { metadata: { labels: { app: 'web' } } });
   const first = {
     name: 'first',

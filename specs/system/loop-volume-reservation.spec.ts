@@ -69,10 +69,12 @@ async function fillDisk(): Promise<void> {
   expect(stderr).toContain('No space left on device');
 }
 
-test("a pod can write to its volume on a full disk, and a second volume that does not fit is rejected", async () => {
+test('a pod can write to its volume on a full disk, and a second volume that does not fit is rejected', async () => {
   // With `discard`, the kernel releases the blocks of deleted files.
   const volume = await provisionVolume('first', { mountOptions: ['discard'] });
-  await expect(provisionVolume('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
+  await expect(provisionVolume('second')).rejects.toThrow(
+    /^the disk has \d+ bytes free, but 67108864 were requested$/,
+  );
   const { source } = volume;
   await expect(
     storage.expand({ name: 'first', provisioner: LOOP, source, sizeBytes: 128 * MIB }),
@@ -92,25 +94,30 @@ test("a pod can write to its volume on a full disk, and a second volume that doe
   });
 });
 
-test("blocks that a pod discards stay reserved for its volume, and are reallocated for the next pod", async () => {
+test('blocks that a pod discards stay reserved for its volume, and are reallocated for the next pod', async () => {
   const volume = await provisionVolume('first', { isBlock: true });
   await withPublished(volume, (path) => succeed('blkdiscard', path));
   expect(await allocatedBytes('first')).toBeLessThan(MIB);
   await expect(provisionVolume('second')).rejects.toThrow(/^the disk has \d+ bytes free/);
-  await withPublished(volume, async () => expect(await allocatedBytes('first')).toBeGreaterThanOrEqual(64 * MIB));
+  await withPublished(volume, async () =>
+    expect(await allocatedBytes('first')).toBeGreaterThanOrEqual(64 * MIB),
+  );
   // If other files have taken the space, the volume is still published, without the reallocation.
   await withPublished(volume, (path) => succeed('blkdiscard', path));
   await fillDisk();
   await withPublished(volume, async () => expect(await allocatedBytes('first')).toBeLessThan(MIB));
 });
 
-test("accounts for reserved space on a file system without fallocate", async () => {
-  const failingScript = '#!/bin/sh\necho "fallocate: fallocate failed: Operation not supported" >&2\nexit 1\n';
+test('accounts for reserved space on a file system without fallocate', async () => {
+  const failingScript =
+    '#!/bin/sh\necho "fallocate: fallocate failed: Operation not supported" >&2\nexit 1\n';
   await writeFile(join(root, 'fallocate'), failingScript, { mode: 0o755 });
   process.env.PATH = `${root}:${PATH}`;
   await provisionVolume('first');
   expect(await allocatedBytes('first')).toBeLessThan(16 * MIB);
-  await expect(provisionVolume('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
+  await expect(provisionVolume('second')).rejects.toThrow(
+    /^the disk has \d+ bytes free, but 67108864 were requested$/,
+  );
 });
 
 test('a volume that contains a mount is not deleted', async () => {

@@ -55,7 +55,7 @@ test('up names the conflicting route and suggests free ranges', async () => {
   await first.run('test ! -e state');
 });
 
-test("up starts with the suggested ranges, warns about the firewall and does not touch the NRI socket", async () => {
+test('up starts with the suggested ranges, warns about the firewall and does not touch the NRI socket', async () => {
   await openFirewall(first, await first.run(`${UP} ${RANGES} 2>&1`));
   expect(await first.run('cat /run/nri/nri.sock')).toBe('untouched');
   const { stdout } = await first.attempt('troupe doctor --directory state');

@@ -153,7 +153,13 @@ test("troupe apply and a NATS request continue the caller's trace to a joined no
   const [cli, nats] = ['a'.repeat(32), 'b'.repeat(32)];
   const parent = (traceId: string) => `00-${traceId}-00f067aa0ba902b7-01`;
   await writeFile(join(work, 'cli.json'), JSON.stringify(shop('cli', 'n2')));
-  const args = ['--context-file', statePaths(cluster.directory).context, 'apply', '-f', join(work, 'cli.json')];
+  const args = [
+    '--context-file',
+    statePaths(cluster.directory).context,
+    'apply',
+    '-f',
+    join(work, 'cli.json'),
+  ];
   expect(await troupe(args, () => {}, { TRACEPARENT: parent(cli) })).toMatchObject({ code: 0 });
   const options = { timeoutMs: 30_000, headers: { traceparent: parent(nats) } };
   await cluster.nats.bus.request(

@@ -9,12 +9,12 @@ import { newAuthority } from '../../daemon/nats-server/certificate.ts';
 import { issueTrust, type NatsCluster, readSeeds, startNatsCluster } from '../../daemon/nats-server/index.ts';
 import { connectNats, type NatsWorld, pushAccountClaims } from '../../messaging/nats/index.ts';
 import {
+  buildTrustConfig,
   credsText,
   newSeeds,
   newUser,
   readCreds,
   revocationsIn,
-  buildTrustConfig,
   userJwt,
 } from '../../messaging/nats/trust.ts';
 import { type Member, permissionsOf } from '../../messaging/permissions.ts';
@@ -121,7 +121,7 @@ test("every server rejects another cluster's credential, and clients reject anot
   }
 });
 
-test("routes require a certificate of the cluster, and no server holds the signing keys", async () => {
+test('routes require a certificate of the cluster, and no server holds the signing keys', async () => {
   const seeds = Object.values(readSeeds(cluster.keys)!) as string[];
   const { ports } = JSON.parse(readFileSync(join(directory, 'cluster.json'), 'utf8'));
   for (const [index, url] of cluster.urls.entries()) {
@@ -140,7 +140,7 @@ test("routes require a certificate of the cluster, and no server holds the signi
   }
 });
 
-test("a bucket has three replicas, and a client fails over to another server", async () => {
+test('a bucket has three replicas, and a client fails over to another server', async () => {
   const { bus, store } = await connect(cluster.creds('admin'), cluster.urls);
   const bucket = await store.bucket('kept');
   await bucket.put('a', text('1'));
@@ -163,7 +163,7 @@ test("a bucket has three replicas, and a client fails over to another server", a
   expect((await connect(cluster.creds('admin'), [other.url])).bus.status).toBe('connected');
 }, 60_000);
 
-test("every server rejects a revoked node, also after restarts, and other nodes stay connected", async () => {
+test('every server rejects a revoked node, also after restarts, and other nodes stay connected', async () => {
   const [revoked, other] = [
     await credsOf({ role: 'node', name: 'n8' }),
     await credsOf({ role: 'node', name: 'n9' }),

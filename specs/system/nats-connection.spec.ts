@@ -125,7 +125,7 @@ test('troupe nats context writes a private context for the local cluster', async
   }
 }, 120_000);
 
-test("troupe up reports the subject for which its host has no permission", async () => {
+test('troupe up reports the subject for which its host has no permission', async () => {
   await using server = await userNats(`${JETSTREAM}
 authorization { users: [{ user: app, password: spec, permissions: { publish: { deny: ["$KV.>"] } } }] }`);
   const env = { TROUPE_SERVER: server.url.replace('//', '//app:spec@') };

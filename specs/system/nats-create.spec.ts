@@ -78,9 +78,11 @@ afterAll(async () => {
   expect(left).toEqual([]);
 }, 120_000);
 
-test("all generated files are private, and no server gets the signing keys", () => {
+test('all generated files are private, and no server gets the signing keys', () => {
   const created = join(root, 'made');
-  const files = readdirSync(created, { recursive: true, encoding: 'utf8' }).map((name) => join(created, name));
+  const files = readdirSync(created, { recursive: true, encoding: 'utf8' }).map((name) =>
+    join(created, name),
+  );
   expect(new Set(files.map((file) => statSync(file).mode & 0o777))).toEqual(new Set([0o700, 0o600]));
   const folder = join(created, HOSTS[1]!);
   expect(readdirSync(folder).sort()).toEqual(['ca.crt', 'nats-server.conf', 'server.crt', 'server.key']);
@@ -90,7 +92,7 @@ test("all generated files are private, and no server gets the signing keys", () 
   ).toEqual([]);
 });
 
-test("running servers load new certificates with the commands that nats renew prints", async () => {
+test('running servers load new certificates with the commands that nats renew prints', async () => {
   const created = join(root, 'made');
   const directoryFlags = ['--directory', created, '--install-directory', join(root, 'installed')];
   const renewed = await troupe(['nats', 'renew', ...directoryFlags]);
@@ -133,7 +135,7 @@ async function readWithoutLeader(directory: string): Promise<string | undefined>
   }
 }
 
-test("machines join with tokens, and pods start and credentials are revoked while one server is down", async () => {
+test('machines join with tokens, and pods start and credentials are revoked while one server is down', async () => {
   // Only the system account can read the servers' sync settings and trigger an immediate leader election.
   expect(cluster.said).toMatch(/each write is stored on 3 servers, synced every 2 minutes/);
   await joinAs('node', 'n2', '--runtime', 'simulated');

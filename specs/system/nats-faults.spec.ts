@@ -144,7 +144,7 @@ test(`${RESTARTS} kills during writes cause no lost write, watch gap, duplicate 
   expect(await untilConsumers(0)).toBe(0);
 }, 120_000);
 
-test("a write in flight when the server dies is UNSURE, and a later read shows its outcome", async () => {
+test('a write in flight when the server dies is UNSURE, and a later read shows its outcome', async () => {
   await bucket.update('k', text('1'), 0);
   const outcomes: Promise<unknown>[] = [];
   for (let index = 0; index < 2_000; index += 1) {
@@ -164,7 +164,7 @@ test("a write in flight when the server dies is UNSURE, and a later read shows i
   }
 }, 60_000);
 
-test("a paused server makes writes UNSURE and requests time out, and applies in-flight writes when it resumes", async () => {
+test('a paused server makes writes UNSURE and requests time out, and applies in-flight writes when it resumes', async () => {
   const other = await connectTo(server, 'other');
   other.bus.subscribe('echo', (message) => message.respond(message.data));
   await other.bus.flush();
@@ -194,7 +194,7 @@ test("a paused server makes writes UNSURE and requests time out, and applies in-
   await other.close();
 }, 30_000);
 
-test("a memory bucket is recreated after the server dies, and a lost file bucket is not", async () => {
+test('a memory bucket is recreated after the server dies, and a lost file bucket is not', async () => {
   const leases = await world.store.bucket('leases', { storage: 'memory', history: 1 });
   await leases.update('shard.1', text('h1'), 0);
   await server.kill();

@@ -67,15 +67,16 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test("a denied request fails with FORBIDDEN, and the connection stays usable", async () => {
+test('a denied request fails with FORBIDDEN, and the connection stays usable', async () => {
   owner.bus.subscribe('*.door', (message) => message.respond(text('in')));
   await owner.bus.flush();
-  const requestErrorCode = (subject: string) => codeOf(guest.bus.request(subject, text(''), { timeoutMs: 5_000 }));
+  const requestErrorCode = (subject: string) =>
+    codeOf(guest.bus.request(subject, text(''), { timeoutMs: 5_000 }));
   expect(await requestErrorCode('closed.door')).toBe('FORBIDDEN');
   expect(await requestErrorCode('open.door')).toBe('none');
 });
 
-test("writes to a read-only bucket fail with FORBIDDEN", async () => {
+test('writes to a read-only bucket fail with FORBIDDEN', async () => {
   const bucket = await owner.store.bucket('shared');
   await bucket.put('k', text('1'));
   const shared = await guest.store.bucket('shared');

@@ -35,7 +35,7 @@ const isAlive = (pid: number) => {
   }
 };
 
-test("only its owner can read its files or connect", async () => {
+test('only its owner can read its files or connect', async () => {
   const server = await start();
   expect(server.url).toBe(`nats://127.0.0.1:${server.port}`);
   expect(server.version).toMatch(/^\d+\.\d+\.\d+/);
@@ -55,7 +55,7 @@ test("only its owner can read its files or connect", async () => {
   });
 });
 
-test("keeps its port, credentials and store across a restart", async () => {
+test('keeps its port, credentials and store across a restart', async () => {
   const server = await start();
   const client = await connectTo(server, 'spec');
   const bucket = await client.store.bucket('kept');
@@ -71,7 +71,7 @@ test("keeps its port, credentials and store across a restart", async () => {
   await client.close();
 });
 
-test("adopts a server that is still running", async () => {
+test('adopts a server that is still running', async () => {
   const first = await start({ detached: true });
   const second = await start();
   expect([second.adopted, second.pid, second.port]).toEqual([true, first.pid, first.port]);
@@ -84,7 +84,7 @@ test("adopts a server that is still running", async () => {
   await second.stop();
 });
 
-test("stop kills a server that does not respond to SIGTERM", async () => {
+test('stop kills a server that does not respond to SIGTERM', async () => {
   const server = await start();
   const { pid } = server;
   process.kill(pid, 'SIGSTOP');
@@ -92,7 +92,7 @@ test("stop kills a server that does not respond to SIGTERM", async () => {
   expect(isAlive(pid)).toBe(false);
 }, 20_000);
 
-test("reports a missing executable and how to install it", async () => {
+test('reports a missing executable and how to install it', async () => {
   expect(() => findServer({ PATH: directory }, [])).toThrow(
     expect.objectContaining({
       code: 'SETUP',
@@ -106,7 +106,7 @@ test("reports a missing executable and how to install it", async () => {
   });
 });
 
-test("reports that its port is in use", async () => {
+test('reports that its port is in use', async () => {
   const other = createServer();
   await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
   const { port } = other.address() as { port: number };
@@ -117,7 +117,7 @@ test("reports that its port is in use", async () => {
   await new Promise((resolve) => other.close(resolve));
 });
 
-test("rejects syncAlways on a version that does not support it", async () => {
+test('rejects syncAlways on a version that does not support it', async () => {
   const server = await start();
   await server.stop();
   const starting = start({ syncAlways: true });
@@ -125,7 +125,7 @@ test("rejects syncAlways on a version that does not support it", async () => {
   else expect((await starting).syncAlways).toBe(true);
 });
 
-test("an unreachable server gives UNAVAILABLE, and the error omits the password", async () => {
+test('an unreachable server gives UNAVAILABLE, and the error omits the password', async () => {
   const server = await start();
   await server.stop();
   const servers = `nats://someone:secret@127.0.0.1:${server.port}`;
@@ -135,7 +135,7 @@ test("an unreachable server gives UNAVAILABLE, and the error omits the password"
   expect((failure as Error).message).not.toContain('secret');
 });
 
-test("a client can close while its server is down", async () => {
+test('a client can close while its server is down', async () => {
   const server = await start();
   const client = await connectTo(server, 'spec');
   await server.kill();

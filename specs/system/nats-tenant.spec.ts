@@ -46,7 +46,7 @@ describe("another stream that captures the cluster's subjects", () => {
   test.each([
     ['acknowledges', {}],
     ['rejects', { max_msgs: 1, discard: 'new' }],
-  ])("does not break the cluster when it %s messages", async (_, limits) => {
+  ])('does not break the cluster when it %s messages', async (_, limits) => {
     await using server = await userNats('jetstream { store_dir: store, domain: hub }');
     await using tool = await dial({ servers: server.url });
     await api(tool, 'STREAM.CREATE.AUDIT', { name: 'AUDIT', subjects: ['troupe.dev.>'], ...limits });
@@ -205,7 +205,7 @@ describe('permissions', () => {
     userNats(`${JETSTREAM}
 authorization { users: [{ user: app, password: spec, permissions: { ${operation}: { deny: ["${subject}"] } } }] }`);
 
-  test("the permissions in the guide are sufficient", async () => {
+  test('the permissions in the guide are sufficient', async () => {
     const guide = readFileSync(join(import.meta.dirname, '../../docs/guides/shared-nats.md'), 'utf8');
     await using server = await userNats(`${JETSTREAM}\n${/^authorization \{.*?^\}/ms.exec(guide)![0]}`);
     const violations: string[] = [];
@@ -235,15 +235,18 @@ authorization { users: [{ user: app, password: spec, permissions: { ${operation}
     ['publish', '$JS.API.CONSUMER.MSG.NEXT.'],
     ['publish', '$JS.API.CONSUMER.CREATE.KV_troupe_dev_leases.'],
     ['publish', '$KV.troupe_dev.'],
-  ])("a cluster that may not %s to %s> fails with an error that names the subject", async (operation, prefix) => {
-    await using server = await denying(operation, `${prefix}>`);
-    await expect(startCluster({ nats: { servers: server.url, ...APP } })).rejects.toMatchObject({
-      code: 'FORBIDDEN',
-      message: expect.stringContaining(prefix),
-    });
-  });
+  ])(
+    'a cluster that may not %s to %s> fails with an error that names the subject',
+    async (operation, prefix) => {
+      await using server = await denying(operation, `${prefix}>`);
+      await expect(startCluster({ nats: { servers: server.url, ...APP } })).rejects.toMatchObject({
+        code: 'FORBIDDEN',
+        message: expect.stringContaining(prefix),
+      });
+    },
+  );
 
-  test("a denied streaming request fails with an error that names the subject", async () => {
+  test('a denied streaming request fails with an error that names the subject', async () => {
     await using server = await denying('publish', 'troupe.dev.api.watch.>');
     await using world = await open(server.url, APP);
     const replies = world.bus.stream('troupe.dev.api.watch.pods._._', encode({}), { idleMs: 0 });

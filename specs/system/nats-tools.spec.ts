@@ -30,7 +30,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test("the services package discovers a Troupe service, its endpoints and its stats", async () => {
+test('the services package discovers a Troupe service, its endpoints and its stats', async () => {
   const service = await world.bus.serve(
     {
       name: 'troupe-api',

@@ -75,7 +75,7 @@ test.each([
   ['a direct read of the store', `$JS.API.DIRECT.GET.KV_${OBJECTS}.$KV.${OBJECTS}.secrets.default.x`],
   ['a consumer of the store', `$JS.API.CONSUMER.CREATE.KV_${OBJECTS}`],
   ['the servers’ own questions', '$SYS.REQ.SERVER.PING'],
-])("a node may not publish to: %s", async (_title, subject) => {
+])('a node may not publish to: %s', async (_title, subject) => {
   expect(await codeOf(node.bus.request(subject, text('{}'), { timeoutMs: 5_000 }))).toBe('FORBIDDEN');
 });
 
@@ -91,7 +91,7 @@ test.each([
   `$KV.${OBJECTS}.>`,
   subjects.services,
   '>',
-])("a node may not subscribe to %s", async (subject) => {
+])('a node may not subscribe to %s', async (subject) => {
   const received: string[] = [];
   const subscription = node.bus.subscribe(subject, (message) => received.push(message.subject));
   await node.bus.flush();
@@ -120,7 +120,7 @@ test.each([
   expect(received).toEqual([]);
 });
 
-test("troupe doctor on a node reaches the server, although the node may not query durability", async () => {
+test('troupe doctor on a node reaches the server, although the node may not query durability', async () => {
   const { directory, server } = trusted;
   const contextFile = join(directory, 'node.json');
   await saveContext(contextFile, { cluster: CLUSTER, server: server.url, creds: nodeCreds });
@@ -135,7 +135,7 @@ test("troupe doctor on a node reaches the server, although the node may not quer
   ]);
 });
 
-test("a node gains no publish permission by sending itself a request with a forbidden reply subject", async () => {
+test('a node gains no publish permission by sending itself a request with a forbidden reply subject', async () => {
   const subject = subjects.api('get', { plural: 'secrets', namespace: 'default', name: 'x' });
   const replySubjects = new Arrivals<string>();
   const own = node.bus.subscribe(`${subjects.root}.node.n1.>`, ({ reply }) => replySubjects.add(reply ?? ''));
@@ -150,7 +150,7 @@ test("a node gains no publish permission by sending itself a request with a forb
   for (const one of [own, answers]) one.unsubscribe();
 });
 
-test("the reply subjects that a node sees are random and do not reveal other reply subjects", async () => {
+test('the reply subjects that a node sees are random and do not reveal other reply subjects', async () => {
   const replySubjects = new Arrivals<string>();
   const own = node.bus.subscribe(subjects.nodeAll('n1'), (message) => {
     replySubjects.add(message.reply!);
@@ -159,7 +159,9 @@ test("the reply subjects that a node sees are random and do not reveal other rep
   await node.bus.flush();
   for (let count = 0; count < 2; count += 1)
     await admin.bus.request(subjects.node('n1', 'usage'), text(''), { timeoutMs: 5_000 });
-  const [first, second] = (await replySubjects.until((all) => all.length === 2)).map((one) => one.split('.').at(-1)!);
+  const [first, second] = (await replySubjects.until((all) => all.length === 2)).map(
+    (one) => one.split('.').at(-1)!,
+  );
   expect([first, second]).toEqual([
     expect.stringMatching(/^[-\w]{20}$/),
     expect.stringMatching(/^[-\w]{20}$/),
@@ -168,7 +170,7 @@ test("the reply subjects that a node sees are random and do not reveal other rep
   own.unsubscribe();
 });
 
-test("a node may join the queue group of a subject-based Service and reply to its requests", async () => {
+test('a node may join the queue group of a subject-based Service and reply to its requests', async () => {
   const subject = subjects.service('default', 'web');
   const member = node.bus.subscribe(subject, (message) => message.respond(text('here')), { queue: 'q' });
   await node.bus.flush();
@@ -177,7 +179,7 @@ test("a node may join the queue group of a subject-based Service and reply to it
   member.unsubscribe();
 });
 
-test("a node uses the API under its own name, replies to requests, and records Events through the API", async () => {
+test('a node uses the API under its own name, replies to requests, and records Events through the API', async () => {
   const wire = new Wire({
     world: worldOf(node),
     cluster: CLUSTER,
@@ -187,12 +189,12 @@ test("a node uses the API under its own name, replies to requests, and records E
   });
   const object = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' }, spec: {} };
   expect(await wire.callApi('apply', nodeN1, object)).toMatchObject({ kind: 'Node' });
-  await expect(wire.callApi('get', { plural: 'secrets', namespace: 'default', name: 'x' })).rejects.toMatchObject(
-    {
-      code: 'FORBIDDEN',
-      message: expect.stringContaining("no relationship found between node 'n1' and this object"),
-    },
-  );
+  await expect(
+    wire.callApi('get', { plural: 'secrets', namespace: 'default', name: 'x' }),
+  ).rejects.toMatchObject({
+    code: 'FORBIDDEN',
+    message: expect.stringContaining("no relationship found between node 'n1' and this object"),
+  });
   await expect(
     wire.sendEvent({ ...nodeN1, name: 'n2' }, { type: 'node.described', status: {} }),
   ).rejects.toMatchObject({
@@ -225,7 +227,7 @@ test("a node uses the API under its own name, replies to requests, and records E
   await client.close();
 });
 
-test("a node can keep a long bidirectional stream, which other nodes do not receive", async () => {
+test('a node can keep a long bidirectional stream, which other nodes do not receive', async () => {
   const subscription = node.bus.subscribe(subjects.nodeAll('n1'), (message) => {
     const remote = acceptStream(message, {
       bus: node.bus,
@@ -268,9 +270,10 @@ test("a node can keep a long bidirectional stream, which other nodes do not rece
   expect(leaked).toEqual([]);
 }, 30_000);
 
-test("a token permits only its own join request", async () => {
+test('a token permits only its own join request', async () => {
   const joiner = await trusted.as({ role: 'token', name: 't1' });
-  const requestErrorCode = (subject: string) => codeOf(joiner.bus.request(subject, text('{}'), { timeoutMs: 5_000 }));
+  const requestErrorCode = (subject: string) =>
+    codeOf(joiner.bus.request(subject, text('{}'), { timeoutMs: 5_000 }));
   admin.bus.subscribe(subjects.join('t1'), (message) => message.respond(text('{}')));
   await admin.bus.flush();
   expect(await requestErrorCode(subjects.join('t1'))).toBe('none');
@@ -279,7 +282,7 @@ test("a token permits only its own join request", async () => {
   }
 });
 
-test("rejects an expired credential and a credential of another cluster", async () => {
+test('rejects an expired credential and a credential of another cluster', async () => {
   // nats-server compares expiry in whole seconds.
   const expired = await trusted.credsOf({ role: 'node', name: 'n3' }, clock.now() - 10_000);
   await expect(trusted.connect(expired)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
@@ -292,7 +295,7 @@ test("rejects an expired credential and a credential of another cluster", async 
   }
 });
 
-test("a connection whose credential expires reconnects with the renewed credential", async () => {
+test('a connection whose credential expires reconnects with the renewed credential', async () => {
   const member = { role: 'node', name: 'n7' } as const;
   const expiresAt = clock.now() + 8_000;
   const creds = await trusted.credsOf(member, expiresAt);
@@ -316,7 +319,7 @@ test("a connection whose credential expires reconnects with the renewed credenti
   });
 }, 60_000);
 
-test("the system user can read server information, and cannot use Raft subjects or reload a server", async () => {
+test('the system user can read server information, and cannot use Raft subjects or reload a server', async () => {
   const system = await trusted.connect(trusted.server.creds('system'));
   const { data } = await system.bus.request('$SYS.REQ.SERVER.PING.VARZ', text(''), { timeoutMs: 5_000 });
   expect(JSON.parse(Buffer.from(data).toString())).toMatchObject({ data: { jetstream: { config: {} } } });
@@ -326,7 +329,7 @@ test("the system user can read server information, and cannot use Raft subjects 
   }
 });
 
-test("a server upgrades from password to JWT authentication without losing data", async () => {
+test('a server upgrades from password to JWT authentication without losing data', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-upgrade-'));
   const options = { name: 'spec', clock, random: systemRandom(), trace: silentTrace };
   const before = await startNatsServer({ directory });

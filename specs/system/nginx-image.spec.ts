@@ -6,7 +6,7 @@ import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
 import { startRealRuntime } from '../support/real-runtime.ts';
 
-test("nginx serves its page on port 80, logs to standard output and exits gracefully when stopped", async () => {
+test('nginx serves its page on port 80, logs to standard output and exits gracefully when stopped', async () => {
   const work = await mkdtemp(join(tmpdir(), 'troupe-nginx-'));
   const real = await startRealRuntime();
   try {

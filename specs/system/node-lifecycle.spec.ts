@@ -61,7 +61,7 @@ const taintsOf = async (name: string): Promise<string[]> => {
   );
 };
 
-test("a node reports its capacity, its allocatable resources and no pressure conditions", async () => {
+test('a node reports its capacity, its allocatable resources and no pressure conditions', async () => {
   const { status } = (await cluster.client.get('nodes', 'n1')) as any;
   for (const amounts of [status.capacity, status.allocatable]) {
     expect(Object.keys(amounts).sort()).toEqual(['cpu', 'ephemeral-storage', 'memory', 'pods']);
@@ -74,7 +74,7 @@ test("a node reports its capacity, its allocatable resources and no pressure con
   ]);
 });
 
-test("a NoExecute taint evicts a real pod, and can be removed", async () => {
+test('a NoExecute taint evicts a real pod, and can be removed', async () => {
   const { metadata } = await startOnFirstNode('driven');
   expect(await containerPids(cluster.directory, metadata.uid!)).not.toEqual([]);
   expect(await cluster.troupe('taint', 'nodes', 'n1', 'upkeep=now:NoExecute')).toEqual({
@@ -88,7 +88,7 @@ test("a NoExecute taint evicts a real pod, and can be removed", async () => {
   await until('no taint is left', async () => ((await taintsOf('n1')).length === 0 ? true : undefined));
 }, 60_000);
 
-test("drain respects a PodDisruptionBudget, and empties the node once the budget allows it", async () => {
+test('drain respects a PodDisruptionBudget, and empties the node once the budget allows it', async () => {
   await cluster.client.create({
     apiVersion: 'policy/v1',
     kind: 'PodDisruptionBudget',
@@ -120,7 +120,7 @@ test("drain respects a PodDisruptionBudget, and empties the node once the budget
   await cluster.client.delete('pods', 'web-3');
 }, 90_000);
 
-test("a pod is evicted from a lost node, and its containers are stopped when the node returns", async () => {
+test('a pod is evicted from a lost node, and its containers are stopped when the node returns', async () => {
   const key = 'node.kubernetes.io/unreachable';
   const tolerations = [{ key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 1 }];
   const stale = await startOnFirstNode('stale', { tolerations });

@@ -46,8 +46,11 @@ afterAll(async () => {
 
 const machineOptions = { cluster: CLUSTER, clock, random, of: (name: string) => worlds.get(name)! };
 
-test("only one machine holds a node name at a time, and the replaced machine terminates its containers", async () => {
-  const [first, second] = [new AgentMachine(machineOptions, 'first'), new AgentMachine(machineOptions, 'second')];
+test('only one machine holds a node name at a time, and the replaced machine terminates its containers', async () => {
+  const [first, second] = [
+    new AgentMachine(machineOptions, 'first'),
+    new AgentMachine(machineOptions, 'second'),
+  ];
   await first.start('n1');
   await first.agent!.ready;
   await client.create(podNamed('web', { nodeName: 'n1' }));

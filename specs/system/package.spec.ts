@@ -104,20 +104,20 @@ jest.setTimeout(180_000);
 const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
 
-test("works in Jest with the default configuration", async () => {
+test('works in Jest with the default configuration', async () => {
   const requires = (IMPORTS + LAB_TESTS).replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
   await write('jest.test.cjs', requires + TESTS);
   const report = await node(join(MODULES, 'jest/bin/jest.js'), '--json', 'jest.test.cjs');
   expect(JSON.parse(report).numPassedTests).toBe(4);
 });
 
-test("works in vitest", async () => {
+test('works in vitest', async () => {
   await write('vitest.test.ts', `import { test } from 'vitest'; ${IMPORTS}${LAB_TESTS}${TESTS}`);
   const report = await node('node_modules/.bin/vitest', 'run', '--reporter=json', 'vitest.test.ts');
   expect(JSON.parse(report).numPassedTests).toBe(4);
 });
 
-test("works in node:test", async () => {
+test('works in node:test', async () => {
   await write('node.test.js', `import { test } from 'node:test'; ${IMPORTS}${TESTS}`);
   expect(await node('--test', '--test-reporter=tap', 'node.test.js')).toContain('# pass 2');
 });
@@ -182,13 +182,13 @@ test('the declarations compile in ES modules and in CommonJS', async () => {
   );
 });
 
-test("passes publint", async () => {
+test('passes publint', async () => {
   expect(await node('node_modules/.bin/publint', '--strict', '--level=warning', installed.source)).toContain(
     'All good',
   );
 });
 
-test("passes arethetypeswrong", async () => {
+test('passes arethetypeswrong', async () => {
   expect(await node('node_modules/.bin/attw', '--no-definitely-typed', installed.source)).toContain(
     'No problems found',
   );

@@ -23,7 +23,10 @@ afterEach(async () => {
 });
 
 // Polls /proc, since there is no notification when another process changes state.
-async function until(child: ChildProcess, predicate: (status: Map<string, string>) => boolean): Promise<void> {
+async function until(
+  child: ChildProcess,
+  predicate: (status: Map<string, string>) => boolean,
+): Promise<void> {
   const deadline = performance.now() + 30_000;
   for (;;) {
     const text = await readFile(`/proc/${child.pid}/status`, 'utf8');
@@ -38,7 +41,7 @@ const waiting = (status: Map<string, string>) =>
   (BigInt(`0x${status.get('SigIgn')}`) & SIGCHLD_BIT) !== 0n && status.get('State')?.startsWith('S') === true;
 
 test.each(['SIGTERM', 'SIGINT'] as const)(
-  "pause blocks, ignores SIGCHLD and exits with 0 on %s",
+  'pause blocks, ignores SIGCHLD and exits with 0 on %s',
   async (signal) => {
     const child = spawn(program, [], { stdio: 'ignore' });
     try {
@@ -58,7 +61,7 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
   },
 );
 
-test("the machine code for each architecture matches the bytes that were verified by running them", () => {
+test('the machine code for each architecture matches the bytes that were verified by running them', () => {
   expect(pauseProgram('amd64').subarray(120).toString('hex')).toBe(
     [
       '4883ec20',

@@ -4,7 +4,7 @@ import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const shared = { clock: systemClock(), trace: silentTrace, name: `troupe-turn-spec-${process.pid}` };
 
-test("a second caller waits until the first releases the lock", async () => {
+test('a second caller waits until the first releases the lock', async () => {
   const first = await acquirePodCidrLock(shared);
   const order: string[] = [];
   const second = acquirePodCidrLock(shared).then((lock) => {
@@ -19,7 +19,7 @@ test("a second caller waits until the first releases the lock", async () => {
   expect(order).toEqual(['first ends', 'second']);
 });
 
-test("a caller proceeds without the lock after its timeout, and a held lock expires", async () => {
+test('a caller proceeds without the lock after its timeout, and a held lock expires', async () => {
   const warned: string[] = [];
   const trace = { log: (_level: string, text: string) => void warned.push(text) } as typeof silentTrace;
   const held = await acquirePodCidrLock(shared);

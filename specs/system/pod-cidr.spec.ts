@@ -5,7 +5,7 @@ import { bridgeName, cniConfDir } from '../../actors/node/drivers/network/cni.ts
 import { RealPodNetwork, removePodNetwork } from '../../actors/node/drivers/network/real-network.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 
-test("after a pod CIDR change only the new range is used, and the bridge keeps its MAC address when a pod attaches", async () => {
+test('after a pod CIDR change only the new range is used, and the bridge keeps its MAC address when a pod attaches', async () => {
   const directory = await mkdtemp('/tmp/troupe-network-');
   const bridge = bridgeName(directory);
   const network = new RealPodNetwork({ directory, bridge, cluster: 'spec', address: '192.0.2.1' });

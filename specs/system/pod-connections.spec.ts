@@ -7,11 +7,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitUntilAccepted } from '../../actors/node/agent/network/proxy/pending-connections.ts';
 import { ipamDir } from '../../actors/node/drivers/network/cni.ts';
-import { rejectReleasedAddresses } from '../../actors/node/drivers/network/released-addresses.ts';
 import { realArrivals } from '../../actors/node/drivers/network/real-arrivals.ts';
+import { rejectReleasedAddresses } from '../../actors/node/drivers/network/released-addresses.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';
-import { ADDRESS, BRIDGE, type NetnsPacketWorld, netnsPacketWorld, OWN_POD_CIDR, PORT } from '../support/packet-world.ts';
+import {
+  ADDRESS,
+  BRIDGE,
+  type NetnsPacketWorld,
+  netnsPacketWorld,
+  OWN_POD_CIDR,
+  PORT,
+} from '../support/packet-world.ts';
 import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';
 
@@ -33,7 +40,7 @@ const routeTo = (pod: 'p1' | 'p2') => {
   return world.rules.keep(OWN_POD_CIDR, routesById([portRoute('web', { clusterIP: CLUSTER_IP, targets })]));
 };
 
-describe("draining the connections of a pod", () => {
+describe('draining the connections of a pod', () => {
   const BUSY_PORT = 9000;
   /**
    * A server with an accept queue of two. It prints a line when it listens, and exits on SIGTERM after it has replied.
@@ -54,7 +61,7 @@ socket.write('?');`;
   });
   afterAll(() => server?.kill('SIGKILL'));
 
-  test("waits until the pod has accepted both queued connections and those that overflowed the queue", async () => {
+  test('waits until the pod has accepted both queued connections and those that overflowed the queue', async () => {
     const arrivals = realArrivals(world.run);
     const { signal } = new AbortController();
     const pod = { ip: ADDRESS.p1, pid: server.pid! };
@@ -81,7 +88,7 @@ socket.write('?');`;
   });
 });
 
-describe("the IP of a deleted pod", () => {
+describe('the IP of a deleted pod', () => {
   const SOURCE_PORT = 40_000;
   const CONNECT = `require('node:net').connect({
   host: '${CLUSTER_IP}', port: 80, localPort: ${SOURCE_PORT}, allowHalfOpen: true,
@@ -116,7 +123,7 @@ process.stdin.once('data', () => socket.end(() => process.exit()));`;
 
   const rejectTable = async () => (await world.run('nft', ['list', 'table', 'ip', `${BRIDGE}-left`])).stdout;
 
-  test("rejects traffic, so that a reused client port is routed to a new endpoint", async () => {
+  test('rejects traffic, so that a reused client port is routed to a new endpoint', async () => {
     await until('the table is there', async () => (await rejectTable()) || undefined);
     await routeTo('p1');
     const client = world.spawnAt('outside', ...node(SLOW));
@@ -137,7 +144,7 @@ process.stdin.once('data', () => socket.end(() => process.exit()));`;
     expect(JSON.parse(next).name).toBe('p2');
   });
 
-  test("accepts traffic again as soon as it is allocated to a new pod", async () => {
+  test('accepts traffic again as soon as it is allocated to a new pod', async () => {
     await writeFile(join(ipamDir(directory, BRIDGE), ADDRESS.p1), '');
     await until('it is not refused', async () => !(await rejectTable()).includes(ADDRESS.p1) || undefined);
     await world.run('ip', ['link', 'set', 'p1', 'up']);

@@ -48,7 +48,7 @@ const env = [
   { name: 'CPUS', valueFrom: { resourceFieldRef: { resource: 'limits.cpu', divisor: '1m' } } },
 ];
 
-test("the environment has the pod IP, ConfigMap and Secret keys and a resource limit, and args are expanded", async () => {
+test('the environment has the pod IP, ConfigMap and Secret keys and a resource limit, and args are expanded', async () => {
   await cluster.client.apply([
     {
       apiVersion: 'v1',
@@ -74,7 +74,7 @@ test("the environment has the pod IP, ConfigMap and Secret keys and a resource l
   expect(lines).toEqual([podIP, 'fast', CANARY.slice(0, 6), '250', 'P_a.b=c', 'arg fast $(NONE) $(MODE)']);
 });
 
-test("sets the hostname, FQDN and resolver settings", async () => {
+test('sets the hostname, FQDN and resolver settings', async () => {
   const named = { hostname: 'front', subdomain: 'shop' };
   const dnsConfig = {
     nameservers: ['192.0.2.53'],
@@ -94,7 +94,7 @@ test("sets the hostname, FQDN and resolver settings", async () => {
   expect(await outputOf('whole')).toEqual(['front.shop.default.svc.cluster.local']);
 });
 
-test("a pod waits for a missing ConfigMap, and starts once it is created", async () => {
+test('a pod waits for a missing ConfigMap, and starts once it is created', async () => {
   const source = { configMapKeyRef: { name: 'late', key: 'k' } };
   await cluster.client.create(podOf('waits', 'echo $A', { env: [{ name: 'A', valueFrom: source }] }));
   const waitingPod = await cluster.client
@@ -102,7 +102,9 @@ test("a pod waits for a missing ConfigMap, and starts once it is created", async
     .until(
       (pod) => pod.status?.containerStatuses?.[0]?.state?.waiting?.reason === 'CreateContainerConfigError',
     );
-  expect(waitingPod.status?.containerStatuses?.[0]?.state?.waiting?.message).toBe('configmap "late" not found');
+  expect(waitingPod.status?.containerStatuses?.[0]?.state?.waiting?.message).toBe(
+    'configmap "late" not found',
+  );
   const configMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'late' }, data: { k: 'v' } };
   await cluster.client.create(configMap);
   expect(await outputOf('waits')).toEqual(['v']);
@@ -119,7 +121,9 @@ async function filesWithCanary(directory: string): Promise<string[]> {
       .filter((entry) => entry.isFile())
       .map(async ({ parentPath, name }) => {
         const file = path.join(parentPath, name);
-        return containsCanary(await readFile(file, 'latin1').catch(() => '')) ? [path.relative(directory, file)] : [];
+        return containsCanary(await readFile(file, 'latin1').catch(() => ''))
+          ? [path.relative(directory, file)]
+          : [];
       }),
   );
   return found.flat();

@@ -94,7 +94,10 @@ beforeAll(async () => {
     pod(
       'job',
       { command: sh('sleep 0.5; echo done') },
-      { restartPolicy: 'Never', initContainers: [extraContainer('proxy', FOREVER, { restartPolicy: 'Always' })] },
+      {
+        restartPolicy: 'Never',
+        initContainers: [extraContainer('proxy', FOREVER, { restartPolicy: 'Always' })],
+      },
     ),
     pod('gated', { command: sh(FOREVER) }, { readinessGates: [{ conditionType: 'example.com/traffic' }] }),
   ] as never);
@@ -154,7 +157,7 @@ function followLog(name: string, container: string): { begun: Promise<unknown>; 
   return { begun, text };
 }
 
-test("a pod is started and then ready by tcp and http probes, and a failed readiness probe causes no restart", async () => {
+test('a pod is started and then ready by tcp and http probes, and a failed readiness probe causes no restart', async () => {
   const before = await untilPod('web', (one) => main(one)?.started === true);
   expect(main(before)).toMatchObject({ ready: false, started: true });
   const after = await untilPod('web', isReady);
@@ -162,31 +165,39 @@ test("a pod is started and then ready by tcp and http probes, and a failed readi
   await untilDescribed('web', 'Readiness probe failed: HTTP probe failed with statuscode: 404');
 }, 60_000);
 
-test("a failed liveness probe restarts the container and records an Event", async () => {
+test('a failed liveness probe restarts the container and records an Event', async () => {
   const again = await firstRestart;
   expect(main(again).lastState?.terminated).toMatchObject({ exitCode: 0, reason: 'Completed' });
   await untilDescribed('ill', /Unhealthy.*Liveness probe failed: cat: can't open '\/tmp\/well'/);
   await untilDescribed('ill', 'Container main failed liveness probe, will be restarted');
 }, 60_000);
 
-test("a gRPC probe passes against a healthy server and fails against a non-gRPC server", async () => {
+test('a gRPC probe passes against a healthy server and fails against a non-gRPC server', async () => {
   await untilPod('serving', isReady);
-  await untilDescribed('mute', /Readiness probe failed: (error: failed to connect service|timeout: health rpc)/);
+  await untilDescribed(
+    'mute',
+    /Readiness probe failed: (error: failed to connect service|timeout: health rpc)/,
+  );
   expect(main(await untilPod('mute', (one) => main(one)?.started === true)).ready).toBe(false);
 }, 60_000);
 
-test("postStart runs after the container starts, and preStop runs before SIGTERM", async () => {
+test('postStart runs after the container starts, and preStop runs before SIGTERM', async () => {
   await untilPod('hooked', isReady);
-  expect(await logsDuringDeletion('hooked', 'main')).toEqual(['main runs', 'postStart', 'preStop', 'main ends']);
+  expect(await logsDuringDeletion('hooked', 'main')).toEqual([
+    'main runs',
+    'postStart',
+    'preStop',
+    'main ends',
+  ]);
 }, 60_000);
 
-test("a failing postStart hook kills the container and causes CrashLoopBackOff", async () => {
+test('a failing postStart hook kills the container and causes CrashLoopBackOff', async () => {
   const one = await untilPod('unhooked', (now) => main(now)?.state?.waiting?.reason === 'CrashLoopBackOff');
   expect(main(one)).toMatchObject({ ready: false, started: false });
   await untilDescribed('unhooked', /FailedPostStartHook.*PostStartHook failed\n/);
 }, 60_000);
 
-test("--grace-period=2 kills a container that ignores SIGTERM after two seconds", async () => {
+test('--grace-period=2 kills a container that ignores SIGTERM after two seconds', async () => {
   await untilPod('deaf', isReady);
   const since = performance.now();
   const { code } = await cluster.troupe('delete', 'pod', 'deaf', '--grace-period=2');
@@ -197,7 +208,7 @@ test("--grace-period=2 kills a container that ignores SIGTERM after two seconds"
   await expect(cluster.client.pod('deaf').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 }, 60_000);
 
-test("init containers and sidecars start in order, and sidecars terminate last in reverse order", async () => {
+test('init containers and sidecars start in order, and sidecars terminate last in reverse order', async () => {
   const running = await untilPod('crew', isReady);
   expect(
     running.status?.initContainerStatuses?.map(({ ready, restartCount }) => [ready, restartCount]),
@@ -225,23 +236,16 @@ test('a job with a sidecar completes', async () => {
   expect(done.status?.initContainerStatuses?.[0]?.state?.terminated).toBeDefined();
 }, 60_000);
 
-test("a status patch satisfies a readiness gate", async () => {
+test('a status patch satisfies a readiness gate', async () => {
   const before = await untilPod('gated', (one) => main(one)?.ready === true);
   expect(isReady(before)).toBe(false);
   const condition = { conditions: [{ type: 'example.com/traffic', status: 'True' }] };
-  const args = [
-    'patch',
-    'pod',
-    'gated',
-    '--subresource=status',
-    '-p',
-    JSON.stringify({ status: condition }),
-  ];
+  const args = ['patch', 'pod', 'gated', '--subresource=status', '-p', JSON.stringify({ status: condition })];
   expect(await cluster.troupe(...args)).toEqual({ code: 0, stdout: 'pod/gated patched\n', stderr: '' });
   await untilPod('gated', isReady);
 }, 60_000);
 
-test("after the agent is killed, containers keep their processes and never lose readiness", async () => {
+test('after the agent is killed, containers keep their processes and never lose readiness', async () => {
   const before = await untilPod('web', isReady);
   const pids = await containerPids(cluster.directory, before.metadata.uid!);
   const seen: boolean[] = [];

@@ -72,10 +72,12 @@ test("a hostNetwork pod uses the host's IP, hostname and ports", async () => {
   const { address } = await readMachineInfo();
   expect(status).toMatchObject({ podIP: address, hostIP: address });
   expect(await logOf('onhost', 'main', /\n/)).toBe(`${hostname()}\n`);
-  expect(await until('the page comes', () => fetchPage(address, 18_080).catch(() => undefined))).toBe('page\n');
+  expect(await until('the page comes', () => fetchPage(address, 18_080).catch(() => undefined))).toBe(
+    'page\n',
+  );
 }, 60_000);
 
-test("a hostPort routes to the pod, and a second pod with the same hostPort is Unschedulable until it is free", async () => {
+test('a hostPort routes to the pod, and a second pod with the same hostPort is Unschedulable until it is free', async () => {
   const ports = [{ containerPort: 8080, hostPort: 18_081 }];
   const podWithHostPort = (name: string) => {
     const pod = busybox(name, ['sh', '-c', `${SERVE} 8080`]);
@@ -85,7 +87,9 @@ test("a hostPort routes to the pod, and a second pod with the same hostPort is U
   await cluster.client.create(podWithHostPort('port-a'));
   await running('port-a');
   const { address } = await readMachineInfo();
-  expect(await until('the page comes', () => fetchPage(address, 18_081).catch(() => undefined))).toBe('page\n');
+  expect(await until('the page comes', () => fetchPage(address, 18_081).catch(() => undefined))).toBe(
+    'page\n',
+  );
   await cluster.client.create(podWithHostPort('port-b'));
   const waiting = await cluster.client
     .pod('port-b')
@@ -98,10 +102,12 @@ test("a hostPort routes to the pod, and a second pod with the same hostPort is U
   );
   await cluster.client.pod('port-a').delete();
   await running('port-b');
-  expect(await until('the page comes', () => fetchPage(address, 18_081).catch(() => undefined))).toBe('page\n');
+  expect(await until('the page comes', () => fetchPage(address, 18_081).catch(() => undefined))).toBe(
+    'page\n',
+  );
 }, 90_000);
 
-test("a finalizer keeps a terminated pod until a patch removes the finalizer", async () => {
+test('a finalizer keeps a terminated pod until a patch removes the finalizer', async () => {
   const pod = busybox('held', ['sleep', '99']);
   pod.metadata.finalizers = ['example.com/hold'];
   await cluster.client.create(pod);
@@ -118,7 +124,7 @@ test("a finalizer keeps a terminated pod until a patch removes the finalizer", a
   await cluster.client.pod('held').untilGone(WITHIN);
 }, 60_000);
 
-test("a force-deleted pod with a finalizer also reports its terminated state", async () => {
+test('a force-deleted pod with a finalizer also reports its terminated state', async () => {
   const pod = busybox('held-hard', ['sleep', '99'], { terminationGracePeriodSeconds: 600 });
   pod.metadata.finalizers = ['example.com/hold'];
   await cluster.client.create(pod);
@@ -131,7 +137,7 @@ test("a force-deleted pod with a finalizer also reports its terminated state", a
   await cluster.client.pod('held-hard').untilGone(WITHIN);
 }, 60_000);
 
-test("--force deletes a pod immediately and leaves nothing on the machine", async () => {
+test('--force deletes a pod immediately and leaves nothing on the machine', async () => {
   const ignoresSigterm = ['sh', '-c', 'trap "" TERM; while true; do sleep 1; done'];
   await cluster.client.create(busybox('stuck', ignoresSigterm, { terminationGracePeriodSeconds: 600 }));
   await running('stuck');

@@ -8,7 +8,7 @@ import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
-import { isPodFinished, scriptPod, runScriptPod } from '../support/script-pod.ts';
+import { isPodFinished, runScriptPod, scriptPod } from '../support/script-pod.ts';
 
 const MEBIBYTE = 2 ** 20;
 let cluster: RealCluster;
@@ -26,7 +26,8 @@ afterAll(async () => {
 }, 60_000);
 
 const running = ({ status }: Pod) => status?.phase === 'Running';
-const cgroupOf = ({ metadata }: Pod) => `${nodeResourceNames(cluster.directory).cgroupRoot}/pod${metadata.uid}`;
+const cgroupOf = ({ metadata }: Pod) =>
+  `${nodeResourceNames(cluster.directory).cgroupRoot}/pod${metadata.uid}`;
 
 /** Reads a number from a cgroup v1 file of the pod's container. */
 async function readCgroupFile(pod: Pod, name: string): Promise<number> {
@@ -38,7 +39,7 @@ async function readCgroupFile(pod: Pod, name: string): Promise<number> {
   throw new Error(`no control group of ${id} has ${name}`);
 }
 
-test("requests and limits are applied to the cgroups of the container and the pod", async () => {
+test('requests and limits are applied to the cgroups of the container and the pod', async () => {
   const resources = { requests: { cpu: '100m', memory: '16Mi' }, limits: { cpu: '250m', memory: '48Mi' } };
   await cluster.client.create(scriptPod('bounded', 'sleep 600', { container: { resources } }));
   await cluster.client.create(scriptPod('free', 'sleep 600'));
@@ -72,7 +73,7 @@ test("requests and limits are applied to the cgroups of the container and the po
   });
 }, 60_000);
 
-test("sets oom_score_adj according to the QoS class", async () => {
+test('sets oom_score_adj according to the QoS class', async () => {
   const adjust = 'cat /proc/self/oom_score_adj';
   const node = (await cluster.client.get('nodes', 'n1')) as Node;
   const memory = bytesOf(node.status!.capacity!.memory!);
@@ -94,7 +95,7 @@ test("sets oom_score_adj according to the QoS class", async () => {
   expect(Number(guaranteed)).toBeLessThanOrEqual(Math.max(-997, minScore + 1));
 }, 60_000);
 
-test("a container over its memory limit is OOMKilled, and restarted according to its restartPolicy", async () => {
+test('a container over its memory limit is OOMKilled, and restarted according to its restartPolicy', async () => {
   const greedy = 'x=$(head -c 67108864 /dev/zero | tr "\\0" x); echo done; sleep 600';
   const resources = { limits: { memory: '32Mi' } };
   await cluster.client.create(scriptPod('once', greedy, { container: { resources } }));
@@ -111,7 +112,7 @@ test("a container over its memory limit is OOMKilled, and restarted according to
   await cluster.client.pod('again').delete({ gracePeriodSeconds: 0 });
 }, 60_000);
 
-test("top reports resource usage as a table and as metrics objects", async () => {
+test('top reports resource usage as a table and as metrics objects', async () => {
   const resources = { limits: { cpu: '200m', memory: '64Mi' } };
   await cluster.client.create(scriptPod('busy', 'while :; do :; done', { container: { resources } }));
   await cluster.client.pod('busy').until(running);
@@ -137,7 +138,7 @@ test("top reports resource usage as a table and as metrics objects", async () =>
   await cluster.client.pod('busy').delete({ gracePeriodSeconds: 0 });
 }, 60_000);
 
-test("metrics list a restarted container only once", async () => {
+test('metrics list a restarted container only once', async () => {
   const script = 'if [ -e /d/x ]; then sleep 600; fi; touch /d/x; exit 1';
   const volume = { container: { volumeMounts: [{ name: 'd', mountPath: '/d' }] } };
   const spec = { restartPolicy: 'Always', volumes: [{ name: 'd', emptyDir: {} }] };
@@ -157,7 +158,7 @@ test("metrics list a restarted container only once", async () => {
   await cluster.client.pod('restarted').delete({ gracePeriodSeconds: 0 });
 }, 60_000);
 
-test("a pod that requests an extended resource that no node has is Unschedulable", async () => {
+test('a pod that requests an extended resource that no node has is Unschedulable', async () => {
   const resources = { limits: { 'example.com/gpu': '1' } };
   await cluster.client.create(scriptPod('special', 'true', { container: { resources } }));
   const scheduled = ({ status }: Pod) => status?.conditions?.find(({ type }) => type === 'PodScheduled');
@@ -171,7 +172,7 @@ test("a pod that requests an extended resource that no node has is Unschedulable
   });
 }, 60_000);
 
-test("a pod whose writable layer exceeds its ephemeral-storage limit is evicted", async () => {
+test('a pod whose writable layer exceeds its ephemeral-storage limit is evicted', async () => {
   const pod = await cluster.client.pod('writer').until(isPodFinished, { withinMs: 60_000 });
   expect(pod.status).toMatchObject({
     phase: 'Failed',

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { imageOf, pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
-import { scriptPod, type ScriptPodOptions, runScriptPod, waitingStateOf } from '../support/script-pod.ts';
+import { runScriptPod, type ScriptPodOptions, scriptPod, waitingStateOf } from '../support/script-pod.ts';
 
 const PROFILE = {
   defaultAction: 'SCMP_ACT_ALLOW',
@@ -55,7 +55,7 @@ function runScript(script: string, security: object = {}, more: ScriptPodOptions
 const status = (field: string) => `grep ^${field}: /proc/self/status | cut -f2`;
 const IDS = 'echo $(id -u) $(id -g) $(id -G)';
 
-test("sets user and groups from numeric IDs, from the image, and from runAsGroup alone", async () => {
+test('sets user and groups from numeric IDs, from the image, and from runAsGroup alone', async () => {
   const spec = { securityContext: { supplementalGroups: [3_000], fsGroup: 4_000 } };
   const [numbers, group, named, namedGroup] = await Promise.all([
     runScript(IDS, { runAsUser: 1_000, runAsGroup: 2_000 }, { spec }),
@@ -69,9 +69,11 @@ test("sets user and groups from numeric IDs, from the image, and from runAsGroup
   expect(namedGroup).toMatch(/^33 2000/);
 }, 60_000);
 
-test("runAsNonRoot rejects root and non-numeric users, and runs other users", async () => {
+test('runAsNonRoot rejects root and non-numeric users, and runs other users', async () => {
   const refused = async (name: string, security: object, container: object = {}) => {
-    await cluster.client.create(scriptPod(name, IDS, { container: { securityContext: security, ...container } }));
+    await cluster.client.create(
+      scriptPod(name, IDS, { container: { securityContext: security, ...container } }),
+    );
     const pod = await cluster.client.pod(name).until((one) => waitingStateOf(one)?.message !== undefined);
     return waitingStateOf(pod);
   };
@@ -96,11 +98,13 @@ test("runAsNonRoot rejects root and non-numeric users, and runs other users", as
   expect(other).toMatch(/^65534/);
 }, 60_000);
 
-test("readOnlyRootFilesystem makes the root file system read-only", async () => {
-  expect(await runScript('touch /x 2>&1', { readOnlyRootFilesystem: true })).toContain('Read-only file system');
+test('readOnlyRootFilesystem makes the root file system read-only', async () => {
+  expect(await runScript('touch /x 2>&1', { readOnlyRootFilesystem: true })).toContain(
+    'Read-only file system',
+  );
 }, 60_000);
 
-test("adds and drops capabilities, with or without the CAP_ prefix, and runs privileged containers", async () => {
+test('adds and drops capabilities, with or without the CAP_ prefix, and runs privileged containers', async () => {
   const [none, few, standard, privileged] = await Promise.all([
     runScript(status('CapEff'), { capabilities: { drop: ['ALL'] } }),
     runScript(status('CapEff'), { capabilities: { drop: ['ALL'], add: ['CAP_CHOWN', 'NET_BIND_SERVICE'] } }),
@@ -117,7 +121,7 @@ test("adds and drops capabilities, with or without the CAP_ prefix, and runs pri
   expect([seccomp, devices]).toEqual(['0', 'devices']);
 }, 60_000);
 
-test("applies the RuntimeDefault, Unconfined and Localhost seccomp profiles", async () => {
+test('applies the RuntimeDefault, Unconfined and Localhost seccomp profiles', async () => {
   const profile = (type: string, localhostProfile?: string) => ({
     seccompProfile: { type, localhostProfile },
   });
@@ -133,7 +137,9 @@ test("applies the RuntimeDefault, Unconfined and Localhost seccomp profiles", as
     container: { securityContext: profile('Localhost', 'absent.json') },
   });
   await cluster.client.create(absent);
-  const pod = await cluster.client.pod('no-profile').until((one) => waitingStateOf(one)?.message !== undefined);
+  const pod = await cluster.client
+    .pod('no-profile')
+    .until((one) => waitingStateOf(one)?.message !== undefined);
   expect(waitingStateOf(pod)).toMatchObject({
     reason: 'CreateContainerError',
     message: expect.stringContaining('cannot load seccomp profile "absent.json": no such file in '),
@@ -149,7 +155,7 @@ test("applies the RuntimeDefault, Unconfined and Localhost seccomp profiles", as
   });
 }, 60_000);
 
-test("allowPrivilegeEscalation: false sets no_new_privs", async () => {
+test('allowPrivilegeEscalation: false sets no_new_privs', async () => {
   const [off, on] = await Promise.all([
     runScript(status('NoNewPrivs'), { allowPrivilegeEscalation: false }),
     runScript(status('NoNewPrivs')),
@@ -157,7 +163,7 @@ test("allowPrivilegeEscalation: false sets no_new_privs", async () => {
   expect([off, on]).toEqual(['1', '0']);
 }, 60_000);
 
-test("masks sensitive /proc and /sys paths and makes /proc/sys read-only, unless privileged", async () => {
+test('masks sensitive /proc and /sys paths and makes /proc/sys read-only, unless privileged', async () => {
   const script = 'wc -c < /proc/interrupts; echo 1 > /proc/sys/kernel/panic; ls /sys/firmware | wc -l';
   const [masked, privileged] = await Promise.all([
     runScript(`(${script}) 2>&1`),
@@ -167,7 +173,7 @@ test("masks sensitive /proc and /sys paths and makes /proc/sys read-only, unless
   expect(privileged).toBe('0');
 }, 60_000);
 
-test("sets safe sysctls, and rejects a pod with an unsafe one", async () => {
+test('sets safe sysctls, and rejects a pod with an unsafe one', async () => {
   const sysctls = (name: string, value: string) => ({
     spec: { securityContext: { sysctls: [{ name, value }] } },
   });

@@ -14,7 +14,8 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 const hasFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 const running = ({ status }: Pod) =>
   status?.phase === 'Running' && status.containerStatuses!.every(({ state }) => state?.running);
-const terminationMessageOf = (pod: Pod, index = 0) => pod.status?.containerStatuses?.[index]?.state?.terminated?.message;
+const terminationMessageOf = (pod: Pod, index = 0) =>
+  pod.status?.containerStatuses?.[index]?.state?.terminated?.message;
 
 let cluster: RealCluster;
 let volumesFolder: string;
@@ -111,7 +112,7 @@ async function expectCleanedUp(): Promise<void> {
 }
 
 test.each(['crun', 'runc'])(
-  "%s: two containers share an emptyDir, and its memory sizeLimit and readOnly are enforced",
+  '%s: two containers share an emptyDir, and its memory sizeLimit and readOnly are enforced',
   async (runtime) => {
     await applyData('ConfigMap', 'plain', { a: '1' });
     const volumeMounts = [
@@ -194,7 +195,7 @@ test("a Secret volume has its file modes and fsGroup, is readable by the pod's u
   ]);
 }, 60_000);
 
-test("hostPath mounts each type, and reports FailedMount when the type check fails", async () => {
+test('hostPath mounts each type, and reports FailedMount when the type check fails', async () => {
   const at = (name: string) => path.join(hostFolder, name);
   await mkdir(at('dir'));
   await writeFile(at('file'), 'of the machine');
@@ -259,7 +260,7 @@ test("hostPath mounts each type, and reports FailedMount when the type check fai
   expect(existsSync(at('dir/here'))).toBe(true);
 }, 60_000);
 
-test("a ConfigMap update reaches its files atomically, and never reaches subPath mounts", async () => {
+test('a ConfigMap update reaches its files atomically, and never reaches subPath mounts', async () => {
   await applyData('ConfigMap', 'live', { a: '0', b: '0' });
   const watch =
     'while :; do cd /cfg/..data && a=$(cat a) && b=$(cat b) && [ "$a" != "$b" ] && echo "half: $a $b" >> /out/half; done 2> /dev/null';
@@ -297,7 +298,7 @@ test("a ConfigMap update reaches its files atomically, and never reaches subPath
   await expectCleanedUp();
 }, 60_000);
 
-test("a label change updates its downwardAPI file", async () => {
+test('a label change updates its downwardAPI file', async () => {
   const items = [{ path: 'labels', fieldRef: { fieldPath: 'metadata.labels' } }];
   const main = script('main', SLEEP, { volumeMounts: [{ name: 'self', mountPath: '/self' }] });
   const spec = { volumes: [{ name: 'self', downwardAPI: { items } }] };
@@ -313,7 +314,7 @@ test("a label change updates its downwardAPI file", async () => {
   await deletePod('labelled');
 }, 60_000);
 
-test("a projected volume waits for a missing source, skips an optional one, and combines all sources", async () => {
+test('a projected volume waits for a missing source, skips an optional one, and combines all sources', async () => {
   const sources = [
     { configMap: { name: 'later', items: [{ key: 'a', path: 'deep/a' }] } },
     { secret: { name: 'never', optional: true } },
@@ -359,7 +360,7 @@ test("a projected volume waits for a missing source, skips an optional one, and 
   await deletePod('projected');
 }, 60_000);
 
-test("a container cannot use a symlink to make a subPath escape its volume", async () => {
+test('a container cannot use a symlink to make a subPath escape its volume', async () => {
   await writeFile(path.join(hostFolder, 'precious'), 'hands off');
   const mount = { name: 'd', mountPath: '/d' };
   const trap = script(
@@ -396,7 +397,7 @@ test("a container cannot use a symlink to make a subPath escape its volume", asy
   await expectCleanedUp();
 }, 60_000);
 
-test("the termination message comes from terminationMessagePath or the end of the log", async () => {
+test('the termination message comes from terminationMessagePath or the end of the log', async () => {
   const file = script('file', 'echo mine > /tmp/words; exit 3', { terminationMessagePath: '/tmp/words' });
   const log = script('log', 'echo first; echo last; exit 4', {
     terminationMessagePolicy: 'FallbackToLogsOnError',
@@ -427,12 +428,14 @@ test("a privileged container's mounts follow mountPropagation, and are removed w
   const isolated = script('blind', `touch /d/blind; ${waitForFile('/d/made')}; ${report}; touch /d/missed`, {
     volumeMounts: volumeMounts('None'),
   });
-  const pod = await runToCompletion(podOf('propagate', [propagated, isolated, mounter], { volumes: [{ name: 'd', emptyDir: {} }] }));
+  const pod = await runToCompletion(
+    podOf('propagate', [propagated, isolated, mounter], { volumes: [{ name: 'd', emptyDir: {} }] }),
+  );
   expect([terminationMessageOf(pod, 0), terminationMessageOf(pod, 1)]).toEqual(['through\n', 'nothing\n']);
   await expectCleanedUp();
 }, 60_000);
 
-test("a pod is evicted when its emptyDir exceeds its sizeLimit", async () => {
+test('a pod is evicted when its emptyDir exceeds its sizeLimit', async () => {
   const fill = `dd if=/dev/zero of=/d/f bs=1M count=3; ${SLEEP}`;
   await cluster.client.create(
     podOf('full', [script('main', fill, { volumeMounts: [{ name: 'd', mountPath: '/d' }] })], {
@@ -446,7 +449,7 @@ test("a pod is evicted when its emptyDir exceeds its sizeLimit", async () => {
   await deletePod('full');
 }, 60_000);
 
-test("volumes keep working and updating after kill -9 of the agent and containerd, and are cleaned up", async () => {
+test('volumes keep working and updating after kill -9 of the agent and containerd, and are cleaned up', async () => {
   await applyData('ConfigMap', 'kept', { a: '1' });
   const main = script(
     'main',

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { commandLine, findProgram, withDescendants } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 
-test("runProgram returns the exit code, stdout and stderr", async () => {
+test('runProgram returns the exit code, stdout and stderr', async () => {
   expect(await runProgram('sh', ['-c', 'cat; echo no >&2; exit 3'], 'in')).toEqual({
     exitCode: 3,
     stdout: 'in',
@@ -11,7 +11,7 @@ test("runProgram returns the exit code, stdout and stderr", async () => {
   });
 });
 
-test("a missing program has exit code 127", async () => {
+test('a missing program has exit code 127', async () => {
   expect(await runProgram('troupe-nosuch', [])).toEqual({
     exitCode: 127,
     stdout: '',
@@ -21,12 +21,12 @@ test("a missing program has exit code 127", async () => {
   expect(await findProgram('sh')).toMatch(/^\/.*\/sh$/);
 });
 
-test("arguments are never interpreted by a shell", async () => {
+test('arguments are never interpreted by a shell', async () => {
   const { stdout } = await runProgram('printf', ['%s', '$(id); `id` > /tmp/x']);
   expect(stdout).toBe('$(id); `id` > /tmp/x');
 });
 
-test("finds the descendants of a process, and an exited process has no command line", async () => {
+test('finds the descendants of a process, and an exited process has no command line', async () => {
   // Each shell runs while its stdin is open. The inner one prints its PID.
   const inner = 'echo $$; read line';
   const child = spawn('sh', ['-c', `sh -c '${inner}'; true`], { stdio: ['pipe', 'pipe', 'ignore'] });

@@ -80,7 +80,7 @@ async function cachedRun(cache: string, nginxDigest: string): Promise<void> {
   }
 }
 
-test("a registry listens only on loopback, and stop terminates its process", async () => {
+test('a registry listens only on loopback, and stop terminates its process', async () => {
   const registry = await startRegistry({ directory: join(directory, 'one') });
   const sockets = (await run('ss', ['-Hltn', `sport = :${registry.port}`])).stdout.trim().split('\n');
   await registry.stop();
@@ -88,7 +88,7 @@ test("a registry listens only on loopback, and stop terminates its process", asy
   expect(existsSync(`/proc/${registry.pid}`)).toBe(false);
 });
 
-test("a port that is in use causes an error with the reason", async () => {
+test('a port that is in use causes an error with the reason', async () => {
   const first = await startRegistry({ directory: join(directory, 'one') });
   try {
     const second = startRegistry({ directory: join(directory, 'two'), port: first.port });
@@ -99,7 +99,7 @@ test("a port that is in use causes an error with the reason", async () => {
   }
 });
 
-test("the reachability check accepts a registry and rejects a captive portal", async () => {
+test('the reachability check accepts a registry and rejects a captive portal', async () => {
   const registry = await startRegistry({ directory: join(directory, 'one') });
   const portal = await listen();
   try {

@@ -56,7 +56,7 @@ async function eventually(check: () => unknown): Promise<unknown> {
 describe.each([
   ['nats', process.env],
   ['newer nats', newerServer],
-])("compaction on %s", (_name, environment) => {
+])('compaction on %s', (_name, environment) => {
   test('replaced and deleted Secret values are erased from disk', async () => {
     const { open, isOnDisk } = await startServer(environment);
     const { cluster } = await open();
@@ -70,7 +70,7 @@ describe.each([
     expect(await codeOf(cluster.get('secrets', 'a', { resourceVersion }))).toBe('GONE');
   });
 
-  test("accepts churn of four times the account quota, and a new host sees only the remaining objects", async () => {
+  test('accepts churn of four times the account quota, and a new host sees only the remaining objects', async () => {
     const { open } = await startServer(environment);
     const { cluster, bucket } = await open();
     const kept = await cluster.create(configMapOf('kept', 'value'));
@@ -149,7 +149,9 @@ test.each([
   const { bucket, view } = first.hosts[0]!.kernel;
   await eventually(async () => expect(await bucket.history('secrets.default.o297')).toHaveLength(1));
   const contents = (source: typeof view) =>
-    [...source.all('secrets'), ...source.all('configmaps')].map(({ key, revision }) => `${key}@${revision}`).sort();
+    [...source.all('secrets'), ...source.all('configmaps')]
+      .map(({ key, revision }) => `${key}@${revision}`)
+      .sort();
   expect(contents(view)).toHaveLength(43);
   await first.close();
   await server.kill();

@@ -63,7 +63,7 @@ async function expectNoIdleChains(): Promise<void> {
 const natRules = async () => (await runProgram('iptables', ['-w', '-t', 'nat', '-S'])).stdout;
 
 test(
-  "a sandbox whose OCI runtime state is lost can still be stopped and removed",
+  'a sandbox whose OCI runtime state is lost can still be stopped and removed',
   async () => {
     const real = await startRealRuntime();
     try {
@@ -91,7 +91,7 @@ test(
 );
 
 test(
-  "terminates a shim without a sandbox, and keeps shims that have one",
+  'terminates a shim without a sandbox, and keeps shims that have one',
   async () => {
     const real = await startRealRuntime();
     const stop = new AbortController();
@@ -119,7 +119,7 @@ test(
 );
 
 test(
-  "containerd has its own session and mount namespace, and the next agent adopts it",
+  'containerd has its own session and mount namespace, and the next agent adopts it',
   async () => {
     const real = await startRealRuntime();
     try {
@@ -157,7 +157,7 @@ test(
 );
 
 test(
-  "cleanup after kill -9 removes a pod with a host port and child processes",
+  'cleanup after kill -9 removes a pod with a host port and child processes',
   async () => {
     const real = await startRealRuntime();
     try {
@@ -175,7 +175,7 @@ test(
 );
 
 test(
-  "cleanup is forced when containerd can no longer start",
+  'cleanup is forced when containerd can no longer start',
   async () => {
     const real = await startRealRuntime();
     try {
@@ -191,7 +191,7 @@ test(
 );
 
 test(
-  "a failed containerd start reports its last log lines, and a too long path is rejected",
+  'a failed containerd start reports its last log lines, and a too long path is rejected',
   async () => {
     const clock = systemClock();
     const long = path.join('/tmp', 'a'.repeat(100));
@@ -219,7 +219,7 @@ test(
 );
 
 test(
-  "reports a full disk as diskFull, and works again once there is space",
+  'reports a full disk as diskFull, and works again once there is space',
   async () => {
     const mebibyte = 1024 * 1024;
     const real = await startRealRuntime({ diskBytes: 2 * mebibyte });
@@ -247,7 +247,7 @@ test(
 );
 
 test(
-  "applies the sandbox and container configuration",
+  'applies the sandbox and container configuration',
   async () => {
     const real = await startRealRuntime();
     try {
@@ -316,7 +316,7 @@ test(
   TIMEOUT_MS,
 );
 
-test("removeCgroup rejects the root cgroup and ignores a missing one", async () => {
+test('removeCgroup rejects the root cgroup and ignores a missing one', async () => {
   await expect(removeCgroup('/')).rejects.toThrow('root control group');
   await expect(removeCgroup('/../..')).rejects.toThrow('root control group');
   await removeCgroup('/troupe-nosuch/group');

@@ -104,7 +104,7 @@ test('an apply step reads a file next to the scenario, in the encodings of -f', 
   expect(pods.filter(({ spans }) => spans.at(-1)!.state === 'Ready')).toHaveLength(3);
 });
 
-test("errors found at run time are reported with their file and line", async () => {
+test('errors found at run time are reported with their file and line', async () => {
   write('bad.yaml', read('single.yaml').replace('replicas: 1', 'replicas: many'));
   write('typo.yaml', `${HEADER}  invariants:\n  - {type: service-available, service: shopp}`);
   write('broken.ts', 'const one: number = 1;\nthrow new Error("no luck");');
@@ -131,7 +131,7 @@ test('nondeterminism in a module fails the run, and its output stays out of the 
   expect((JSON.parse(stdout) as Report).seeds[0]!.divergence!.message).toContain('charge');
 });
 
-test("--from-cluster simulates the current or a past state, and does not modify the cluster", async () => {
+test('--from-cluster simulates the current or a past state, and does not modify the cluster', async () => {
   const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
   const server = await startNatsServer({ directory: at('nats'), name: 'fork', ...ports });
   try {
@@ -162,7 +162,7 @@ test("--from-cluster simulates the current or a past state, and does not modify 
   }
 });
 
-test("reports escape user text and omit Secret values, and the HTML report loads no resources", async () => {
+test('reports escape user text and omit Secret values, and the HTML report loads no resources', async () => {
   const markup = '</title><img src=x onerror=alert(1)>&"]]>';
   const faults = [
     { type: 'node-kill', name: markup, target: { kind: 'Pod' }, at: '10s' },

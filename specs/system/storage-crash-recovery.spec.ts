@@ -12,7 +12,7 @@ import { removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { LOOP } from '../../actors/node/ports/storage.ts';
 import { relayDriver } from '../support/csi-relay.ts';
 import { until } from '../support/real-cluster.ts';
-import { attachment, provisionTestVolume, NAME, storageParts } from '../support/storage-process.ts';
+import { attachment, NAME, provisionTestVolume, storageParts } from '../support/storage-process.ts';
 
 const HOOK = join(import.meta.dirname, '../support/typescript-hook.cjs');
 const SCRIPT = join(import.meta.dirname, '../support/storage-process.ts');
@@ -97,7 +97,7 @@ async function expectRecoveryAfter(count: number, provisioner: string): Promise<
 const numbered = (provisioner: string) =>
   STEPS[provisioner]!.map((step, index) => [index + 1, step] as const);
 
-test.each(numbered(LOOP))("recovers when the agent is killed after step %i, %s", async (count) => {
+test.each(numbered(LOOP))('recovers when the agent is killed after step %i, %s', async (count) => {
   await expectRecoveryAfter(count, LOOP);
   expect(await readdir(join(root, 'persistent/loop'))).toEqual([]);
 });
@@ -137,7 +137,7 @@ describe('with a CSI driver', () => {
     });
   }
 
-  test.each(numbered(DRIVER))("recovers when the agent is killed after step %i, %s", async (count) => {
+  test.each(numbered(DRIVER))('recovers when the agent is killed after step %i, %s', async (count) => {
     const stopRelay = await relayUntil(count);
     try {
       await expectRecoveryAfter(count, DRIVER);

@@ -122,23 +122,26 @@ describe.each([
     expect((await read()).records.filter(({ revision }) => revision > 301)).toHaveLength(298);
   });
 
-  test.each(['plain', 'encrypted'])("compaction followed by kill -9 is not reported as data loss (%s)", async (mode) => {
-    if (mode === 'encrypted') await prepareStore(store, { encryptionKeyFile: newKey('key') });
-    await fill('kill');
-    for (let round = 0; round < 2; round += 1) {
-      const before = await serve(async (bucket, access) => {
-        for (let n = round * 100; n < round * 100 + 100; n += 1) {
-          const key = `widgets.default.w${n}`;
-          await bucket.put(`widgets.default.kept${n}`, encode(n));
-          await bucket.delete(key, await bucket.put(key, encode('x'.repeat(120_000))));
-          await purge(access, key);
-        }
-        return (await takeSnapshot(access))!;
-      }, 'kill');
-      expect(await prepareStore(store)).toEqual([]);
-      expect(valuesOf(await read())).toEqual(valuesOf(before));
-    }
-  });
+  test.each(['plain', 'encrypted'])(
+    'compaction followed by kill -9 is not reported as data loss (%s)',
+    async (mode) => {
+      if (mode === 'encrypted') await prepareStore(store, { encryptionKeyFile: newKey('key') });
+      await fill('kill');
+      for (let round = 0; round < 2; round += 1) {
+        const before = await serve(async (bucket, access) => {
+          for (let n = round * 100; n < round * 100 + 100; n += 1) {
+            const key = `widgets.default.w${n}`;
+            await bucket.put(`widgets.default.kept${n}`, encode(n));
+            await bucket.delete(key, await bucket.put(key, encode('x'.repeat(120_000))));
+            await purge(access, key);
+          }
+          return (await takeSnapshot(access))!;
+        }, 'kill');
+        expect(await prepareStore(store)).toEqual([]);
+        expect(valuesOf(await read())).toEqual(valuesOf(before));
+      }
+    },
+  );
 
   test('a snapshot taken during writes and compaction is the state at its revision', async () => {
     const log = [...(await fill()).records];
@@ -193,7 +196,7 @@ describe.each([
     expect(Buffer.from(restored.value).toString()).toBe('{"object":{},"actor":{}}');
   });
 
-  test("the next start completes an interrupted restore and stops its server", async () => {
+  test('the next start completes an interrupted restore and stops its server', async () => {
     const backup = await fill();
     await writeBackup(join(store.directory, 'pending.backup'), backup);
     const left = await startNatsServer({

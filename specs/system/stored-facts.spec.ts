@@ -30,7 +30,7 @@ async function stored(client: Client, marker = 'end'): Promise<string[]> {
 describe.each([
   ['nats', process.env],
   ['newer nats', newerServer],
-])("stored facts on %s", (_name, environment) => {
+])('stored facts on %s', (_name, environment) => {
   let server: HistoryServer;
   const jetStream = (verb: string, body = {}) =>
     server.request(`$JS.API.STREAM.${verb}.${STREAM}`, JSON.stringify(body));
@@ -115,7 +115,7 @@ describe.each([
     expect(await stored(client)).toEqual(['a created', 'b created']);
   });
 
-  test("fact retention is off by default, stays on across a restore, and can be changed and turned off", async () => {
+  test('fact retention is off by default, stays on across a restore, and can be changed and turned off', async () => {
     let cluster = await server.open();
     const hasOutbox = async (name: string) => {
       await cluster.create(configMapOf(name, ''));
@@ -140,7 +140,7 @@ describe.each([
   });
 });
 
-test("rejects invalid limits, and fact retention on an in-memory cluster", async () => {
+test('rejects invalid limits, and fact retention on an in-memory cluster', async () => {
   await expect(startCluster({ factRetention: { maxAgeMs: 1 } })).rejects.toThrow('factRetention.maxAgeMs');
   await expect(startCluster({ factRetention: {} })).rejects.toThrow('JetStream');
 });

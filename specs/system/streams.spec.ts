@@ -94,12 +94,12 @@ test("exec exits with the command's exit code", async () => {
   expect(await exec(['web', '--', 'ls', '-d', '/'])).toMatchObject({ code: 0, err: '' });
 });
 
-test("exec forwards the end of stdin", async () => {
+test('exec forwards the end of stdin', async () => {
   const { out, code } = await exec(['-i', 'web', '--', 'wc', '-c'], 'abc\n');
   expect([out.toString(), code]).toEqual(['4\n', 0]);
 });
 
-test("20 MiB pass through a command unchanged", async () => {
+test('20 MiB pass through a command unchanged', async () => {
   const payload = randomBytes(20 * 1024 * 1024);
   const { out, code } = await exec(['-i', 'web', '--', 'cat'], payload);
   expect([out.length, sha(out), code]).toEqual([payload.length, sha(payload), 0]);
@@ -108,7 +108,7 @@ test("20 MiB pass through a command unchanged", async () => {
 /** Polls for a terminal size, since a resize arrives asynchronously and separately from stdin. */
 const waitForSize = (size: string) => `until stty size 2> /dev/null | grep '${size}'; do sleep 0.05; done`;
 
-test("a TTY gets its initial size and later resizes", async () => {
+test('a TTY gets its initial size and later resizes', async () => {
   const command = ['sh', '-c', `${waitForSize('41 101')}; ${waitForSize('33 99')}`];
   const remote = await cluster.client.exec('web', command, { stdin: true, tty: true });
   let output = '';
@@ -144,7 +144,7 @@ test("exec -it forwards the local terminal's size and resizes, and returns the e
   expect([await exited, /31 91/.test(output)]).toEqual([5, true]);
 }, 60_000);
 
-test("exec reports an unknown pod, container or program, and a missing command", async () => {
+test('exec reports an unknown pod, container or program, and a missing command', async () => {
   const failures = await Promise.all([
     exec(['nosuch', '--', 'true']),
     exec(['web', '-c', 'nosuch', '--', 'true']),
@@ -159,7 +159,7 @@ test("exec reports an unknown pod, container or program, and a missing command",
   expect(none).toBe('error: you must specify at least one command for the container\n');
 }, 60_000);
 
-test("cp copies files and directories in both directions", async () => {
+test('cp copies files and directories in both directions', async () => {
   const source = join(tempDirectory, 'tree');
   mkdirSync(join(source, 'deep'), { recursive: true });
   const payload = randomBytes(5_000_000);
@@ -186,7 +186,7 @@ test("cp copies files and directories in both directions", async () => {
   expect([absent.code, absent.stderr]).toEqual([1, expect.stringContaining('nosuch')]);
 }, 60_000);
 
-test("cp skips a symlink that points outside the copied tree", async () => {
+test('cp skips a symlink that points outside the copied tree', async () => {
   await exec([
     'web',
     '--',
@@ -223,9 +223,11 @@ async function forward(pod: string, remote: number) {
   return { running, port };
 }
 
-test("port-forward handles ten concurrent connections, and reports a closed port", async () => {
+test('port-forward handles ten concurrent connections, and reports a closed port', async () => {
   const { running, port } = await forward('pod/web', 80);
-  expect(await Promise.all(Array.from({ length: 10 }, () => fetchPage(port)))).toEqual(Array(10).fill('hello\n'));
+  expect(await Promise.all(Array.from({ length: 10 }, () => fetchPage(port)))).toEqual(
+    Array(10).fill('hello\n'),
+  );
   running.child.kill('SIGINT');
   expect(await running.code).toBe(130);
   const closed = await forward('web', 81);
@@ -238,7 +240,7 @@ test("port-forward handles ten concurrent connections, and reports a closed port
   await closed.running.code;
 });
 
-test("port-forward exits with an error when the pod is deleted", async () => {
+test('port-forward exits with an error when the pod is deleted', async () => {
   await cluster.client.create(busybox('brief', ['sh', '-c', `${SERVER}; exec sleep 3600`]));
   await cluster.client.pod('brief').until(({ status }) => status?.phase === 'Running', { withinMs: 30_000 });
   const { running } = await forward('brief', 80);
@@ -247,7 +249,7 @@ test("port-forward exits with an error when the pod is deleted", async () => {
   expect(running.err).toBe('error: lost connection to pod "brief": it was deleted\n');
 });
 
-test("a command is terminated when its client is killed with -9", async () => {
+test('a command is terminated when its client is killed with -9', async () => {
   await until('the command is gone', async () => !(await isOrphanRunning()) || undefined, 25_000);
 }, 60_000);
 
@@ -274,7 +276,7 @@ test("a slow reader of a large log neither grows the agent's memory nor blocks o
   await cluster.client.delete('pods', 'loud', { gracePeriodSeconds: 0 });
 }, 60_000);
 
-test("exec and logs exit with an error when the agent is killed", async () => {
+test('exec and logs exit with an error when the agent is killed', async () => {
   const logs = startCli('logs', '-f', 'web');
   const command = startCli('exec', 'web', '--', 'sh', '-c', 'echo begun; sleep 1235');
   await until('the command runs', () => /begun/.test(command.stdoutText) || undefined);

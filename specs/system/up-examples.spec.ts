@@ -53,14 +53,14 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-test("every example is covered, except those that the demo and custom-kinds specs apply", () => {
+test('every example is covered, except those that the demo and custom-kinds specs apply', () => {
   const manifests = readdirSync(FOLDER).filter((file) => file.endsWith('.yaml'));
   const names = manifests.map((file) => file.replace('.yaml', ''));
   expect(names.sort()).toEqual([...Object.keys(EXAMPLES), 'nginx-pod', 'widget-crd'].sort());
 });
 
 test.each(Object.entries(EXAMPLES))(
-  "the example %s behaves as described",
+  'the example %s behaves as described',
   async (name, { shows, logs = {}, beside = [] }) => {
     const file = path.join(FOLDER, `${name}.yaml`);
     const created = [...beside, `pod/${name}`];

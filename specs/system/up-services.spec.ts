@@ -32,7 +32,7 @@ function pageAt(url: string): Promise<string | undefined> {
   );
 }
 
-test("allocates IPs and node ports from the ranges given to `up`", async () => {
+test('allocates IPs and node ports from the ranges given to `up`', async () => {
   expect(
     await cluster.troupe('expose', 'pod/web', '--port=80', '--target-port=http', '--type=NodePort'),
   ).toEqual({
@@ -51,7 +51,7 @@ test("allocates IPs and node ports from the ranges given to `up`", async () => {
   expect(rows).toMatch(/^web +NodePort +10\.97\.0\.\d+ +<none> +80:3100\d\/TCP /m);
 }, 90_000);
 
-test("the cluster IP and the node port route to the pod", async () => {
+test('the cluster IP and the node port route to the pod', async () => {
   await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
   const { clusterIP, ports } = ((await cluster.client.get('services', 'web')) as any).spec;
   const { addresses } = ((await cluster.client.get('nodes', 'n1')) as any).status;
@@ -60,8 +60,13 @@ test("the cluster IP and the node port route to the pod", async () => {
   }
 }, 90_000);
 
-test("port-forward to a Service reaches its pod through a named target port", async () => {
-  const args = ['--context-file', statePaths(cluster.directory).context, 'port-forward', '--address=127.0.0.1'];
+test('port-forward to a Service reaches its pod through a named target port', async () => {
+  const args = [
+    '--context-file',
+    statePaths(cluster.directory).context,
+    'port-forward',
+    '--address=127.0.0.1',
+  ];
   const forward = spawn(process.execPath, [MAIN, ...args, 'svc/web', ':80'], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -92,7 +97,7 @@ test("healthCheckNodePort reports the node's local endpoints", async () => {
   expect(answer).toMatchObject({ service: { namespace: 'default', name: 'front' }, localEndpoints: 1 });
 }, 60_000);
 
-test("a request to the NATS subject of an annotated Service is proxied to the pod over HTTP", async () => {
+test('a request to the NATS subject of an annotated Service is proxied to the pod over HTTP', async () => {
   expect(await cluster.troupe('annotate', 'service', 'web', 'troupe.dev/nats=http')).toMatchObject({
     code: 0,
   });

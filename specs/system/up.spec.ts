@@ -5,8 +5,8 @@ import path from 'node:path';
 import { fetchPage } from '../../cli/demo/page.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
-import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
 import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
+import { nodeResourceNames, statePaths } from '../../daemon/state-directory.ts';
 import { encode } from '../../messaging/envelope.ts';
 import type { Bus } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
@@ -21,7 +21,7 @@ const SERVER = [
 ];
 const running = ({ status }: Pod) => status?.phase === 'Running' && Boolean(status.podIP);
 
-test("up runs a pod that serves a page, a second up changes nothing, and down leaves nothing behind", async () => {
+test('up runs a pod that serves a page, a second up changes nothing, and down leaves nothing behind', async () => {
   const cluster = await startRealCluster({ runtime: 'containerd' });
   try {
     await cluster.client.create(busybox('web', SERVER));
@@ -69,7 +69,7 @@ test("up runs a pod that serves a page, a second up changes nothing, and down le
   }
 }, 120_000);
 
-test("down cleans up after all processes were killed, and is idempotent", async () => {
+test('down cleans up after all processes were killed, and is idempotent', async () => {
   const cluster = await startRealCluster({ runtime: 'containerd' });
   let left: string[] | undefined;
   try {
@@ -106,7 +106,10 @@ test("clusters on one machine get separate pod CIDRs, and one can share another'
     await untilDrained(clusters[2]!.nats.bus, 'guest');
     left.push(await clusters.pop()!.remove());
     const survivor = await clusters[0]!.client.pod('web').get();
-    expect([survivor.status?.phase, survivor.status?.containerStatuses?.[0]?.restartCount]).toEqual(['Running', 0]);
+    expect([survivor.status?.phase, survivor.status?.containerStatuses?.[0]?.restartCount]).toEqual([
+      'Running',
+      0,
+    ]);
     const page = await fetchPage(
       `http://${survivor.status!.podIP}/`,
       systemClock(),
@@ -184,7 +187,7 @@ test("with the user's own NATS, data stays there and no password is in a command
   }
 }, 120_000);
 
-test("a new supervisor adopts the processes of a killed one, and down --keep-data keeps only the store", async () => {
+test('a new supervisor adopts the processes of a killed one, and down --keep-data keeps only the store', async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   try {
     const before = [
@@ -220,7 +223,7 @@ test("a new supervisor adopts the processes of a killed one, and down --keep-dat
   }
 }, 60_000);
 
-test("Ctrl-C stops all processes of a foreground up and keeps the data", async () => {
+test('Ctrl-C stops all processes of a foreground up and keeps the data', async () => {
   const directory = await mkdtemp('/tmp/troupe-spec-');
   try {
     let interrupt: (signal: NodeJS.Signals) => void = () => {};
@@ -239,7 +242,7 @@ test("Ctrl-C stops all processes of a foreground up and keeps the data", async (
   }
 }, 60_000);
 
-test("up reports invalid options with a fix, and leaves nothing behind", async () => {
+test('up reports invalid options with a fix, and leaves nothing behind', async () => {
   const long = `/tmp/troupe-spec-${'x'.repeat(80)}`;
   const tooLong = await troupe(['up', '--detach', '--directory', long, '--runtime', 'simulated']);
   expect([tooLong.code, tooLong.stderr.trim()]).toEqual([

@@ -55,7 +55,7 @@ async function why(name: string): Promise<PlacementReport> {
   return JSON.parse(stdout) as PlacementReport;
 }
 
-test("zone anti-affinity places one pod per zone, and why explains the pending third", async () => {
+test('zone anti-affinity places one pod per zone, and why explains the pending third', async () => {
   const term = { topologyKey: ZONE, labelSelector: { matchLabels: { app: 'far' } } };
   const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } };
   await cluster.client.apply(['far-1', 'far-2'].map((name) => podOf(name, '100m', { affinity })));
@@ -81,7 +81,7 @@ test("zone anti-affinity places one pod per zone, and why explains the pending t
   ]);
 }, 60_000);
 
-test("why prints a table of reasons for a pod that is too large", async () => {
+test('why prints a table of reasons for a pod that is too large', async () => {
   await cluster.client.apply(podOf('large', '3'));
   await cluster.client
     .pod('large')
@@ -95,7 +95,7 @@ test("why prints a table of reasons for a pod that is too large", async () => {
   await cluster.client.delete('pods', 'large');
 }, 60_000);
 
-test("a spread constraint balances pods across zones, and why shows the decision for a running pod", async () => {
+test('a spread constraint balances pods across zones, and why shows the decision for a running pod', async () => {
   const constraint = {
     maxSkew: 1,
     topologyKey: ZONE,
@@ -119,7 +119,7 @@ test("a spread constraint balances pods across zones, and why shows the decision
   );
 }, 60_000);
 
-test("a higher-priority pod preempts another, which gets a Preempted Event", async () => {
+test('a higher-priority pod preempts another, which gets a Preempted Event', async () => {
   const manifest = (name: string, value: number) => ({
     apiVersion: 'scheduling.k8s.io/v1',
     kind: 'PriorityClass',

@@ -36,7 +36,7 @@ async function lastLineOf(...args: string[]) {
   return code === 0 ? stdout.trim().split('\n').at(-1) : stderr;
 }
 
-test("a Deployment rolls out and back without a failed request, scales, and is deleted with its pods", async () => {
+test('a Deployment rolls out and back without a failed request, scales, and is deleted with its pods', async () => {
   const { client } = cluster;
   const rolled = 'deployment "web" successfully rolled out';
   const metadata = { name: 'web' };
@@ -65,12 +65,14 @@ test("a Deployment rolls out and back without a failed request, scales, and is d
 
   expect(await lastLineOf('scale', 'deploy/web', '--replicas=1')).toBe('deployment.apps/web scaled');
   expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
-  expect(await lastLineOf('delete', 'deploy/web', '--cascade=foreground')).toBe('deployment.apps "web" deleted');
+  expect(await lastLineOf('delete', 'deploy/web', '--cascade=foreground')).toBe(
+    'deployment.apps "web" deleted',
+  );
   const left = await Promise.all(['rs', 'pods'].map((kind) => client.list(kind, { namespace: 'default' })));
   expect(left.flatMap(({ items }) => items)).toEqual([]);
 }, 120_000);
 
-test("the manifests of the workloads guide behave as described", async () => {
+test('the manifests of the workloads guide behave as described', async () => {
   const guide = readFileSync('docs/guides/workloads.md', 'utf8');
   const manifests = [...guide.matchAll(/^```yaml\n([\s\S]*?)^```$/gm)].map(([, text]) => text);
   const file = path.join(cluster.directory, 'guide.yaml');

@@ -61,7 +61,7 @@ async function readAll(source: AsyncIterable<Uint8Array>): Promise<string> {
   return whole;
 }
 
-test("a lost message breaks the stream on both sides, and the error names it", async () => {
+test('a lost message breaks the stream on both sides, and the error names it', async () => {
   const { pair, setFate, clock } = setup();
   const { clientEnd, nodeEnd } = await pair();
   const out = readAll(clientEnd.read('out'));
@@ -72,7 +72,7 @@ test("a lost message breaks the stream on both sides, and the error names it", a
   await expect(clock.until(nodeEnd.done)).rejects.toMatchObject(broken);
 });
 
-test("the next keep-alive detects a lost last message", async () => {
+test('the next keep-alive detects a lost last message', async () => {
   const { pair, setFate, clock } = setup();
   const { clientEnd, nodeEnd } = await pair();
   setFate(() => 'drop');
@@ -83,7 +83,7 @@ test("the next keep-alive detects a lost last message", async () => {
   await expect(nodeEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
-test("ignores duplicated messages", async () => {
+test('ignores duplicated messages', async () => {
   const { pair, setFate, clock } = setup();
   const { clientEnd, nodeEnd } = await pair();
   setFate(() => ({ copies: 3, delayMs: 2 }));
@@ -96,7 +96,7 @@ test("ignores duplicated messages", async () => {
   expect(await clock.until(out)).toBe('onetwothree');
 });
 
-test("a reordered message breaks the stream", async () => {
+test('a reordered message breaks the stream', async () => {
   const { pair, setFate, clock } = setup();
   const { clientEnd, nodeEnd } = await pair();
   setFate((_subject, count) => (count === 1 ? { delayMs: 5 } : 'deliver'));
@@ -105,7 +105,7 @@ test("a reordered message breaks the stream", async () => {
   await expect(clientEnd.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
-test("both sides time out after 15 s without messages", async () => {
+test('both sides time out after 15 s without messages', async () => {
   const { pair, setFate, clock } = setup();
   const { clientEnd, nodeEnd } = await pair();
   setFate(() => 'drop');
@@ -119,13 +119,13 @@ test("both sides time out after 15 s without messages", async () => {
   expect(clock.armed).toBe(0);
 });
 
-test("an unanswered open request fails with TIMEOUT", async () => {
+test('an unanswered open request fails with TIMEOUT', async () => {
   const { node, client, clock } = setup();
   node.subscribe(TOPIC, () => {});
   await expect(clock.until(open(client, clock))).rejects.toMatchObject({ code: 'TIMEOUT' });
 });
 
-test("waits for a slow open while the peer sends keep-alives", async () => {
+test('waits for a slow open while the peer sends keep-alives', async () => {
   const { node, client, clock } = setup();
   node.subscribe(TOPIC, (message) => {
     const end = accept(node, clock, message);
@@ -135,7 +135,7 @@ test("waits for a slow open while the peer sends keep-alives", async () => {
   expect(clock.monotonic()).toBe(60_000);
 });
 
-describe("a misbehaving peer", () => {
+describe('a misbehaving peer', () => {
   async function receiveFrames(frames: readonly (readonly [Headers, string])[]) {
     const { node, client, clock } = setup();
     node.subscribe(TOPIC, (message) => {
@@ -174,11 +174,11 @@ describe("a misbehaving peer", () => {
     ['sends a non-numeric sequence', [[{ ...bytes(2), 'Troupe-Sequence': 'two' }, 'x']], /Troupe-Sequence/],
     ['sends no headers', [[{}, 'x']], /Troupe-Sequence/],
     ['sends an invalid end header', [[{ 'Troupe-Sequence': '2', 'Troupe-End': 'because' }, '']], /because/],
-  ] as const)("breaks the stream when it %s", async (_what, frames, message) => {
+  ] as const)('breaks the stream when it %s', async (_what, frames, message) => {
     await expect(receiveFrames(frames)).rejects.toMatchObject({ message: expect.stringMatching(message) });
   });
 
-  test("cannot grant credit for bytes that were never sent", async () => {
+  test('cannot grant credit for bytes that were never sent', async () => {
     const { node, client, clock } = setup();
     let receivedBytes = 0;
     node.subscribe(TOPIC, (message) => {
@@ -196,7 +196,7 @@ describe("a misbehaving peer", () => {
   });
 });
 
-test("frames round-trip through messages", () => {
+test('frames round-trip through messages', () => {
   const whole = fc.nat();
   const channel = fc.constantFrom('stdin', 'stdout', 'resize');
   const frame = fc.oneof(
@@ -220,7 +220,7 @@ test("frames round-trip through messages", () => {
   fc.assert(fc.property(frame, (given) => expect(toFrame(toMessage(given))).toEqual(given)));
 });
 
-test("caps the window of a client that advertises a huge one", async () => {
+test('caps the window of a client that advertises a huge one', async () => {
   const { client, node, clock } = setup();
   let nodeEnd: ByteStream | undefined;
   node.subscribe(TOPIC, (message) => {

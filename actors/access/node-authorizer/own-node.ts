@@ -50,7 +50,10 @@ export function checkOwnNode(
     throw forbidden(id, `node "${node}" is not allowed to set the following labels: ${list}`);
   }
   const [oldSpec, newSpec] = [before?.spec, after.spec] as (NodeSpec | undefined)[];
-  if (!sameJson(oldSpec?.podCIDR ?? '', newSpec?.podCIDR ?? '') || !sameJson(oldSpec?.podCIDRs ?? [], newSpec?.podCIDRs ?? []))
+  if (
+    !sameJson(oldSpec?.podCIDR ?? '', newSpec?.podCIDR ?? '') ||
+    !sameJson(oldSpec?.podCIDRs ?? [], newSpec?.podCIDRs ?? [])
+  )
     throw forbidden(id, `node "${node}" is not allowed to modify podCIDR`);
   // A dangling owner would get the Node deleted, and the node could then recreate itself with different taints.
   if (!sameJson(before?.metadata.ownerReferences ?? [], after.metadata?.ownerReferences ?? []))

@@ -10,12 +10,12 @@ import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import { VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { driverSecrets } from '../../../schemas/volume/secret-references.ts';
-import { type NodeApiRequest, nodeEpoch, type NodeRules } from '../../kernel/api/node-rules.ts';
+import { type NodeApiRequest, type NodeRules, nodeEpoch } from '../../kernel/api/node-rules.ts';
 import type { View } from '../../kernel/store/view.ts';
 import { BoundPods } from './bound-pods.ts';
+import { forbidden, noRelationship, verbForbidden } from './errors.ts';
 import { checkOwnNode } from './own-node.ts';
 import { checkToken } from './tokens.ts';
-import { verbForbidden, forbidden, noRelationship } from './errors.ts';
 
 /** The events that an agent may send to actors, by plural. All others are reserved for hosts. */
 export const NODE_EVENT_TYPES: Readonly<Record<string, readonly string[]>> = {
@@ -64,12 +64,16 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
         case 'secrets':
           return checkReferenced(node, request, () =>
             checkFresh(
-              () => bound.isReferenced(node, keyOf(request)) || isDriverSecret(view, bound.claimsOn(node), request),
+              () =>
+                bound.isReferenced(node, keyOf(request)) ||
+                isDriverSecret(view, bound.claimsOn(node), request),
             ),
           );
         case 'configmaps':
         case 'persistentvolumeclaims':
-          return checkReferenced(node, request, () => checkFresh(() => bound.isReferenced(node, keyOf(request))));
+          return checkReferenced(node, request, () =>
+            checkFresh(() => bound.isReferenced(node, keyOf(request))),
+          );
         case 'persistentvolumes':
           return checkReferenced(node, request, () =>
             checkFresh(() => bound.isReferenced(node, claimKeyOf(view, request))),
@@ -100,7 +104,8 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
     async authorizeFact(node, id, fact) {
       const isAllowed = id.plural === 'pods' && NODE_FACT_TYPES.includes(fact);
       if (!isAllowed) throw forbidden(id, `node "${node}" is not allowed to publish "${fact}"`);
-      if (!(await checkFresh(() => bound.isBound(node, keyOf(id))))) throw forbidden(id, noRelationship(node));
+      if (!(await checkFresh(() => bound.isBound(node, keyOf(id)))))
+        throw forbidden(id, noRelationship(node));
     },
   };
 }
@@ -152,7 +157,11 @@ function otherNodeError(node: string, id: ActorId) {
   return forbidden(id, `node "${node}" is not allowed to modify node "${id.name}"`);
 }
 
-async function checkPod(node: string, request: NodeApiRequest, isBound: () => Promise<boolean>): Promise<void> {
+async function checkPod(
+  node: string,
+  request: NodeApiRequest,
+  isBound: () => Promise<boolean>,
+): Promise<void> {
   const { verb, options } = request;
   if (verb === 'list' || verb === 'watch') {
     if (options.fieldSelector === `spec.nodeName=${node}`) return;
@@ -162,10 +171,15 @@ async function checkPod(node: string, request: NodeApiRequest, isBound: () => Pr
   if (!(await isBound())) throw verbForbidden(node, verb, request, noRelationship(node));
 }
 
-async function checkReferenced(node: string, request: NodeApiRequest, isReferenced: () => Promise<boolean>): Promise<void> {
+async function checkReferenced(
+  node: string,
+  request: NodeApiRequest,
+  isReferenced: () => Promise<boolean>,
+): Promise<void> {
   const { verb, name } = request;
   if (!READS.has(verb)) throw verbForbidden(node, verb, request);
-  if (verb !== 'get') throw verbForbidden(node, verb, request, 'can only read individual resources of this type');
+  if (verb !== 'get')
+    throw verbForbidden(node, verb, request, 'can only read individual resources of this type');
   if (name === '') throw verbForbidden(node, verb, request, 'No Object name found');
   // An old revision may belong to another object of this name, or hold a value that was rotated out.
   if (Number(request.options.resourceVersion ?? 0) !== 0)

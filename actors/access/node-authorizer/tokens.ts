@@ -4,9 +4,9 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { NodeApiRequest } from '../../kernel/api/node-rules.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
 import type { View } from '../../kernel/store/view.ts';
-import { serviceAccountNameOf, PROVISIONAL_VOLUME } from '../service-account/automount.ts';
+import { PROVISIONAL_VOLUME, serviceAccountNameOf } from '../service-account/automount.ts';
 import { tokenSpecOf } from '../service-account/token-request.ts';
-import { verbForbidden, forbidden, noRelationship } from './errors.ts';
+import { forbidden, noRelationship, verbForbidden } from './errors.ts';
 
 /** `holds` lets the view catch up before a request is refused. */
 export async function checkToken(

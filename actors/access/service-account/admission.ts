@@ -10,10 +10,10 @@ import { findObject } from '../../kernel/admission/objects.ts';
 import type { AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
 import type { View } from '../../kernel/store/view.ts';
 import {
-  serviceAccountNameOf,
   addAutomount,
   isAutomounted,
   PROVISIONAL_VOLUME,
+  serviceAccountNameOf,
   splitAutomount,
   TOKEN_PATH,
   tokenVolume,
@@ -28,7 +28,11 @@ export const serviceAccountAdmission: AdmissionPlugin<Pod> = {
     const { id, object, oldObject, subresource } = request;
     if (!object.spec || subresource) return undefined;
     if (oldObject) return keepAdmitted(oldObject.spec!, object.spec);
-    const account = { plural: 'serviceaccounts', namespace: id.namespace, name: serviceAccountNameOf(object.spec) };
+    const account = {
+      plural: 'serviceaccounts',
+      namespace: id.namespace,
+      name: serviceAccountNameOf(object.spec),
+    };
     const seen = host.view.get(keyOf(account))?.record.object;
     if (seen || account.name === DEFAULT_ACCOUNT) return admit(request, seen, host.view);
     return findObject(host, account).then((stored) => admit(request, stored, host.view));
@@ -59,7 +63,10 @@ function mountToken(request: AdmissionRequest<Pod>, volumeName: string): void {
   const volume = spec.volumes?.find(isAutomounted) ?? tokenVolume(volumeName);
   const mounts: [string, VolumeMount][] = [];
   for (const { name, volumeMounts = [] } of [...(spec.initContainers ?? []), ...(spec.containers ?? [])]) {
-    if (volumeMounts.some(({ mountPath }) => normalizeMountPath(mountPath) === normalizeMountPath(TOKEN_PATH))) continue;
+    if (
+      volumeMounts.some(({ mountPath }) => normalizeMountPath(mountPath) === normalizeMountPath(TOKEN_PATH))
+    )
+      continue;
     const parent = volumeMounts.find((mount) => isReadOnlyParent(mount, spec));
     if (parent)
       request.warn(`container "${name}" gets no API token: it mounts ${parent.mountPath} read-only`);

@@ -14,7 +14,7 @@ import { notFound } from '../../kernel/api/verbs.ts';
 import type { KindVerb } from '../../kernel/registry/definition.ts';
 import { AUTOMOUNT_SECONDS, serviceAccountNameOf } from './automount.ts';
 import type { TokenHost } from './signing-key.ts';
-import { type TokenBinding, currentObject, ISSUER, nameAndUid, signToken } from './tokens.ts';
+import { currentObject, ISSUER, nameAndUid, signToken, type TokenBinding } from './tokens.ts';
 
 const DEFAULT_SECONDS = 3_600;
 const MIN_SECONDS = 600;

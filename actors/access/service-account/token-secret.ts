@@ -43,7 +43,11 @@ export async function fillToken(_params: unknown, scope: EffectScope): Promise<u
   if (!account) return;
   const secret = entry.record.object;
   const bucket = await world.store.bucket(bucketsOf(cluster).objects);
-  const binding = { namespace: self.namespace, serviceaccount: nameAndUid(account), secret: nameAndUid(secret) };
+  const binding = {
+    namespace: self.namespace,
+    serviceaccount: nameAndUid(account),
+    secret: nameAndUid(secret),
+  };
   const token = await signToken({ view, bucket, world }, binding, [ISSUER]);
   const others = (secret.metadata.ownerReferences ?? []).filter(({ uid }) => uid !== account.metadata.uid);
   const body = {

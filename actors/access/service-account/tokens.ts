@@ -84,7 +84,9 @@ export async function currentObject(
   uid?: string,
 ): Promise<KubeObject | undefined> {
   const seen = view.get(keyOf(id))?.record.object;
-  return seen && (!uid || seen.metadata.uid === uid) ? seen : (await readPlainRecord(bucket, id))?.record.object;
+  return seen && (!uid || seen.metadata.uid === uid)
+    ? seen
+    : (await readPlainRecord(bucket, id))?.record.object;
 }
 
 async function verifiedClaims(token: string, host: TokenHost): Promise<Claims> {

@@ -48,7 +48,9 @@ export function addedCapabilities(subject: Subject, allowed: readonly string[]):
   const found = inContainerContexts(subject, ({ capabilities }) =>
     capabilities?.add?.filter((one) => !allowed.includes(one)),
   );
-  return found && `${found.subjects} must not include ${quoted(found.values)} in securityContext.capabilities.add`;
+  return (
+    found && `${found.subjects} must not include ${quoted(found.values)} in securityContext.capabilities.add`
+  );
 }
 
 /** The checks, in the order in which their messages are reported. */
@@ -59,7 +61,9 @@ export const BASELINE = {
     const annotations = badAnnotations(subject, applies, /^$|^runtime\/default$|^localhost\//);
     const values = [...(fields?.values ?? []), ...annotations];
     if (values.length === 0) return undefined;
-    const subjects = [fields?.subjects, annotations.length > 0 && plural('annotation', annotations)].filter(Boolean);
+    const subjects = [fields?.subjects, annotations.length > 0 && plural('annotation', annotations)].filter(
+      Boolean,
+    );
     return [
       plural('forbidden AppArmor profile', values),
       `${subjects.join(' and ')} must not set AppArmor profile type to ${quoted(values)}`,
@@ -100,7 +104,10 @@ export const BASELINE = {
     );
     const reason = 'probe or lifecycle host';
     return (
-      found && [reason, `${found.subjects} ${found.uses} ${plural(reason, found.values)} ${quoted(found.values)}`]
+      found && [
+        reason,
+        `${found.subjects} ${found.uses} ${plural(reason, found.values)} ${quoted(found.values)}`,
+      ]
     );
   },
   privileged(subject) {
@@ -110,7 +117,10 @@ export const BASELINE = {
   procMount(subject) {
     const found = inContainerContexts(subject, ({ procMount }) => procMount !== 'Default' && procMount);
     return (
-      found && ['procMount', `${found.subjects} must not set securityContext.procMount to ${quoted(found.values)}`]
+      found && [
+        'procMount',
+        `${found.subjects} must not set securityContext.procMount to ${quoted(found.values)}`,
+      ]
     );
   },
   seLinux(subject) {
@@ -160,7 +170,10 @@ export const BASELINE = {
   hostProcess(subject) {
     const found = inAllContexts(subject, ({ windowsOptions }) => windowsOptions?.hostProcess === true);
     return (
-      found && ['hostProcess', `${found.subjects} must not set securityContext.windowsOptions.hostProcess=true`]
+      found && [
+        'hostProcess',
+        `${found.subjects} must not set securityContext.windowsOptions.hostProcess=true`,
+      ]
     );
   },
 } satisfies Record<string, Check>;

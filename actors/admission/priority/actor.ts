@@ -17,10 +17,12 @@ export const PriorityClass = defineActor({
 });
 
 /** The system PriorityClasses that every cluster is created with. */
-export const SYSTEM_PRIORITY_CLASSES = Object.entries(SYSTEM_CLASSES).map(([name, { value, description }]) => ({
-  apiVersion: PRIORITY_API_VERSION,
-  kind: 'PriorityClass',
-  metadata: { name },
-  value,
-  description,
-}));
+export const SYSTEM_PRIORITY_CLASSES = Object.entries(SYSTEM_CLASSES).map(
+  ([name, { value, description }]) => ({
+    apiVersion: PRIORITY_API_VERSION,
+    kind: 'PriorityClass',
+    metadata: { name },
+    value,
+    description,
+  }),
+);

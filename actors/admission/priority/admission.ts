@@ -24,7 +24,10 @@ export const admitPriority: Admit = async (body, objects) => {
     // A value of the wrong type is left for pod validation to reject.
     if (typeof actual !== typeof computed || actual === computed) return;
     const computing = `priority admission controller computed ${computed} from the given PriorityClass name`;
-    throw forbidden(metadata?.name, `the ${field} (${actual}) must not be provided in pod spec; ${computing}`);
+    throw forbidden(
+      metadata?.name,
+      `the ${field} (${actual}) must not be provided in pod spec; ${computing}`,
+    );
   };
   checkMatches('integer value of priority', requested.priority, value);
   if (POLICIES.has(requested.preemptionPolicy)) {

@@ -132,7 +132,8 @@ export function isInScope({ scopes: own = {} }: Usage, { scopes = [], scopeSelec
 /** The part of an object's usage that a quota limits. */
 export function chargeOf(usage: Usage, spec: QuotaSpec, nowMs: number): Amounts {
   if (!isInScope(usage, spec)) return {};
-  const amounts = usage.freedAt !== undefined && usage.freedAt <= nowMs ? TERMINATED_POD_USAGE : usage.amounts;
+  const amounts =
+    usage.freedAt !== undefined && usage.freedAt <= nowMs ? TERMINATED_POD_USAGE : usage.amounts;
   return Object.fromEntries(Object.entries(amounts).filter(([name]) => spec.hard?.[name] !== undefined));
 }
 

@@ -35,7 +35,10 @@ const isSimulatedNode = summarize(({ record }: ViewEntry<Node>) => {
  * Returns the reason if the server cannot exist because it is simulated. Every node must be simulated: otherwise a
  * single node that reports itself as simulated could disable a policy.
  */
-export function whySimulated({ service }: ClientConfig, { world, view }: ExtensionCaller): string | undefined {
+export function whySimulated(
+  { service }: ClientConfig,
+  { world, view }: ExtensionCaller,
+): string | undefined {
   if (world.isSimulated) return 'a simulation calls no servers';
   if (!service || view.count('nodes') === 0) return undefined;
   for (const node of view.all('nodes')) if (!isSimulatedNode(node)) return undefined;

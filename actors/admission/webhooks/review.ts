@@ -13,7 +13,10 @@ const DENIALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'INTERNAL', 'TOO_
 const MAX_MESSAGE = 4_096;
 
 /** Builds the review request. `kind` is the API version that the webhook receives. */
-export async function buildReviewRequest(request: AdmissionRequest, kind: Kind): Promise<Record<string, unknown>> {
+export async function buildReviewRequest(
+  request: AdmissionRequest,
+  kind: Kind,
+): Promise<Record<string, unknown>> {
   const { id, operation, subresource, object, oldObject, resourceVersion, dryRun } = request;
   // The object of a subresource can be of another kind, such as Scale.
   const isOwn = object.kind === kind.kind;

@@ -28,7 +28,7 @@ import { passiveActor } from '../../kernel/registry/passive.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { matchedVersion, matchesConditions, matchesSelectors } from '../matching.ts';
 import { parseJsonQuietly, sendReview, whySimulated } from './call.ts';
-import { webhookDenial, buildReviewRequest } from './review.ts';
+import { buildReviewRequest, webhookDenial } from './review.ts';
 
 const webhooksIn = summarize(({ record }: ViewEntry<WebhookConfiguration>) => record.object.webhooks ?? []);
 
@@ -183,7 +183,8 @@ function patchIn(
   { reinvocationPolicy }: Webhook,
 ): unknown[] {
   if (!patch) return [];
-  const operations = parseJsonQuietly(Buffer.from(String(patch), 'base64').toString(), 'response.patch') ?? [];
+  const operations =
+    parseJsonQuietly(Buffer.from(String(patch), 'base64').toString(), 'response.patch') ?? [];
   if (patchType !== 'JSONPatch' || !Array.isArray(operations))
     throw new Error('response.patch is not a JSONPatch');
   // Only a mutating webhook has this field.

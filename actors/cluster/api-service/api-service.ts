@@ -8,11 +8,11 @@ import { endpointsKind } from '../../../schemas/service/endpoints.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { METRICS_VERSION } from '../../../schemas/usage.ts';
-import { type ExtensionCaller, callServer, whySimulated } from '../../admission/webhooks/call.ts';
+import { callServer, type ExtensionCaller, whySimulated } from '../../admission/webhooks/call.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
-import { type Availability, apiServiceMachine, ApiServiceChecked } from './api-service-machine.ts';
+import { ApiServiceChecked, type Availability, apiServiceMachine } from './api-service-machine.ts';
 
 const CHECK_MS = 30_000;
 const RETRY_MS = 5_000;

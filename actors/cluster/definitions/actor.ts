@@ -80,7 +80,9 @@ export const CustomResourceDefinition = defineKind({
 function checkNamesFree({ metadata, spec }: Definition, view: View): void {
   const taken = [
     ...KINDS.map((kind) => ({ ...kind, group: groupOf(kind) })),
-    ...[...view.all(definitionKind.plural)].map(namesSummary).filter(({ plural }) => plural !== spec!.names.plural),
+    ...[...view.all(definitionKind.plural)]
+      .map(namesSummary)
+      .filter(({ plural }) => plural !== spec!.names.plural),
   ];
   const findings = new Findings();
   for (const field of ['plural', 'kind'] as const) {

@@ -14,7 +14,11 @@ import { type ExtensionCaller, sendReview, whySimulated } from '../../admission/
 const TIMEOUT_SECONDS = 4;
 
 /** Adds conversion by webhook to one version of a custom kind. */
-export function withConversion(kind: Kind, webhook: ConversionWebhook | undefined, caller: ExtensionCaller): Kind {
+export function withConversion(
+  kind: Kind,
+  webhook: ConversionWebhook | undefined,
+  caller: ExtensionCaller,
+): Kind {
   if (!webhook) return kind;
   const { apiVersion } = kind;
   return {

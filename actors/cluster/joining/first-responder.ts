@@ -1,7 +1,7 @@
 // Sends a request to exactly one of several hosts. The client first pings all hosts, then addresses the request to the
 // first that replies. It therefore never waits for a stalled host, and no request is handled twice. An unaddressed
 // request, such as one from the NATS CLI, goes to any one host through a queue group.
-import { decodeReply, decode, encode } from '../../../messaging/envelope.ts';
+import { decode, decodeReply, encode } from '../../../messaging/envelope.ts';
 import type { Bus, Message, Subscription } from '../../../messaging/ports.ts';
 
 const QUEUE_GROUP = 'q';
@@ -45,7 +45,12 @@ export function serveAddressedRequests(
  * Sends a request to the first host that replies to a ping. Errors: `UNAVAILABLE` and `TIMEOUT`, which can be retried,
  * and any error that the host returns.
  */
-export async function requestFirstResponder(bus: Bus, subject: string, body: object, timeoutMs: number): Promise<unknown> {
+export async function requestFirstResponder(
+  bus: Bus,
+  subject: string,
+  body: object,
+  timeoutMs: number,
+): Promise<unknown> {
   const pong = await bus.request(subject, encode({ who: true }), { timeoutMs });
   const { host: to } = decodeReply(pong) as { host: string };
   return decodeReply(await bus.request(subject, encode({ ...body, to }), { timeoutMs }));

@@ -7,12 +7,19 @@ import type { Bucket, Bus, Clock, Message, Subscription, Trace } from '../../../
 import { parseJoin, parseRenewal, type Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { isHostResponding } from '../../kernel/sharding/unique-name.ts';
-import { updatePlainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
-import { checkMemberNameFree, type MemberSpec, memberKey, memberOf, memberRecord, readJoinRequest } from './member.ts';
+import { readPlainRecord, updatePlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
 import { serveAddressedRequests } from './first-responder.ts';
+import {
+  checkMemberNameFree,
+  type MemberSpec,
+  memberKey,
+  memberOf,
+  memberRecord,
+  readJoinRequest,
+} from './member.ts';
 import { revocationsOf, revokedKey } from './revocation.ts';
-import { checkToken, tokenKey, tokenOf, withUseCounted } from './token.ts';
 import { applyRevocation, type PublishRevocations } from './revoker.ts';
+import { checkToken, tokenKey, tokenOf, withUseCounted } from './token.ts';
 
 /** Signs a member's credential for its public key. */
 export type SignCredential = (member: Member, publicKey: string, expiresAt: number) => Promise<string>;
@@ -110,7 +117,12 @@ export class JoinHandler {
     const previous = before && memberOf(before.record);
     // The same token and key have already joined: this is a retry after a lost reply.
     const isRetry = previous?.publicKey === publicKey && previous.token === id;
-    const { credentialMs, signs } = checkToken(storedToken && tokenOf(storedToken.record), role, clock.now(), isRetry);
+    const { credentialMs, signs } = checkToken(
+      storedToken && tokenOf(storedToken.record),
+      role,
+      clock.now(),
+      isRetry,
+    );
     const node =
       role === 'node' ? await readPlainRecord(bucket, { plural: 'nodes', namespace: '', name }) : undefined;
     // A machine whose credential was revoked has lost the node name, even if its last heartbeat is recent.
@@ -126,7 +138,8 @@ export class JoinHandler {
     }
     // Another machine used this name. Its disk may hold a valid credential, which would give access to the new
     // machine's pods.
-    const isOtherMachine = previous !== undefined && previous.publicKey !== publicKey && previous.expiresAt > clock.now();
+    const isOtherMachine =
+      previous !== undefined && previous.publicKey !== publicKey && previous.expiresAt > clock.now();
     if (isOtherMachine) await applyRevocation(this.options, previous);
     if (!isRetry) await this.consumeToken(id, role);
     const expiresAt = clock.now() + credentialMs;

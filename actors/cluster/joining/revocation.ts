@@ -22,7 +22,8 @@ export type Revocable = Omit<MemberSpec, 'role'> & { readonly role: string };
 export const revokedKey: ActorId = { plural: 'revocations', namespace: '', name: 'users' };
 
 export function revocationsOf(record: ActorRecord | undefined): readonly RevocationEntry[] {
-  return ((record?.object.spec as { users?: readonly RevocationEntry[] } | undefined)?.users ?? []) as RevocationEntry[];
+  return ((record?.object.spec as { users?: readonly RevocationEntry[] } | undefined)?.users ??
+    []) as RevocationEntry[];
 }
 
 /** Returns the record with one more revocation, and without those whose credentials have expired. */

@@ -2,7 +2,13 @@
 // midway can be retried.
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import { updatePlainRecord } from '../../kernel/store/plain-records.ts';
-import { type Revocable, type RevocationEntry, revocationsOf, revokedKey, withRevoked } from './revocation.ts';
+import {
+  type Revocable,
+  type RevocationEntry,
+  revocationsOf,
+  revokedKey,
+  withRevoked,
+} from './revocation.ts';
 
 /** Sends the revocation list to every NATS server. Resolves to the names of the servers that acknowledged it. */
 export type PublishRevocations = (revoked: readonly RevocationEntry[]) => Promise<readonly string[]>;
@@ -18,6 +24,8 @@ export async function applyRevocation(
   { bucket, clock, spread }: RevokerOptions,
   member: Revocable,
 ): Promise<readonly string[]> {
-  const record = await updatePlainRecord(bucket, revokedKey, (before) => withRevoked(before, member, clock.now()));
+  const record = await updatePlainRecord(bucket, revokedKey, (before) =>
+    withRevoked(before, member, clock.now()),
+  );
   return spread(revocationsOf(record));
 }

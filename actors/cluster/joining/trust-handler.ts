@@ -4,13 +4,18 @@ import { asTroupeError, decode, encode, respondError } from '../../../messaging/
 import type { Message, Subscription } from '../../../messaging/ports.ts';
 import { parseTrust } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { type Credential, credentialFromRecord, credentialKey, isCredentialId } from '../../access/credentials.ts';
+import {
+  type Credential,
+  credentialFromRecord,
+  credentialKey,
+  isCredentialId,
+} from '../../access/credentials.ts';
 import { deletePlainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
+import { serveAddressedRequests } from './first-responder.ts';
 import type { SigningOptions } from './join-handler.ts';
 import { type MemberSpec, memberKey, memberOf, readTokenRequest } from './member.ts';
-import { serveAddressedRequests } from './first-responder.ts';
-import { tokenKey, tokenRecord } from './token.ts';
 import { applyRevocation } from './revoker.ts';
+import { tokenKey, tokenRecord } from './token.ts';
 
 /** Reply to a token request. */
 export interface SignedToken {
@@ -30,7 +35,9 @@ export class TrustHandler {
   constructor(options: SigningOptions) {
     this.options = options;
     const { bus, subjects } = options;
-    this.subscription = serveAddressedRequests(bus, subjects.trusts, options.host, (message) => this.serve(message));
+    this.subscription = serveAddressedRequests(bus, subjects.trusts, options.host, (message) =>
+      this.serve(message),
+    );
   }
 
   stop(): void {

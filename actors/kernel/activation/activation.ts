@@ -34,16 +34,24 @@ import { RECONCILE } from '../dispatch/observation.ts';
 import { Reconciler } from '../dispatch/reconciler.ts';
 import { withFacts } from '../events/fact-outbox.ts';
 import { type ActorDefinition, redactError } from '../registry/definition.ts';
-import { type ActorRecord, withResourceVersion, stateOf } from '../store/record.ts';
+import { type ActorRecord, stateOf, withResourceVersion } from '../store/record.ts';
 import { commitAttributes, messageSpan, withTrace } from '../telemetry/actor-spans.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
-import { factEffect, DEADLINE, type Decision, decide, decideVerb, isVerb, type LoadedRecord } from './decide.ts';
-import { Fences } from './fences.ts';
 import { CachedRecord } from './cached-record.ts';
+import {
+  DEADLINE,
+  type Decision,
+  decide,
+  decideVerb,
+  factEffect,
+  isVerb,
+  type LoadedRecord,
+} from './decide.ts';
+import { Fences } from './fences.ts';
 import { type ActorMessage, Mailbox } from './mailbox.ts';
 import { withQuarantine } from './quarantine.ts';
 import { awaitsOutcome, RequestDeduplicator } from './request-deduplicator.ts';
-import { LostCommit, actorMovedError, commitFailedError } from './retry-errors.ts';
+import { actorMovedError, commitFailedError, LostCommit } from './retry-errors.ts';
 import { Supervision } from './supervision.ts';
 
 export class Activation {
@@ -123,7 +131,8 @@ export class Activation {
   /** Deactivates. Queued messages fail with UNAVAILABLE, so that their senders retry with the new owner. */
   close(): void {
     this.closed = true;
-    for (const message of this.mailbox.takeAll()) message.answer({ ok: false, error: actorMovedError(this.key) });
+    for (const message of this.mailbox.takeAll())
+      message.answer({ ok: false, error: actorMovedError(this.key) });
   }
 
   private async drainMailbox(): Promise<void> {
@@ -189,7 +198,8 @@ export class Activation {
         ? await admitOnce(this, message, cache.current, this.host, (outcome) => this.decide(message, outcome))
         : this.decide(message);
     } catch (error) {
-      if (!(error instanceof TroupeError)) return !(await this.supervise(message, redactError(this.definition, error)));
+      if (!(error instanceof TroupeError))
+        return !(await this.supervise(message, redactError(this.definition, error)));
       throw isRefusal(error) && awaitsOutcome(message)
         ? await this.write(() => requests.recordRefusal(message, error))
         : error;
@@ -215,7 +225,9 @@ export class Activation {
     const { bus, clock } = this.host.world;
     const { id, definition, kind, cache } = this;
     const context = { id, definition, stepper: kind.stepper, nowMs: clock.now() };
-    const decision = outcome ? decideVerb(outcome, message, cache.current, context) : decide(message, cache.current, context);
+    const decision = outcome
+      ? decideVerb(outcome, message, cache.current, context)
+      : decide(message, cache.current, context);
     if (decision.object && message.event.type !== 'object.delete') {
       checkObjectSize(id, this.cache.current?.record.object, decision.object, bus.maxPayloadBytes);
     }
@@ -278,14 +290,22 @@ export class Activation {
     queueMicrotask(() => this.perform(effects, { record, revision }, true));
   }
 
-  private perform(effects: Decision['effects'], { record, revision }: LoadedRecord, isCommitted: boolean): void {
+  private perform(
+    effects: Decision['effects'],
+    { record, revision }: LoadedRecord,
+    isCommitted: boolean,
+  ): void {
     for (const effect of effects) {
       const work = this.host.perform(this, effect, record, revision);
       this.reconciler?.track(effect, work, isCommitted);
     }
   }
 
-  private answer(message: ActorMessage, decision: Decision, revision = this.cache.current?.revision ?? 0): void {
+  private answer(
+    message: ActorMessage,
+    decision: Decision,
+    revision = this.cache.current?.revision ?? 0,
+  ): void {
     const { object } = decision;
     const version = this.cache.current?.record.actor.objectRevision ?? revision;
     const value = object && version > 0 ? withResourceVersion(object, version) : (object ?? decision.value);
@@ -309,7 +329,12 @@ export class Activation {
   private async supervise(message: ActorMessage, error: Error): Promise<boolean> {
     const { world } = this.host;
     const verdict = this.supervision.recordFailure(world.clock.monotonic());
-    const fields = { key: this.key, event: message.event.type, message: error.message, verdict: verdict.type };
+    const fields = {
+      key: this.key,
+      event: message.event.type,
+      message: error.message,
+      verdict: verdict.type,
+    };
     world.trace.log('error', 'step failed', fields);
     if (verdict.type === 'retry') {
       await world.clock.sleep(verdict.delayMs);
@@ -328,7 +353,9 @@ export class Activation {
 
   private async quarantine(message: ActorMessage, error: Error): Promise<void> {
     const nowMs = this.host.world.clock.now();
-    const record = this.cache.versioned(withQuarantine(this.cache.current!.record, message, error.message, nowMs));
+    const record = this.cache.versioned(
+      withQuarantine(this.cache.current!.record, message, error.message, nowMs),
+    );
     const written = await this.write(() => this.cache.store(record));
     this.cache.set(record, written);
     this.host.committed(this, record, written);

@@ -9,7 +9,13 @@ import type { ActorDefinition } from '../registry/definition.ts';
 import { downgradeRecord, newestVersion, upgradeRecord, versionOf } from '../registry/versions.ts';
 import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
 import { throwNoLeader } from '../store/freshness.ts';
-import { type CurrentRequest, outcomesAtRevision, fromRequestIds, type Outcomes, pruneOutcomes } from '../store/outcomes.ts';
+import {
+  type CurrentRequest,
+  fromRequestIds,
+  type Outcomes,
+  outcomesAtRevision,
+  pruneOutcomes,
+} from '../store/outcomes.ts';
 import {
   type ActorRecord,
   decodeRecord,

@@ -15,7 +15,7 @@ import { notFound, type VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { type ActorRecord, type ActorState, fencesAfter, stateOf } from '../store/record.ts';
-import { localDeadlines, isClockAhead } from '../timers/clock-skew.ts';
+import { isClockAhead, localDeadlines } from '../timers/clock-skew.ts';
 import { type ActorMessage, usernameOf } from './mailbox.ts';
 import type { Effect, State, Step, Stepper } from './step.ts';
 
@@ -96,7 +96,11 @@ export function verbOf(event: AnyEventObject): Verb | undefined {
 }
 
 /** Decides on any message except a write verb. */
-export function decide(message: ActorMessage, loaded: LoadedRecord | undefined, context: DecideContext): Decision {
+export function decide(
+  message: ActorMessage,
+  loaded: LoadedRecord | undefined,
+  context: DecideContext,
+): Decision {
   if (message.event.type === RECONCILE) return noChange(undefined);
   // Ignore the result of an effect of an earlier object with this name.
   if (message.uid !== undefined && message.uid !== loaded?.record.object.metadata.uid)
@@ -125,16 +129,25 @@ export function decide(message: ActorMessage, loaded: LoadedRecord | undefined, 
   const state = stateOf(loaded.record);
   const step = context.stepper.step(state, { ...event, at: context.nowMs });
   if (isHosted) return userDecision(loaded.record, step, message, context);
-  if (message.isObserved && isSameState(state, step)) return { ...noChange(undefined), effects: step.effects };
+  if (message.isObserved && isSameState(state, step))
+    return { ...noChange(undefined), effects: step.effects };
   const value = context.definition.answer?.(event, loaded.record, step.context) ?? { accepted: step.changed };
   if (!step.changed) return noChange(value);
   return { ...decisionFromStep(loaded.record, step, message, context), object: undefined, value };
 }
 
 /** A user's actor answers each event with its object. */
-function userDecision(before: ActorRecord, step: Step, message: ActorMessage, context: DecideContext): Decision {
+function userDecision(
+  before: ActorRecord,
+  step: Step,
+  message: ActorMessage,
+  context: DecideContext,
+): Decision {
   if (step.changed)
-    return { ...decisionFromStep(before, step, message, context), headers: { [HEADER.result]: 'configured' } };
+    return {
+      ...decisionFromStep(before, step, message, context),
+      headers: { [HEADER.result]: 'configured' },
+    };
   if (message.options?.mustHandle) {
     const { kind, metadata } = before.object;
     throw new TroupeError(
@@ -165,7 +178,11 @@ export function decideVerb(
   const headers = resultHeaders(outcome);
   const { object } = outcome;
   const isDeleting = object.metadata.deletionTimestamp !== undefined;
-  if (loaded?.record.actor.quarantine && isDeleting && (message.event.type === 'object.delete' || outcome.event)) {
+  if (
+    loaded?.record.actor.quarantine &&
+    isDeleting &&
+    (message.event.type === 'object.delete' || outcome.event)
+  ) {
     return { ...deleteQuarantined(object, loaded.record, message), headers };
   }
   if (outcome.event === undefined) return { ...noChange(undefined), object, headers };
@@ -264,7 +281,12 @@ function decideDeadline(message: ActorMessage, loaded: LoadedRecord, context: De
 }
 
 /** Builds the record after a step: the context, deadlines as absolute times, and the recomputed status. */
-function decisionFromStep(before: ActorRecord | undefined, step: Step, message: ActorMessage, context: DecideContext): Decision {
+function decisionFromStep(
+  before: ActorRecord | undefined,
+  step: Step,
+  message: ActorMessage,
+  context: DecideContext,
+): Decision {
   const { object: given, ...own } = step.context as { object: KubeObject } & Record<string, unknown>;
   const deadlines = { ...(before && localDeadlines(before.actor, context.nowMs)) };
   for (const id of step.disarm) delete deadlines[id];

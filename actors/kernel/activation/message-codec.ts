@@ -8,9 +8,15 @@ import type { Message, Trace } from '../../../messaging/ports.ts';
 import { userOf } from '../../../messaging/user-header.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { requestIdentityOf, messageIdOf, parseNumberHeader, parseOptionsHeader, senderOf } from '../api/requests.ts';
+import {
+  messageIdOf,
+  parseNumberHeader,
+  parseOptionsHeader,
+  requestIdentityOf,
+  senderOf,
+} from '../api/requests.ts';
 import { DEADLINE, EFFECT_FAILED, isVerb, WAKE } from './decide.ts';
-import type { ActorReply, ActorMessage } from './mailbox.ts';
+import type { ActorMessage, ActorReply } from './mailbox.ts';
 
 /** Events that only the kernel sends. They are rejected on the bus. */
 const INTERNAL_EVENTS: ReadonlySet<string> = new Set([WAKE, DEADLINE, EFFECT_FAILED]);

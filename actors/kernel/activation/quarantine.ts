@@ -4,7 +4,12 @@ import type { ActorRecord } from '../store/record.ts';
 import type { ActorMessage } from './mailbox.ts';
 
 /** Marks a record as quarantined. It keeps the state, and stores the reason in the actor and as a condition. */
-export function withQuarantine(record: ActorRecord, failed: ActorMessage, message: string, nowMs: number): ActorRecord {
+export function withQuarantine(
+  record: ActorRecord,
+  failed: ActorMessage,
+  message: string,
+  nowMs: number,
+): ActorRecord {
   const since = timestamp(nowMs);
   const status = (record.object.status ?? {}) as { conditions?: { type: string }[] };
   const condition = {

@@ -10,7 +10,7 @@ import type { CurrentRequest, Outcome } from '../store/outcomes.ts';
 import { type ActorRecord, decodeRecord, decodeTombstone, presentRecord } from '../store/record.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import { REFUSED } from './decide.ts';
-import type { ActorReply, ActorMessage } from './mailbox.ts';
+import type { ActorMessage, ActorReply } from './mailbox.ts';
 
 /** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */
 const MAX_REFUSAL_LENGTH = 1_536;

@@ -6,9 +6,9 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { type CurrentRequest, outcomeOf, requestEntry } from '../store/outcomes.ts';
 import { RecentCache } from '../store/recent.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
-import { type Decision, isRequest } from './decide.ts';
 import type { CachedRecord } from './cached-record.ts';
-import type { ActorReply, ActorMessage } from './mailbox.ts';
+import { type Decision, isRequest } from './decide.ts';
+import type { ActorMessage, ActorReply } from './mailbox.ts';
 import { repeatedReply, storedRefusal, storedReply } from './repeated-requests.ts';
 
 /** An actor repeats a creation after any outage of its host, and must not bring back what was deleted meanwhile. */
@@ -67,7 +67,10 @@ export class RequestDeduplicator {
     if (!isRequest(message, this.actor.definition)) return undefined;
     const windowMs = isEffectCreation(message) ? CREATION_WINDOW_MS : undefined;
     const reply = { result: headers?.[HEADER.result], warning: headers?.[HEADER.warning] };
-    return Object.assign(requestEntry(message.identity, message.id, this.host.world.clock.now(), windowMs), reply);
+    return Object.assign(
+      requestEntry(message.identity, message.id, this.host.world.clock.now(), windowMs),
+      reply,
+    );
   }
 
   /** Records a rejection and returns the error to reply with. Errors: those of a commit. */
@@ -85,7 +88,10 @@ export class RequestDeduplicator {
   }
 
   /** Commits only the outcome, if the request may have duplicates. The object and its resourceVersion do not change. */
-  private async commitOutcome(message: ActorMessage, entry: () => CurrentRequest | undefined): Promise<boolean> {
+  private async commitOutcome(
+    message: ActorMessage,
+    entry: () => CurrentRequest | undefined,
+  ): Promise<boolean> {
     const { cache, host } = this;
     // Without a commit, nothing else shows that this host is not on the minority side of a partition.
     if (message.from === 'api' && !hasCopies(message.identity)) await cache.confirm();
@@ -99,7 +105,9 @@ export class RequestDeduplicator {
     const before = cache.current?.record;
     const actor = before && { ...before.actor, applied: message.id, user: undefined, traceparent: undefined };
     const record = before && cache.versioned({ object: before.object, actor: actor! });
-    const revision = await (record ? cache.store(record, request) : cache.remove(message.id, undefined, request));
+    const revision = await (record
+      ? cache.store(record, request)
+      : cache.remove(message.id, undefined, request));
     cache.set(record, revision);
     host.committed(this.actor, record, revision);
     return true;

@@ -5,7 +5,9 @@
 import { backOff } from '../../../schemas/back-off.ts';
 import type { ActorLimits } from '../registry/definition.ts';
 
-export type SupervisionVerdict = { readonly type: 'retry'; readonly delayMs: number } | { readonly type: 'quarantine' };
+export type SupervisionVerdict =
+  | { readonly type: 'retry'; readonly delayMs: number }
+  | { readonly type: 'quarantine' };
 
 const FIRST_RETRY_MS = 10;
 const MAX_RETRY_MS = 1_000;

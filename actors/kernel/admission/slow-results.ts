@@ -15,7 +15,8 @@ const byHost = new WeakMap<object, Map<string, Promise<Decision>>>();
 
 /** Calls {@link admit}, unless a slow result of the same request is cached. */
 export const admitOnce: typeof admit = (actor, message, loaded, host, step) => {
-  const idOf = () => JSON.stringify([keyOf(actor.id), message.id, message.event.type, message.user?.username]);
+  const idOf = () =>
+    JSON.stringify([keyOf(actor.id), message.id, message.event.type, message.user?.username]);
   const known = byHost.get(host)?.get(idOf());
   if (known) return known;
   const { clock } = host.world;

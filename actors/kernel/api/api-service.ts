@@ -1,7 +1,6 @@
 // The NATS API: a stateless NATS micro service that serves the API verbs in JSON. Any host serves any request. It sends
 // writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
 
-import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import {
   asTroupeError,
   decode,
@@ -13,6 +12,7 @@ import {
 } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { userOf } from '../../../messaging/user-header.ts';
@@ -36,9 +36,9 @@ import { ApiTelemetry } from '../telemetry/api-telemetry.ts';
 import { asBatch } from './list-batch.ts';
 import { parseListCriteria } from './listing.ts';
 import type { NodeRules } from './node-rules.ts';
-import { ReadHandler, type ApiReply } from './reads.ts';
+import { type ApiReply, ReadHandler } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
-import { apiOptionsOf, requestIdentityOf, messageIdOf, parseNumberHeader, type Options } from './requests.ts';
+import { apiOptionsOf, messageIdOf, type Options, parseNumberHeader, requestIdentityOf } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
 import { resolveStreamTarget } from './streams.ts';
 import { usageReply } from './usage.ts';
@@ -228,7 +228,8 @@ export class ApiService {
       case 'usage':
         return usageReply(this.options.host, kind, address, options);
       default:
-        if (this.kindVerbs.has(address.verb)) return this.performKindVerb(address, message, options, user, traceparent);
+        if (this.kindVerbs.has(address.verb))
+          return this.performKindVerb(address, message, options, user, traceparent);
         await handleWrite(host, { kind, address, message, options, user, traceparent, events });
         return undefined;
     }

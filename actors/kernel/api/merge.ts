@@ -35,7 +35,9 @@ export function applyDocument(current: KubeObject, document: KubeObject, recorde
   ) as KubeObject;
   const text = current.metadata.annotations?.[LAST_APPLIED];
   const isRecorded =
-    last && sameJson(withoutServerFields(last), withoutServerFields(recorded)) && merged.metadata.annotations?.[LAST_APPLIED] === text;
+    last &&
+    sameJson(withoutServerFields(last), withoutServerFields(recorded)) &&
+    merged.metadata.annotations?.[LAST_APPLIED] === text;
   return isRecorded ? merged : withLastApplied(merged, recorded);
 }
 

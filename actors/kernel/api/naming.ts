@@ -31,7 +31,8 @@ export function resolveName(
     const text = 'name or generateName is required';
     throw new TroupeError('INVALID', `metadata.name: Required value: ${text}`);
   }
-  const generated = id === undefined ? prefix.slice(0, MAX_PREFIX) + randomSuffix(SUFFIX_LENGTH) : generatedName(prefix, id);
+  const generated =
+    id === undefined ? prefix.slice(0, MAX_PREFIX) + randomSuffix(SUFFIX_LENGTH) : generatedName(prefix, id);
   return { name: generated, body: { ...document, metadata: { ...document.metadata, name: generated } } };
 }
 
@@ -41,7 +42,10 @@ export function generatedName(prefix: string, id: string): string {
   return prefix.slice(0, MAX_PREFIX) + suffix;
 }
 
-function metadataString({ metadata }: Partial<KubeObject>, field: 'name' | 'generateName'): string | undefined {
+function metadataString(
+  { metadata }: Partial<KubeObject>,
+  field: 'name' | 'generateName',
+): string | undefined {
   const value: unknown = metadata?.[field];
   if (value === undefined || value === null || typeof value === 'string') return value ?? undefined;
   throw new TroupeError('INVALID', `metadata.${field}: Invalid value: must be a string`);

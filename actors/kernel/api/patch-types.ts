@@ -2,8 +2,8 @@
 import { TroupeError } from '../../../schemas/errors.ts';
 import { kindOf } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { applyPatch, PATCH_MEDIA_TYPES } from '../../../schemas/patch/apply-patch.ts';
 import { difference } from '../../../schemas/patch/difference.ts';
-import { PATCH_MEDIA_TYPES, applyPatch } from '../../../schemas/patch/apply-patch.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
 import { withResourceVersion } from '../store/record.ts';
 import type { VerbContext } from './verb-context.ts';

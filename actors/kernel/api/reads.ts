@@ -109,7 +109,8 @@ export class ReadHandler {
       started?.isWhole && started.revision >= minRevision
         ? { view: started, headers: undefined }
         : await this.viewFor(kind.plural, minRevision, !position && allowsStale(options));
-    if (view.revision < minRevision) throw revisionTooLargeError(position ? 'GONE' : 'TIMEOUT', minRevision, view);
+    if (view.revision < minRevision)
+      throw revisionTooLargeError(position ? 'GONE' : 'TIMEOUT', minRevision, view);
     const value = this.pager.page(new Snapshot(view, kind, exact ?? view.revision, clock.monotonic()), {
       criteria,
       after: position?.after,
@@ -154,7 +155,8 @@ export class ReadHandler {
     const confirmed = view.freshness.confirm();
     const { world, limits } = this.host;
     const isLate = mayBeStale && !(await succeedsWithin(world.clock, limits.newestMs, confirmed));
-    if (isLate && view.isWhole && view.freshness.isRecent) return { view, headers: staleWarningHeaders(view.revision) };
+    if (isLate && view.isWhole && view.freshness.isRecent)
+      return { view, headers: staleWarningHeaders(view.revision) };
     await confirmed;
     if (view.revision < minRevision) await view.reach(minRevision, limits.futureRevisionMs).catch(() => {});
     const isReplaced = plural === 'events' && view !== (await this.events.startedView);

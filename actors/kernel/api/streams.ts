@@ -14,10 +14,17 @@ interface PodSpec {
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 /** Errors: `BAD_REQUEST`. */
-export function resolveStreamTarget(verb: string, pod: KubeObject, requested: unknown): { node: string; body: object } {
+export function resolveStreamTarget(
+  verb: string,
+  pod: KubeObject,
+  requested: unknown,
+): { node: string; body: object } {
   const spec = (pod.spec ?? {}) as PodSpec;
   const { name, namespace, uid } = pod.metadata;
-  if (requested !== undefined && (typeof requested !== 'object' || requested === null || Array.isArray(requested))) {
+  if (
+    requested !== undefined &&
+    (typeof requested !== 'object' || requested === null || Array.isArray(requested))
+  ) {
     throw badRequest('the body of the request must be an object');
   }
   // The subject identifies the pod, so the body cannot override it.
@@ -45,7 +52,9 @@ function selectContainer(pod: KubeObject, spec: PodSpec, requested: unknown): st
   const chosen = named ?? (marked && all.includes(marked) ? marked : undefined);
   if (chosen !== undefined) return chosen;
   if (regular.length === 1) return regular[0]!;
-  throw badRequest(`a container name must be specified for pod ${name}, choose one of: [${regular.join(' ')}]`);
+  throw badRequest(
+    `a container name must be specified for pod ${name}, choose one of: [${regular.join(' ')}]`,
+  );
 }
 
 function badRequest(message: string): TroupeError {

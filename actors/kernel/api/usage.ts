@@ -78,7 +78,12 @@ async function usageOfNodes(host: VerbHost, nodes: readonly KubeObject[]): Promi
     const use = answers.get(node.metadata.name);
     if (!use) continue;
     const usage = usedAmounts(use.cpuNanoCores, use.memoryBytes);
-    items.push({ kind: 'NodeMetrics', apiVersion: METRICS_VERSION, ...commonMetricsFields(node, use), usage });
+    items.push({
+      kind: 'NodeMetrics',
+      apiVersion: METRICS_VERSION,
+      ...commonMetricsFields(node, use),
+      usage,
+    });
   }
   return {
     list: { kind: 'NodeMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items },

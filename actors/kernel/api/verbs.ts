@@ -13,7 +13,7 @@ import { timestamp } from '../../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH } from '../../../schemas/validate.ts';
 import { keepAdmitted } from '../registry/admission.ts';
 import { applyDocument, withLastApplied } from './merge.ts';
-import { serverSideApply, checkManager } from './ownership/apply.ts';
+import { checkManager, serverSideApply } from './ownership/apply.ts';
 import { isUnchanged, withManagedFields } from './ownership/managed-fields.ts';
 import { checkAndTrack } from './ownership/tracking.ts';
 import { asMergePatch } from './patch-types.ts';
@@ -206,13 +206,20 @@ function remove(body: unknown, context: VerbContext): VerbOutcome {
   checkRevision(resourceVersion, context);
   context.definition.checkDelete?.(object);
   const requestedGrace = options.gracePeriodSeconds ?? undefined;
-  if (requestedGrace !== undefined && !(Number.isInteger(requestedGrace) && requestedGrace >= 0 && requestedGrace <= MAX_GRACE_SECONDS)) {
+  if (
+    requestedGrace !== undefined &&
+    !(Number.isInteger(requestedGrace) && requestedGrace >= 0 && requestedGrace <= MAX_GRACE_SECONDS)
+  ) {
     throw new TroupeError(
       'INVALID',
       `gracePeriodSeconds: Invalid value: ${requestedGrace}: must be from 0 to ${MAX_GRACE_SECONDS}`,
     );
   }
-  const terminating = withDeletionTimestamp(withPropagation(object, options.propagationPolicy), requestedGrace, context.nowMs);
+  const terminating = withDeletionTimestamp(
+    withPropagation(object, options.propagationPolicy),
+    requestedGrace,
+    context.nowMs,
+  );
   const event = terminating === object ? undefined : 'object.deleted';
   return { object: terminating, event, result: event ? 'configured' : 'unchanged', warnings: [] };
 }
@@ -234,7 +241,11 @@ function withPropagation(object: KubeObject, policy: string | undefined): KubeOb
 }
 
 /** Sets the deletion timestamp. Returns the same object if it is already terminating with no longer a grace period. */
-export function withDeletionTimestamp<T extends KubeObject>(object: T, graceSeconds: number | undefined, nowMs: number): T {
+export function withDeletionTimestamp<T extends KubeObject>(
+  object: T,
+  graceSeconds: number | undefined,
+  nowMs: number,
+): T {
   const specGrace = (object.spec as { terminationGracePeriodSeconds?: number } | undefined)
     ?.terminationGracePeriodSeconds;
   const grace = graceSeconds ?? Math.min(specGrace ?? 0, MAX_GRACE_SECONDS);

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { objectRevisionOf, withResourceVersion, presentRecord } from '../store/record.ts';
+import { objectRevisionOf, presentRecord, withResourceVersion } from '../store/record.ts';
 import type { Change } from '../store/view-entry.ts';
 import { type ListCriteria, matchesCriteria } from './listing.ts';
 import { withImpliedManager } from './ownership/update.ts';
@@ -65,7 +65,8 @@ export function encodeChange(
 ): EncodedEvent {
   if (latest?.change !== change) latest = { change, events: new Map() };
   const form = `${type} ${kind.apiVersion} ${forGateway}`;
-  const event = latest.events.get(form) ?? encodeEvent(type, watchEventObject(change, type), kind, forGateway);
+  const event =
+    latest.events.get(form) ?? encodeEvent(type, watchEventObject(change, type), kind, forGateway);
   latest.events.set(form, event);
   return event;
 }

@@ -3,7 +3,7 @@
 // number, so that the client can detect a lost one.
 
 import { ACCESS_VERB, untilRevoked } from '../../../messaging/access.ts';
-import { decodeReply, asTroupeError, encode, HEADER } from '../../../messaging/envelope.ts';
+import { asTroupeError, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -14,7 +14,7 @@ import { presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { Change } from '../store/view-entry.ts';
 import { ConversionQueue } from './conversion-queue.ts';
-import { type ListCriteria, inNamespace, selectEntries } from './listing.ts';
+import { inNamespace, type ListCriteria, selectEntries } from './listing.ts';
 import {
   type ChangeType,
   type EncodedEvent,
@@ -91,7 +91,11 @@ class WatchSender {
         // A bookmark must not overtake earlier events.
         this.batch?.flush();
         if (this.converting?.draining) continue;
-        if (this.isOpen && clock.monotonic() < endsAt && (await isClientGone(this.request, this.sequenceHeaders())))
+        if (
+          this.isOpen &&
+          clock.monotonic() < endsAt &&
+          (await isClientGone(this.request, this.sequenceHeaders()))
+        )
           return;
       }
       this.batch?.flush();

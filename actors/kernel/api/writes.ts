@@ -21,7 +21,7 @@ import type { ActorResponse } from '../sharding/actor-requester.ts';
 import { decodeRecord } from '../store/record.ts';
 import { resolveName } from './naming.ts';
 import { finalizeRefusal } from './refusals.ts';
-import { requestIdentityOf, messageIdOf, parseNumberHeader, type Options } from './requests.ts';
+import { messageIdOf, type Options, parseNumberHeader, requestIdentityOf } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
 import { checkDepth, notFound } from './verbs.ts';
 

@@ -148,7 +148,8 @@ export class Dispatcher {
     const [actorsBefore, actorsNow] = [ownedHere(before), ownedHere(now)];
     // Summarise now, while the record is decoded.
     const after = actorsNow.length > 0 ? summary?.(now!) : undefined;
-    if (actorsBefore.length === 0 || actorsNow.length === 0 || !sameJson(actorsBefore, actorsNow)) return [...actorsNow, ...actorsBefore];
+    if (actorsBefore.length === 0 || actorsNow.length === 0 || !sameJson(actorsBefore, actorsNow))
+      return [...actorsNow, ...actorsBefore];
     return summary && sameJson(after, summary(before!)) ? [] : actorsNow;
   }
 

@@ -2,7 +2,7 @@
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { isVerb, type LoadedRecord } from '../activation/decide.ts';
-import type { ActorReply, ActorMessage } from '../activation/mailbox.ts';
+import type { ActorMessage, ActorReply } from '../activation/mailbox.ts';
 import type { Effect } from '../activation/step.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { stateOf } from '../store/record.ts';
@@ -84,7 +84,12 @@ export class Reconciler {
     this.running.add(running);
   }
 
-  private scope({ record, revision }: LoadedRecord, entry: ViewEntry, nowMs: number, reply: Reply): ObserveScope {
+  private scope(
+    { record, revision }: LoadedRecord,
+    entry: ViewEntry,
+    nowMs: number,
+    reply: Reply,
+  ): ObserveScope {
     const { view, actor } = this;
     const { object } = record;
     const counted = (entries: ViewEntry[]) => {

@@ -49,7 +49,9 @@ export function watchRelation(own: Kind, watch: Exclude<Watch, SourceWatch>): Re
   if ('selector' in watch) return { ...base, actorsOf: selectorLookup(own, watch) };
   if ('references' in watch) return { ...base, actorsOf: referenceLookup(own, watch) };
   const actorsOf = (entry: ViewEntry, view: View) =>
-    [...watch.actors(entry.record.object, { entry, view })].map((name) => referencedKey(own, name, entry.key));
+    [...watch.actors(entry.record.object, { entry, view })].map((name) =>
+      referencedKey(own, name, entry.key),
+    );
   return { ...base, actorsOf, isMapped: true };
 }
 

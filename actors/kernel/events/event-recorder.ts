@@ -5,7 +5,7 @@ import { encode } from '../../../messaging/envelope.ts';
 import { hashOf, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Trace } from '../../../messaging/ports.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { type InvolvedObject, type Occurrence, setInLru, EventCorrelator } from './event-correlator.ts';
+import { EventCorrelator, type InvolvedObject, type Occurrence, setInLru } from './event-correlator.ts';
 
 export interface EventRecorderOptions {
   /** The Events bucket. */

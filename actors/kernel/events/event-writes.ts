@@ -40,7 +40,10 @@ export async function writeEvent(
       revision > 0 ? { record: decodeRecord(entry!.value, key), revision: revision + offset } : undefined;
     if (loaded?.record.actor.applied === message.id) {
       const result = message.event.type === 'object.create' ? 'created' : 'configured';
-      return { value: withResourceVersion(loaded.record.object, loaded.revision), headers: { [HEADER.result]: result } };
+      return {
+        value: withResourceVersion(loaded.record.object, loaded.revision),
+        headers: { [HEADER.result]: result },
+      };
     }
     const actor = { id, definition: eventDefinition };
     const {

@@ -4,7 +4,7 @@ import type { Bucket, Bus } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Effect } from '../activation/step.ts';
-import { updatePlainRecord, readPlainRecord } from '../store/plain-records.ts';
+import { readPlainRecord, updatePlainRecord } from '../store/plain-records.ts';
 import type { ActorRecord, CommittedFact } from '../store/record.ts';
 import { checkedRetention, clusterId, type Retention } from '../store/retention.ts';
 import type { View } from '../store/view.ts';

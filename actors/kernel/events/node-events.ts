@@ -12,7 +12,11 @@ import { decodeRecord, withResourceVersion } from '../store/record.ts';
  * Creates the Event, or replaces one of the same node. Errors: `ALREADY_EXISTS`; `FORBIDDEN` for an Event of another
  * source; `INVALID` if it does not match its subject.
  */
-export async function writeNodeEvent(bucket: Bucket, node: string, request: NodeApiRequest): Promise<KubeObject> {
+export async function writeNodeEvent(
+  bucket: Bucket,
+  node: string,
+  request: NodeApiRequest,
+): Promise<KubeObject> {
   const object = parseNodeEvent(request);
   const key = keyOf(request);
   const value = encode({ object, actor: {} });
@@ -23,7 +27,8 @@ export async function writeNodeEvent(bucket: Bucket, node: string, request: Node
       if (!hasCode(error, 'STALE_REVISION')) throw error;
       // A slow request may have been retried on another host, so an identical stored Event counts as success.
       const stored = await bucket.get(key);
-      if (stored && Buffer.compare(stored.value, value) === 0) return withResourceVersion(object, stored.revision);
+      if (stored && Buffer.compare(stored.value, value) === 0)
+        return withResourceVersion(object, stored.revision);
       throw new TroupeError('ALREADY_EXISTS', `events "${request.name}" already exists`);
     }
   }
@@ -45,6 +50,7 @@ function parseNodeEvent({ body, namespace, name }: NodeApiRequest): KubeObject {
     new TroupeError('INVALID', `${path}: Invalid value: ${JSON.stringify(value)}: must match the request`);
   if (object.kind !== 'Event') throw mismatch('kind', object.kind);
   if (object.metadata?.name !== name) throw mismatch('metadata.name', object.metadata?.name);
-  if (object.metadata.namespace !== namespace) throw mismatch('metadata.namespace', object.metadata.namespace);
+  if (object.metadata.namespace !== namespace)
+    throw mismatch('metadata.namespace', object.metadata.namespace);
   return object as KubeObject;
 }

@@ -7,7 +7,7 @@ import { MAX_HISTORY } from '../../../messaging/buckets.ts';
 import type { Point } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { isCreation, isOutcomeOnly, recordIn } from './changes.ts';
-import { tooOldError, type HistorySource, type Stamp, windowStart } from './window.ts';
+import { type HistorySource, type Stamp, tooOldError, windowStart } from './window.ts';
 
 export interface PastIndex {
   readonly revision: number;

@@ -6,14 +6,14 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { inVersion, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ListCriteria, matchesCriteria } from '../api/listing.ts';
-import { ITEM_BYTES, pageBytes, parseContinueToken, encodeContinueToken } from '../api/paging.ts';
+import { encodeContinueToken, ITEM_BYTES, pageBytes, parseContinueToken } from '../api/paging.ts';
 import { notFound } from '../api/verbs.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { throwNoLeader } from '../store/freshness.ts';
 import { presentRecord } from '../store/record.ts';
 import { changesOf, isOutcomeOnly, recordIn } from './changes.ts';
 import { indexAt, type PastIndex } from './past-index.ts';
-import { tooOldError, scan } from './window.ts';
+import { scan, tooOldError } from './window.ts';
 
 /** Marks the continue token of a list with `asOf`. Other tokens have no dot. */
 const TOKEN_PREFIX = 'past.';

@@ -2,7 +2,7 @@
 import type { LoggedMessage } from '../../../messaging/inspection.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { DEADLINE, type LoadedRecord } from '../activation/decide.ts';
-import { type ActorReply, type ActorMessage, usernameOf } from '../activation/mailbox.ts';
+import { type ActorMessage, type ActorReply, usernameOf } from '../activation/mailbox.ts';
 
 /** At this size the older half is discarded. */
 const MAX_ENTRIES = 20_000;
@@ -29,7 +29,11 @@ export class MessageLog {
   }
 
   /** Logs a message, and returns a copy that also logs its outcome. */
-  received(key: string, message: ActorMessage, cache: { readonly current: LoadedRecord | undefined }): ActorMessage {
+  received(
+    key: string,
+    message: ActorMessage,
+    cache: { readonly current: LoadedRecord | undefined },
+  ): ActorMessage {
     const { event, from = key } = message;
     const isTimer = event.type === DEADLINE;
     const name = isTimer ? timerName(String(event.deadline)) : event.type;

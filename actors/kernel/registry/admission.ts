@@ -53,9 +53,14 @@ export function keepAdmitted(
 ): KubeObject {
   if (!admission || typeof after.spec !== 'object' || after.spec === null) return after;
   const [oldSpec, newSpec] = [before.spec ?? {}, after.spec] as Record<string, unknown>[];
-  const missing = admission.fields.filter((field) => newSpec![field] === undefined && oldSpec![field] !== undefined);
+  const missing = admission.fields.filter(
+    (field) => newSpec![field] === undefined && oldSpec![field] !== undefined,
+  );
   if (missing.length === 0) return after;
-  return { ...after, spec: { ...newSpec, ...Object.fromEntries(missing.map((field) => [field, oldSpec![field]])) } };
+  return {
+    ...after,
+    spec: { ...newSpec, ...Object.fromEntries(missing.map((field) => [field, oldSpec![field]])) },
+  };
 }
 
 export interface AllocationRequest {

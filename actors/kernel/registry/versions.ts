@@ -45,7 +45,11 @@ export function inNewestVersion(
 }
 
 /** Converts a record to `version`, for hosts that cannot read a newer one. */
-export function downgradeRecord(record: ActorRecord, definition: ActorDefinition, version: number): ActorRecord {
+export function downgradeRecord(
+  record: ActorRecord,
+  definition: ActorDefinition,
+  version: number,
+): ActorRecord {
   const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
   const { object, actor } = steps.reduce((newer, { down }) => down(newer), record);
   const { version: _former, ...rest } = actor;
@@ -73,7 +77,10 @@ export class StoredVersions {
   }
 
   /** The hosts that can read every stored version, or all hosts if none can. */
-  capableHosts(hosts: readonly string[], readsOf: (host: string) => ReadableVersions | undefined): readonly string[] {
+  capableHosts(
+    hosts: readonly string[],
+    readsOf: (host: string) => ReadableVersions | undefined,
+  ): readonly string[] {
     if (this.newest.size === 0) return hosts;
     const capable = hosts.filter((host) =>
       [...this.newest].every(([plural, version]) => (readsOf(host)?.[plural] ?? 1) >= version),

@@ -42,7 +42,12 @@ export class ActorRequester {
   }
 
   /** Sends an API request. `onDone` runs before any other consequence of the commit. A rejection is thrown. */
-  async ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: ActorResponse) => void): Promise<void> {
+  async ask(
+    id: ActorId,
+    event: AnyEventObject,
+    sender: Sender,
+    onDone: (done: ActorResponse) => void,
+  ): Promise<void> {
     if (this.host.accepts(id)) await this.askLocal(id, event, sender, onDone);
     else onDone(await this.host.router.ask(id, event, sender));
   }

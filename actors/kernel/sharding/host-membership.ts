@@ -13,7 +13,7 @@ import type { Bus, Clock, Message, Subscription, Trace } from '../../../messagin
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { KernelLimits } from '../limits.ts';
-import { isNewerIncarnation, type HostIncarnation } from './unique-name.ts';
+import { type HostIncarnation, isNewerIncarnation } from './unique-name.ts';
 
 /** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */
 export type ReadableVersions = Readonly<Record<string, number>>;
@@ -196,7 +196,8 @@ export class HostMembership {
   /** Pings a host whose heartbeat is late. Only "no responders" removes it before its lease expires. */
   private async pingIfLate(name: string, received: ReceivedHeartbeat): Promise<void> {
     const { bus, clock, subjects, limits, onChange } = this.options;
-    if (clock.monotonic() - received.at < LATE_HEARTBEATS * limits.heartbeatMs || this.pinging.has(name)) return;
+    if (clock.monotonic() - received.at < LATE_HEARTBEATS * limits.heartbeatMs || this.pinging.has(name))
+      return;
     this.pinging.add(name);
     try {
       for (let attempt = 0; attempt < PING_ATTEMPTS; attempt += 1) {
@@ -209,7 +210,8 @@ export class HostMembership {
     if (this.stopping.signal.aborted || this.peers.get(name) !== received || !this.fresh) return;
     this.peers.delete(name);
     this.deadIncarnations.add(received.beat.incarnation);
-    if (this.deadIncarnations.size > MAX_DEAD_INCARNATIONS) this.deadIncarnations.delete(this.deadIncarnations.values().next().value!);
+    if (this.deadIncarnations.size > MAX_DEAD_INCARNATIONS)
+      this.deadIncarnations.delete(this.deadIncarnations.values().next().value!);
     onChange();
   }
 

@@ -82,7 +82,11 @@ export class Leases {
   private async write(shard: number, value: Omit<ShardLease, 'revision'>): Promise<boolean> {
     const expected = this.byShard.get(shard)?.revision ?? 0;
     try {
-      const revision = await this.options.bucket.update(`${this.keyPrefix}.${shard}`, encode(value), expected);
+      const revision = await this.options.bucket.update(
+        `${this.keyPrefix}.${shard}`,
+        encode(value),
+        expected,
+      );
       this.cacheLease(shard, { ...value, revision });
       return true;
     } catch (error) {
@@ -149,7 +153,9 @@ export class Leases {
     const [prefix, token = ''] = entry.key.split('.');
     if (prefix !== this.keyPrefix) return;
     // A deleted key is a lease without a holder.
-    const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as Partial<ShardLease> | undefined;
+    const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as
+      | Partial<ShardLease>
+      | undefined;
     const text = (given: unknown) => (typeof given === 'string' ? given : '');
     this.cacheLease(Number(token), {
       host: text(value?.host),

@@ -5,8 +5,8 @@ import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import { parseMailboxSubject, type Subjects } from '../../../messaging/subjects.ts';
+import type { ActorMessage, ActorReply } from '../activation/mailbox.ts';
 import { decodeActorMessage, respond } from '../activation/message-codec.ts';
-import type { ActorReply, ActorMessage } from '../activation/mailbox.ts';
 import type { NodeRules } from '../api/node-rules.ts';
 import { parseNumberHeader } from '../api/requests.ts';
 
@@ -33,7 +33,9 @@ export class MailboxListener {
     const { bus, subjects, rules } = this.options;
     const shardSubjects = [subjects.mailShard(shard)];
     if (rules) shardSubjects.push(subjects.fromNodes.mailShard(shard));
-    const subscriptions = shardSubjects.map((subject) => bus.subscribe(subject, (message) => this.receive(message)));
+    const subscriptions = shardSubjects.map((subject) =>
+      bus.subscribe(subject, (message) => this.receive(message)),
+    );
     return {
       unsubscribe() {
         for (const one of subscriptions) one.unsubscribe();
@@ -53,9 +55,13 @@ export class MailboxListener {
       const id = { plural, namespace, name };
       const actorMessage = decodeActorMessage(message, answer, newId, clock.monotonic());
       const forward = () =>
-        deliver(id, node === undefined ? actorMessage : { ...actorMessage, from: `node/${node}`, user: undefined });
+        deliver(
+          id,
+          node === undefined ? actorMessage : { ...actorMessage, from: `node/${node}`, user: undefined },
+        );
       const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
-      const authorizing = node === undefined ? undefined : rules!.authorizeEvent(node, id, actorMessage.event, epoch);
+      const authorizing =
+        node === undefined ? undefined : rules!.authorizeEvent(node, id, actorMessage.event, epoch);
       if (authorizing) authorizing.then(forward).catch(refuse);
       else forward();
     } catch (error) {

@@ -2,7 +2,7 @@
 // locally. It retries until the sender's timeout. Writes have sequence numbers, so that a retry is recognised.
 
 import { isStoreFull } from '../../../messaging/buckets.ts';
-import { decodeReply, decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import { decode, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { isFinal, isNotApplied, staleStampRevision, unknownOutcome } from '../../../messaging/outcome.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';

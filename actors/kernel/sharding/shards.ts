@@ -6,7 +6,7 @@ import { hashOf } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { HostMembership } from './host-membership.ts';
-import type { ShardLease, Leases } from './leases.ts';
+import type { Leases, ShardLease } from './leases.ts';
 
 export interface ShardsOptions {
   readonly hosts: HostMembership;
@@ -120,7 +120,10 @@ export class Shards {
     const names = serving.join();
     if (this.preferences?.names !== names) {
       const length = this.options.limits.shards;
-      this.preferences = { names, hosts: Array.from({ length }, (_, shard) => preferredHost(shard, serving)) };
+      this.preferences = {
+        names,
+        hosts: Array.from({ length }, (_, shard) => preferredHost(shard, serving)),
+      };
     }
     return this.preferences.hosts;
   }

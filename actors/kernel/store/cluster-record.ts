@@ -42,7 +42,12 @@ export async function ensureCluster(
   }
 }
 
-async function storeSettings(bucket: Bucket, world: World, cluster: string, wanted: ClusterSettings): Promise<ClusterSettings> {
+async function storeSettings(
+  bucket: Bucket,
+  world: World,
+  cluster: string,
+  wanted: ClusterSettings,
+): Promise<ClusterSettings> {
   const key = keyOf({ plural: 'clusters', namespace: '', name: cluster });
   const entry = await bucket.get(key);
   const stored = entry?.operation === 'put' ? decodeRecord(entry.value, key) : undefined;

@@ -1,7 +1,7 @@
 // The record of how far the object store is compacted. It only moves forward.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { updatePlainRecord, plainRecord, readPlainRecord } from './plain-records.ts';
+import { plainRecord, readPlainRecord, updatePlainRecord } from './plain-records.ts';
 import type { ActorRecord } from './record.ts';
 
 export interface CompactionMark {

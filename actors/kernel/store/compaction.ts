@@ -7,7 +7,7 @@ import { isStoreFull } from '../../../messaging/buckets.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
 import { advanceMark } from './compaction-mark.ts';
-import { HistoryIndex, isSecret, type ObsoleteEntry, type LogWrite } from './history-index.ts';
+import { HistoryIndex, isSecret, type LogWrite, type ObsoleteEntry } from './history-index.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 
 const BATCH_ENTRIES = 1_000;

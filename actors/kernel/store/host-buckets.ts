@@ -3,7 +3,7 @@
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { KERNEL_LIMITS, type KernelLimits } from '../limits.ts';
-import { ensureCluster, type ClusterSettings } from './cluster-record.ts';
+import { type ClusterSettings, ensureCluster } from './cluster-record.ts';
 
 export interface HostBuckets {
   readonly objects: Bucket;

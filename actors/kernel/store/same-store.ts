@@ -34,7 +34,10 @@ export async function checkSameStore(world: Connection, cluster: string): Promis
   // A host creates the bucket before it replies, so this holds for hosts that start together too.
   const bucket = await existingObjects(world, cluster);
   const theirs = uidIn(reply);
-  if (theirs === undefined || theirs === (await readPlainRecord(bucket, IDENTITY))?.record.object.metadata.uid)
+  if (
+    theirs === undefined ||
+    theirs === (await readPlainRecord(bucket, IDENTITY))?.record.object.metadata.uid
+  )
     return;
   const text = `bucket "${bucket.name}" in the JetStream of this connection is not the one that its hosts use`;
   throw new TroupeError('SETUP', `cluster "${cluster}" is running, but ${text}. ${REMEDY}`);

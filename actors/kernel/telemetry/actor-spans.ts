@@ -13,7 +13,11 @@ export function objectAttributes({ plural, namespace, name }: ActorId): SpanAttr
   };
 }
 
-export function messageSpan({ tracer }: World, id: ActorId, { traceparent, event }: ActorMessage): Span | undefined {
+export function messageSpan(
+  { tracer }: World,
+  id: ActorId,
+  { traceparent, event }: ActorMessage,
+): Span | undefined {
   if (!tracer || !isTraceparent(traceparent)) return undefined;
   return tracer.start(`${id.plural} ${event.type}`, {
     parent: traceparent,

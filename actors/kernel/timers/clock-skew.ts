@@ -14,7 +14,10 @@ export function isClockAhead(storedAt: number | undefined, nowMs: number): boole
 }
 
 /** The deadlines of a record, converted to the local clock. */
-export function localDeadlines({ deadlines, storedAt }: StoredDeadlines, nowMs: number): Readonly<Record<string, number>> {
+export function localDeadlines(
+  { deadlines, storedAt }: StoredDeadlines,
+  nowMs: number,
+): Readonly<Record<string, number>> {
   if (!isClockAhead(storedAt, nowMs)) return deadlines;
   const shifted = Object.entries(deadlines).map(([id, at]) => [id, at - storedAt! + nowMs]);
   return Object.fromEntries(shifted);

@@ -2,8 +2,8 @@
 // Pods keep running while NATS or the runtime is unavailable, and the agent reconnects automatically. It does not
 // schedule pods or write to the cluster's store; its durable state is in private files.
 
-import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import type { Subscription } from '../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
@@ -12,16 +12,15 @@ import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-opti
 import { createFactPublisher } from './api/fact-publisher.ts';
 import { handleAgentRequest, type InboxOptions } from './api/inbox.ts';
 import { Wire } from './api/wire.ts';
-import { startSubsystems } from './subsystems.ts';
-import { type Pressure, DEFAULT_EVICTION_HARD } from './eviction/thresholds.ts';
+import { DEFAULT_EVICTION_HARD, type Pressure } from './eviction/thresholds.ts';
 import { NodeImages } from './images/node-images.ts';
 import { AGENT_LIMITS, type AgentLimits } from './limits.ts';
-import { ServiceInformer } from './network/services/informer.ts';
 import { NodeNetworking } from './network/networking.ts';
+import { ServiceInformer } from './network/services/informer.ts';
 import { resolverWith } from './pod/dns.ts';
 import type { SandboxInfo } from './pod/events.ts';
 import { PodWorkers } from './pod/pod-workers.ts';
-import { adoptStoredPods, type RuntimeInventory, listRuntimeInventory } from './recovery/adoption.ts';
+import { adoptStoredPods, listRuntimeInventory, type RuntimeInventory } from './recovery/adoption.ts';
 import { OrphanCollector } from './recovery/orphans.ts';
 import { StrayContainerCollector } from './recovery/strays.ts';
 import { ClusterReferences } from './references/cluster.ts';
@@ -34,6 +33,7 @@ import { watchRuntimeEvents } from './runtime/runtime-events.ts';
 import { RuntimeLink } from './runtime/runtime-link.ts';
 import type { NodeScope } from './scope.ts';
 import { Attachments } from './storage/attachments.ts';
+import { startSubsystems } from './subsystems.ts';
 import { AgentTelemetry } from './telemetry.ts';
 
 export type { Agent } from './agent-handle.ts';
@@ -280,7 +280,9 @@ class RunningAgent implements Agent {
       this.subscription = undefined;
       return;
     }
-    this.subscription ??= bus.subscribe(wire.subjects.nodeAll(this.node), (message) => handleAgentRequest(inbox, message));
+    this.subscription ??= bus.subscribe(wire.subjects.nodeAll(this.node), (message) =>
+      handleAgentRequest(inbox, message),
+    );
     if (!isNew) return;
     this.heartbeat?.beatNow();
     listRuntimeInventory(scope).then(

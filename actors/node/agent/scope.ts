@@ -15,7 +15,7 @@ import type { Volumes } from '../ports/volumes.ts';
 import type { Announce } from './api/fact-publisher.ts';
 import { containerMachine } from './container/machine.ts';
 import type { ContainerContext } from './container/run.ts';
-import type { ImagePullResult, ImagePullRequest } from './images/puller.ts';
+import type { ImagePullRequest, ImagePullResult } from './images/puller.ts';
 import type { AgentLimits } from './limits.ts';
 import type { Resolver } from './pod/dns.ts';
 import type { PodContext, SandboxInfo } from './pod/events.ts';

@@ -2,8 +2,8 @@
 // the local storage and node pressure monitors.
 import type { Bus, Random } from '../../../messaging/ports.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
-import { type PressureOptions, EvictionManager } from './eviction/eviction-manager.ts';
-import { LogRotator, LogRotationTracker } from './logs/log-rotation.ts';
+import { EvictionManager, type PressureOptions } from './eviction/eviction-manager.ts';
+import { LogRotationTracker, LogRotator } from './logs/log-rotation.ts';
 import { LogStreams } from './logs/logs.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { EphemeralStorageMonitor } from './resources/ephemeral-storage.ts';

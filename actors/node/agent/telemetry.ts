@@ -92,7 +92,8 @@ export class AgentTelemetry {
     const podOf: { [Name in keyof Runtime]?: (...args: Parameters<Runtime[Name]>) => PodWorker | undefined } =
       {
         runPodSandbox: ({ uid }) => this.podWorkers().worker(uid),
-        pullImage: (image) => [...this.podWorkers().workers()].find((worker) => this.isPulling(worker, image)),
+        pullImage: (image) =>
+          [...this.podWorkers().workers()].find((worker) => this.isPulling(worker, image)),
         createContainer: byId,
         startContainer: byId,
         stopContainer: byId,

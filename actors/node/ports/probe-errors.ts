@@ -34,6 +34,7 @@ export const GRPC_FAILURES = {
   unimplemented: 'error: this server does not implement the grpc health protocol (grpc.health.v1.Health)',
   unreachable: (request: GrpcProbeRequest, reason: string) =>
     `error: failed to connect service at "${formatHostPort(request)}": ${reason}`,
-  late: ({ timeoutMs }: GrpcProbeRequest) => `timeout: health rpc did not complete within ${timeoutMs / 1_000}s`,
+  late: ({ timeoutMs }: GrpcProbeRequest) =>
+    `timeout: health rpc did not complete within ${timeoutMs / 1_000}s`,
   other: (reason: string) => `error: health rpc probe failed: ${reason}`,
 } as const;

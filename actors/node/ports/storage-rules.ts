@@ -16,7 +16,8 @@ export function checkProvisionRequest(request: Provision): void {
   if (request.from) throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
   const known = PARAMETERS[provisioner] ?? [];
   const unknownParameter = Object.keys(parameters).find((name) => !known.includes(name));
-  if (unknownParameter !== undefined) throw invalid(`parameters.${unknownParameter}: ${provisioner} has no such parameter`);
+  if (unknownParameter !== undefined)
+    throw invalid(`parameters.${unknownParameter}: ${provisioner} has no such parameter`);
   const fsType = fileSystemOf(parameters);
   if (!FILE_SYSTEMS.includes(fsType)) {
     const supported = FILE_SYSTEMS.map((one) => `"${one}"`).join(', ');

@@ -5,7 +5,7 @@ import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { stateOf } from '../../kernel/store/record.ts';
 import { type BudgetContext, budgetStatus, decideEviction } from './budget.ts';
 import { observePods, WATCHES } from './budgets.ts';
-import { type DisruptionRequest, BudgetEvent, type DisruptionReply } from './events.ts';
+import { BudgetEvent, type DisruptionReply, type DisruptionRequest } from './events.ts';
 import { budgetMachine } from './machine.ts';
 
 export const PodDisruptionBudget = defineKind({

@@ -4,7 +4,7 @@ import type { BudgetSpec, DisruptionBudget } from '../../../schemas/disruption-b
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';
-import type { DisruptionRequest, DisruptionReply, BudgetPodCount } from './events.ts';
+import type { BudgetPodCount, DisruptionReply, DisruptionRequest } from './events.ts';
 
 interface EvictionGrant {
   readonly uid: string;
@@ -69,7 +69,8 @@ export function budgetTotals({ object, counted, disrupted }: BudgetContext): Bud
 }
 
 export function desiredHealthyCount({ minAvailable, maxUnavailable }: BudgetSpec, expected: number): number {
-  if (maxUnavailable !== undefined) return Math.max(0, expected - resolveIntOrPercent(maxUnavailable, expected, 'up'));
+  if (maxUnavailable !== undefined)
+    return Math.max(0, expected - resolveIntOrPercent(maxUnavailable, expected, 'up'));
   return minAvailable === undefined ? 0 : resolveIntOrPercent(minAvailable, expected, 'up');
 }
 

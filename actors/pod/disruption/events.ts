@@ -20,7 +20,10 @@ export const BudgetPodCount = t.type(
 );
 export type BudgetPodCount = t.TypeOf<typeof BudgetPodCount>;
 
-export const BudgetCounted = t.type({ type: t.literal('budget.counted'), counted: BudgetPodCount }, 'BudgetCounted');
+export const BudgetCounted = t.type(
+  { type: t.literal('budget.counted'), counted: BudgetPodCount },
+  'BudgetCounted',
+);
 
 /** Requests permission to evict a pod. Repeated requests for one pod consume the budget only once. */
 export const DisruptionRequest = t.type(

@@ -14,7 +14,7 @@ import { notFound } from '../../kernel/api/verbs.ts';
 import type { KindVerb, VerbHost } from '../../kernel/registry/definition.ts';
 import { decodeRecord, objectRevisionOf, stateOf } from '../../kernel/store/record.ts';
 import { type BudgetContext, decideEviction } from './budget.ts';
-import { isPodReady, budgetSelector } from './budgets.ts';
+import { budgetSelector, isPodReady } from './budgets.ts';
 import type { DisruptionReply } from './events.ts';
 
 interface DeleteOptions {
@@ -53,7 +53,11 @@ const evict: KindVerb = async (id, given, host, { options: header, ...sender }) 
   await host.router.ask(id, event, { ...sender, from: 'api' });
 };
 
-function parseEvictionOptions({ name, namespace }: ActorId, given: unknown, header: Options | undefined): DeleteOptions {
+function parseEvictionOptions(
+  { name, namespace }: ActorId,
+  given: unknown,
+  header: Options | undefined,
+): DeleteOptions {
   const body = (given ?? {}) as {
     kind?: string;
     metadata?: KubeObject['metadata'];
@@ -63,7 +67,8 @@ function parseEvictionOptions({ name, namespace }: ActorId, given: unknown, head
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be an Eviction of policy/v1');
   }
   const { metadata } = body;
-  const isMismatch = (actual: string | undefined, expected: string) => actual !== undefined && actual !== expected;
+  const isMismatch = (actual: string | undefined, expected: string) =>
+    actual !== undefined && actual !== expected;
   if (isMismatch(metadata?.name, name) || isMismatch(metadata?.namespace, namespace)) {
     throw new TroupeError('BAD_REQUEST', 'name in URL does not match name in Eviction object');
   }
@@ -111,7 +116,12 @@ function isBudgeted({ metadata, status }: Pick<Pod, 'metadata' | 'status'>): boo
   return metadata.deletionTimestamp === undefined && phase !== 'Pending' && !isTerminalPhase(phase);
 }
 
-async function requestDisruption(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boolean): Promise<void> {
+async function requestDisruption(
+  id: ActorId,
+  pod: KubeObject,
+  host: VerbHost,
+  isDryRun: boolean,
+): Promise<void> {
   const budget = await budgetOf(id, pod, host);
   if (!budget) return;
   const { name, namespace } = budget.metadata;

@@ -5,11 +5,21 @@ import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
-import { type BudgetContext, EVICTION_GRANT_TTL_MS, stillDisrupted, budgetTotals, decideEviction } from './budget.ts';
+import {
+  type BudgetContext,
+  budgetTotals,
+  decideEviction,
+  EVICTION_GRANT_TTL_MS,
+  stillDisrupted,
+} from './budget.ts';
 import type { BudgetEvent } from './events.ts';
 
 /** Adds the transition time to a context change that alters whether disruptions are allowed. */
-function withTransitionTime(before: BudgetContext, change: Partial<BudgetContext>, at: number): Partial<BudgetContext> {
+function withTransitionTime(
+  before: BudgetContext,
+  change: Partial<BudgetContext>,
+  at: number,
+): Partial<BudgetContext> {
   const was = budgetTotals(before).disruptionsAllowed > 0;
   const is = budgetTotals({ ...before, ...change }).disruptionsAllowed > 0;
   return was === is && before.turnedAt !== undefined ? change : { ...change, turnedAt: at };
@@ -76,7 +86,10 @@ export const budgetMachine = setup({
     present: {
       tags: 'settled',
       on: {
-        'budget.counted': { guard: 'isNewerCount', actions: ['warnCountFailed', 'count', 'scheduleGrantExpiry'] },
+        'budget.counted': {
+          guard: 'isNewerCount',
+          actions: ['warnCountFailed', 'count', 'scheduleGrantExpiry'],
+        },
         'budget.claim': { guard: 'isGranted', actions: ['grant', 'scheduleGrantExpiry'] },
         'disruption.expired': { actions: ['expire', 'scheduleGrantExpiry'] },
         'object.deleted': 'gone',

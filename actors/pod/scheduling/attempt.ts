@@ -3,11 +3,18 @@
 import type { View } from '../../kernel/store/view.ts';
 import type { SchedulingDecision } from '../events.ts';
 import type { NodeTable } from '../node-table.ts';
-import { retainedNomination, planPreemption } from '../preemption.ts';
-import { type NodeRanking, rankNodes } from './ranking.ts';
-import { queueingHintsFor } from './queueing-hints.ts';
-import { refusalFromReply, unschedulableMessage, type PodPriority, type Refusal, summarizeRefusals, unresolvable } from './refusals.ts';
+import { planPreemption, retainedNomination } from '../preemption.ts';
 import type { PodInfo } from './pod-info.ts';
+import { queueingHintsFor } from './queueing-hints.ts';
+import { type NodeRanking, rankNodes } from './ranking.ts';
+import {
+  type PodPriority,
+  type Refusal,
+  refusalFromReply,
+  summarizeRefusals,
+  unresolvable,
+  unschedulableMessage,
+} from './refusals.ts';
 
 /** Nodes tried in one scheduling attempt. */
 const OFFERS = 5;
@@ -44,7 +51,8 @@ export function unschedulableResult(
     if (!refusals.has(name)) refusals.set(name, unresolvable('node(s) were not asked yet'));
   }
   // A node that seemed to fit and rejected the pod may have room in a moment, so no new preemption is planned.
-  const plan = ranked.length > 0 ? retainedNomination(pod, table) : planPreemption(pod, rank, refused, table, view);
+  const plan =
+    ranked.length > 0 ? retainedNomination(pod, table) : planPreemption(pod, rank, refused, table, view);
   const { nominated } = plan;
   const victims = plan.victims?.map(({ key, uid }) => ({ key, uid }));
   return {

@@ -4,7 +4,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { RepelledPods } from '../../../schemas/protocols/node.ts';
 import { matches, type Requirement } from '../../../schemas/selector.ts';
-import { type PodRules, compileAffinityRules } from './affinity-rules.ts';
+import { compileAffinityRules, type PodRules } from './affinity-rules.ts';
 import type { Labels } from './scheduler-snapshot.ts';
 
 export const ANTI_AFFINITY_MISMATCH = "node(s) didn't match pod anti-affinity rules";

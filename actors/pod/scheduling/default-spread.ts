@@ -4,8 +4,8 @@
 import type { ObjectMeta } from '../../../schemas/object.ts';
 import { matchesNodeAffinity } from './node-affinity.ts';
 import type { Score } from './plugin.ts';
-import type { SchedulerSnapshot } from './scheduler-snapshot.ts';
 import type { PodInfo } from './pod-info.ts';
+import type { SchedulerSnapshot } from './scheduler-snapshot.ts';
 
 const NODE_MAX_SKEW = 3;
 const ZONE_MAX_SKEW = 5;

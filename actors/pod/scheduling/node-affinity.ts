@@ -2,9 +2,9 @@
 import { matchesNodeSelector, matchesTerm } from '../../../schemas/pod/node-selector.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { Filter, Score } from './plugin.ts';
+import type { PodInfo } from './pod-info.ts';
 import { unresolvable } from './refusals.ts';
 import type { Candidate } from './scheduler-snapshot.ts';
-import type { PodInfo } from './pod-info.ts';
 
 export type NodeAffinity = NonNullable<NonNullable<PodSpec['affinity']>['nodeAffinity']>;
 
@@ -17,7 +17,9 @@ export const nodeName: Filter = (pod) => {
 export const nodeAffinity: Filter = (pod) => {
   if (!hasNodeConstraints(pod)) return undefined;
   return (node) =>
-    matchesNodeAffinity(pod, node) ? undefined : unresolvable("node(s) didn't match Pod's node affinity/selector");
+    matchesNodeAffinity(pod, node)
+      ? undefined
+      : unresolvable("node(s) didn't match Pod's node affinity/selector");
 };
 
 function hasNodeConstraints({ nodeSelector, nodeAffinity: affinity }: PodInfo): boolean {
@@ -27,7 +29,10 @@ function hasNodeConstraints({ nodeSelector, nodeAffinity: affinity }: PodInfo): 
 }
 
 /** True when the node matches the pod's `nodeSelector` and required node affinity. */
-export function matchesNodeAffinity({ nodeSelector, nodeAffinity: affinity }: PodInfo, node: Candidate): boolean {
+export function matchesNodeAffinity(
+  { nodeSelector, nodeAffinity: affinity }: PodInfo,
+  node: Candidate,
+): boolean {
   for (const key in nodeSelector) if (node.labels[key] !== nodeSelector[key]) return false;
   const required = affinity?.requiredDuringSchedulingIgnoredDuringExecution;
   return !required || matchesNodeSelector(required, node);

@@ -56,14 +56,20 @@ export function countPod(used: UsageCounter, requests: PodRequests, sign: 1 | -1
 }
 
 /** Returns the usage without these pods. */
-export function usedWithout(used: UsedResources, pods: readonly { readonly requests: PodRequests }[]): UsedResources {
+export function usedWithout(
+  used: UsedResources,
+  pods: readonly { readonly requests: PodRequests }[],
+): UsedResources {
   const left: UsageCounter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
   for (const { requests } of pods) countPod(left, requests, -1);
   return left;
 }
 
 /** Returns the usage with these pods added. */
-export function usedWith(used: UsedResources, pods: readonly { readonly requests: PodRequests }[]): UsedResources {
+export function usedWith(
+  used: UsedResources,
+  pods: readonly { readonly requests: PodRequests }[],
+): UsedResources {
   const more: UsageCounter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
   for (const { requests } of pods) countPod(more, requests, 1);
   return more;

@@ -1,11 +1,12 @@
 // Determines the nominated pods for which a pod must leave resources free, and builds the snapshot in which they are
 // already bound. Pure.
-import { selects } from './pod-set.ts';
+
 import type { PodRules } from './affinity-rules.ts';
-import type { Candidate, UsedResources } from './scheduler-snapshot.ts';
-import { type NominatedPod, type SchedulerSnapshot, deriveSnapshot } from './scheduler-snapshot.ts';
 import { addTo, usedWith } from './node-usage.ts';
 import type { PodInfo } from './pod-info.ts';
+import { selects } from './pod-set.ts';
+import type { Candidate, UsedResources } from './scheduler-snapshot.ts';
+import { deriveSnapshot, type NominatedPod, type SchedulerSnapshot } from './scheduler-snapshot.ts';
 
 /**
  * Returns the nominated pods of equal or higher priority, as in kube-scheduler. On its own nominated node, a pod
@@ -28,12 +29,19 @@ export function nominatedAheadOf(
   return ahead;
 }
 
-export function nominationOf({ uid, nominated }: PodInfo, snapshot: SchedulerSnapshot): NominatedPod | undefined {
+export function nominationOf(
+  { uid, nominated }: PodInfo,
+  snapshot: SchedulerSnapshot,
+): NominatedPod | undefined {
   return nominated === undefined ? undefined : snapshot.nominated(nominated).find((one) => one.uid === uid);
 }
 
 /** The resources and host ports of a node that are used, or reserved for nominated pods ahead of this one. */
-export function usedWithNominated(pod: PodInfo, snapshot: SchedulerSnapshot, { name, used }: Candidate): UsedResources {
+export function usedWithNominated(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  { name, used }: Candidate,
+): UsedResources {
   const nominated = snapshot.nominated(name);
   return nominated.length === 0 ? used : usedWith(used, nominatedAheadOf(pod, snapshot, name, nominated));
 }

@@ -1,9 +1,10 @@
 // Indexes the pods on nodes so that scheduling one more pod stays cheap: usage per node, groups of pods with the same
 // affinity rules, and an incrementally updated cache of pod counts per selector. Pure.
-import { type PodSet, selects } from './pod-set.ts';
+
 import type { PodRules } from './affinity-rules.ts';
-import type { Labels, PlacedPod, AffinityPodGroup, UsedResources } from './scheduler-snapshot.ts';
-import { addTo, type UsageCounter, countPod, emptyUsage } from './node-usage.ts';
+import { addTo, countPod, emptyUsage, type UsageCounter } from './node-usage.ts';
+import { type PodSet, selects } from './pod-set.ts';
+import type { AffinityPodGroup, Labels, PlacedPod, UsedResources } from './scheduler-snapshot.ts';
 
 /** Number of cached counts. The least recently used one is evicted. */
 const MAX_CACHED_COUNTS = 64;
@@ -82,7 +83,8 @@ export class PlacedPods {
       for (const pod of this.pods.values()) {
         if (selects(set, pod, this.namespaceLabels)) addTo(entry.nodes, pod.node, 1);
       }
-      if (this.cachedCounts.size > MAX_CACHED_COUNTS) this.cachedCounts.delete(this.cachedCounts.keys().next().value!);
+      if (this.cachedCounts.size > MAX_CACHED_COUNTS)
+        this.cachedCounts.delete(this.cachedCounts.keys().next().value!);
     }
     return entry.nodes;
   }

@@ -1,11 +1,12 @@
 // The InterPodAffinity filter and score: the pod's own affinity and anti-affinity, and that of existing pods. Existing
 // pods are evaluated in groups that share the same rules, not one by one. Pure.
-import { type Filter, type Score, normalizeScores } from './plugin.ts';
-import { intersection, selects, onlySettled } from './pod-set.ts';
-import { unresolvable } from './refusals.ts';
+
 import type { Term, WeightedTerm } from './affinity-rules.ts';
-import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
+import { type Filter, normalizeScores, type Score } from './plugin.ts';
 import type { PodInfo } from './pod-info.ts';
+import { intersection, onlySettled, selects } from './pod-set.ts';
+import { unresolvable } from './refusals.ts';
+import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
 
 const AFFINITY_MISMATCH = "node(s) didn't match pod affinity rules";
 const ANTI_AFFINITY_MISMATCH = "node(s) didn't match pod anti-affinity rules";
@@ -19,7 +20,11 @@ export function labelValue({ labels }: Candidate, key: string): string | undefin
 }
 
 /** Sums pod counts per node into counts per topology domain. */
-function countByDomain(snapshot: SchedulerSnapshot, topologyKey: string, counts: ReadonlyMap<string, number>): DomainCounts {
+function countByDomain(
+  snapshot: SchedulerSnapshot,
+  topologyKey: string,
+  counts: ReadonlyMap<string, number>,
+): DomainCounts {
   const domains: DomainCounts = new Map();
   if (counts.size === 0) return domains;
   for (const node of snapshot.nodes) {
@@ -34,9 +39,11 @@ const hasPods = (domains: DomainCounts, domain: string | undefined) =>
   domain !== undefined && (domains.get(domain) ?? 0) > 0;
 
 export const interPodAffinity: Filter = (pod, snapshot) => {
-  const checks = [requiredAffinity(pod, snapshot), requiredAntiAffinity(pod, snapshot), existingAntiAffinity(pod, snapshot)].filter(
-    (check) => check !== undefined,
-  );
+  const checks = [
+    requiredAffinity(pod, snapshot),
+    requiredAntiAffinity(pod, snapshot),
+    existingAntiAffinity(pod, snapshot),
+  ].filter((check) => check !== undefined);
   if (checks.length === 0) return undefined;
   return (node) => {
     for (const check of checks) {
@@ -95,7 +102,11 @@ const existingAntiAffinity: Filter = (pod, snapshot) => {
       : undefined;
 };
 
-function termsSelecting<T extends Term>(terms: readonly T[], pod: PodInfo, snapshot: SchedulerSnapshot): readonly T[] {
+function termsSelecting<T extends Term>(
+  terms: readonly T[],
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+): readonly T[] {
   if (terms.length === 0) return terms;
   return terms.filter(({ set }) => selects(set, pod, (name) => snapshot.namespaceLabels(name)));
 }
@@ -106,7 +117,10 @@ function termsSelecting<T extends Term>(terms: readonly T[], pod: PodInfo, snaps
  */
 export const preferredPods: Score = (pod, snapshot, nodes) => {
   const preferences: { topologyKey: string; places: DomainCounts; weight: number }[] = [];
-  const addPreference = ({ topologyKey, weight }: Omit<WeightedTerm, 'set'>, counts: ReadonlyMap<string, number>) => {
+  const addPreference = (
+    { topologyKey, weight }: Omit<WeightedTerm, 'set'>,
+    counts: ReadonlyMap<string, number>,
+  ) => {
     const domains = countByDomain(snapshot, topologyKey, counts);
     if (domains.size > 0) preferences.push({ topologyKey, places: domains, weight });
   };

@@ -5,12 +5,12 @@ import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { PodRequests } from '../../../schemas/protocols/node.ts';
 import { claimKey, podClaimsOf } from '../../volume/pod-claims.ts';
 import { podRequestsOf } from '../requests.ts';
+import { compileAffinityRules, type PodRules } from './affinity-rules.ts';
 import { replicaOwnerOf } from './default-spread.ts';
 import { fullImageName } from './images.ts';
 import type { NodeAffinity } from './node-affinity.ts';
 import type { SelectablePod } from './pod-set.ts';
-import { type PodRules, compileAffinityRules } from './affinity-rules.ts';
-import { type SpreadConstraint, compileSpreadConstraints } from './spread.ts';
+import { compileSpreadConstraints, type SpreadConstraint } from './spread.ts';
 import type { Toleration } from './taints.ts';
 
 /** A claim that the pod uses, in the pod's namespace. */

@@ -36,7 +36,11 @@ export function compileLabelSelector(object: LabelSelector | undefined): Selecto
   return selector._tag === 'Right' ? selector.right : NOTHING;
 }
 
-export function selects(set: PodSet, pod: SelectablePod, namespaceLabels: (namespace: string) => Labels): boolean {
+export function selects(
+  set: PodSet,
+  pod: SelectablePod,
+  namespaceLabels: (namespace: string) => Labels,
+): boolean {
   if (set.livingOnly && pod.isEnding) return false;
   if (set.settledOnly && pod.standing !== 'settled') return false;
   const { namespaces, namespaceSelector } = set;

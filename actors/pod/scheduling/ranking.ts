@@ -4,16 +4,16 @@
 import { hashOf } from '../../../messaging/identity.ts';
 import { imageLocality } from './images.ts';
 import { nodeAffinity, nodeName, preferredNodes } from './node-affinity.ts';
-import { nominatedAheadOf, hasRulesWithNominated, withNominated } from './nominated.ts';
+import { hasRulesWithNominated, nominatedAheadOf, withNominated } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
 import { interPodAffinity, preferredPods } from './pod-affinity.ts';
+import type { PodInfo } from './pod-info.ts';
 import type { Refusal } from './refusals.ts';
 import { balancedAllocation, leastAllocated, nodePorts, nodeResources } from './resources.ts';
 import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
 import { preferredSpread, topologySpread } from './spread.ts';
 import { nodeUnschedulable, softTaints, taintToleration } from './taints.ts';
 import { volumeBinding } from './volumes.ts';
-import type { PodInfo } from './pod-info.ts';
 
 /** Filters run in this order. The first one that rejects a node gives the reason. */
 export const FILTERS: Readonly<Record<string, Filter>> = {
@@ -58,7 +58,11 @@ export interface NodeRanking {
 }
 
 /** `limit` is the maximum number of ranked nodes to return. */
-export function rankNodes(pod: PodInfo, snapshot: SchedulerSnapshot, limit = Number.POSITIVE_INFINITY): NodeRanking {
+export function rankNodes(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  limit = Number.POSITIVE_INFINITY,
+): NodeRanking {
   const refusalOf = feasibilityCheck(pod, snapshot);
   const fitting: Candidate[] = [];
   const refused = new Map<string, Refusal>();
@@ -105,11 +109,17 @@ export function feasibilityCheck(pod: PodInfo, snapshot: SchedulerSnapshot): Che
  * bound.
  */
 export function nominationCheck(pod: PodInfo, snapshot: SchedulerSnapshot): Check {
-  const later = hasRulesWithNominated(pod, snapshot) ? snapshotAfterNominations(pod, snapshot, pod.nominated) : snapshot;
+  const later = hasRulesWithNominated(pod, snapshot)
+    ? snapshotAfterNominations(pod, snapshot, pod.nominated)
+    : snapshot;
   return combineFilters(ALL_FILTERS, pod, later);
 }
 
-function snapshotAfterNominations(pod: PodInfo, snapshot: SchedulerSnapshot, node: string | undefined): SchedulerSnapshot {
+function snapshotAfterNominations(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  node: string | undefined,
+): SchedulerSnapshot {
   return withNominated(snapshot, nominatedAheadOf(pod, snapshot, node, snapshot.allNominated()));
 }
 
@@ -125,7 +135,12 @@ function combineFilters(filters: readonly Filter[], pod: PodInfo, snapshot: Sche
 }
 
 /** Selects the top nodes in one pass instead of sorting all of them. */
-function topNodes(pod: PodInfo, snapshot: SchedulerSnapshot, nodes: readonly Candidate[], limit: number): readonly ScoredNode[] {
+function topNodes(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  nodes: readonly Candidate[],
+  limit: number,
+): readonly ScoredNode[] {
   const totals = totalScores(pod, snapshot, nodes);
   const podHash = hashOf(pod.uid);
   const isBetter = (left: number, right: number) => {

@@ -1,11 +1,11 @@
 // Filters and scores for resources: whether a pod's requests fit on a node, how full the node would be, and whether the
 // pod's host ports are free. Pure.
 import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
+import { scoredRequests } from './node-usage.ts';
 import { usedWithNominated } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
 import { unresolvable } from './refusals.ts';
 import type { AllocatableResources, UsedResources } from './scheduler-snapshot.ts';
-import { scoredRequests } from './node-usage.ts';
 
 export const NO_PORTS = "node(s) didn't have free ports for the requested pod ports";
 
@@ -27,10 +27,16 @@ export function insufficientResources(
     if (requested > 0 && taken + requested > available)
       shortages.push({ reason: `Insufficient ${name}`, exceedsCapacity: requested > available });
   };
-  if (used.pods + 1 > capacity.pods) shortages.push({ reason: 'Too many pods', exceedsCapacity: capacity.pods < 1 });
+  if (used.pods + 1 > capacity.pods)
+    shortages.push({ reason: 'Too many pods', exceedsCapacity: capacity.pods < 1 });
   check('cpu', cpuMillis, used.cpuMillis, capacity.cpuMillis);
   check('memory', memoryBytes, used.memoryBytes, capacity.memoryBytes);
-  check('ephemeral-storage', storageBytes, used.storageBytes, capacity.storageBytes ?? Number.POSITIVE_INFINITY);
+  check(
+    'ephemeral-storage',
+    storageBytes,
+    used.storageBytes,
+    capacity.storageBytes ?? Number.POSITIVE_INFINITY,
+  );
   for (const name in extended) {
     check(name, extended[name]!, used.extended.get(name) ?? 0, capacity.extended?.[name] ?? 0);
   }
@@ -74,7 +80,9 @@ export const nodePorts: Filter = (pod, snapshot) => {
   const { hostPorts } = pod.requests;
   if (hostPorts.length === 0) return undefined;
   return (node) =>
-    usedWithNominated(pod, snapshot, node).ports.some((taken) => hostPorts.some((port) => hostPortsConflict(taken, port)))
+    usedWithNominated(pod, snapshot, node).ports.some((taken) =>
+      hostPorts.some((port) => hostPortsConflict(taken, port)),
+    )
       ? { ...unresolvable(NO_PORTS), isFull: true }
       : undefined;
 };

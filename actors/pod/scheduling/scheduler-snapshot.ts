@@ -2,13 +2,13 @@
 // snapshot that omits some pods, to evaluate a pod as if it or its victims were absent.
 
 import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
-import type { StorageTable, ClaimConsumer } from '../../volume/table.ts';
-import { type SelectablePod, type PodSet, selects } from './pod-set.ts';
+import type { ClaimConsumer, StorageTable } from '../../volume/table.ts';
 import type { PodRules } from './affinity-rules.ts';
-import type { ServiceSelectors } from './service-selectors.ts';
-import type { Taint } from './taints.ts';
 import { addTo, usedWithout } from './node-usage.ts';
 import type { PodInfo } from './pod-info.ts';
+import { type PodSet, type SelectablePod, selects } from './pod-set.ts';
+import type { ServiceSelectors } from './service-selectors.ts';
+import type { Taint } from './taints.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -108,7 +108,10 @@ export interface SchedulerSnapshot {
 }
 
 /** Returns a snapshot that delegates to `snapshot`, except for the members in `overrides`. */
-export function deriveSnapshot(snapshot: SchedulerSnapshot, overrides: Partial<SchedulerSnapshot>): SchedulerSnapshot {
+export function deriveSnapshot(
+  snapshot: SchedulerSnapshot,
+  overrides: Partial<SchedulerSnapshot>,
+): SchedulerSnapshot {
   return {
     nodes: { [Symbol.iterator]: () => snapshot.nodes[Symbol.iterator]() },
     nodeCount: snapshot.nodeCount,

@@ -1,6 +1,6 @@
 // The selectors of all Services, indexed by one of their labels, to find the pods that share a pod's Services. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
-import { compileLabelSelector, type SelectablePod, type PodSet, podSet } from './pod-set.ts';
+import { compileLabelSelector, type PodSet, podSet, type SelectablePod } from './pod-set.ts';
 import type { Labels } from './scheduler-snapshot.ts';
 
 const termOf = (namespace: string, [key, value]: [string, string]) => `${namespace} ${key}=${value}`;

@@ -4,13 +4,13 @@
 import type { TopologySpreadConstraint } from '../../../schemas/pod/affinity.ts';
 import { defaultSpread } from './default-spread.ts';
 import { matchesNodeAffinity } from './node-affinity.ts';
-import { type Filter, type Score, normalizeScores } from './plugin.ts';
-import { labelValue, type DomainCounts } from './pod-affinity.ts';
-import { compileLabelSelector, withLabelKeys, type PodSet, podSet, selects } from './pod-set.ts';
+import { type Filter, normalizeScores, type Score } from './plugin.ts';
+import { type DomainCounts, labelValue } from './pod-affinity.ts';
+import type { PodInfo } from './pod-info.ts';
+import { compileLabelSelector, type PodSet, podSet, selects, withLabelKeys } from './pod-set.ts';
 import { unresolvable } from './refusals.ts';
 import type { Candidate, Labels, SchedulerSnapshot } from './scheduler-snapshot.ts';
 import { untolerated } from './taints.ts';
-import type { PodInfo } from './pod-info.ts';
 
 const SPREAD_MISMATCH = "node(s) didn't match pod topology spread constraints";
 const MISSING_LABEL = `${SPREAD_MISMATCH} (missing required label)`;
@@ -46,13 +46,22 @@ export function compileSpreadConstraints(
 }
 
 /** True when the pods of this node count for the constraint. */
-function isCounted(pod: PodInfo, { honorsAffinity, honorsTaints }: SpreadConstraint, node: Candidate): boolean {
+function isCounted(
+  pod: PodInfo,
+  { honorsAffinity, honorsTaints }: SpreadConstraint,
+  node: Candidate,
+): boolean {
   if (honorsAffinity && !matchesNodeAffinity(pod, node)) return false;
   return !honorsTaints || untolerated(pod.tolerations, node.taints) === undefined;
 }
 
 /** Counts the matching pods in each domain of the constraint. An eligible domain without any has the count 0. */
-function countByDomain(pod: PodInfo, snapshot: SchedulerSnapshot, constraint: SpreadConstraint, all: readonly SpreadConstraint[]): DomainCounts {
+function countByDomain(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  constraint: SpreadConstraint,
+  all: readonly SpreadConstraint[],
+): DomainCounts {
   const counts = snapshot.count(constraint.set);
   const domains: DomainCounts = new Map();
   for (const node of snapshot.nodes) {
@@ -76,10 +85,12 @@ export const topologySpread: Filter = (pod, snapshot) => {
   return (node) => {
     if (required.some(({ topologyKey }) => labelValue(node, topologyKey) === undefined))
       return unresolvable(MISSING_LABEL);
-    const exceedsMaxSkew = prepared.some(({ topologyKey, places: domains, least: minCount, own, maxSkew }) => {
-      const count = domains.get(labelValue(node, topologyKey)!) ?? 0;
-      return count + own - minCount > maxSkew;
-    });
+    const exceedsMaxSkew = prepared.some(
+      ({ topologyKey, places: domains, least: minCount, own, maxSkew }) => {
+        const count = domains.get(labelValue(node, topologyKey)!) ?? 0;
+        return count + own - minCount > maxSkew;
+      },
+    );
     return exceedsMaxSkew ? { ...unresolvable(SPREAD_MISMATCH), isFull: true } : undefined;
   };
 };

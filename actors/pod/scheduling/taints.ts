@@ -34,12 +34,15 @@ export function effectiveTaints(
 ): readonly Taint[] {
   const ready = findCondition(conditions, 'Ready')?.status;
   const implied: string[] = [];
-  if (ready !== 'True') implied.push(`node.kubernetes.io/${ready === 'Unknown' ? 'unreachable' : 'not-ready'}`);
+  if (ready !== 'True')
+    implied.push(`node.kubernetes.io/${ready === 'Unknown' ? 'unreachable' : 'not-ready'}`);
   for (const { type, status } of conditions) {
     const key = Object.hasOwn(PRESSURES, type) ? PRESSURES[type] : undefined;
     if (key && status === 'True') implied.push(key);
   }
-  const missing = implied.filter((key) => !taints.some((taint) => taint.key === key && blocksScheduling(taint)));
+  const missing = implied.filter(
+    (key) => !taints.some((taint) => taint.key === key && blocksScheduling(taint)),
+  );
   return missing.length === 0
     ? taints
     : [...taints, ...missing.map((key) => ({ key, effect: 'NoSchedule' }))];

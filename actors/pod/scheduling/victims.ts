@@ -1,13 +1,14 @@
 // Chooses the victims of a preemption, and the node where they cost least, by kube-scheduler's rules: remove all pods
 // of lower priority and, if the pod then fits, reprieve as many as possible, first those that a budget protects and
 // then by importance. Pods that are already terminating or preempted are reprieved last and cost nothing. Pure.
-import { nominationCheck, feasibilityCheck } from './ranking.ts';
+
+import { usedWithout } from './node-usage.ts';
 import { nominatedAheadOf, nominationOf } from './nominated.ts';
+import type { PodInfo } from './pod-info.ts';
 import type { PodSet } from './pod-set.ts';
 import { selects } from './pod-set.ts';
+import { feasibilityCheck, nominationCheck } from './ranking.ts';
 import { type Candidate, type PlacedPod, type SchedulerSnapshot, withoutPods } from './scheduler-snapshot.ts';
-import { usedWithout } from './node-usage.ts';
-import type { PodInfo } from './pod-info.ts';
 
 /** The current state of a PodDisruptionBudget. */
 export interface Budget {
@@ -101,23 +102,43 @@ function onNominatedNode<T>(
  * reprieve order: the pod's own victims, those of nominated pods ahead of it, then terminating pods. `others` are
  * victims of the pods ahead that this pod may not preempt.
  */
-function departuresOf(pod: PodInfo, snapshot: SchedulerSnapshot, node: string, podsOnNode: readonly PlacedPod[]) {
-  const ahead = new Set(nominatedAheadOf(pod, snapshot, node, snapshot.nominated(node)).flatMap(({ victims }) => victims));
+function departuresOf(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  node: string,
+  podsOnNode: readonly PlacedPod[],
+) {
+  const ahead = new Set(
+    nominatedAheadOf(pod, snapshot, node, snapshot.nominated(node)).flatMap(({ victims }) => victims),
+  );
   const own = new Set(nominationOf(pod, snapshot)?.victims);
-  const certainty = ({ uid, isEnding }: PlacedPod) => (isEnding ? 3 : ahead.has(uid) ? 2 : own.has(uid) ? 1 : 0);
+  const certainty = ({ uid, isEnding }: PlacedPod) =>
+    isEnding ? 3 : ahead.has(uid) ? 2 : own.has(uid) ? 1 : 0;
   const leaving = podsOnNode
     .filter((one) => one.priority < pod.priority && certainty(one) > 0)
     .sort((left, right) => certainty(left) - certainty(right) || byImportance(left, right));
   return { leaving, others: podsOnNode.filter((one) => one.priority >= pod.priority && ahead.has(one.uid)) };
 }
 
-function fitsWithout(pod: PodInfo, snapshot: SchedulerSnapshot, node: Candidate, removed: readonly PlacedPod[]): boolean {
-  const check = (node.name === pod.nominated ? nominationCheck : feasibilityCheck)(pod, withoutPods(snapshot, removed));
+function fitsWithout(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  node: Candidate,
+  removed: readonly PlacedPod[],
+): boolean {
+  const check = (node.name === pod.nominated ? nominationCheck : feasibilityCheck)(
+    pod,
+    withoutPods(snapshot, removed),
+  );
   return check({ ...node, used: usedWithout(node.used, removed) }) === undefined;
 }
 
 /** Puts back each pod in `order` if the preemptor still fits, and returns the rest of `removed`. */
-function reprieve(removed: readonly PlacedPod[], order: readonly PlacedPod[], fits: Fits): readonly PlacedPod[] {
+function reprieve(
+  removed: readonly PlacedPod[],
+  order: readonly PlacedPod[],
+  fits: Fits,
+): readonly PlacedPod[] {
   return order.reduce((left, one) => {
     const fewer = left.filter((other) => other !== one);
     return fits(fewer) ? fewer : left;
@@ -160,7 +181,8 @@ function byCost(left: Preemption, right: Preemption): number {
 }
 
 /** Priorities are offset to be non-negative, so that additional victims never lower the sum. */
-const prioritySum = ({ added }: Preemption) => added.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0);
+const prioritySum = ({ added }: Preemption) =>
+  added.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0);
 
 function earliestStartTime({ added }: Preemption): string {
   const highest = added[0]!.priority;

@@ -2,16 +2,20 @@
 // there, and the access modes allow another pod. The messages are Kubernetes'. Pure.
 
 import { matchesNodeSelector } from '../../../schemas/pod/node-selector.ts';
-import { matchVolumesOnNode, isDelayedBinding, delayedBindingClaims } from '../../volume/claim/volume-matching.ts';
 import { isInAllowedTopology, provisioningSource } from '../../volume/claim/next-event.ts';
-import { isServiceProvisioner } from '../../volume/provisioners.ts';
-import type { CachedClaim, StorageNode, StorageTable, ClaimConsumer } from '../../volume/table.ts';
+import {
+  delayedBindingClaims,
+  isDelayedBinding,
+  matchVolumesOnNode,
+} from '../../volume/claim/volume-matching.ts';
 import { SELECTED_NODE } from '../../volume/pod-claims.ts';
+import { isServiceProvisioner } from '../../volume/provisioners.ts';
+import type { CachedClaim, ClaimConsumer, StorageNode, StorageTable } from '../../volume/table.ts';
 import type { Filter } from './plugin.ts';
+import type { PodInfo, PodInfoClaim } from './pod-info.ts';
 import { type Refusal, unresolvable } from './refusals.ts';
 import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
 import { volumeLimits } from './volume-limits.ts';
-import type { PodInfo, PodInfoClaim } from './pod-info.ts';
 
 type Check = (node: Candidate) => Refusal | undefined;
 
@@ -57,7 +61,8 @@ function checkClaim(pod: PodInfo, podClaim: PodInfoClaim, snapshot: SchedulerSna
   const { accessModes = [], nodeAffinity } = volume;
   const isShared = accessModes.some((mode) => mode === 'ReadWriteMany' || mode === 'ReadOnlyMany');
   return (node) => {
-    if (nodeAffinity?.required && !matchesNodeSelector(nodeAffinity.required, node)) return unresolvable(AFFINITY_CONFLICT);
+    if (nodeAffinity?.required && !matchesNodeSelector(nodeAffinity.required, node))
+      return unresolvable(AFFINITY_CONFLICT);
     const isElsewhere = !isShared && others.some((other) => other.node !== node.name);
     return isElsewhere ? unresolvable(ATTACHED_ELSEWHERE) : undefined;
   };
@@ -82,14 +87,19 @@ function unusableReason(
 }
 
 /** Checks an unbound claim, which may be waiting for this pod as its first consumer. */
-function checkUnboundClaim(claim: CachedClaim, storage: StorageTable, others: readonly ClaimConsumer[]): Check {
+function checkUnboundClaim(
+  claim: CachedClaim,
+  storage: StorageTable,
+  others: readonly ClaimConsumer[],
+): Check {
   const { metadata, spec } = claim.object;
   if (spec?.volumeName || !isDelayedBinding(claim, storage)) {
     return () => unresolvable('pod has unbound immediate PersistentVolumeClaims');
   }
   const selected = storage.node(metadata.annotations?.[SELECTED_NODE] ?? '')?.name;
   const chosen = selected ?? others[0]?.node;
-  return ({ name }) => (chosen === undefined || chosen === name ? undefined : unresolvable(NO_VOLUME_TO_BIND));
+  return ({ name }) =>
+    chosen === undefined || chosen === name ? undefined : unresolvable(NO_VOLUME_TO_BIND);
 }
 
 /**
@@ -98,7 +108,10 @@ function checkUnboundClaim(claim: CachedClaim, storage: StorageTable, others: re
  */
 function checkDelayedClaims({ claims }: PodInfo, storage: StorageTable): Check | undefined {
   const keys = claims.map(({ key }) => key);
-  const claimsToBind = delayedBindingClaims(keys, storage).map((claim) => ({ claim, isMade: provisioningCheck(claim, storage) }));
+  const claimsToBind = delayedBindingClaims(keys, storage).map((claim) => ({
+    claim,
+    isMade: provisioningCheck(claim, storage),
+  }));
   if (claimsToBind.length === 0) return undefined;
   return ({ name }) => {
     const node = storage.node(name);
@@ -110,12 +123,17 @@ function checkDelayedClaims({ claims }: PodInfo, storage: StorageTable): Check |
       claimsToBind.map(({ claim }) => claim),
       storage,
     );
-    return needingVolume.every(({ claim }) => chosen.has(claim.key)) ? undefined : unresolvable(NO_VOLUME_TO_BIND);
+    return needingVolume.every(({ claim }) => chosen.has(claim.key))
+      ? undefined
+      : unresolvable(NO_VOLUME_TO_BIND);
   };
 }
 
 /** Returns a check for whether the claim's volume can be provisioned on a node. */
-function provisioningCheck({ object, failedOn }: CachedClaim, storage: StorageTable): (node: StorageNode) => boolean {
+function provisioningCheck(
+  { object, failedOn }: CachedClaim,
+  storage: StorageTable,
+): (node: StorageNode) => boolean {
   const storageClass = storage.storageClass(object.spec?.storageClassName)!;
   const { provisioner } = storageClass;
   const source = provisioningSource(object, provisioner, storage);

@@ -12,8 +12,8 @@ import {
   endpointsFor,
   groupBackends,
   groupSubsets,
-  matchesDesired,
   MIRRORING_CONTROLLER,
+  matchesDesired,
   SLICE_CONTROLLER,
   sliceFor,
 } from '../desired.ts';
@@ -51,7 +51,8 @@ export function planEndpoints(
   if (!selector) {
     // The user manages the subsets. A Service that loses its selector keeps its last ones.
     const groups = service.spec?.type === 'ExternalName' ? [] : groupSubsets(object);
-    const writes = groups.length > 0 ? sliceWrites(observed, MIRRORING_CONTROLLER, groups) : slices.map(deleteObject);
+    const writes =
+      groups.length > 0 ? sliceWrites(observed, MIRRORING_CONTROLLER, groups) : slices.map(deleteObject);
     return { object, selector: {}, writes };
   }
   const writes = sliceWrites(observed, SLICE_CONTROLLER, groupBackends(service, backends, zoneOf));

@@ -39,7 +39,10 @@ export function usesBuiltInBalancer(spec: ServiceSpec | undefined): boolean {
 }
 
 /** True when the change must be reported with an Event and a fact. */
-export function hasAssignmentChanged(before: BalancerAssignment | undefined, now: BalancerAssignment): boolean {
+export function hasAssignmentChanged(
+  before: BalancerAssignment | undefined,
+  now: BalancerAssignment,
+): boolean {
   return before?.address !== now.address || before?.problem !== now.problem;
 }
 
@@ -56,7 +59,10 @@ export function loadBalancerEvent({ address, problem }: BalancerAssignment) {
   return { type: 'Warning', reason: 'SyncLoadBalancerFailed', message } as const;
 }
 
-export function serviceStatus(object: Service, balanced: StoredAssignment | undefined): Record<string, unknown> {
+export function serviceStatus(
+  object: Service,
+  balanced: StoredAssignment | undefined,
+): Record<string, unknown> {
   const { spec, status = {} } = object;
   const { conditions = [], loadBalancer, ...rest } = status;
   if (spec?.type === 'LoadBalancer' && !usesBuiltInBalancer(spec)) return { loadBalancer: {}, ...status };

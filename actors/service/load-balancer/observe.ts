@@ -9,7 +9,7 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { ViewIndex } from '../../kernel/dispatch/view-index.ts';
 import type { Watch } from '../../kernel/dispatch/watch.ts';
 import type { View } from '../../kernel/store/view.ts';
-import { ALLOCATION_PLURALS, allocationSpecOf, allocationKey, isSameService } from '../allocation-records.ts';
+import { ALLOCATION_PLURALS, allocationKey, allocationSpecOf, isSameService } from '../allocation-records.ts';
 import { slicesOf } from '../endpoints/observe.ts';
 import type { ServiceEvent } from '../events.ts';
 import type { ServiceContext } from '../machine.ts';
@@ -28,7 +28,11 @@ const balancedServiceKeys = (view: View) => [...balanced.get(view, 'all').keys()
 
 export const BALANCER_WATCHES: readonly Watch[] = [
   { kind: configMapKind, references: ({ spec }) => (usesBuiltInBalancer(spec) ? [idOfKey(POOL_KEY)] : []) },
-  { kind: nodeKind, summary: mayAnnounce, actors: (_node, { view }) => balancedServiceKeys(view).map(idOfKey) },
+  {
+    kind: nodeKind,
+    summary: mayAnnounce,
+    actors: (_node, { view }) => balancedServiceKeys(view).map(idOfKey),
+  },
   {
     source: ({ view }, notify) =>
       view.onEach([ALLOCATION_PLURALS.balancer], ({ now }) => {

@@ -34,7 +34,8 @@ export function planAddress(
   if (requested !== undefined && pool.indexOf(requested) === undefined) {
     return { problem: `requested address ${requested} is not in the pool ${pool.text}` };
   }
-  const mayKeep = current !== undefined && pool.indexOf(current) !== undefined && (requested ?? current) === current;
+  const mayKeep =
+    current !== undefined && pool.indexOf(current) !== undefined && (requested ?? current) === current;
   if (mayKeep) return { keep: current };
   if (requested !== undefined) {
     return isFree(requested)
@@ -46,7 +47,9 @@ export function planAddress(
     if (isFree(address)) candidates.push(address);
     if (candidates.length >= MAX_CANDIDATES) break;
   }
-  return candidates.length > 0 ? { claim: candidates } : { problem: `address pool ${pool.text} is exhausted` };
+  return candidates.length > 0
+    ? { claim: candidates }
+    : { problem: `address pool ${pool.text} is exhausted` };
 }
 
 /**

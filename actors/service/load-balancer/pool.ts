@@ -14,10 +14,14 @@ const RULE =
 export function balancerPool(text: string, services?: string): Pool {
   const ranges = mergeRanges(partsOf(text).map((part) => parsePoolEntry(part, text)));
   const serviceRange = services === undefined ? undefined : parseRange(services);
-  if (serviceRange && ranges.some(({ first, last }) => first <= serviceRange.last && serviceRange.first <= last))
+  if (
+    serviceRange &&
+    ranges.some(({ first, last }) => first <= serviceRange.last && serviceRange.first <= last)
+  )
     throw invalidPool(text, `must not overlap ${services}, the Service CIDR`);
   const size = ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0);
-  if (size > MAX_POOL_ADDRESSES) throw invalidPool(text, `must not contain more than ${MAX_POOL_ADDRESSES} addresses`);
+  if (size > MAX_POOL_ADDRESSES)
+    throw invalidPool(text, `must not contain more than ${MAX_POOL_ADDRESSES} addresses`);
   return {
     size,
     reserved: 0,

@@ -45,7 +45,8 @@ export function distributePolicies(host: SourceHost): () => void {
   );
   const stopWatching = view.onChange(
     (change) => {
-      if (isRelevant(change)) timer ??= clock.after(BATCH_MS + BATCH_MS_PER_NODE * view.count('nodes'), notify);
+      if (isRelevant(change))
+        timer ??= clock.after(BATCH_MS + BATCH_MS_PER_NODE * view.count('nodes'), notify);
     },
     [POLICIES, 'pods', 'namespaces'],
   );

@@ -3,9 +3,9 @@
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { PolicyPeer, PolicyPort } from '../../../schemas/network-policy.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
-import { isSidecar } from '../../../schemas/pod/resource-amounts.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
+import { isSidecar } from '../../../schemas/pod/resource-amounts.ts';
 import type { Allowance, Isolation, NodePolicies, Span } from '../../../schemas/protocols/network-policy.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, selectorOf } from '../../../schemas/selector.ts';

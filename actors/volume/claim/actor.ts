@@ -2,7 +2,7 @@
 
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { admitDefaultStorageClass, admitClaimResize } from './admission.ts';
+import { admitClaimResize, admitDefaultStorageClass } from './admission.ts';
 import { claimEffects } from './effects.ts';
 import { ClaimEvent } from './events.ts';
 import { claimMachine } from './machine.ts';

@@ -14,7 +14,9 @@ export const admitDefaultStorageClass: Admit = async (body, objects) => {
   const { spec } = (body ?? {}) as { spec?: { storageClassName?: unknown } };
   if (spec?.storageClassName !== undefined) return {};
   const defaultClass = defaultStorageClassOf(objects.all('storageclasses') as Iterable<StorageClass>);
-  return defaultClass && !isFallbackClass(defaultClass) ? { storageClassName: defaultClass.metadata.name } : {};
+  return defaultClass && !isFallbackClass(defaultClass)
+    ? { storageClassName: defaultClass.metadata.name }
+    : {};
 };
 
 /** Equivalent of Kubernetes' PersistentVolumeClaimResize admission plugin. */

@@ -8,10 +8,10 @@ import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { SNAPSHOT_GROUP } from '../../../schemas/volume/snapshot.ts';
 import { isBeingDeleted } from '../finalizers.ts';
+import { claimKey } from '../pod-claims.ts';
 import { managingNodeOf } from '../snapshot/object.ts';
 import { snapshotKey } from '../snapshot/table.ts';
 import type { StorageNode, StorageTable } from '../table.ts';
-import { claimKey } from '../pod-claims.ts';
 
 export interface DataSource {
   /** Absent for an empty volume. */
@@ -87,7 +87,10 @@ function snapshotSource({ key, name, provisioner, table, sizeBytes }: SourceQuer
     return `requested volume size ${less} for the source snapshot ${name}`;
   }
   const manager = managingNodeOf(content!);
-  return { from: { snapshotHandle }, isAccessibleFrom: (node) => manager === undefined || node.name === manager };
+  return {
+    from: { snapshotHandle },
+    isAccessibleFrom: (node) => manager === undefined || node.name === manager,
+  };
 }
 
 function claimSource(

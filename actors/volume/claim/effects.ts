@@ -10,9 +10,9 @@ import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { catchUp } from '../catch-up.ts';
 import { readDriverSecrets } from '../driver-secrets.ts';
-import { callProvisioner } from '../provisioners.ts';
 import type { VolumeClaimAnswer } from '../persistent-volume/events.ts';
 import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent-volume/object.ts';
+import { callProvisioner } from '../provisioners.ts';
 import { storageTableOf } from '../table.ts';
 import { provision } from './provision.ts';
 
@@ -81,7 +81,8 @@ const expand: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }
     const answer = ExpandAnswer;
     const expanded = await callProvisioner({ target: node, verb: 'expand', body: request, answer }, scope);
     const { done, isNodeExpansionDeferred } = expanded;
-    if (!done && !isNodeExpansionDeferred) return expanded.isInUse ? { type: 'claim.expandsLater' } : undefined;
+    if (!done && !isNodeExpansionDeferred)
+      return expanded.isInUse ? { type: 'claim.expandsLater' } : undefined;
     const capacityBytes = expanded.capacityBytes || sizeBytes;
     if (capacityBytes < sizeBytes) {
       const [size, wanted] = [formatBytes(capacityBytes), formatBytes(sizeBytes)];

@@ -45,7 +45,10 @@ export type ProvisionPlan = t.TypeOf<typeof ProvisionPlan>;
 export const ClaimMatch = t.type({ type: t.literal('claim.match'), volume: t.string }, 'ClaimMatch');
 
 /** No volume matches, so one must be provisioned. */
-export const ClaimProvision = t.type({ type: t.literal('claim.provision'), order: ProvisionPlan }, 'ClaimProvision');
+export const ClaimProvision = t.type(
+  { type: t.literal('claim.provision'), order: ProvisionPlan },
+  'ClaimProvision',
+);
 
 /** The claim can be neither bound nor provisioned now. */
 export const ClaimWaits = t.type({ type: t.literal('claim.waits'), waits: PendingReason }, 'ClaimWaits');

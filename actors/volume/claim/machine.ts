@@ -7,11 +7,17 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
-import { CLAIM_PROTECTION, isBeingDeleted, isProtectedBy, releaseProtection, withProtection } from '../finalizers.ts';
+import {
+  CLAIM_PROTECTION,
+  isBeingDeleted,
+  isProtectedBy,
+  releaseProtection,
+  withProtection,
+} from '../finalizers.ts';
 import { requestsMoreThan } from '../fit.ts';
 import { FORCE_DETACH_MS } from '../persistent-volume/attachments.ts';
-import type { ClaimEvent, ProvisionPlan, PendingReason } from './events.ts';
-import { withBoundVolume, withProvisioner, withClass, withoutSelectedNode } from './object.ts';
+import type { ClaimEvent, PendingReason, ProvisionPlan } from './events.ts';
+import { withBoundVolume, withClass, withoutSelectedNode, withProvisioner } from './object.ts';
 
 export interface ClaimContext {
   readonly object: VolumeClaim;
@@ -92,9 +98,14 @@ export const claimMachine = setup({
     note: effect<Occurrence>(),
     announce: effect<{ fact: string; volume: string }>(),
     protect: assign({ object: ({ context }) => withProtection(CLAIM_PROTECTION, context.object) }),
-    unprotect: assign({ object: ({ context, event }) => releaseProtection(CLAIM_PROTECTION, context.object, event.at) }),
+    unprotect: assign({
+      object: ({ context, event }) => releaseProtection(CLAIM_PROTECTION, context.object, event.at),
+    }),
     /** Also clears `failedOn`: no pod was scheduled to another node, so all nodes are eligible again. */
-    storePendingReason: assign({ waits: ({ event }) => eventOf(event, 'claim.waits').waits, failedOn: undefined }),
+    storePendingReason: assign({
+      waits: ({ event }) => eventOf(event, 'claim.waits').waits,
+      failedOn: undefined,
+    }),
     assignClass: assign({
       object: ({ context, event }) => withClass(context.object, eventOf(event, 'claim.classed').name),
     }),
@@ -153,7 +164,8 @@ export const claimMachine = setup({
       return reason !== context.waits?.reason || message !== context.waits.message;
     },
     /** Ignores a late reply from a volume that the claim is no longer binding. */
-    isSelectedVolume: ({ context, event }) => eventOf(event, 'claim.bound', 'claim.refused').volume === context.asks,
+    isSelectedVolume: ({ context, event }) =>
+      eventOf(event, 'claim.bound', 'claim.refused').volume === context.asks,
     /** The refusal is for the current volume, and the claim was bound before. */
     isRebindRefused: ({ context, event }) =>
       context.has !== undefined && eventOf(event, 'claim.refused').volume === context.asks,
@@ -171,9 +183,11 @@ export const claimMachine = setup({
       missing?.repeats === repeats - 1 &&
       event.at - missing.since >= FORCE_DETACH_MS,
     isTerminating: ({ context }) => isBeingDeleted(context.object),
-    isForced: ({ context }) => isBeingDeleted(context.object) && !isProtectedBy(CLAIM_PROTECTION, context.object),
+    isForced: ({ context }) =>
+      isBeingDeleted(context.object) && !isProtectedBy(CLAIM_PROTECTION, context.object),
     isFirstWait: ({ context }) => context.waitsForRoomSince === undefined,
-    isNewExpansionError: ({ context, event }) => eventOf(event, 'claim.unexpanded').message !== context.trouble,
+    isNewExpansionError: ({ context, event }) =>
+      eventOf(event, 'claim.unexpanded').message !== context.trouble,
     /** The claim requests more than its current capacity. */
     isTooSmall: ({ context }) => requestsMoreThan(context.object.spec!, context.has?.capacity),
   },
@@ -266,7 +280,10 @@ export const claimMachine = setup({
           {
             guard: 'hasNodeTimedOut',
             target: 'backingOff',
-            actions: [provisioningFailed(({ node }: { node: string }) => `node "${node}" no longer exists`), 'recordFailure'],
+            actions: [
+              provisioningFailed(({ node }: { node: string }) => `node "${node}" no longer exists`),
+              'recordFailure',
+            ],
           },
           { guard: 'isFromProvisioner', actions: 'markNodeMissing' },
         ],
@@ -298,14 +315,21 @@ export const claimMachine = setup({
       on: {
         'claim.expanded': {
           target: 'bound',
-          actions: [recordEvent('Normal', 'VolumeResizeSuccessful', () => 'Resize volume succeeded'), 'storeCapacity'],
+          actions: [
+            recordEvent('Normal', 'VolumeResizeSuccessful', () => 'Resize volume succeeded'),
+            'storeCapacity',
+          ],
         },
         'claim.match': REBIND,
         'claim.lost': LOST,
         'claim.expandsLater': {
           guard: 'isFirstWait',
           actions: [
-            recordEvent('Normal', 'FileSystemResizeRequired', () => 'Require file system resize of volume on node'),
+            recordEvent(
+              'Normal',
+              'FileSystemResizeRequired',
+              () => 'Require file system resize of volume on node',
+            ),
             'markResizePending',
           ],
         },

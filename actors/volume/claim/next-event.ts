@@ -10,9 +10,17 @@ import type { PersistentVolume } from '../../../schemas/volume/persistent-volume
 import type { StorageClass } from '../../../schemas/volume/storage-class.ts';
 import { volumeMismatch } from '../fit.ts';
 import type { CachedClaim, StorageNode, StorageTable } from '../table.ts';
-import { matchVolumesOnNode, isRecreatedVolume, isDelayedBinding, isReservedForClaim, delayedBindingClaims, VolumeOffers, smallestMatchingVolume } from './volume-matching.ts';
 import { type DataSource, resolveDataSource } from './data-source.ts';
-import type { ClaimEvent, ProvisionPlan, PendingReason } from './events.ts';
+import type { ClaimEvent, PendingReason, ProvisionPlan } from './events.ts';
+import {
+  delayedBindingClaims,
+  isDelayedBinding,
+  isRecreatedVolume,
+  isReservedForClaim,
+  matchVolumesOnNode,
+  smallestMatchingVolume,
+  VolumeOffers,
+} from './volume-matching.ts';
 
 type NextEvent = Omit<Extract<ClaimEvent, { type: `claim.${string}` }>, 'at'>;
 
@@ -43,10 +51,19 @@ function pendingEvent({ waits }: CachedClaim, next: PendingReason): NextEvent | 
   return sameJson(waits, next) ? undefined : ({ type: 'claim.waits', waits: next } as NextEvent);
 }
 
-const wait = (type: PendingReason['type'], reason: string, message: string): PendingReason => ({ type, reason, message });
-const match = (volume: PersistentVolume) => ({ type: 'claim.match', volume: volume.metadata.name }) as NextEvent;
+const wait = (type: PendingReason['type'], reason: string, message: string): PendingReason => ({
+  type,
+  reason,
+  message,
+});
+const match = (volume: PersistentVolume) =>
+  ({ type: 'claim.match', volume: volume.metadata.name }) as NextEvent;
 
-function forPending(claim: CachedClaim, table: StorageTable, offers: VolumeOffers): NextEvent | PendingReason {
+function forPending(
+  claim: CachedClaim,
+  table: StorageTable,
+  offers: VolumeOffers,
+): NextEvent | PendingReason {
   const spec = claim.object.spec ?? {};
   if (spec.volumeName) return forNamedVolume(claim, spec, table);
   const preBound = table
@@ -75,7 +92,9 @@ function forPending(claim: CachedClaim, table: StorageTable, offers: VolumeOffer
     return wait('Normal', 'WaitForPodScheduled', `waiting for pod ${name} to be scheduled`);
   }
   const found = isDelayed
-    ? matchVolumesOnNode(node!, delayedBindingClaims(table.claimsOfPod(user!.key), table), table, offers).get(claim.key)
+    ? matchVolumesOnNode(node!, delayedBindingClaims(table.claimsOfPod(user!.key), table), table, offers).get(
+        claim.key,
+      )
     : smallestMatchingVolume(spec, table, (name) => offers.isOffered(name));
   if (found) return match(found);
   if (!spec.storageClassName) return wait('Normal', 'FailedBinding', NO_VOLUME);
@@ -122,7 +141,9 @@ function planProvisioning(
   }
   const { from } = source;
   const isAllowed = (node: StorageNode) =>
-    (!chosen || node.name === chosen.name) && isInAllowedTopology(storageClass, node) && source.isAccessibleFrom(node);
+    (!chosen || node.name === chosen.name) &&
+    isInAllowedTopology(storageClass, node) &&
+    source.isAccessibleFrom(node);
   const pickProvisioner = (isCandidate: (name: string) => boolean) =>
     table.selectProvisioner(
       provisioner,
@@ -131,7 +152,8 @@ function planProvisioning(
       (one) => isCandidate(one.name) && isAllowed(one),
     );
   // Nodes on which provisioning failed are tried again only after all others.
-  const retryFailedNode = () => failedOn.map((name) => pickProvisioner((one) => one === name)).find((one) => one !== undefined);
+  const retryFailedNode = () =>
+    failedOn.map((name) => pickProvisioner((one) => one === name)).find((one) => one !== undefined);
   const node = pickProvisioner((name) => !failedOn.includes(name)) ?? retryFailedNode();
   if (node === undefined) {
     const message =
@@ -148,12 +170,23 @@ function planProvisioning(
     ...(place !== undefined && { place }),
     ...(from && { from }),
   };
-  const order: ProvisionPlan = { node, storageClass: metadata.name, provisioner, parameters, reclaimPolicy, ...more };
+  const order: ProvisionPlan = {
+    node,
+    storageClass: metadata.name,
+    provisioner,
+    parameters,
+    reclaimPolicy,
+    ...more,
+  };
   return { type: 'claim.provision', order } as NextEvent;
 }
 
 /** Returns the volume's data source, or a message that explains why the volume cannot be provisioned now. */
-export function provisioningSource(claim: VolumeClaim, provisioner: string, table: StorageTable): DataSource | string {
+export function provisioningSource(
+  claim: VolumeClaim,
+  provisioner: string,
+  table: StorageTable,
+): DataSource | string {
   if (claim.spec?.selector !== undefined) return 'claim Selector is not supported';
   return resolveDataSource(claim, provisioner, table);
 }

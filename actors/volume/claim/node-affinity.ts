@@ -15,12 +15,18 @@ export function volumeNodeAffinity(
   labels: Labels = {},
 ): VolumeSpec['nodeAffinity'] {
   if (!isOnNode && topology.length === 0) return undefined;
-  const isLabelled = topology.some((segment) => Object.keys(segment).every((key) => segment[key] === labels[key]));
+  const isLabelled = topology.some((segment) =>
+    Object.keys(segment).every((key) => segment[key] === labels[key]),
+  );
   // A node that lacks the topology labels that its driver reports can be selected only by its hostname.
   const isSingleNode = isOnNode || !(isLabelled || isServiceProvisioner(provisioner));
   const segments = isSingleNode ? [{ [HOSTNAME]: labels[HOSTNAME] ?? provisioner }] : topology;
   const nodeSelectorTerms = segments.map((segment) => ({
-    matchExpressions: Object.entries(segment).map(([key, value]) => ({ key, operator: 'In', values: [value] })),
+    matchExpressions: Object.entries(segment).map(([key, value]) => ({
+      key,
+      operator: 'In',
+      values: [value],
+    })),
   }));
   return { required: { nodeSelectorTerms } };
 }

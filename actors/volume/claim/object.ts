@@ -6,7 +6,7 @@ import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
-import { deletionAnnotations, provisionerSecret, csiSecretRefs } from '../driver-secrets.ts';
+import { csiSecretRefs, deletionAnnotations, provisionerSecret } from '../driver-secrets.ts';
 import { PROVISIONED_BY } from '../persistent-volume/object.ts';
 import { SELECTED_NODE } from '../pod-claims.ts';
 import type { ProvisionPlan } from './events.ts';
@@ -34,7 +34,10 @@ export function withBoundVolume(claim: VolumeClaim, volumeName: string): KubeObj
   return { ...object, spec: { ...claim.spec, volumeName } };
 }
 
-export function withProvisioner(claim: VolumeClaim, { provisioner, node, isChosen }: ProvisionPlan): KubeObject {
+export function withProvisioner(
+  claim: VolumeClaim,
+  { provisioner, node, isChosen }: ProvisionPlan,
+): KubeObject {
   return annotated(claim, { [PROVISIONER]: provisioner, ...(isChosen && { [SELECTED_NODE]: node }) });
 }
 

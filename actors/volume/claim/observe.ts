@@ -15,12 +15,12 @@ import { readModel } from '../../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
 import type { View } from '../../kernel/store/view.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { claimKey, podClaimsOf } from '../pod-claims.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
-import { claimKey, podClaimsOf } from '../pod-claims.ts';
-import { VolumeOffers } from './volume-matching.ts';
 import { dataSourceKey } from './data-source.ts';
 import { nextClaimEvent } from './next-event.ts';
+import { VolumeOffers } from './volume-matching.ts';
 
 /** Offers each free volume to one claim of this host at a time. */
 export class VolumeMatcher {
@@ -57,7 +57,8 @@ export class VolumeMatcher {
   next(key: string): AnyEventObject | undefined {
     const claim = this.table.claim(key);
     // A claim that has not acted on its offer yet chooses again.
-    const offered = claim?.state === 'pending' || claim?.state === 'lost' ? this.offers.withdraw(key) : undefined;
+    const offered =
+      claim?.state === 'pending' || claim?.state === 'lost' ? this.offers.withdraw(key) : undefined;
     const next: AnyEventObject | undefined = claim && nextClaimEvent(claim, this.table, this.offers);
     const volume = next?.type === 'claim.match' ? next.volume : undefined;
     this.unread.delete(key);

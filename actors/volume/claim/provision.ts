@@ -9,8 +9,8 @@ import { type Provision, ProvisionAnswer } from '../../../schemas/protocols/volu
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
-import { provisionerSecret, csiSecretRefs, readDriverSecrets } from '../driver-secrets.ts';
-import { callProvisioner, isServiceProvisioner, FINAL_ERRORS } from '../provisioners.ts';
+import { csiSecretRefs, provisionerSecret, readDriverSecrets } from '../driver-secrets.ts';
+import { callProvisioner, FINAL_ERRORS, isServiceProvisioner } from '../provisioners.ts';
 import { type StorageNode, storageTableOf } from '../table.ts';
 import type { ProvisionPlan } from './events.ts';
 import { isInAllowedTopology } from './next-event.ts';
@@ -27,7 +27,10 @@ interface ProvisionParams {
   readonly isFirst: boolean;
 }
 
-export const provision: PerformEffect<VolumeClaim> = async ({ order, repeats, isFirst }: ProvisionParams, scope) => {
+export const provision: PerformEffect<VolumeClaim> = async (
+  { order, repeats, isFirst }: ProvisionParams,
+  scope,
+) => {
   const { object } = scope;
   const name = volumeNameFor(object);
   const { node } = order;
@@ -79,7 +82,10 @@ function failOver(
   if (known && !known.isOutOfService && !isUnserved) return undefined;
   const classObject = table.storageClass(storageClass);
   const isAllowed = (one: StorageNode) =>
-    one.name !== node && !one.isOutOfService && one.topologies[provisioner] === place && (!classObject || isInAllowedTopology(classObject, one));
+    one.name !== node &&
+    !one.isOutOfService &&
+    one.topologies[provisioner] === place &&
+    (!classObject || isInAllowedTopology(classObject, one));
   const other = table.selectProvisioner(provisioner, uid, undefined, isAllowed);
   if (other !== undefined) return { type: 'claim.passedOn', from: node, node: other };
   return known || place === undefined ? undefined : { type: 'claim.unmade', node };
@@ -96,12 +102,23 @@ async function buildProvisionRequest(
   // Validates the references to the Secrets for later operations too, so that nothing is provisioned if one is invalid.
   csiSecretRefs(parameters, object);
   const secrets = await readDriverSecrets(provisionerSecret(parameters, object), scope);
-  const request = { name: volumeNameFor(object), provisioner, parameters, sizeBytes, accessModes, volumeMode };
+  const request = {
+    name: volumeNameFor(object),
+    provisioner,
+    parameters,
+    sizeBytes,
+    accessModes,
+    volumeMode,
+  };
   const claim = { name: object.metadata.name, namespace: object.metadata.namespace ?? 'default' };
   return { ...request, claim, ...(mountOptions && { mountOptions }), ...(from && { from }), ...secrets };
 }
 
-function warnProvisioningFailed({ storageClass }: ProvisionPlan, error: unknown, scope: EffectScope<VolumeClaim>): void {
+function warnProvisioningFailed(
+  { storageClass }: ProvisionPlan,
+  error: unknown,
+  scope: EffectScope<VolumeClaim>,
+): void {
   const why = asTroupeError(error).message;
   const message = `failed to provision volume with StorageClass "${storageClass}": ${why}`;
   scope.note({ type: 'Warning', reason: 'ProvisioningFailed', message });

@@ -6,7 +6,9 @@ import type { ClaimContext } from './machine.ts';
 export function claimStatus({ value, context }: State): Record<string, unknown> {
   const { has, isLost, waitsForRoomSince: since } = context as ClaimContext;
   if (!has) return { phase: 'Pending' };
-  const conditions = [since === undefined ? { type: 'Resizing', status: 'True' } : resizePendingCondition(since)];
+  const conditions = [
+    since === undefined ? { type: 'Resizing', status: 'True' } : resizePendingCondition(since),
+  ];
   return { phase: isLost ? 'Lost' : 'Bound', ...has, ...(value === 'expanding' && { conditions }) };
 }
 

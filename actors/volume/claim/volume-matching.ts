@@ -5,7 +5,7 @@
 import { matchesNodeSelector } from '../../../schemas/pod/node-selector.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
-import { requestedNanos, matchesClaimSelector, volumeMismatch } from '../fit.ts';
+import { matchesClaimSelector, requestedNanos, volumeMismatch } from '../fit.ts';
 import type { CachedClaim, StorageNode, StorageTable } from '../table.ts';
 import { claimDataSource } from './data-source.ts';
 
@@ -129,7 +129,10 @@ export function isRecreatedVolume(volume: PersistentVolume, claim: CachedClaim):
   return (isFree || isReservedForClaim(volume, claim)) && !volumeMismatch(spec!, claim.object.spec!);
 }
 
-export function isReservedForClaim({ spec, metadata, status }: PersistentVolume, { object }: CachedClaim): boolean {
+export function isReservedForClaim(
+  { spec, metadata, status }: PersistentVolume,
+  { object }: CachedClaim,
+): boolean {
   const { claimRef } = spec ?? {};
   if (status?.phase === 'Released' || status?.phase === 'Failed') return false;
   const isNamed = claimRef?.name === object.metadata.name && claimRef.namespace === object.metadata.namespace;

@@ -13,7 +13,8 @@ export const preserveClaimRef: Allocate = async ({ before, after, bucket }) => {
   if (!oldRef?.uid || newRef?.uid) return undefined;
   const { namespace = '', name = '' } = oldRef;
   if (newRef?.name && claimKey(newRef.namespace, newRef.name) !== claimKey(namespace, name)) return undefined;
-  const claim = (await readPlainRecord(bucket, { plural: 'persistentvolumeclaims', namespace, name }))?.record;
+  const claim = (await readPlainRecord(bucket, { plural: 'persistentvolumeclaims', namespace, name }))
+    ?.record;
   if (claim?.object.metadata.uid !== oldRef.uid) return undefined;
   const { has, asks, order } = claim.actor.context as Partial<ClaimContext>;
   const { spec } = claim.object as VolumeClaim;

@@ -13,7 +13,7 @@ import { decodeRecord } from '../../kernel/store/record.ts';
 import { deletionSecret, readDriverSecrets } from '../driver-secrets.ts';
 import { callProvisioner } from '../provisioners.ts';
 import { storageTableOf } from '../table.ts';
-import { isClaimBoundElsewhere, wasNeverUsed, PROVISIONED_BY, volumeSpecOf } from './object.ts';
+import { isClaimBoundElsewhere, PROVISIONED_BY, volumeSpecOf, wasNeverUsed } from './object.ts';
 
 const verify: PerformEffect = async (_params, scope) => {
   const { claimRef } = volumeSpecOf(scope.object);

@@ -8,22 +8,28 @@ import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
-import { isBeingDeleted, isProtectedBy, releaseProtection, withProtection, VOLUME_PROTECTION } from '../finalizers.ts';
+import {
+  isBeingDeleted,
+  isProtectedBy,
+  releaseProtection,
+  VOLUME_PROTECTION,
+  withProtection,
+} from '../finalizers.ts';
 import { volumeMismatch } from '../fit.ts';
 import {
   type Attachment,
   type Attachments,
-  withAttachment,
-  FORCE_DETACH_MS,
-  describeNodeLoss,
-  lostNodes,
-  csiNodeIdsOf,
-  markAttachments,
   attachRefusal,
+  csiNodeIdsOf,
+  describeNodeLoss,
+  FORCE_DETACH_MS,
+  lostNodes,
+  markAttachments,
+  withAttachment,
   withoutAttachments,
 } from './attachments.ts';
 import type { VolumeEvent } from './events.ts';
-import { withClaimRef, expandedTo, PROVISIONED_BY, volumeSpecOf, withoutClaimRef } from './object.ts';
+import { expandedTo, PROVISIONED_BY, volumeSpecOf, withClaimRef, withoutClaimRef } from './object.ts';
 
 export interface VolumeContext {
   readonly object: PersistentVolume;
@@ -39,7 +45,10 @@ export interface VolumeContext {
 type Event<Type extends VolumeEvent['type']> = Extract<VolumeEvent, { type: Type }>;
 
 /** Returns why the claim cannot bind the volume, or undefined if it can or is already bound. */
-export function volumeBindRefusal(volume: KubeObject, { claim, spec }: Event<'volume.claim'>): string | undefined {
+export function volumeBindRefusal(
+  volume: KubeObject,
+  { claim, spec }: Event<'volume.claim'>,
+): string | undefined {
   const { claimRef } = volumeSpecOf(volume);
   const isNamed = claimRef?.namespace === claim.namespace && claimRef.name === claim.name;
   if (isNamed && claimRef?.uid === claim.uid) return undefined;
@@ -89,7 +98,9 @@ export const volumeMachine = setup({
     note: effect<Occurrence>(),
     announce: effect<{ fact: string }>(),
     protect: assign({ object: ({ context }) => withProtection(VOLUME_PROTECTION, context.object) }),
-    unprotect: assign({ object: ({ context, event }) => releaseProtection(VOLUME_PROTECTION, context.object, event.at) }),
+    unprotect: assign({
+      object: ({ context, event }) => releaseProtection(VOLUME_PROTECTION, context.object, event.at),
+    }),
     bind: assign({
       object: ({ context, event }) => withClaimRef(context.object, eventOf(event, 'volume.claim').claim),
     }),
@@ -119,7 +130,9 @@ export const volumeMachine = setup({
       const nodes = isReplaced ? [lost.node] : lost.nodes;
       const isSelected = (pod: string, { node }: Attachment) =>
         nodes.includes(node) && (!isReplaced || lost.pods.includes(pod));
-      enqueue.assign({ attachments: markAttachments(context.attachments, isSelected, { isLost: true, isReplaced }) });
+      enqueue.assign({
+        attachments: markAttachments(context.attachments, isSelected, { isLost: true, isReplaced }),
+      });
       enqueue(kernelEffect({ type: 'note', params: nodeLostEvent(nodes, isReplaced) }));
       enqueue.raise({ type: 'detach.due', at: event.at }, { id: 'detach.due', delay: FORCE_DETACH_MS });
     }),
@@ -147,23 +160,27 @@ export const volumeMachine = setup({
     /** The volume has no claim and is terminating. */
     isAbandoned: ({ context: { object } }) => !volumeSpecOf(object).claimRef?.uid && isBeingDeleted(object),
     isProvisioned: ({ context }) => isProvisioned(context.object),
-    canBind: ({ context, event }) => volumeBindRefusal(context.object, eventOf(event, 'volume.claim')) === undefined,
+    canBind: ({ context, event }) =>
+      volumeBindRefusal(context.object, eventOf(event, 'volume.claim')) === undefined,
     mayAttach: ({ context, event }) =>
-      attachRefusal(volumeSpecOf(context.object), context.attachments, eventOf(event, 'volume.attach')) === undefined,
+      attachRefusal(volumeSpecOf(context.object), context.attachments, eventOf(event, 'volume.attach')) ===
+      undefined,
     isAttached: ({ context, event }) => {
       const { node, uid } = eventOf(event, 'volume.detach');
       return context.attachments[uid]?.node === node;
     },
     /** The reclaim policy is Delete, and the volume is not attached. */
     shouldDelete: ({ context: { object, attachments } }) =>
-      volumeSpecOf(object).persistentVolumeReclaimPolicy === 'Delete' && Object.keys(attachments).length === 0,
+      volumeSpecOf(object).persistentVolumeReclaimPolicy === 'Delete' &&
+      Object.keys(attachments).length === 0,
     shouldRetain: ({ context }) => volumeSpecOf(context.object).persistentVolumeReclaimPolicy !== 'Delete',
     isDeletedWithRetain: ({ context: { object } }) =>
       isBeingDeleted(object) && volumeSpecOf(object).persistentVolumeReclaimPolicy !== 'Delete',
     /** The user deleted a statically provisioned volume, whose backing storage no provisioner can delete. */
     isUndeletableStatic: ({ context: { object, trouble } }) =>
       isBeingDeleted(object) && trouble !== undefined && !isProvisioned(object),
-    isForced: ({ context }) => isBeingDeleted(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
+    isForced: ({ context }) =>
+      isBeingDeleted(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
     isNewError: ({ context, event }) => eventOf(event, 'volume.stuck').message !== context.trouble,
   },
   delays: { again: ({ context }) => backOff(context.attempts, 1_000, 300_000) },
@@ -247,7 +264,10 @@ export const volumeMachine = setup({
       after: { again: { target: 'removing', reenter: true, actions: 'countAttempt' } },
       on: {
         'volume.removed': 'gone',
-        'volume.stuck': { guard: 'isNewError', actions: [{ type: 'note', params: deleteFailedEvent }, 'recordError'] },
+        'volume.stuck': {
+          guard: 'isNewError',
+          actions: [{ type: 'note', params: deleteFailedEvent }, 'recordError'],
+        },
       },
     },
     gone: { entry: 'unprotect', type: 'final' },

@@ -1,6 +1,7 @@
 // Computes the next event for a volume from a host's view of its claim and of the nodes where it is attached. Pure.
-import type { CachedVolume, StorageTable } from '../table.ts';
+
 import { claimKey } from '../pod-claims.ts';
+import type { CachedVolume, StorageTable } from '../table.ts';
 import type { Attachment } from './attachments.ts';
 import type { VolumeEvent } from './events.ts';
 import { isClaimBoundElsewhere } from './object.ts';
@@ -15,10 +16,16 @@ export function nextVolumeEvent(volume: CachedVolume, table: StorageTable): Next
   if (nodeEvent || volume.state !== 'bound' || !claimRef?.uid) return nodeEvent;
   const claim = table.claim(key);
   const exists = claim?.object.metadata.uid === claimRef.uid;
-  return exists && !isClaimBoundElsewhere(claim.object.spec, volume.object) ? undefined : { type: 'volume.look' };
+  return exists && !isClaimBoundElsewhere(claim.object.spec, volume.object)
+    ? undefined
+    : { type: 'volume.look' };
 }
 
-function nextNodeEvent({ attachments }: CachedVolume, table: StorageTable, claim: string): NextEvent | undefined {
+function nextNodeEvent(
+  { attachments }: CachedVolume,
+  table: StorageTable,
+  claim: string,
+): NextEvent | undefined {
   const entries = Object.entries(attachments);
   const nodesWhere = (predicate: (one: Attachment) => boolean) => [
     ...new Set(entries.filter(([, one]) => predicate(one)).map(([, { node }]) => node)),

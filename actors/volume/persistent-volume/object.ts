@@ -33,7 +33,8 @@ export function withoutClaimRef(volume: KubeObject): KubeObject {
  * release.
  */
 export function isClaimBoundElsewhere(claim: ClaimSpec | undefined, { metadata }: KubeObject): boolean {
-  const { [BOUND_BY_CONTROLLER]: boundByController, [PROVISIONED_BY]: provisionedBy } = metadata.annotations ?? {};
+  const { [BOUND_BY_CONTROLLER]: boundByController, [PROVISIONED_BY]: provisionedBy } =
+    metadata.annotations ?? {};
   const wantsThisVolume = !claim?.volumeName || claim.volumeName === metadata.name;
   return !wantsThisVolume && (boundByController ?? provisionedBy) !== undefined;
 }

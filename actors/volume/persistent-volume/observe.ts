@@ -4,9 +4,9 @@ import { nodeKind } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { claimKind } from '../../../schemas/volume/claim.ts';
+import { claimKey, podClaimsOf } from '../pod-claims.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import type { StorageTable } from '../table.ts';
-import { claimKey, podClaimsOf } from '../pod-claims.ts';
 import { nextVolumeEvent } from './next-event.ts';
 
 function volumesOf(pod: KubeObject, table: StorageTable): string[] {
@@ -21,7 +21,9 @@ export const volumeReconciliation = {
     return volume && nextVolumeEvent(volume, table);
   }),
   watches: [
-    tableWatch(claimKind, (_claim, table, key) => table.volumesOfClaim(key).map(({ metadata }) => metadata.name)),
+    tableWatch(claimKind, (_claim, table, key) =>
+      table.volumesOfClaim(key).map(({ metadata }) => metadata.name),
+    ),
     tableWatch(podKind, volumesOf, podSummary),
     tableWatch(
       nodeKind,

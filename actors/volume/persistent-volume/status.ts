@@ -5,7 +5,7 @@ import type { State } from '../../kernel/activation/step.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import { attachRefusal } from './attachments.ts';
 import type { VolumeClaimAnswer, VolumeEvent } from './events.ts';
-import { volumeBindRefusal, type VolumeContext } from './machine.ts';
+import { type VolumeContext, volumeBindRefusal } from './machine.ts';
 import { volumeSpecOf } from './object.ts';
 
 const PHASES: Readonly<Record<string, string>> = {

@@ -8,7 +8,7 @@ import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { readPlainRecord } from '../../kernel/store/plain-records.ts';
-import { secretOfContent, readDriverSecrets } from '../driver-secrets.ts';
+import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
 import { driverNameFor, managingNodeOf, snapshotParametersOf } from '../snapshot/object.ts';
 import { storageTableOf } from '../table.ts';

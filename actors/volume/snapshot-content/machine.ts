@@ -7,7 +7,13 @@ import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
-import { CONTENT_PROTECTION, isBeingDeleted, isProtectedBy, releaseProtection, withProtection } from '../finalizers.ts';
+import {
+  CONTENT_PROTECTION,
+  isBeingDeleted,
+  isProtectedBy,
+  releaseProtection,
+  withProtection,
+} from '../finalizers.ts';
 import type { ContentEvent } from './events.ts';
 
 type Event<Type extends ContentEvent['type']> = Extract<ContentEvent, { type: Type }>;
@@ -27,7 +33,10 @@ export interface ContentContext {
 export const contentSpecOf = ({ spec }: SnapshotContent) => spec!;
 
 /** Returns the driver's snapshot handle, or undefined if none is known yet. */
-export function snapshotHandleOf({ object, taken }: Pick<ContentContext, 'object' | 'taken'>): string | undefined {
+export function snapshotHandleOf({
+  object,
+  taken,
+}: Pick<ContentContext, 'object' | 'taken'>): string | undefined {
   return taken?.handle ?? contentSpecOf(object).source.snapshotHandle;
 }
 
@@ -54,7 +63,10 @@ const recordWarning = (reason: string, prefix: string) =>
       message: `${prefix}: ${eventOf(event, 'content.refused', 'content.stuck').message}`,
     }),
   }) as const;
-const CREATION_FAILED = [recordWarning('SnapshotCreationFailed', 'Failed to create snapshot'), 'recordError'] as const;
+const CREATION_FAILED = [
+  recordWarning('SnapshotCreationFailed', 'Failed to create snapshot'),
+  'recordError',
+] as const;
 /** Records each distinct error once, not on every retry. */
 const CREATION_STILL_FAILING = { guard: 'isNewError', actions: CREATION_FAILED } as const;
 
@@ -66,7 +78,9 @@ export const contentMachine = setup({
     remove: effect<{ handle: string }>(),
     note: effect<Occurrence>(),
     protect: assign({ object: ({ context }) => withProtection(CONTENT_PROTECTION, context.object) }),
-    unprotect: assign({ object: ({ context, event }) => releaseProtection(CONTENT_PROTECTION, context.object, event.at) }),
+    unprotect: assign({
+      object: ({ context, event }) => releaseProtection(CONTENT_PROTECTION, context.object, event.at),
+    }),
     bind: assign({
       object: ({ context: { object }, event }) => {
         const { uid } = eventOf(event, 'content.claim').snapshot;
@@ -90,8 +104,10 @@ export const contentMachine = setup({
   },
   guards: {
     isTerminating: ({ context }) => isBeingDeleted(context.object),
-    isForced: ({ context }) => isBeingDeleted(context.object) && !isProtectedBy(CONTENT_PROTECTION, context.object),
-    hasNothingToDelete: ({ context }) => isBeingDeleted(context.object) && snapshotHandleOf(context) === undefined,
+    isForced: ({ context }) =>
+      isBeingDeleted(context.object) && !isProtectedBy(CONTENT_PROTECTION, context.object),
+    hasNothingToDelete: ({ context }) =>
+      isBeingDeleted(context.object) && snapshotHandleOf(context) === undefined,
     isUnready: ({ context }) => context.taken?.isReady !== true,
     reportsReady: ({ event }) => eventOf(event, 'content.taken').isReady,
     canBind: ({ context, event }) =>
@@ -126,7 +142,10 @@ export const contentMachine = setup({
           { guard: 'isTerminating', target: 'verifying', actions: ['storeDriverStatus', 'resetRetries'] },
           { target: 'ready', actions: ['storeDriverStatus', 'resetRetries'] },
         ],
-        'content.refused': { target: 'backingOff', actions: [...CREATION_FAILED, 'countFailure', 'resetRetries'] },
+        'content.refused': {
+          target: 'backingOff',
+          actions: [...CREATION_FAILED, 'countFailure', 'resetRetries'],
+        },
         'content.stuck': CREATION_STILL_FAILING,
       },
     },

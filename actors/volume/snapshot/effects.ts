@@ -55,7 +55,10 @@ const drop: PerformEffect<VolumeSnapshot> = async (_params, scope) => {
   return undefined;
 };
 
-const report: PerformEffect<VolumeSnapshot> = async ({ notes }: { notes: readonly PendingReason[] }, scope) => {
+const report: PerformEffect<VolumeSnapshot> = async (
+  { notes }: { notes: readonly PendingReason[] },
+  scope,
+) => {
   for (const one of notes) scope.note(one);
   return undefined;
 };

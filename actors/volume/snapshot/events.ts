@@ -34,7 +34,10 @@ export const ObservedContent = t.partial(
 export type ObservedContent = t.TypeOf<typeof ObservedContent>;
 
 /** The snapshot can be neither created nor bound now. */
-export const SnapshotWaits = t.type({ type: t.literal('snapshot.waits'), waits: PendingReason }, 'SnapshotWaits');
+export const SnapshotWaits = t.type(
+  { type: t.literal('snapshot.waits'), waits: PendingReason },
+  'SnapshotWaits',
+);
 
 /** Assigns the driver's default class to a snapshot that names none. */
 export const SnapshotClassed = t.type(
@@ -67,7 +70,10 @@ export const SnapshotRefused = t.type(
 );
 
 /** The content's status changed. */
-export const SnapshotSeen = t.type({ type: t.literal('snapshot.seen'), seen: ObservedContent }, 'SnapshotSeen');
+export const SnapshotSeen = t.type(
+  { type: t.literal('snapshot.seen'), seen: ObservedContent },
+  'SnapshotSeen',
+);
 
 /** The view shows nothing that needs the snapshot, so it checks whether it can be removed. */
 export const SnapshotLook = t.type({ type: t.literal('snapshot.look') }, 'SnapshotLook');

@@ -7,10 +7,16 @@ import { timestamp } from '../../../schemas/time.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import type { PendingReason } from '../claim/events.ts';
-import { isBeingDeleted, isProtectedBy, releaseProtection, withProtection, SNAPSHOT_PROTECTION } from '../finalizers.ts';
+import {
+  isBeingDeleted,
+  isProtectedBy,
+  releaseProtection,
+  SNAPSHOT_PROTECTION,
+  withProtection,
+} from '../finalizers.ts';
 import type { ObservedContent, SnapshotEvent, SnapshotOrder } from './events.ts';
-import { creatingSnapshotEvents, statusChangeEvents } from './progress-events.ts';
 import { contentNameFor } from './object.ts';
+import { creatingSnapshotEvents, statusChangeEvents } from './progress-events.ts';
 
 export interface SnapshotContext {
   readonly object: VolumeSnapshot;
@@ -42,7 +48,9 @@ export const snapshotMachine = setup({
     drop: effect(),
     report: effect<{ notes: readonly PendingReason[] }>(),
     protect: assign({ object: ({ context }) => withProtection(SNAPSHOT_PROTECTION, context.object) }),
-    unprotect: assign({ object: ({ context, event }) => releaseProtection(SNAPSHOT_PROTECTION, context.object, event.at) }),
+    unprotect: assign({
+      object: ({ context, event }) => releaseProtection(SNAPSHOT_PROTECTION, context.object, event.at),
+    }),
     assignClass: assign({
       object: ({ context: { object }, event }) => {
         const { name: volumeSnapshotClassName } = eventOf(event, 'snapshot.classed');
@@ -103,7 +111,10 @@ export const snapshotMachine = setup({
         'snapshot.classed': { actions: 'assignClass' },
         'snapshot.take': {
           target: 'binding',
-          actions: [{ type: 'report', params: ({ context }) => ({ notes: creatingSnapshotEvents(context.object) }) }, 'planContent'],
+          actions: [
+            { type: 'report', params: ({ context }) => ({ notes: creatingSnapshotEvents(context.object) }) },
+            'planContent',
+          ],
         },
         'snapshot.match': { target: 'binding', actions: 'selectContent' },
       },
@@ -116,7 +127,10 @@ export const snapshotMachine = setup({
         'snapshot.bound': { target: 'bound', actions: 'storeBinding' },
         'snapshot.refused': {
           target: 'backingOff',
-          actions: [{ type: 'report', params: ({ event }) => ({ notes: [bindFailedEvent(event)] }) }, 'recordFailure'],
+          actions: [
+            { type: 'report', params: ({ event }) => ({ notes: [bindFailedEvent(event)] }) },
+            'recordFailure',
+          ],
         },
       },
     },
@@ -128,7 +142,9 @@ export const snapshotMachine = setup({
           actions: [
             {
               type: 'report',
-              params: ({ context, event }) => ({ notes: statusChangeEvents(context.object, context.seen, event.seen) }),
+              params: ({ context, event }) => ({
+                notes: statusChangeEvents(context.object, context.seen, event.seen),
+              }),
             },
             'storeContentStatus',
           ],

@@ -6,10 +6,10 @@ import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { isDefaultSnapshotClass, type SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { PendingReason } from '../claim/events.ts';
 import { isBeingDeleted } from '../finalizers.ts';
+import { claimKey } from '../pod-claims.ts';
 import type { ContentEvent } from '../snapshot-content/events.ts';
 import { contentBindRefusal } from '../snapshot-content/machine.ts';
 import type { StorageTable } from '../table.ts';
-import { claimKey } from '../pod-claims.ts';
 import type { SnapshotEvent, SnapshotOrder } from './events.ts';
 import { buildSnapshotContent, contentNameFor, observedContentOf } from './object.ts';
 import { type CachedContent, type CachedSnapshot, snapshotKeyOf } from './table.ts';
@@ -33,7 +33,10 @@ export function nextSnapshotEvent(snapshot: CachedSnapshot, table: StorageTable)
   }
 }
 
-function toEvent({ waits }: CachedSnapshot, next: NextEvent | PendingReason | undefined): NextEvent | undefined {
+function toEvent(
+  { waits }: CachedSnapshot,
+  next: NextEvent | PendingReason | undefined,
+): NextEvent | undefined {
   if (!next || !('reason' in next)) return next;
   return sameJson(waits, next) ? undefined : ({ type: 'snapshot.waits', waits: next } as NextEvent);
 }
@@ -98,7 +101,8 @@ function sourceVolumeOf(key: string, name: string, table: StorageTable): VolumeS
 function assignDefaultClass(driver: string, table: StorageTable): NextEvent | PendingReason {
   const isDefault = (one: SnapshotClass) => one.driver === driver && isDefaultSnapshotClass(one);
   const [defaultClass, ...others] = [...table.snapshots.allClasses()].filter(isDefault);
-  if (defaultClass && others.length === 0) return { type: 'snapshot.classed', name: defaultClass.metadata.name } as NextEvent;
+  if (defaultClass && others.length === 0)
+    return { type: 'snapshot.classed', name: defaultClass.metadata.name } as NextEvent;
   const why = defaultClass
     ? `${others.length + 1} default snapshot classes were found`
     : 'cannot find default snapshot class';
@@ -106,7 +110,11 @@ function assignDefaultClass(driver: string, table: StorageTable): NextEvent | Pe
 }
 
 /** Handles a snapshot that names a pre-provisioned content. */
-function forPreProvisioned({ object }: CachedSnapshot, content: string, table: StorageTable): NextEvent | PendingReason {
+function forPreProvisioned(
+  { object }: CachedSnapshot,
+  content: string,
+  table: StorageTable,
+): NextEvent | PendingReason {
   const found = table.snapshots.content(content)?.object;
   if (!found) return wait('SnapshotContentMissing', MISSING);
   if (!found.spec!.source.snapshotHandle) {
@@ -116,7 +124,9 @@ function forPreProvisioned({ object }: CachedSnapshot, content: string, table: S
   const { namespace = '', name, uid = '' } = object.metadata;
   const claim = { type: 'content.claim', at: 0, snapshot: { namespace, name, uid } } as const;
   const refusal = contentBindRefusal(found, claim);
-  return refusal ? wait('SnapshotContentMisbound', refusal) : ({ type: 'snapshot.match', content } as NextEvent);
+  return refusal
+    ? wait('SnapshotContentMisbound', refusal)
+    : ({ type: 'snapshot.match', content } as NextEvent);
 }
 
 function contentOf({ object }: CachedSnapshot, table: StorageTable): CachedContent | undefined {
@@ -131,7 +141,10 @@ function contentStatusEvent(snapshot: CachedSnapshot, table: StorageTable): Next
   return sameJson(snapshot.seen, seen) ? undefined : ({ type: 'snapshot.seen', seen } as NextEvent);
 }
 
-function forTerminating(snapshot: CachedSnapshot, table: StorageTable): NextEvent | PendingReason | undefined {
+function forTerminating(
+  snapshot: CachedSnapshot,
+  table: StorageTable,
+): NextEvent | PendingReason | undefined {
   if (table.isSource(snapshot.key)) {
     return wait('SnapshotDeletePending', 'Snapshot is being used to restore a PVC');
   }
@@ -149,6 +162,8 @@ export function nextContentEvent(
   if ((state !== 'ready' && state !== 'preparing') || !volumeSnapshotRef.uid) return undefined;
   const snapshot = table.snapshots.snapshot(snapshotKeyOf(object))?.object;
   const exists = snapshot?.metadata.uid === volumeSnapshotRef.uid;
-  const needsVerification = isBeingDeleted(object) ? !exists || isBeingDeleted(snapshot) : !exists && deletionPolicy === 'Delete';
+  const needsVerification = isBeingDeleted(object)
+    ? !exists || isBeingDeleted(snapshot)
+    : !exists && deletionPolicy === 'Delete';
   return needsVerification ? { type: 'content.look' } : undefined;
 }

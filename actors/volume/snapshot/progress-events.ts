@@ -11,10 +11,15 @@ export function creatingSnapshotEvents(snapshot: KubeObject): PendingReason[] {
 }
 
 /** Returns the Events for a change of the content's status. */
-export function statusChangeEvents(snapshot: KubeObject, before: ObservedContent | undefined, now: ObservedContent): PendingReason[] {
+export function statusChangeEvents(
+  snapshot: KubeObject,
+  before: ObservedContent | undefined,
+  now: ObservedContent,
+): PendingReason[] {
   const name = nameOf(snapshot);
   const events: PendingReason[] = [];
-  const add = (type: PendingReason['type'], reason: string, message: string) => events.push({ type, reason, message });
+  const add = (type: PendingReason['type'], reason: string, message: string) =>
+    events.push({ type, reason, message });
   if (now.creationTime && !before?.creationTime) {
     add('Normal', 'SnapshotCreated', `Snapshot ${name} was successfully created by the CSI driver.`);
   }

@@ -47,7 +47,12 @@ const DISABLED: Condition = [
   'scaling is disabled since the replica count of the target is zero',
 ];
 
-const ableToScale = (reason: keyof typeof ABLE_TO_SCALE_MESSAGES): Condition => ['AbleToScale', true, reason, ABLE_TO_SCALE_MESSAGES[reason]];
+const ableToScale = (reason: keyof typeof ABLE_TO_SCALE_MESSAGES): Condition => [
+  'AbleToScale',
+  true,
+  reason,
+  ABLE_TO_SCALE_MESSAGES[reason],
+];
 
 export function withConditions(
   status: AutoscalerStatus,
@@ -63,7 +68,10 @@ export function withConditions(
   return { ...status, conditions: [...byType.values()] };
 }
 
-export function planAutoscale(context: AutoscalerContext, reading: MetricsRead & { readonly at: number }): AutoscalePlan {
+export function planAutoscale(
+  context: AutoscalerContext,
+  reading: MetricsRead & { readonly at: number },
+): AutoscalePlan {
   const { replicas: current, results, generation, at } = reading;
   const spec = context.object.spec!;
   const { minReplicas = 1, maxReplicas, behavior } = spec;

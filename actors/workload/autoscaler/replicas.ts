@@ -2,8 +2,8 @@
 
 import type { AutoscalerSpec, MetricTarget, MetricValue } from '../../../schemas/autoscaler/spec.ts';
 import { findCondition } from '../../../schemas/conditions.ts';
-import { isSidecar } from '../../../schemas/pod/resource-amounts.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { isSidecar } from '../../../schemas/pod/resource-amounts.ts';
 import { addQuantities, nanosOf } from '../../../schemas/quantity.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
 import { isPodReady } from '../../pod/disruption/budgets.ts';
@@ -62,7 +62,8 @@ export function estimateExternal(value: number, target: MetricTarget, workload: 
   const goal = millisOf(target.value!);
   const needed = Math.ceil((millis * Math.max(1, pods.filter(isPodReady).length)) / goal);
   // Do not scale down just because some pods are still starting.
-  const keepsReplicas = replicas > 0 && (isTolerated(millis, goal, workload) || (millis > goal && needed < replicas));
+  const keepsReplicas =
+    replicas > 0 && (isTolerated(millis, goal, workload) || (millis > goal && needed < replicas));
   return { replicas: keepsReplicas ? replicas : needed, current: { value: quantityOf(millis) } };
 }
 

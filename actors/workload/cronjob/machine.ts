@@ -6,7 +6,7 @@ import { recordRefusal } from '../back-off.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { CronEvent } from './events.ts';
-import { type CronContext, nextScheduleTime, needsCronUpdate, planCronJob } from './plan.ts';
+import { type CronContext, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';
 
 function hasPendingWrites({ making, ending }: CronContext): boolean {
   return making !== undefined || Object.keys(ending).length > 0;

@@ -33,7 +33,10 @@ function summarizeJob({ record }: ViewEntry<Job>): ObservedCronRun {
     uid,
     createdAt: Date.parse(creationTimestamp) || 0,
     leaving: deletionTimestamp !== undefined,
-    ...(end && { end: end.type as ObservedCronRun['end'], endedAt: Date.parse(end.lastTransitionTime ?? '') || 0 }),
+    ...(end && {
+      end: end.type as ObservedCronRun['end'],
+      endedAt: Date.parse(end.lastTransitionTime ?? '') || 0,
+    }),
     ...(annotations?.[INSTANTIATE] === 'manual' && { manual: true }),
   };
 }

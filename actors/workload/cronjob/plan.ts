@@ -59,7 +59,9 @@ export function planCronJob(before: CronContext, observed: CronJobsObserved, at:
     ...(newest !== undefined && { madeFor: newest }),
     ...(making !== undefined && { making }),
     ...(refusal && { refusal }),
-    ending: Object.fromEntries([...jobsBeyondHistoryLimit(jobs, spec!), ...replaced].map(({ name, uid }) => [name, uid])),
+    ending: Object.fromEntries(
+      [...jobsBeyondHistoryLimit(jobs, spec!), ...replaced].map(({ name, uid }) => [name, uid]),
+    ),
     active: active.map(({ name, uid }) => ({ name, uid })),
     ...(lastSuccess > 0 && { succeededAt: lastSuccess }),
     wokenAt,
@@ -114,6 +116,7 @@ function jobsBeyondHistoryLimit(jobs: readonly ObservedCronRun[], spec: CronJobS
 /** True when the observation is current for this CronJob's UID and generation, and changes its context. */
 export function needsCronUpdate(context: CronContext, observed: CronJobsObserved, at: number): boolean {
   const { uid, generation } = context.object.metadata;
-  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt)
+    return false;
   return !sameJson({ ...planCronJob(context, observed, at), seenAt: 0 }, { ...context, seenAt: 0 });
 }

@@ -4,7 +4,7 @@ import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workl
 import type { State } from '../../kernel/activation/step.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import type { PerformEffect } from '../../kernel/registry/definition.ts';
-import { deleteWorkloadPods, createWorkloadPods } from '../pods.ts';
+import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
 import { controllerMachine, controllerUpgrade } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
@@ -14,7 +14,10 @@ import { buildDaemonPod } from './pod.ts';
 import { daemonStatus } from './status.ts';
 
 /** `pods` maps each pod's name to its node. */
-const createDaemonPods: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+const createDaemonPods: PerformEffect = async (
+  { pods }: { pods: Readonly<Record<string, string>> },
+  scope,
+) => {
   const bodyOf = (name: string) => buildDaemonPod(scope.object as Daemons, name, pods[name]!);
   const failure = await createWorkloadPods(Object.keys(pods), bodyOf, scope);
   return failure && { type: 'pods.unmade', ...failure };

@@ -10,7 +10,12 @@ import { generatedName } from '../../kernel/api/naming.ts';
 import type { NodeFit, ObservedPod, PodsObserved } from '../revisioned-set/events.ts';
 import { templateHash } from '../revisioned-set/hash.ts';
 import type { ControllerStrategy } from '../revisioned-set/machine.ts';
-import { PodPlanner, INITIAL_CONTROLLER_CONTEXT, type ControllerPlan, type ControllerContext } from '../revisioned-set/plan.ts';
+import {
+  type ControllerContext,
+  type ControllerPlan,
+  INITIAL_CONTROLLER_CONTEXT,
+  PodPlanner,
+} from '../revisioned-set/plan.ts';
 
 /** Node counts for the DaemonSet's status. */
 export interface DaemonCounts {
@@ -28,7 +33,14 @@ export interface DaemonContext extends ControllerContext<string> {
   readonly tally: DaemonCounts;
 }
 
-const NO_NODES: DaemonCounts = { desired: 0, current: 0, misscheduled: 0, ready: 0, available: 0, updated: 0 };
+const NO_NODES: DaemonCounts = {
+  desired: 0,
+  current: 0,
+  misscheduled: 0,
+  ready: 0,
+  available: 0,
+  updated: 0,
+};
 export const INITIAL_DAEMON_CONTEXT = { ...INITIAL_CONTROLLER_CONTEXT, tally: NO_NODES };
 
 interface NodePods {
@@ -51,17 +63,25 @@ export const strategy: ControllerStrategy<DaemonContext> = {
   },
 };
 
-export function planDaemonSet(before: DaemonContext, observed: PodsObserved, at: number): ControllerPlan<DaemonContext> {
+export function planDaemonSet(
+  before: DaemonContext,
+  observed: PodsObserved,
+  at: number,
+): ControllerPlan<DaemonContext> {
   const { metadata, spec } = before.object;
   const planner = new PodPlanner(before, observed, at);
   const template = templateHash(before.object);
   const allNodes = groupByNode(observed, template, planner);
   const bounds = updateLimits(spec!, allNodes.filter(shouldRun).length);
   planner.deleteFailedPods(({ node }) => node);
-  for (const nodePods of allNodes) for (const pod of excessPodsOn(nodePods, bounds, planner)) planner.deletePod(pod);
+  for (const nodePods of allNodes)
+    for (const pod of excessPodsOn(nodePods, bounds, planner)) planner.deletePod(pod);
   if (bounds.isRolling) deleteOutdated(allNodes, bounds, planner);
   const empty = allNodes.filter((nodePods) => shouldRun(nodePods) && nodePods.count === 0);
-  for (const { node } of [...empty, ...nodesToSurge(allNodes, bounds, planner)].slice(0, planner.creatableCount)) {
+  for (const { node } of [...empty, ...nodesToSurge(allNodes, bounds, planner)].slice(
+    0,
+    planner.creatableCount,
+  )) {
     const nameOf = (number: number) => generatedName(`${metadata.name}-`, `${metadata.uid}/${number}`);
     planner.createPod(nameOf, () => node);
   }
@@ -84,7 +104,11 @@ function updateLimits({ updateStrategy = {} }: DaemonSetSpec, desired: number): 
   return { isRolling: true, surge, unavailable: resolveIntOrPercent(maxUnavailable, desired, 'up') };
 }
 
-function groupByNode({ nodes = {}, pods }: PodsObserved, template: string, planner: PodPlanner<string>): NodePods[] {
+function groupByNode(
+  { nodes = {}, pods }: PodsObserved,
+  template: string,
+  planner: PodPlanner<string>,
+): NodePods[] {
   const podsByNode = new Map<string, ObservedPod[]>();
   for (const pod of pods) podsByNode.set(pod.node, [...(podsByNode.get(pod.node) ?? []), pod]);
   const requested = new Set(Object.values(planner.making));
@@ -104,7 +128,11 @@ function groupByNode({ nodes = {}, pods }: PodsObserved, template: string, plann
 }
 
 /** Returns the excess pods on a node: all of them if the node must not run one, or else the duplicates. */
-function excessPodsOn({ fit, old, fresh }: NodePods, { surge }: UpdateLimits, planner: PodPlanner<string>): readonly ObservedPod[] {
+function excessPodsOn(
+  { fit, old, fresh }: NodePods,
+  { surge }: UpdateLimits,
+  planner: PodPlanner<string>,
+): readonly ObservedPod[] {
   if (fit === 'bars') return [...old, ...fresh];
   const duplicates = [...old.slice(1), ...fresh.slice(1)];
   const [oldPod, newPod] = [old[0], fresh[0]];
@@ -114,9 +142,15 @@ function excessPodsOn({ fit, old, fresh }: NodePods, { surge }: UpdateLimits, pl
 }
 
 /** Deletes outdated pods. Available ones are deleted only as far as `maxUnavailable` allows. */
-function deleteOutdated(allNodes: readonly NodePods[], { unavailable }: UpdateLimits, planner: PodPlanner<string>): void {
-  const hasAvailablePod = ({ old, fresh }: NodePods) => [...old, ...fresh].some((pod) => planner.isAvailable(pod));
-  let spare = unavailable - allNodes.filter((nodePods) => shouldRun(nodePods) && !hasAvailablePod(nodePods)).length;
+function deleteOutdated(
+  allNodes: readonly NodePods[],
+  { unavailable }: UpdateLimits,
+  planner: PodPlanner<string>,
+): void {
+  const hasAvailablePod = ({ old, fresh }: NodePods) =>
+    [...old, ...fresh].some((pod) => planner.isAvailable(pod));
+  let spare =
+    unavailable - allNodes.filter((nodePods) => shouldRun(nodePods) && !hasAvailablePod(nodePods)).length;
   for (const { old } of allNodes.filter(shouldRun)) {
     const pod = old.find((one) => planner.isActive(one));
     if (!pod) continue;
@@ -128,10 +162,17 @@ function deleteOutdated(allNodes: readonly NodePods[], { unavailable }: UpdateLi
 }
 
 /** Returns the nodes on which `maxSurge` allows a new pod next to an available old one. */
-function nodesToSurge(allNodes: readonly NodePods[], { surge }: UpdateLimits, planner: PodPlanner<string>): readonly NodePods[] {
+function nodesToSurge(
+  allNodes: readonly NodePods[],
+  { surge }: UpdateLimits,
+  planner: PodPlanner<string>,
+): readonly NodePods[] {
   const surging = allNodes.filter(({ count }) => count > 1).length;
-  const hasOnlyOldPod = ({ count, old }: NodePods) => count === 1 && old.some((pod) => planner.isAvailable(pod));
-  return allNodes.filter((nodePods) => shouldRun(nodePods) && hasOnlyOldPod(nodePods)).slice(0, Math.max(0, surge - surging));
+  const hasOnlyOldPod = ({ count, old }: NodePods) =>
+    count === 1 && old.some((pod) => planner.isAvailable(pod));
+  return allNodes
+    .filter((nodePods) => shouldRun(nodePods) && hasOnlyOldPod(nodePods))
+    .slice(0, Math.max(0, surge - surging));
 }
 
 /** If a node has two pods, the older one counts, as in Kubernetes. */

@@ -26,7 +26,14 @@ export interface ReplicaTotals {
   readonly wanted: number;
 }
 
-export const ZERO_TOTALS: ReplicaTotals = { replicas: 0, updated: 0, ready: 0, available: 0, terminating: 0, wanted: 0 };
+export const ZERO_TOTALS: ReplicaTotals = {
+  replicas: 0,
+  updated: 0,
+  ready: 0,
+  available: 0,
+  terminating: 0,
+  wanted: 0,
+};
 
 export interface ConditionInputs {
   readonly spec: DeploymentSpec;
@@ -68,9 +75,16 @@ export function deploymentConditions(before: readonly Condition[], rollout: Cond
 }
 
 /** Returns the progress deadline, or undefined if the rollout is complete, paused or already reported as failed. */
-export function progressDeadlineAt(conditions: readonly Condition[], spec: DeploymentSpec): number | undefined {
+export function progressDeadlineAt(
+  conditions: readonly Condition[],
+  spec: DeploymentSpec,
+): number | undefined {
   const condition = findCondition(conditions, 'Progressing');
-  if (!condition || spec.paused || [AVAILABLE, PROGRESS_DEADLINE_EXCEEDED, PAUSED, CREATE_ERROR].includes(condition.reason))
+  if (
+    !condition ||
+    spec.paused ||
+    [AVAILABLE, PROGRESS_DEADLINE_EXCEEDED, PAUSED, CREATE_ERROR].includes(condition.reason)
+  )
     return undefined;
   return condition.updatedAt + (spec.progressDeadlineSeconds ?? 600) * 1_000;
 }
@@ -87,18 +101,27 @@ function availableCondition(previous: Condition | undefined, { spec, is, at }: C
   return mergeCondition(previous, next, at);
 }
 
-function progressingCondition(previous: Condition | undefined, rollout: ConditionInputs): Condition | undefined {
+function progressingCondition(
+  previous: Condition | undefined,
+  rollout: ConditionInputs,
+): Condition | undefined {
   const { spec, set, isMade, was, is, refusal, at } = rollout;
   const { replicas = 1, progressDeadlineSeconds = 600, paused } = spec;
   if (progressDeadlineSeconds === NO_DEADLINE_SECONDS) return undefined;
   const progressing = (status: Condition['status'], reason: string, message: string, isUpdate = false) =>
     mergeCondition(previous, { type: 'Progressing', status, reason, message }, at, isUpdate);
-  if (paused) return previous?.reason === PROGRESS_DEADLINE_EXCEEDED ? previous : progressing('Unknown', PAUSED, 'Deployment is paused');
-  if (previous?.reason === PAUSED) return progressing('Unknown', 'DeploymentResumed', 'Deployment is resumed');
+  if (paused)
+    return previous?.reason === PROGRESS_DEADLINE_EXCEEDED
+      ? previous
+      : progressing('Unknown', PAUSED, 'Deployment is paused');
+  if (previous?.reason === PAUSED)
+    return progressing('Unknown', 'DeploymentResumed', 'Deployment is resumed');
   if (refusal !== undefined) return progressing('False', CREATE_ERROR, refusal);
   if (set === undefined) {
     const isOverdue = previous && at >= (progressDeadlineAt([previous], spec) ?? Number.POSITIVE_INFINITY);
-    return isOverdue ? progressing('False', PROGRESS_DEADLINE_EXCEEDED, 'Deployment has timed out progressing.') : previous;
+    return isOverdue
+      ? progressing('False', PROGRESS_DEADLINE_EXCEEDED, 'Deployment has timed out progressing.')
+      : previous;
   }
   if (isMade) return progressing('True', 'NewReplicaSetCreated', `Created new replica set "${set}"`, true);
   const isDone = previous?.reason === AVAILABLE && is.replicas === is.updated;
@@ -115,7 +138,11 @@ function progressingCondition(previous: Condition | undefined, rollout: Conditio
   if (!previous || hasProgressed || [AVAILABLE, CREATE_ERROR].includes(previous.reason)) {
     return progressing('True', 'ReplicaSetUpdated', `ReplicaSet "${set}" is progressing.`, true);
   }
-  if (previous.reason === PROGRESS_DEADLINE_EXCEEDED || at < previous.updatedAt + progressDeadlineSeconds * 1_000) return previous;
+  if (
+    previous.reason === PROGRESS_DEADLINE_EXCEEDED ||
+    at < previous.updatedAt + progressDeadlineSeconds * 1_000
+  )
+    return previous;
   return progressing('False', PROGRESS_DEADLINE_EXCEEDED, `ReplicaSet "${set}" has timed out progressing.`);
 }
 

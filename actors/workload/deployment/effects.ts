@@ -6,17 +6,24 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { userAnnotationsOf, REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
+import { REVISION, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { tryCreate } from '../create.ts';
 import { CREATE_ERROR } from './conditions.ts';
 import type { DeploymentContext, ScaleRequest } from './plan.ts';
-import { buildReplicaSet, replicaAnnotations, canonicalTemplate } from './template.ts';
+import { buildReplicaSet, canonicalTemplate, replicaAnnotations } from './template.ts';
 
 /** Errors that a retry or the next reconcile resolves. */
-const TRANSIENT_ERRORS = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'STALE_FENCE', 'NOT_FOUND', 'CONFLICT'] as const;
+const TRANSIENT_ERRORS = [
+  'TIMEOUT',
+  'UNAVAILABLE',
+  'UNSURE',
+  'STALE_FENCE',
+  'NOT_FOUND',
+  'CONFLICT',
+] as const;
 
 const setId = ({ self }: EffectScope<Deployment>, name: string) => ({
   plural: 'replicasets',
@@ -43,7 +50,11 @@ const createSet: PerformEffect<Deployment> = async ({ making }: Pick<DeploymentC
 };
 
 /** Checks in the store whether an earlier attempt created this ReplicaSet, since the view may not show it yet. */
-async function isOwnReplicaSet(scope: EffectScope<Deployment>, name: string, template: PodTemplate): Promise<boolean> {
+async function isOwnReplicaSet(
+  scope: EffectScope<Deployment>,
+  name: string,
+  template: PodTemplate,
+): Promise<boolean> {
   const key = keyOf(setId(scope, name));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const entry = await bucket.get(key);
@@ -61,7 +72,10 @@ const scaleSets: PerformEffect<Deployment> = async (
   await Promise.all(
     Object.entries(orders).map(async ([name, one]) => {
       const { uid, number, replicas, from, revision, desired, allowed } = one;
-      const newest = revision !== undefined && { ...userAnnotationsOf(scope.object), [REVISION]: String(revision) };
+      const newest = revision !== undefined && {
+        ...userAnnotationsOf(scope.object),
+        [REVISION]: String(revision),
+      };
       const event = {
         type: 'replicaset.ordered',
         uid,

@@ -11,7 +11,12 @@ import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
-import { deploymentConditions, ZERO_TOTALS, PROGRESS_DEADLINE_EXCEEDED, progressDeadlineAt } from './conditions.ts';
+import {
+  deploymentConditions,
+  PROGRESS_DEADLINE_EXCEEDED,
+  progressDeadlineAt,
+  ZERO_TOTALS,
+} from './conditions.ts';
 import type { DeploymentEvent } from './events.ts';
 import { type DeploymentContext, needsDeploymentUpdate, planRollout } from './plan.ts';
 
@@ -57,7 +62,12 @@ export const deploymentMachine = setup({
     scaleSets: effect<Pick<DeploymentContext, 'orders'>>(),
     deleteSets: effect<{ sets: DeploymentContext['ending'] }>(),
     setProgressDeadline: enqueueActions(({ context, event: { at }, enqueue }) => {
-      setDeadline(enqueue, 'deployment.overdue', progressDeadlineAt(context.conditions, context.object.spec!), at);
+      setDeadline(
+        enqueue,
+        'deployment.overdue',
+        progressDeadlineAt(context.conditions, context.object.spec!),
+        at,
+      );
     }),
     checkProgress: assign(({ context: { object, conditions, sums, newest, refusal }, event }) => {
       const failure = findCondition(conditions, 'ReplicaFailure')?.message;

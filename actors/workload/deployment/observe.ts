@@ -1,6 +1,7 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
-import { ALLOWED, DESIRED, userAnnotationsOf, REVISION } from '../../../schemas/workload/well-known-keys.ts';
+
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
+import { ALLOWED, DESIRED, REVISION, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';

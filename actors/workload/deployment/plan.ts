@@ -12,7 +12,7 @@ import { type CreateBackoff, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import { type Condition, deploymentConditions, type ReplicaTotals } from './conditions.ts';
 import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
-import { rolloutBounds, type ReplicaSetSize, nextReplicaSetSizes } from './sizes.ts';
+import { nextReplicaSetSizes, type ReplicaSetSize, rolloutBounds } from './sizes.ts';
 import { podTemplateHash } from './template.ts';
 
 export interface ScaleRequest {
@@ -60,7 +60,11 @@ export interface RolloutPlan {
   readonly orders: Readonly<Record<string, ScaleRequest>>;
 }
 
-export function planRollout(before: DeploymentContext, observed: DeploymentObserved, at: number): RolloutPlan {
+export function planRollout(
+  before: DeploymentContext,
+  observed: DeploymentObserved,
+  at: number,
+): RolloutPlan {
   const { metadata, spec } = before.object;
   const sets = observed.sets.map((set) => ({ ...set, ...sizeBounds(set, before.orders[set.name]) }));
   const newSet = sets.find(({ isNew }) => isNew);
@@ -88,7 +92,9 @@ export function planRollout(before: DeploymentContext, observed: DeploymentObser
   // The collision count is part of the hash, so that a taken name is not tried again.
   const attempt = before.collisions > 0 ? String(before.collisions) : '';
   const isBackingOff = refusal !== undefined && at < retryAt(refusal);
-  const making = !newSet && mayCreate && !isBackingOff && { hash: podTemplateHash(spec!.template, attempt), revision };
+  const making = !newSet &&
+    mayCreate &&
+    !isBackingOff && { hash: podTemplateHash(spec!.template, attempt), revision };
   const { making: _making, newest: _former, refusal: _refused, ...rest } = before;
   const annotations = { ...metadata.annotations, [REVISION]: String(revision) };
   const hasRevision = newSet === undefined || metadata.annotations?.[REVISION] === annotations[REVISION];
@@ -111,12 +117,18 @@ export function planRollout(before: DeploymentContext, observed: DeploymentObser
 
 const isEmpty = ({ most, terminating }: ReplicaSetSize) => most + terminating === 0;
 
-function isApplied({ uid, order }: Pick<ObservedReplicaSet, 'uid' | 'order'>, request: ScaleRequest | undefined): boolean {
+function isApplied(
+  { uid, order }: Pick<ObservedReplicaSet, 'uid' | 'order'>,
+  request: ScaleRequest | undefined,
+): boolean {
   return !request || request.uid !== uid || order >= request.number;
 }
 
 /** Returns conservative bounds for a ReplicaSet's size, given its pending scale request. */
-function sizeBounds(set: ObservedReplicaSet, request: ScaleRequest | undefined): Partial<ReplicaSetSize> & Pick<ReplicaSetSize, 'wanted' | 'most'> {
+function sizeBounds(
+  set: ObservedReplicaSet,
+  request: ScaleRequest | undefined,
+): Partial<ReplicaSetSize> & Pick<ReplicaSetSize, 'wanted' | 'most'> {
   const { wanted, most } = set;
   const available = Math.min(set.available, wanted);
   if (isApplied(set, request)) return { wanted, most, available };
@@ -192,9 +204,14 @@ function setsBeyondHistoryLimit(
 }
 
 /** True when the observation is current for this Deployment's UID and generation, and changes its context. */
-export function needsDeploymentUpdate(context: DeploymentContext, observed: DeploymentObserved, at: number): boolean {
+export function needsDeploymentUpdate(
+  context: DeploymentContext,
+  observed: DeploymentObserved,
+  at: number,
+): boolean {
   const { uid, generation } = context.object.metadata;
-  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt)
+    return false;
   return !sameJson(comparableContext(planRollout(context, observed, at).context), comparableContext(context));
 }
 

@@ -66,18 +66,28 @@ export function nextReplicaSetSizes(sets: readonly ReplicaSetSize[], spec: Spec)
     const old = sets.filter((set) => set !== newSet);
     for (const { name } of old) sizes.set(name, 0);
     const areOldPodsGone = old.every(({ most, terminating }) => most + terminating === 0);
-    if (newSet) sizes.set(newSet.name, areOldPodsGone ? bounds.replicas : Math.min(newSet.wanted, bounds.replicas));
+    if (newSet)
+      sizes.set(newSet.name, areOldPodsGone ? bounds.replicas : Math.min(newSet.wanted, bounds.replicas));
   } else if (newSet) rollingUpdate(sizes, sets, newSet, bounds);
   return sizes;
 }
 
 /** Scales a ReplicaSet up to the desired replicas, as far as `maxSurge` allows. */
-function scaledUpSize({ wanted }: ReplicaSetSize, sets: readonly ReplicaSetSize[], { replicas, surge }: RolloutBounds): number {
+function scaledUpSize(
+  { wanted }: ReplicaSetSize,
+  sets: readonly ReplicaSetSize[],
+  { replicas, surge }: RolloutBounds,
+): number {
   const headroom = Math.max(0, replicas + surge - sum(sets, ({ most }) => most));
   return Math.min(replicas, wanted + headroom);
 }
 
-function rollingUpdate(sizes: Sizes, sets: readonly ReplicaSetSize[], newSet: ReplicaSetSize, bounds: RolloutBounds): void {
+function rollingUpdate(
+  sizes: Sizes,
+  sets: readonly ReplicaSetSize[],
+  newSet: ReplicaSetSize,
+  bounds: RolloutBounds,
+): void {
   sizes.set(newSet.name, scaledUpSize(newSet, sets, bounds));
   const minAvailable = bounds.replicas - bounds.unavailable;
   const old = sets.filter((set) => set !== newSet).sort(byAge);
@@ -94,7 +104,11 @@ function rollingUpdate(sizes: Sizes, sets: readonly ReplicaSetSize[], newSet: Re
 }
 
 /** Proportional scaling: when a Deployment is scaled during a rollout, each ReplicaSet keeps its share of the total. */
-function scaleProportionally(sizes: Sizes, sets: readonly ReplicaSetSize[], { replicas, surge, unavailable }: RolloutBounds): void {
+function scaleProportionally(
+  sizes: Sizes,
+  sets: readonly ReplicaSetSize[],
+  { replicas, surge, unavailable }: RolloutBounds,
+): void {
   const active = sets.filter(({ wanted }) => wanted > 0);
   const allowed = replicas > 0 ? replicas + surge : 0;
   const total = sum(active, ({ wanted }) => wanted);

@@ -4,8 +4,14 @@ import { hashOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { ALLOWED, DESIRED, HASH_LABEL, userAnnotationsOf, REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import { type PodTemplate, podTemplate } from '../../../schemas/workload/pod-template.ts';
+import {
+  ALLOWED,
+  DESIRED,
+  HASH_LABEL,
+  REVISION,
+  userAnnotationsOf,
+} from '../../../schemas/workload/well-known-keys.ts';
 import { withoutZeroValues } from '../../../schemas/zero-values.ts';
 import { rolloutBounds } from './sizes.ts';
 
@@ -50,7 +56,10 @@ export function buildReplicaSet(deployment: Deployment, hash: string, revision: 
   const { selector, template, minReadySeconds } = spec!;
   const labels = { ...template.metadata?.labels, [HASH_LABEL]: hash };
   const { replicas, surge } = rolloutBounds(spec!);
-  const annotations = { ...userAnnotationsOf(deployment as KubeObject), ...replicaAnnotations(replicas, replicas + surge) };
+  const annotations = {
+    ...userAnnotationsOf(deployment as KubeObject),
+    ...replicaAnnotations(replicas, replicas + surge),
+  };
   return {
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',

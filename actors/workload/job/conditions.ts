@@ -41,7 +41,8 @@ export function jobOutcomeOf(
   { succeeded, failed }: JobCounts,
   { active, restarts }: { readonly active: number; readonly restarts: number },
 ): JobOutcome | undefined {
-  const hasTooManyRestarts = template.spec.restartPolicy === 'OnFailure' && restarts >= Math.max(backoffLimit, 1);
+  const hasTooManyRestarts =
+    template.spec.restartPolicy === 'OnFailure' && restarts >= Math.max(backoffLimit, 1);
   if (failed > backoffLimit || hasTooManyRestarts) return BACKOFF_LIMIT_EXCEEDED;
   return active === 0 && succeeded >= (completions ?? 1) ? SUCCEEDED : undefined;
 }
@@ -58,7 +59,12 @@ export function jobConditions(
   { target, isFinished, suspend, at }: JobProgress,
 ): readonly Condition[] {
   const all = new Map(before.map((condition) => [condition.type, condition]));
-  const setCondition = (type: Condition['type'], status: Condition['status'], reason: string, message: string) => {
+  const setCondition = (
+    type: Condition['type'],
+    status: Condition['status'],
+    reason: string,
+    message: string,
+  ) => {
     if (all.get(type)?.status !== status) all.set(type, { type, status, reason, message, changedAt: at });
   };
   if (target) {

@@ -43,10 +43,15 @@ export function countFinishedPods(
   const finishedNames = new Set(finished.map(({ name }) => name));
   const pods = Object.fromEntries(Object.entries(before.pods).filter(([name]) => !finishedNames.has(name)));
   const wasDeletedByJob = ({ name }: ObservedJobPod) => before.pods[name]!.isTold === true;
-  const successful = finished.filter((pod) => pod.state === 'succeeded' && !(wasDeletedByJob(pod) && pod.leaving));
+  const successful = finished.filter(
+    (pod) => pod.state === 'succeeded' && !(wasDeletedByJob(pod) && pod.leaving),
+  );
   // A pod that the Job deleted counts as failed only if the Job is already finishing.
   const failed = finished.filter(
-    (pod) => !successful.includes(pod) && pod.action !== 'Ignore' && (!wasDeletedByJob(pod) || before.target !== undefined),
+    (pod) =>
+      !successful.includes(pod) &&
+      pod.action !== 'Ignore' &&
+      (!wasDeletedByJob(pod) || before.target !== undefined),
   );
   const isIndexed = completionMode === 'Indexed';
   const completed = isIndexed

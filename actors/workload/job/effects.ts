@@ -10,20 +10,26 @@ import type { EffectScope, PerformEffect } from '../../kernel/registry/definitio
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { inBatches } from '../batches.ts';
 import { UNKNOWN_OUTCOME } from '../create.ts';
-import { deleteWorkloadPods, createWorkloadPods, podId } from '../pods.ts';
+import { createWorkloadPods, deleteWorkloadPods, podId } from '../pods.ts';
 import type { TrackedPod } from './count.ts';
 import { buildJobPod } from './pod.ts';
 
 /** Attempts to patch a pod that is being modified concurrently. */
 const MAX_PATCH_ATTEMPTS = 5;
 
-const createJobPods: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, TrackedPod>> }, scope) => {
+const createJobPods: PerformEffect<Job> = async (
+  { pods }: { pods: Readonly<Record<string, TrackedPod>> },
+  scope,
+) => {
   const bodyOf = (name: string) => buildJobPod(scope.object, name, pods[name]!.index);
   const failure = await createWorkloadPods(Object.keys(pods), bodyOf, scope);
   return failure && { type: 'job.unmade', ...failure };
 };
 
-const releasePods: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+const releasePods: PerformEffect<Job> = async (
+  { pods }: { pods: Readonly<Record<string, string>> },
+  scope,
+) => {
   await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
     for (let attempt = 1; attempt <= MAX_PATCH_ATTEMPTS; attempt += 1) {
       try {
@@ -58,4 +64,9 @@ const expire: PerformEffect<Job> = async (_params, { ask, self, uid }) => {
   return undefined;
 };
 
-export const jobEffects = { createPods: createJobPods, deletePods: deleteWorkloadPods, releasePods: releasePods, expire };
+export const jobEffects = {
+  createPods: createJobPods,
+  deletePods: deleteWorkloadPods,
+  releasePods: releasePods,
+  expire,
+};

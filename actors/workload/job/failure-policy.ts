@@ -45,7 +45,10 @@ export function matchFailurePolicy(
   return undefined;
 }
 
-function matchesExitCodes({ containerName, operator, values }: NonNullable<Rule['onExitCodes']>, exit: Exit): boolean {
+function matchesExitCodes(
+  { containerName, operator, values }: NonNullable<Rule['onExitCodes']>,
+  exit: Exit,
+): boolean {
   if (containerName && containerName !== exit.name) return false;
   return values.includes(exit.exitCode) === (operator === 'In');
 }

@@ -10,11 +10,11 @@ import { REPEAT_MS } from '../batches.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
-import { finishedCondition, conditionEvents, DEADLINE_EXCEEDED } from './conditions.ts';
+import { conditionEvents, DEADLINE_EXCEEDED, finishedCondition } from './conditions.ts';
 import type { TrackedPod } from './count.ts';
 import type { JobEvent } from './events.ts';
 import { JOB_TIMERS } from './events.ts';
-import { needsJobUpdate, type JobContext, planJob } from './plan.ts';
+import { type JobContext, needsJobUpdate, planJob } from './plan.ts';
 
 type Uids = Readonly<Record<string, string>>;
 
@@ -24,7 +24,11 @@ function hasPendingWrites({ making, ending, releasing }: JobContext): boolean {
 
 const states = derivedStates<JobContext>()([
   { state: 'scaling', guard: 'hasPendingWrites', when: hasPendingWrites },
-  { state: 'complete', guard: 'isComplete', when: (job) => finishedCondition(job.conditions)?.type === 'Complete' },
+  {
+    state: 'complete',
+    guard: 'isComplete',
+    when: (job) => finishedCondition(job.conditions)?.type === 'Complete',
+  },
   { state: 'failed', guard: 'hasFailed', when: (job) => !!finishedCondition(job.conditions) },
   { state: 'suspended', guard: 'isSuspended', when: (job) => !!job.object.spec!.suspend },
   { state: 'running', guard: 'isActive' },
@@ -73,7 +77,9 @@ export const jobMachine = setup({
   }),
   initial: 'running',
   on: {
-    'object.created': { actions: assign(({ context }) => ({ object: withGeneratedSelector(context.object) })) },
+    'object.created': {
+      actions: assign(({ context }) => ({ object: withGeneratedSelector(context.object) })),
+    },
     'object.deleted': '.gone',
     'job.seen': {
       guard: ({ context, event }) => needsJobUpdate(context, event, event.at),
@@ -81,7 +87,8 @@ export const jobMachine = setup({
         const after = planJob(context, event, event.at);
         enqueue.assign({ heldUntil: undefined, ...after });
         enqueue('setTimers');
-        for (const params of conditionEvents(context.conditions, after.conditions)) enqueue({ type: 'note', params });
+        for (const params of conditionEvents(context.conditions, after.conditions))
+          enqueue({ type: 'note', params });
         const end = !finishedCondition(context.conditions) && finishedCondition(after.conditions);
         if (end) enqueue({ type: 'announce', params: { fact: end.type.toLowerCase(), reason: end.reason } });
         const making = after.making.filter((name) => !context.making.includes(name));
@@ -94,7 +101,10 @@ export const jobMachine = setup({
       }),
     },
     'job.again': { actions: assign({ heldUntil: undefined }) },
-    'job.overdue': { guard: ({ context }) => !context.target, actions: assign({ target: DEADLINE_EXCEEDED }) },
+    'job.overdue': {
+      guard: ({ context }) => !context.target,
+      actions: assign({ target: DEADLINE_EXCEEDED }),
+    },
     'job.expired': '.expiring',
   },
   states: {

@@ -18,7 +18,11 @@ interface JobPodSummary extends ObservedJobPod {
 export const podSummary = summarize(summarizePod);
 
 /** Omits the pods that the Job has counted and released. */
-export function observePods({ context: { object, pods }, owned, view }: ObserveScope<JobContext>): JobObserved {
+export function observePods({
+  context: { object, pods },
+  owned,
+  view,
+}: ObserveScope<JobContext>): JobObserved {
   const { metadata, spec } = object;
   const all = owned(podKind).map(podSummary);
   const { uid = '', generation = 1, namespace } = metadata;
@@ -27,7 +31,10 @@ export function observePods({ context: { object, pods }, owned, view }: ObserveS
     ({ name, state, held }) => held || state === 'running' || Object.hasOwn(pods, name),
   );
   const observed = unreleased.map(({ failure, ...pod }): ObservedJobPod => {
-    return { ...pod, ...(policy && failure && matchFailurePolicy(policy, failure, `${namespace}/${pod.name}`)) };
+    return {
+      ...pod,
+      ...(policy && failure && matchFailurePolicy(policy, failure, `${namespace}/${pod.name}`)),
+    };
   });
   return { type: 'job.seen', uid, generation, revision: view.revision, pods: observed };
 }

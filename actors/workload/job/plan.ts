@@ -15,8 +15,8 @@ import { sameJson } from '../../../schemas/same-json.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
-import { type Condition, jobConditions, type JobOutcome, jobOutcomeOf } from './conditions.ts';
-import { type JobCounts, countFinishedPods, type TrackedPod } from './count.ts';
+import { type Condition, type JobOutcome, jobConditions, jobOutcomeOf } from './conditions.ts';
+import { countFinishedPods, type JobCounts, type TrackedPod } from './count.ts';
 import type { JobObserved, ObservedJobPod } from './events.ts';
 import { freeIndexes } from './indexes.ts';
 import { jobPodName } from './pod.ts';
@@ -72,7 +72,9 @@ export function planJob(before: JobContext, observed: JobObserved, at: number): 
   const refusals =
     before.making.length > 0 && making.length === 0 && heldUntil === undefined ? 0 : before.refusals;
   const missing =
-    heldUntil !== undefined ? 0 : Math.min(wanted - occupied, remainingCreations(making.length, refusals > 0));
+    heldUntil !== undefined
+      ? 0
+      : Math.min(wanted - occupied, remainingCreations(making.length, refusals > 0));
   const created = generatePodNames({ ...before, ...counts }, missing, spec);
   const conditions = jobConditions(before.conditions, { target, isFinished, suspend: spec.suspend, at });
   const isResumed = isSuspended(before.conditions) && !isSuspended(conditions);
@@ -116,7 +118,11 @@ function backoffDeadline(
 }
 
 /** Without `completions`, one success is enough: no new pods are created, and the running ones finish. */
-function desiredActivePods({ completions, parallelism = 1 }: JobSpec, succeeded: number, active: number): number {
+function desiredActivePods(
+  { completions, parallelism = 1 }: JobSpec,
+  succeeded: number,
+  active: number,
+): number {
   if (completions === undefined) return succeeded > 0 ? active : parallelism;
   return Math.max(0, Math.min(parallelism, completions - succeeded));
 }
@@ -160,6 +166,7 @@ function generatePodNames(
 /** True when the observation is current for this Job's UID and generation, and changes its context. */
 export function needsJobUpdate(context: JobContext, observed: JobObserved, at: number): boolean {
   const { uid, generation } = context.object.metadata;
-  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt)
+    return false;
   return !sameJson({ ...planJob(context, observed, at), seenAt: 0 }, { ...context, seenAt: 0 });
 }

@@ -36,7 +36,9 @@ export function buildJobPod(job: Job, name: string, index: number | undefined): 
       generateName: prefixOf(job.metadata.name, index),
       namespace: job.metadata.namespace,
       labels: { ...metadata.labels, ...indexLabel },
-      ...((metadata.annotations || indexLabel) && { annotations: { ...metadata.annotations, ...indexLabel } }),
+      ...((metadata.annotations || indexLabel) && {
+        annotations: { ...metadata.annotations, ...indexLabel },
+      }),
       finalizers: [...(metadata.finalizers ?? []), JOB_TRACKING],
       ownerReferences: [controlledBy(job as KubeObject)],
     },

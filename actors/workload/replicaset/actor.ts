@@ -5,7 +5,7 @@ import { replicationControllerKind } from '../../../schemas/workload/replication
 import { defineKind, type KindOptions } from '../../kernel/registry/define-kind.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
-import { deleteWorkloadPods, createWorkloadPods, podFromTemplate } from '../pods.ts';
+import { createWorkloadPods, deleteWorkloadPods, podFromTemplate } from '../pods.ts';
 import { scale } from '../scale.ts';
 import { SetMessage } from './events.ts';
 import { replicaSetMachine, stateFor } from './machine.ts';
@@ -21,7 +21,11 @@ const shared: Omit<KindOptions<typeof replicaSetMachine>, 'schema'> = {
   effects: {
     async createPods({ names }, scope) {
       const { object } = scope;
-      const failed = await createWorkloadPods(names, (name) => podFromTemplate(object, name, object.spec!.template), scope);
+      const failed = await createWorkloadPods(
+        names,
+        (name) => podFromTemplate(object, name, object.spec!.template),
+        scope,
+      );
       return failed && { type: 'replicaset.unmade', ...failed };
     },
     deletePods: deleteWorkloadPods,

@@ -6,8 +6,8 @@ import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machi
 import { retryDelayMs } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';
-import { isNewScaleRequest, applyScaleRequest } from './scale-requests.ts';
-import { needsReplicaSetUpdate, NOT_COUNTED, planReplicaSet, type SetContext } from './plan.ts';
+import { NOT_COUNTED, needsReplicaSetUpdate, planReplicaSet, type SetContext } from './plan.ts';
+import { applyScaleRequest, isNewScaleRequest } from './scale-requests.ts';
 
 function hasPendingWrites({ making, ending }: SetContext): boolean {
   return making.length + Object.keys(ending).length > 0;

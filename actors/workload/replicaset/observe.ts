@@ -31,7 +31,10 @@ export function observePods(scope: ObserveScope<SetContext>): SetCounted | Depen
 /**
  * Returns the active pods of all ReplicaSets with the same controller, or undefined when this one has no controller.
  */
-function relatedPods({ context: { object }, view }: ObserveScope<SetContext>): ReplicaPodSummary[] | undefined {
+function relatedPods({
+  context: { object },
+  view,
+}: ObserveScope<SetContext>): ReplicaPodSummary[] | undefined {
   const uid = controllerOf(object)?.uid;
   if (uid === undefined) return undefined;
   return controlledEntries(view, replicaSetKind, { uid, namespace: object.metadata.namespace })
@@ -50,7 +53,8 @@ function count(scope: ObserveScope<SetContext>, ownedPods: readonly ReplicaPodSu
   const { replicas = 1 } = spec!;
   const active = ownedPods.filter(({ isLeaving }) => !isLeaving);
   // Rank only when scaling down, since ranking a thousand pods takes longer than the rest of the reconcile.
-  const members = active.length > replicas ? sortForDeletion(active, relatedPods(scope), isAvailable) : active;
+  const members =
+    active.length > replicas ? sortForDeletion(active, relatedPods(scope), isAvailable) : active;
   const failingMs = members.length < replicas ? failureBackoffMs(ownedPods, replicas, now) : 0;
   for (const ms of [failingMs, ...members.map(msUntilAvailable)]) if (ms > 0) scope.requeueIn(ms);
   return {

@@ -8,7 +8,10 @@ import type { SetScaleRequest } from './events.ts';
 import type { SetContext } from './plan.ts';
 
 /** True when the request comes from the ReplicaSet's controller and is newer than the last one applied. */
-export function isNewScaleRequest({ object, order }: SetContext, { uid, by, number }: SetScaleRequest): boolean {
+export function isNewScaleRequest(
+  { object, order }: SetContext,
+  { uid, by, number }: SetScaleRequest,
+): boolean {
   const lastApplied = order?.by === by ? order.number : 0;
   return uid === object.metadata.uid && by === controllerOf(object)?.uid && number > lastApplied;
 }

@@ -1,7 +1,7 @@
 // The hash that identifies a template on the pods created from it and in its ControllerRevision. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
-import { REVISION_LABEL } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate, Replicated } from '../../../schemas/workload/pod-template.ts';
+import { REVISION_LABEL } from '../../../schemas/workload/well-known-keys.ts';
 import { podTemplateHash } from '../deployment/template.ts';
 
 type Set = Pick<KubeObject, 'kind' | 'spec'>;

@@ -11,8 +11,8 @@ import { recordRefusal } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
-import type { PodsObserved, ControllerEvent } from './events.ts';
-import { needsControllerUpdate, type ControllerPlan, type ControllerContext } from './plan.ts';
+import type { ControllerEvent, PodsObserved } from './events.ts';
+import { type ControllerContext, type ControllerPlan, needsControllerUpdate } from './plan.ts';
 
 /** The behaviour that differs between the two kinds. */
 export interface ControllerStrategy<C extends ControllerContext = AnyType> {

@@ -14,7 +14,7 @@ import { type Adoptable, Adoption } from '../adoption.ts';
 import type { ObservedPod, PodsObserved } from './events.ts';
 import { observeHistory } from './history.ts';
 import type { ControllerStrategy } from './machine.ts';
-import { needsControllerUpdate, type ControllerContext } from './plan.ts';
+import { type ControllerContext, needsControllerUpdate } from './plan.ts';
 
 interface OwnedPodSummary extends Adoptable {
   readonly seen: ObservedPod;

@@ -9,7 +9,7 @@ import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
-import { remainingCreations, type CreateBackoff, retryAt } from '../back-off.ts';
+import { type CreateBackoff, remainingCreations, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import type { ObservedPod, PodsObserved } from './events.ts';
 
@@ -42,7 +42,14 @@ export interface ControllerPlan<C extends ControllerContext> {
   readonly dueAt?: number;
 }
 
-export const INITIAL_CONTROLLER_CONTEXT = { drawn: 0, making: {}, ending: {}, failures: {}, seenAt: 0, generation: 0 };
+export const INITIAL_CONTROLLER_CONTEXT = {
+  drawn: 0,
+  making: {},
+  ending: {},
+  failures: {},
+  seenAt: 0,
+  generation: 0,
+};
 
 /** Kubernetes' backoff between pods that fail on the same node or with the same name. */
 const FIRST_DELAY_MS = 1_000;
@@ -149,9 +156,14 @@ function filterRecord<T>(
 }
 
 /** True when the observation is current for this object's UID and generation, and changes its context. */
-export function needsControllerUpdate<C extends ControllerContext>(context: C, observed: PodsObserved, next: C): boolean {
+export function needsControllerUpdate<C extends ControllerContext>(
+  context: C,
+  observed: PodsObserved,
+  next: C,
+): boolean {
   const { uid, generation } = context.object.metadata;
-  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt) return false;
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt)
+    return false;
   return !sameJson(comparableContext(next), comparableContext(context));
 }
 

@@ -8,12 +8,15 @@ import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
-import { deleteWorkloadPods, createWorkloadPods } from '../pods.ts';
+import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
 import type { RequestedPod } from './plan.ts';
-import { statefulPodClaims, buildStatefulPod } from './pod.ts';
+import { buildStatefulPod, statefulPodClaims } from './pod.ts';
 
 /** Creates the pods, which are keyed by name, each after its claims. */
-const createStatefulPods: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, RequestedPod>> }, scope) => {
+const createStatefulPods: PerformEffect = async (
+  { pods }: { pods: Readonly<Record<string, RequestedPod>> },
+  scope,
+) => {
   const set = scope.object as StatefulSet;
   const bodyOf = async (name: string) => {
     await Promise.all(statefulPodClaims(set, name).map((claim) => ensureClaim(claim, scope)));

@@ -14,7 +14,7 @@ import type { ObservedPod } from '../revisioned-set/events.ts';
 import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
 import type { ControllerContext } from '../revisioned-set/plan.ts';
 import { strategy } from './plan.ts';
-import { statefulPodClaims, ordinalOf } from './pod.ts';
+import { ordinalOf, statefulPodClaims } from './pod.ts';
 
 export function observePods(scope: ObserveScope<ControllerContext>): Observed {
   const set = scope.context.object as StatefulSet;

@@ -14,7 +14,12 @@ import { MAX_OUTSTANDING } from '../back-off.ts';
 import type { ObservedPod, PodsObserved } from '../revisioned-set/events.ts';
 import { templateHash } from '../revisioned-set/hash.ts';
 import type { ControllerStrategy } from '../revisioned-set/machine.ts';
-import { PodPlanner, INITIAL_CONTROLLER_CONTEXT, type ControllerPlan, type ControllerContext } from '../revisioned-set/plan.ts';
+import {
+  type ControllerContext,
+  type ControllerPlan,
+  INITIAL_CONTROLLER_CONTEXT,
+  PodPlanner,
+} from '../revisioned-set/plan.ts';
 import { ordinalOf } from './pod.ts';
 
 /** A requested pod. `number` distinguishes it from earlier pods with the same name. */
@@ -61,7 +66,11 @@ export const strategy: ControllerStrategy<StatefulContext> = {
   },
 };
 
-export function planStatefulSet(before: StatefulContext, observed: PodsObserved, at: number): ControllerPlan<StatefulContext> {
+export function planStatefulSet(
+  before: StatefulContext,
+  observed: PodsObserved,
+  at: number,
+): ControllerPlan<StatefulContext> {
   const set = before.object;
   const { template, podManagementPolicy } = set.spec!;
   const planner = new PodPlanner(before, observed, at);
@@ -70,7 +79,11 @@ export function planStatefulSet(before: StatefulContext, observed: PodsObserved,
   const { places: slots, surplus } = assignSlots(set, observed.pods);
   const isOrdered = podManagementPolicy !== 'Parallel';
   planner.deleteFailedPods(({ name }) => name);
-  const isComplete = createMissing(slots, { planner, isOrdered, former: templateBelowPartition(set.spec!, current) });
+  const isComplete = createMissing(slots, {
+    planner,
+    isOrdered,
+    former: templateBelowPartition(set.spec!, current),
+  });
   const isScaledDown = deleteExcess(surplus, { planner, isOrdered, mayEnd: isComplete || !isOrdered });
   if (isScaledDown || !isOrdered) deleteOutdated(slots, set.spec!, { planner, isOrdered, newest });
   const tally = countReplicas(observed.pods, planner, templateHash(before.object, current), newest);
@@ -80,7 +93,10 @@ export function planStatefulSet(before: StatefulContext, observed: PodsObserved,
   return { context: { object: before.object, ...planner.context, current: next, tally }, ...planner.dueAt };
 }
 
-function assignSlots(set: StatefulSet, pods: readonly ObservedPod[]): { places: Slot[]; surplus: ObservedPod[] } {
+function assignSlots(
+  set: StatefulSet,
+  pods: readonly ObservedPod[],
+): { places: Slot[]; surplus: ObservedPod[] } {
   const { replicas = 1, ordinals } = set.spec!;
   const start = ordinals?.start ?? 0;
   const named = new Map(pods.map((pod) => [pod.name, pod]));
@@ -122,7 +138,10 @@ function createMissing(slots: readonly Slot[], { planner, isOrdered, former }: S
 }
 
 /** Pods below the partition keep the previous template. */
-function templateBelowPartition({ updateStrategy }: StatefulSetSpec, current: PodTemplate): StepOptions['former'] {
+function templateBelowPartition(
+  { updateStrategy }: StatefulSetSpec,
+  current: PodTemplate,
+): StepOptions['former'] {
   const { type, rollingUpdate } = updateStrategy ?? {};
   const { partition = 0 } = type === 'OnDelete' ? {} : (rollingUpdate ?? {});
   return (index) => (index < partition ? current : undefined);
@@ -131,9 +150,15 @@ function templateBelowPartition({ updateStrategy }: StatefulSetSpec, current: Po
 /** Deletes excess pods, highest ordinal first. Returns true when none remain. */
 function deleteExcess(
   surplus: readonly ObservedPod[],
-  { planner, isOrdered, mayEnd: mayDelete }: Pick<StepOptions, 'planner' | 'isOrdered'> & { readonly mayEnd: boolean },
+  {
+    planner,
+    isOrdered,
+    mayEnd: mayDelete,
+  }: Pick<StepOptions, 'planner' | 'isOrdered'> & { readonly mayEnd: boolean },
 ): boolean {
-  for (const pod of isOrdered ? surplus : surplus.filter(({ leaving }) => !leaving).slice(0, MAX_OUTSTANDING)) {
+  for (const pod of isOrdered
+    ? surplus
+    : surplus.filter(({ leaving }) => !leaving).slice(0, MAX_OUTSTANDING)) {
     if (mayDelete && planner.isActive(pod)) planner.deletePod(pod);
     if (isOrdered) break;
   }
@@ -167,7 +192,12 @@ function deleteOutdated(
   }
 }
 
-function countReplicas(pods: readonly ObservedPod[], planner: PodPlanner<RequestedPod>, current: string, newest: string): StatefulCounts {
+function countReplicas(
+  pods: readonly ObservedPod[],
+  planner: PodPlanner<RequestedPod>,
+  current: string,
+  newest: string,
+): StatefulCounts {
   const active = pods.filter((pod) => planner.isActive(pod));
   const of = (template: string) => active.filter((pod) => pod.template === template).length;
   return {

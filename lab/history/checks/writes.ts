@@ -67,8 +67,10 @@ function* checkFields(evidence: Evidence, versions: readonly SeenVersion[]): Gen
 function mayConflict(evidence: Evidence, write: Operation): boolean {
   const { verb, ifRevision, end } = write;
   const key = keyOf(write);
-  const isCompeting = (other: Operation): boolean => other !== write && other.start < end && !isRefused(other);
-  if (verb === 'create') return evidence.writesTo(key).some((other) => other.verb === verb && isCompeting(other));
+  const isCompeting = (other: Operation): boolean =>
+    other !== write && other.start < end && !isRefused(other);
+  if (verb === 'create')
+    return evidence.writesTo(key).some((other) => other.verb === verb && isCompeting(other));
   if (ifRevision === undefined) return false;
   const log = evidence.ofKey(key);
   const next = log.versions[log.indexAfter(ifRevision)];

@@ -4,9 +4,9 @@
 import { pollUntilTrue } from '../../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { partitionCuts } from '../partitions.ts';
 import { type Faults, setFaults } from '../faults.ts';
 import { killMachine, pauseMachine, resumeMachine, startMachine } from '../lab.ts';
+import { partitionCuts } from '../partitions.ts';
 import { type LabPlan, labPaths } from '../plan.ts';
 import {
   killProcesses,
@@ -45,7 +45,9 @@ export function combinedFaults(leased: readonly MachineFault[]): Faults {
     };
   }
   const cuts = leased.flatMap((fault) =>
-    fault.type === 'cut' ? partitionCuts({ machines: [fault.machine], others: [], oneWay: fault.oneWay }) : [],
+    fault.type === 'cut'
+      ? partitionCuts({ machines: [fault.machine], others: [], oneWay: fault.oneWay })
+      : [],
   );
   return { cuts, slow, clocks, full: [] };
 }

@@ -14,7 +14,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { hasCondition, ObjectIndex, pathOf } from '../../engine/objects.ts';
 import type { Heal, Injection, LabWorld, RunningContainer, WorldFault } from '../../engine/world.ts';
 import type { FaultStep } from '../../scenarios/scenario.ts';
-import { hostNameOf, type LabPlan, type MachinePlan, type MachineRole, labPaths } from '../plan.ts';
+import { hostNameOf, type LabPlan, labPaths, type MachinePlan, type MachineRole } from '../plan.ts';
 import type { LeaseClient } from './lease-client.ts';
 import type { MachineFault } from './leases.ts';
 import { addressOf, NodeObserver } from './node-observer.ts';

@@ -18,7 +18,10 @@ export function rolloutProgress(object: KubeObject, revision: number): RolloutSt
   return deploymentProgress(object as Deployment, revision);
 }
 
-function deploymentProgress({ metadata, spec, status = {} }: Deployment, revision: number): RolloutStatusLine {
+function deploymentProgress(
+  { metadata, spec, status = {} }: Deployment,
+  revision: number,
+): RolloutStatusLine {
   const running = revisionOf({ metadata });
   if (revision > 0 && revision !== running) {
     const message = `desired revision (${revision}) is different from the running revision (${running})`;
@@ -65,7 +68,8 @@ function statefulProgress({ metadata, spec, status }: StatefulSet): RolloutStatu
   if (type === 'OnDelete') throw new RolloutError(ONLY_ROLLING);
   const { observedGeneration = 0, readyReplicas: ready = 0, updatedReplicas: updated = 0 } = status ?? {};
   const waiting = (text: string) => ({ text: `Waiting for ${text}...`, isDone: false });
-  if ((metadata.generation ?? 1) > observedGeneration) return waiting('statefulset spec update to be observed');
+  if ((metadata.generation ?? 1) > observedGeneration)
+    return waiting('statefulset spec update to be observed');
   if (ready < replicas) return waiting(`${replicas - ready} pods to be ready`);
   if (updated < replicas - (rollingUpdate?.partition ?? 0)) {
     const message = `${updated} out of ${replicas - (rollingUpdate?.partition ?? 0)} new pods have been updated`;

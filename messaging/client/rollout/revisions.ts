@@ -4,9 +4,9 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import type { ControllerRevision } from '../../../schemas/workload/controller-revision.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
+import { REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import type { Client } from '../client.ts';
 import { RolloutError } from './error.ts';
 

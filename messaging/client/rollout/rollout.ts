@@ -1,11 +1,11 @@
 // The operations of `kubectl rollout` on a Deployment, StatefulSet or DaemonSet.
 import type { UntypedObject } from '../../../schemas/any.ts';
-import { RESTARTED } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
-import { retryOnConflict } from '../retry-on-conflict.ts';
+import { RESTARTED } from '../../../schemas/workload/well-known-keys.ts';
 import type { Client } from '../client.ts';
 import type { Patch } from '../kind-types.ts';
 import type { ObjectRef } from '../object-ref.ts';
+import { retryOnConflict } from '../retry-on-conflict.ts';
 import type { UntilOptions } from '../types.ts';
 import { RolloutError } from './error.ts';
 import { rolloutProgress } from './progress.ts';

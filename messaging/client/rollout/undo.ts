@@ -2,8 +2,8 @@
 // Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { HASH_LABEL, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
+import { HASH_LABEL, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { WorkloadRevision } from './revisions.ts';
 
 export function rolledBack(workload: KubeObject, { template, object }: WorkloadRevision): KubeObject {
@@ -16,7 +16,9 @@ function rolledBackDeployment(deployment: Deployment, template: PodTemplate, set
   const { [HASH_LABEL]: _hash, ...labels } = template.metadata?.labels ?? {};
   // The Deployment keeps its own revision and last-applied annotations.
   const userAnnotations = userAnnotationsOf(deployment as KubeObject);
-  const own = Object.entries(metadata.annotations ?? {}).filter(([name]) => !Object.hasOwn(userAnnotations, name));
+  const own = Object.entries(metadata.annotations ?? {}).filter(
+    ([name]) => !Object.hasOwn(userAnnotations, name),
+  );
   return {
     ...deployment,
     metadata: { ...metadata, annotations: { ...Object.fromEntries(own), ...userAnnotationsOf(set) } },

@@ -161,7 +161,13 @@ export class AgentModel {
   }
 
   private handleOffer({ uid, namespace, name, requests, fence }: Offer): object {
-    this.options.witness.accepted(this.options.machine.node, 'offer', uid, `pods.${namespace}.${name}`, fence);
+    this.options.witness.accepted(
+      this.options.machine.node,
+      'offer',
+      uid,
+      `pods.${namespace}.${name}`,
+      fence,
+    );
     if (!this.options.machine.pods.has(uid)) {
       if (this.free(uid) < requests.cpuMillis) return { granted: false, reason: 'Insufficient cpu' };
       const until = this.options.process.clock.monotonic() + this.options.promiseMs;

@@ -27,7 +27,11 @@ export function startOrderViolation(
 }
 
 /** Describes why this container must not be stopped now. */
-export function stopOrderViolation(spec: PodSpec, name: string, runs: readonly ContainerStatus[]): string | undefined {
+export function stopOrderViolation(
+  spec: PodSpec,
+  name: string,
+  runs: readonly ContainerStatus[],
+): string | undefined {
   const inits = spec.initContainers ?? [];
   const own = inits.find((container) => container.name === name);
   if (!own || !isSidecar(own)) return undefined;

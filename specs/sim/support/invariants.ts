@@ -270,12 +270,17 @@ export class Invariants implements NodeObserverHooks {
   }
 
   /** Called when an effect of a test kind runs with this fence. */
-  effectPerformed(key: string, fence: number, isRequested: (context: Record<string, unknown>) => boolean): void {
+  effectPerformed(
+    key: string,
+    fence: number,
+    isRequested: (context: Record<string, unknown>) => boolean,
+  ): void {
     const once = !this.isOrderly || !this.performed.has(`${key}@${fence}`);
     this.check(once, 'an orderly hand-over does nothing twice', 'once', `again: ${key}@${fence}`);
     this.performed.add(`${key}@${fence}`);
     const committed = this.log.get(fence);
-    const stored = committed?.entry.key === key && committed.record && isRequested(committed.record.actor.context);
+    const stored =
+      committed?.entry.key === key && committed.record && isRequested(committed.record.actor.context);
     this.check(
       stored === true,
       'effects follow the commit',
@@ -347,7 +352,9 @@ export class Invariants implements NodeObserverHooks {
     graceSeconds: number,
   ): void {
     this.nodeChecks.stopping(node, uid, container, runs);
-    const fault = this.isCalm ? findRouteToStoppingPod({ uid, graceSeconds }, this.newest, this.nodes) : undefined;
+    const fault = this.isCalm
+      ? findRouteToStoppingPod({ uid, graceSeconds }, this.newest, this.nodes)
+      : undefined;
     this.check(!fault, 'packets have left a pod before it is told to end', uid, fault);
   }
 

@@ -39,7 +39,10 @@ export const counterId = (name: string) => ({ plural: 'counters', namespace: NAM
 export const alarmId = (name: string) => ({ plural: 'alarms', namespace: NAMESPACE, name });
 
 /** Called when an effect is performed. */
-export type EffectObserver = (scope: EffectScope, check: (context: Record<string, unknown>) => boolean) => void;
+export type EffectObserver = (
+  scope: EffectScope,
+  check: (context: Record<string, unknown>) => boolean,
+) => void;
 
 /** The definitions of both kinds. Their effects call `witness`. */
 export function labKinds(witness: EffectObserver): ActorDefinition[] {

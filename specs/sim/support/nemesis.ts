@@ -6,9 +6,9 @@ import type { WorldFault } from '../../../lab/engine/world.ts';
 import { injectClusterFault } from '../../../lab/sim/faults.ts';
 import { SimHost } from '../../../lab/sim/host.ts';
 import type { Member } from '../../../lab/sim/member.ts';
-import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import type { NetworkFaults } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import type { SwarmCluster } from './cluster.ts';
 import { fullLeaderRule, SITES, splitRule, storeRule } from './faults.ts';
 import type { ProcessFaults } from './swarm.ts';
@@ -49,7 +49,9 @@ export class Nemesis {
     this.cluster = cluster;
     this.random = random;
     const { clock, swarm } = cluster;
-    this.faultTypes = (Object.keys(swarm.blows) as (keyof ProcessFaults)[]).filter((faultType) => swarm.blows[faultType]);
+    this.faultTypes = (Object.keys(swarm.blows) as (keyof ProcessFaults)[]).filter(
+      (faultType) => swarm.blows[faultType],
+    );
     this.driver = new FaultDriver({ clock, signal: this.phase.signal, durationMs: Number.POSITIVE_INFINITY });
   }
 
@@ -105,7 +107,10 @@ export class Nemesis {
       crashAgent: () => hit(agent, { type: 'agent-crash' }),
       pauseHost: () => hit(host, { type: 'host-pause' }),
       wrongClock: () =>
-        hit(either(0.7), { type: 'clock-skew', offsetMs: random.next() < 0.5 ? WRONG_CLOCK_MS : -WRONG_CLOCK_MS }),
+        hit(either(0.7), {
+          type: 'clock-skew',
+          offsetMs: random.next() < 0.5 ? WRONG_CLOCK_MS : -WRONG_CLOCK_MS,
+        }),
       restartServer: restartStore,
       restartAll: () => {
         for (const member of hosts) hit(member, { type: 'host-crash' }, forMs * random.next());

@@ -4,8 +4,8 @@ import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import { podRequestsOf } from '../../../actors/pod/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
-import type { CheckedNode } from './nodes.ts';
 import { startOrderViolation, stopOrderViolation } from './container-order.ts';
+import type { CheckedNode } from './nodes.ts';
 
 type Check = (holds: boolean, invariant: string, expected: unknown, actual: unknown) => void;
 

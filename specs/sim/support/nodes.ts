@@ -147,7 +147,9 @@ export class RealNode extends SimNode implements CheckedNode {
       },
       runtime: {
         images: {
-          [IMAGE.job]: { run: () => ({ exitAfterMs: 500 + behavior.below(20_000), exitCode: behavior.below(2) }) },
+          [IMAGE.job]: {
+            run: () => ({ exitAfterMs: 500 + behavior.below(20_000), exitCode: behavior.below(2) }),
+          },
           [IMAGE.step]: { run: ({ attempt }) => initContainerRun(attempt, behavior) },
           [IMAGE.web]: { run: { serve: () => (!this.isHealed && behavior.next() < 0.2 ? undefined : {}) } },
         },

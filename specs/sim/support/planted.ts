@@ -2,8 +2,8 @@
 // agent, and must be detected within a stated number of seeds. None needs a hook in production code: it wraps a port,
 // or temporarily replaces one method of a class.
 
-import { CachedRecord } from '../../../actors/kernel/activation/cached-record.ts';
 import { Activation } from '../../../actors/kernel/activation/activation.ts';
+import { CachedRecord } from '../../../actors/kernel/activation/cached-record.ts';
 import type { Decision } from '../../../actors/kernel/activation/decide.ts';
 import { Fences } from '../../../actors/kernel/activation/fences.ts';
 import { Host } from '../../../actors/kernel/host.ts';
@@ -20,7 +20,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { AgentModel } from './agent-model.ts';
 import { PLANTED_NODE_BUGS, REAL_AGENTS } from './planted-nodes.ts';
 import { PLANTED_STORAGE_BUGS } from './planted-storage.ts';
-import { type PlantedBug, replaceMethod, combineBugs } from './planting.ts';
+import { combineBugs, type PlantedBug, replaceMethod } from './planting.ts';
 import { NO_FAULTS, type Swarm } from './swarm.ts';
 
 function wrapping(wrap: (bucket: Bucket) => Partial<Bucket>) {
@@ -149,7 +149,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         CachedRecord,
         'write',
         (write) =>
-          function assumingStored(this: unknown, value: Uint8Array, send: (expected: number) => Promise<number>) {
+          function assumingStored(
+            this: unknown,
+            value: Uint8Array,
+            send: (expected: number) => Promise<number>,
+          ) {
             const assumed = (expected: number) =>
               send(expected).catch((error) => {
                 if (!hasCode(error, 'UNSURE')) throw error;
@@ -212,7 +216,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'a deadline that comes due is forgotten instead of told',
     noticed: ['everything settles'],
     withinSeeds: 10,
-    swarm: { hosts: 1, alarms: 3, faultEveryMs: 4_000, ...NO_FAULTS, blows: { ...NO_FAULTS.blows, pauseHost: true } },
+    swarm: {
+      hosts: 1,
+      alarms: 3,
+      faultEveryMs: 4_000,
+      ...NO_FAULTS,
+      blows: { ...NO_FAULTS.blows, pauseHost: true },
+    },
     plant: () =>
       replaceMethod(
         Deadlines,

@@ -17,7 +17,11 @@ export interface PlantedBug {
 type Methods = Record<string, (this: any, ...args: any[]) => unknown>;
 
 /** Replaces one method of a class. `replacement` receives the original method. */
-export function replaceMethod(target: { prototype: object }, method: string, replacement: (original: any) => unknown) {
+export function replaceMethod(
+  target: { prototype: object },
+  method: string,
+  replacement: (original: any) => unknown,
+) {
   const prototype = target.prototype as Methods;
   const original = prototype[method];
   if (!original) throw new Error(`there is no method ${method} to plant a fault in`);

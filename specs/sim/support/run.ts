@@ -162,7 +162,11 @@ export async function unsettledReason(cluster: SwarmCluster): Promise<string | u
   const allocationIssue = findAllocationProblem(cluster.invariants.newest);
   if (allocationIssue) return allocationIssue;
   if (!cluster.swarm.realAgents) return undefined;
-  return (await podRouteProblem(cluster)) ?? (await podSpecProblem(cluster)) ?? (await serviceRoutingProblem(cluster));
+  return (
+    (await podRouteProblem(cluster)) ??
+    (await podSpecProblem(cluster)) ??
+    (await serviceRoutingProblem(cluster))
+  );
 }
 
 /**

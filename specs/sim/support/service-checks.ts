@@ -8,7 +8,11 @@ import { compileServiceRoutes } from '../../../actors/node/agent/network/proxy/c
 import { RouteTable } from '../../../actors/node/agent/network/proxy/route-table.ts';
 import { ServiceTable } from '../../../actors/node/agent/network/services/table.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../actors/node/ports/proxy.ts';
-import { ALLOCATION_PLURALS, allocationSpecOf, allocationKey } from '../../../actors/service/allocation-records.ts';
+import {
+  ALLOCATION_PLURALS,
+  allocationKey,
+  allocationSpecOf,
+} from '../../../actors/service/allocation-records.ts';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
@@ -113,7 +117,8 @@ export function checkUniqueAllocations(
 export function findAllocationProblem(newest: ReadonlyMap<string, Committed>): string | undefined {
   const owners = new Map<string, string>();
   for (const [key, { record }] of newest) {
-    if (record && key.startsWith('services.')) for (const one of allocationKeysOf(record)) owners.set(one, key);
+    if (record && key.startsWith('services.'))
+      for (const one of allocationKeysOf(record)) owners.set(one, key);
   }
   for (const [key, { record }] of newest) {
     if (!record || !CLAIMS.includes(idOfKey(key).plural)) continue;

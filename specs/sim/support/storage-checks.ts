@@ -72,7 +72,12 @@ export class StorageChecks {
   /** Called when a machine accepts a request to provision the volume. */
   provisioned(machine: string, name: string): void {
     const provisioner = this.provisionedOn.get(name) ?? machine;
-    this.check(provisioner === machine, 'nothing is made twice for one claim', `${name} on ${provisioner}`, machine);
+    this.check(
+      provisioner === machine,
+      'nothing is made twice for one claim',
+      `${name} on ${provisioner}`,
+      machine,
+    );
     this.provisionedOn.set(name, provisioner);
   }
 
@@ -107,7 +112,8 @@ export class StorageChecks {
     const everywhere = await Promise.all(this.nodes.map((node) => node.pods()));
     for (const pod of everywhere.flat()) {
       const otherVolumes = this.exclusiveVolumes.get(pod.uid) ?? [];
-      const isShared = pod.isRunning && pod.uid !== uid && otherVolumes.some((volume) => ownVolumes.includes(volume));
+      const isShared =
+        pod.isRunning && pod.uid !== uid && otherVolumes.some((volume) => ownVolumes.includes(volume));
       this.check(!isShared, 'a volume of one pod is in one pod', `${ownVolumes.join()} in ${uid}`, pod.uid);
     }
   }

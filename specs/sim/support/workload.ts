@@ -4,17 +4,17 @@
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
-import { decodeReply, decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import { decode, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { POOL, serviceRequest } from './service-requests.ts';
 import type { Invariants } from './invariants.ts';
 import { alarmId, counterId, NAMESPACE } from './kinds.ts';
+import { POOL, serviceRequest } from './service-requests.ts';
 import { podOf, SERVICES, SETTINGS, serviceOf } from './shapes.ts';
-import { type ClientRequest, CLASSES, storageRequest } from './storage-requests.ts';
+import { CLASSES, type ClientRequest, storageRequest } from './storage-requests.ts';
 import type { Swarm } from './swarm.ts';
 
 export interface ClientOptions {
@@ -86,7 +86,8 @@ export class SimClient {
         await process.clock.sleep(swarm.thinkMs);
       }
     }
-    for (let n = 0; n < swarm.counters; n += 1) await this.applyUntilAcknowledged(counterId(`c${n}`), 'Counter', {});
+    for (let n = 0; n < swarm.counters; n += 1)
+      await this.applyUntilAcknowledged(counterId(`c${n}`), 'Counter', {});
     for (let n = 0; n < swarm.alarms; n += 1) {
       const spec = {
         everyMs: 1_000 + random.below(9_000),
@@ -117,7 +118,8 @@ export class SimClient {
     const name = `p${random.below(swarm.pods)}`;
     const draw = random.next();
     this.requests += 1;
-    if (this.serviceRandom && this.serviceRandom.next() < SERVICE_SHARE) await this.sendRequest(serviceRequest(this.serviceRandom));
+    if (this.serviceRandom && this.serviceRandom.next() < SERVICE_SHARE)
+      await this.sendRequest(serviceRequest(this.serviceRandom));
     else if (swarm.stores > 0 && random.next() < swarm.stores) await this.sendRequest(storageRequest(random));
     else if (random.next() < swarm.configures) await this.configure();
     else if (draw < 0.3) await this.add(`c${random.below(swarm.counters)}`);

@@ -43,11 +43,11 @@ test.each([
   ],
   ['a projected Secret', { volumes: [{ projected: { sources: [{ secret: { name: 'x' } }] } }] }, 'secrets'],
   ['a pull secret', { imagePullSecrets: [{ name: 'x' }] }, 'secrets'],
-])("finds the reference in %s", (_what, spec, plural) => {
+])('finds the reference in %s', (_what, spec, plural) => {
   expect([...referencedKeys(podOf(spec))]).toEqual([key(plural)]);
 });
 
-test("a pod without references has no keys", () => {
+test('a pod without references has no keys', () => {
   expect(
     referencedKeys(podOf({ volumes: [{ emptyDir: {} }], containers: [{ env: [{ value: 'x' }] }] })).size,
   ).toBe(0);
@@ -86,7 +86,7 @@ test("a node can read a pod's references from its binding until its deletion", (
   expect(state()).toEqual([false, false]);
 });
 
-test("an object that two pods reference stays readable until both are deleted", () => {
+test('an object that two pods reference stays readable until both are deleted', () => {
   const { bound, show } = setup();
   for (const name of ['a', 'b']) show(name, podOf({ ...spec, nodeName: 'n1' }, name));
   show('a');

@@ -29,7 +29,7 @@ test('a token works until it expires, only its hash is stored, and old credentia
   await expect(check(secret)).rejects.toThrow('is expired');
 });
 
-test("passes the requesting user to the actors on every host, and records it in their history", async () => {
+test('passes the requesting user to the actors on every host, and records it in their history', async () => {
   const { world, client, until } = await apiWorld();
   await world.host('h2');
   await world.clock.advance(10_000);

@@ -1,7 +1,7 @@
 // Node authorization. A node, identified by the request's subject, can access only its own Node, its pods and the
 // objects that they reference. Errors use Kubernetes' messages.
 
-import { NODE_FACT_TYPES, NODE_EVENT_TYPES } from '../../../actors/access/node-authorizer/rules.ts';
+import { NODE_EVENT_TYPES, NODE_FACT_TYPES } from '../../../actors/access/node-authorizer/rules.ts';
 import { FACT_MESSAGES } from '../../../actors/fact-messages.ts';
 import { MAIL_MESSAGES } from '../../../actors/messages.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
@@ -73,13 +73,19 @@ test.each([
   ['all Services', 'list', { plural: 'services', namespace: '', name: '' }, undefined, {}],
   ['all EndpointSlices', 'list', { plural: 'endpointslices', namespace: '', name: '' }, undefined, {}],
   ['the apply of its own Node', 'apply', nodeId('n1'), { metadata: { labels: { zone: 'a' } } }, {}],
-] as const)("a node is allowed: %s", async (_what, verb, id, body, options) => {
-  const reply = await fixture.apiRequest('n1', verb, id, body && { ...object('Node', 'n1'), ...body }, options);
+] as const)('a node is allowed: %s', async (_what, verb, id, body, options) => {
+  const reply = await fixture.apiRequest(
+    'n1',
+    verb,
+    id,
+    body && { ...object('Node', 'n1'), ...body },
+    options,
+  );
   expect(reply).not.toHaveProperty('status', 'Failure');
   expect(reply.kind).toMatch(/^(Node|Pod|PodList|Secret|ServiceList|EndpointSliceList)$/);
 });
 
-test("a node can read the CSI Secrets only of volumes that its pods use", async () => {
+test('a node can read the CSI Secrets only of volumes that its pods use', async () => {
   const { world, client, apiRequest } = fixture;
   for (const [name, node] of [
     ['ours', 'n1'],
@@ -153,7 +159,7 @@ test.each([
     {},
     `namespaces is forbidden: ${user} list resource "namespaces" in API group "" at the cluster scope`,
   ],
-] as const)("forbids a node to %s %j", async (verb, id, options, message) => {
+] as const)('forbids a node to %s %j', async (verb, id, options, message) => {
   const reply = await fixture.apiRequest('n1', verb, id, undefined, options);
   expect(reply.message ?? reply).toBe(message);
   expect(reply).toMatchObject({ status: 'Failure', reason: 'Forbidden', code: 403 });
@@ -176,7 +182,7 @@ test.each([
     { spec: { taints: [{ key: 'a', effect: 'NoSchedule' }] } },
     'nodes "n1" is forbidden: node "n1" is not allowed to modify taints',
   ],
-] as const)("forbids a node to apply %j with %j", async (id, more, message) => {
+] as const)('forbids a node to apply %j with %j', async (id, more, message) => {
   const reply = await fixture.apiRequest('n1', 'apply', id, { ...object('Node', id.name), ...more });
   expect(reply.message).toBe(message);
 });
@@ -191,7 +197,7 @@ test.each([
   [{ spec: { taints: [] } }, 'modify taints'],
   [{ metadata: { ownerReferences: [OWNER] } }, 'modify ownerReferences'],
   [{ metadata: { labels: null } }, 'set the following labels: node-restriction.kubernetes.io/zone'],
-] as const)("forbids a node to patch itself with %j", async (patch, what) => {
+] as const)('forbids a node to patch itself with %j', async (patch, what) => {
   const { apiRequest, client, world } = fixture;
   const labels = { 'node-restriction.kubernetes.io/zone': 'secure' };
   const taints = [{ key: 'a', effect: 'PreferNoSchedule' }];
@@ -214,7 +220,7 @@ test("rejects a change of a node's podCIDR from any client", async () => {
   });
 });
 
-test("takes the sender of a report from the subject, not from the body or headers", async () => {
+test('takes the sender of a report from the subject, not from the body or headers', async () => {
   const { client, world, sendToActor } = fixture;
   const { metadata } = await world.clock.until(client.get('pods', 'theirs'));
   const forged = {
@@ -242,12 +248,12 @@ test.each([
   [pod('mine'), { type: 'pod.granted', node: 'n1' }, 'node "n1" is not allowed to send "pod.granted"'],
   [pod('mine'), { type: 'object.delete', body: {} }, 'node "n1" is not allowed to send "object.delete"'],
   [secret('mine'), { type: 'object.patch', body: {} }, 'node "n1" is not allowed to send "object.patch"'],
-])("forbids a node to send %j the message %j", async (id, event, message) => {
+])('forbids a node to send %j the message %j', async (id, event, message) => {
   const reply = await fixture.sendToActor('n1', id, event);
   expect(reply).toMatchObject({ code: 403, message: `${id.plural} "${id.name}" is forbidden: ${message}` });
 });
 
-test("a node can create and update only Events whose source is that node", async () => {
+test('a node can create and update only Events whose source is that node', async () => {
   const { apiRequest, kernel, world } = fixture;
   const id = { plural: 'events', namespace: 'default', name: 'mine.1' };
   const event = (host: string, count: number) => ({
@@ -261,7 +267,9 @@ test("a node can create and update only Events whose source is that node", async
     'events "mine.1" is forbidden: node "n1" is not allowed to record Events for another source',
   );
   expect(await apiRequest('n1', 'create', id, event('n1', 1))).toMatchObject({ kind: 'Event', count: 1 });
-  expect((await apiRequest('n1', 'create', id, event('n1', 3))).message).toBe('events "mine.1" already exists');
+  expect((await apiRequest('n1', 'create', id, event('n1', 3))).message).toBe(
+    'events "mine.1" already exists',
+  );
   expect(await apiRequest('n1', 'apply', id, event('n1', 2))).toMatchObject({ kind: 'Event', count: 2 });
   expect((await apiRequest('n2', 'apply', id, event('n2', 7))).message).toBe(
     'events "mine.1" is forbidden: node "n2" is not allowed to change Events of another source',
@@ -297,7 +305,7 @@ test("any host serves the cluster's name, shard count and networks to a node", a
   expect(await fixture.rawRequest(subjects.fromNode('n1').cluster('guess'))).toMatchObject({ code: 405 });
 });
 
-test("the message table lists exactly the messages and facts that agents are authorized to send", () => {
+test('the message table lists exactly the messages and facts that agents are authorized to send', () => {
   const documented = MAIL_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject, body }) => {
     expect(subject).toMatch(/^troupe\.<cluster>\.from\.<node>\.mail\.<shard>\./);
     return `${subject.split('.')[6]} ${JSON.stringify(body)}`;

@@ -23,7 +23,7 @@ const grant = (user: string, rules: PolicyRule[], namespace?: string) =>
   api.cluster.apply(grantOf(user, rules, namespace));
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
 
-test("stores each default role complete, in one write, at first use", async () => {
+test('stores each default role complete, in one write, at first use', async () => {
   const { metadata } = await api.cluster.create(configMap('first'));
   expect(await code('nobody', 'GET', '/apis')).toBe(200);
   for (const name of ['admin', 'edit', 'view', 'system:discovery']) {
@@ -161,7 +161,7 @@ describe('escalation', () => {
     expect(await patch({ metadata: { finalizers: ['example.dev/a'] } })).toBe(200);
   });
 
-  test("role aggregation cannot be used to escalate", async () => {
+  test('role aggregation cannot be used to escalate', async () => {
     const patch = (name: string, body: object) =>
       code('eve', 'PATCH', `${RBAC}/clusterroles/${name}`, body, MERGE);
     expect(await patch('eve', { aggregationRule: { clusterRoleSelectors: [{}] } })).toBe(403);
@@ -179,7 +179,7 @@ describe('escalation', () => {
     expect(value.message).toContain('too many to check');
   });
 
-  test("the escalate and bind verbs allow escalation", async () => {
+  test('the escalate and bind verbs allow escalation', async () => {
     await grant(
       'lead',
       [manage, rule('escalate', 'roles', RBAC_GROUP), rule('bind', 'clusterroles', RBAC_GROUP, 'view')],
@@ -216,8 +216,8 @@ test('a ServiceAccount token authenticates, is reviewed, and impersonates only w
       subjects: [{ kind: 'ServiceAccount', namespace: 'default', name: 'bot' }],
     },
   ]);
-  const { token } = (await api.request('POST', `${CORE}/serviceaccounts/bot/token`, { body: { spec: {} } })).value
-    .status;
+  const { token } = (await api.request('POST', `${CORE}/serviceaccounts/bot/token`, { body: { spec: {} } }))
+    .value.status;
   const whoami = (headers = {}) =>
     api.request('POST', WHOAMI, {
       as: null,
@@ -239,7 +239,8 @@ test('a ServiceAccount token authenticates, is reviewed, and impersonates only w
     );
 
   const review = async (spec: object) =>
-    (await api.request('POST', '/apis/authentication.k8s.io/v1/tokenreviews', { body: { spec } })).value.status;
+    (await api.request('POST', '/apis/authentication.k8s.io/v1/tokenreviews', { body: { spec } })).value
+      .status;
   expect(await review({ token })).toMatchObject({ authenticated: true, user: { username } });
   expect((await review({ token, audiences: ['other'] })).error).toContain('audiences');
   expect(await review({ token: 'x' })).toEqual({ user: {}, error: 'invalid bearer token' });

@@ -1,6 +1,11 @@
 // Rule matching and covering, and the attributes of requests on both APIs.
 import { permissionsFor } from '../../../actors/access/nats-verbs.ts';
-import { ruleAllows, permissionCount, permissionsIn, uncoveredPermissions } from '../../../actors/access/rules.ts';
+import {
+  permissionCount,
+  permissionsIn,
+  ruleAllows,
+  uncoveredPermissions,
+} from '../../../actors/access/rules.ts';
 import { requestAttributes } from '../../../gateway/attributes.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/seeded-random.ts';
@@ -11,7 +16,7 @@ import { findKind } from '../../../schemas/kinds.ts';
 const textOf = ({ verb, group, resource, subresource, namespace, name, path }: Attributes) =>
   `${verb} ${path ?? [group, resource, subresource, namespace, name].join('|')}`;
 
-test("a set of rules covers a rule exactly when it allows every request that the rule allows", () => {
+test('a set of rules covers a rule exactly when it allows every request that the rule allows', () => {
   const random = seededRandom(1);
   const some = (...values: string[]) => values.filter(() => random.next() < 0.5);
   const draw = (): PolicyRule => ({
@@ -31,7 +36,9 @@ test("a set of rules covers a rule exactly when it allows every request that the
   ];
   for (let round = 0; round < 1_000; round += 1) {
     const [requested, held] = [draw(), [draw(), draw(), draw()]];
-    const gains = requests.some((one) => ruleAllows(requested, one) && !held.some((own) => ruleAllows(own, one)));
+    const gains = requests.some(
+      (one) => ruleAllows(requested, one) && !held.some((own) => ruleAllows(own, one)),
+    );
     expect([round, uncoveredPermissions(held, [requested]).length > 0]).toEqual([round, gains]);
     expect([...permissionsIn(requested)].length).toBe(permissionCount(requested));
   }

@@ -122,7 +122,7 @@ describe('admission', () => {
     },
   );
 
-  test("patching a stored pod that names no account adds no account or token volume", async () => {
+  test('patching a stored pod that names no account adds no account or token volume', async () => {
     await start('model', { automountServiceAccountToken: false });
     const record = structuredClone(kernel().view.get('pods.default.model')!.record);
     const { serviceAccountName, serviceAccount, automountServiceAccountToken, ...spec } = record.object.spec!;
@@ -253,7 +253,7 @@ describe('token volumes', () => {
     await expect(verify(api)).rejects.toThrow('pods "web" was deleted');
   });
 
-  test("a pod whose account is missing runs with a warning, and gets a token once an account with automount exists", async () => {
+  test('a pod whose account is missing runs with a warning, and gets a token once an account with automount exists', async () => {
     for (const name of ['shy', 'early']) await start(name, { serviceAccountName: name });
     expect(file('early')).toBeUndefined();
     const { items } = await cluster.list('events', {

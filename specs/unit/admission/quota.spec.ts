@@ -15,7 +15,7 @@ async function used(name = 'team') {
   return (await spec.cluster.resource('resourcequotas').get(name)).status?.used;
 }
 
-test("a compute quota counts existing pods and init containers, and releases finished pods", async () => {
+test('a compute quota counts existing pods and init containers, and releases finished pods', async () => {
   await create(pod('old', sized('100m')));
   await quota({ 'requests.cpu': '1', 'limits.memory': '1Gi', pods: '5', 'count/pods': '5' });
   await expect(create(pod('bare'))).rejects.toThrow(
@@ -38,7 +38,7 @@ test("a compute quota counts existing pods and init containers, and releases fin
   });
 });
 
-test("a Deployment stops at the quota with ReplicaFailure, and continues when it is raised", async () => {
+test('a Deployment stops at the quota with ReplicaFailure, and continues when it is raised', async () => {
   await quota({ pods: '2' });
   await create(deployment(5));
   expect(await used()).toEqual({ pods: '2' });
@@ -51,7 +51,7 @@ test("a Deployment stops at the quota with ReplicaFailure, and continues when it
   expect(await used()).toEqual({ pods: '5' });
 });
 
-test("limits storage requests in total and per StorageClass", async () => {
+test('limits storage requests in total and per StorageClass', async () => {
   const fast = 'fast.storageclass.storage.k8s.io/requests.storage';
   await quota({ 'requests.storage': '10Gi', [fast]: '2Gi' });
   await create(claim('a', '2Gi'));
@@ -72,7 +72,7 @@ test('an update is charged for its increase only', async () => {
   expect(await used()).toEqual({ 'services.nodeports': '1' });
 });
 
-test("counts objects of any kind, and a deletion frees quota immediately", async () => {
+test('counts objects of any kind, and a deletion frees quota immediately', async () => {
   const hard = { secrets: '1', 'count/deployments.apps': '0', 'count/orders.example.dev': '1' };
   await quota(hard);
   await expect(create(deployment(0))).rejects.toThrow('requested: count/deployments.apps=1');
@@ -143,7 +143,7 @@ test('a LimitRange bounds containers, pods and claims', async () => {
   await create(claim('a', '1Gi'));
 });
 
-test("a resize is checked against both the LimitRange and the quota", async () => {
+test('a resize is checked against both the LimitRange and the quota', async () => {
   await limits({ type: 'Container', max: { cpu: '3' } });
   await quota({ cpu: '2' });
   await create(pod('a', sized('1'), { nodeSelector: { no: 'node' } }));

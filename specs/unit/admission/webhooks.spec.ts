@@ -42,7 +42,11 @@ test('a webhook sees the operation, the objects, the user and dry run, and its w
   expect((await create({ name: 'a' }, `${LEASES}?dryRun=All`)).headers.warning).toBe('299 - "careful"');
   const { uid, resourceVersion } = (await create({ name: 'a' })).value.metadata;
   const headers = { 'Impersonate-User': 'ann', 'Impersonate-Group': 'system:masters' };
-  await api.request('PATCH', `${LEASES}/a`, { type: MERGE, headers, body: { spec: { holderIdentity: 'x' } } });
+  await api.request('PATCH', `${LEASES}/a`, {
+    type: MERGE,
+    headers,
+    body: { spec: { holderIdentity: 'x' } },
+  });
   await api.cluster.delete('leases', 'default/a');
   expect(seen).toMatchObject([
     { operation: 'CREATE', dryRun: true, oldObject: null, name: 'a', namespace: 'default' },

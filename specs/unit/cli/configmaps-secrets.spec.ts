@@ -17,7 +17,7 @@ const files = {
   vars: '# no\n\n  A=1 \nB=x=y\nHOME_OF\nC=',
 };
 
-test("creates a ConfigMap from literals and files, and prints it like kubectl", async () => {
+test('creates a ConfigMap from literals and files, and prints it like kubectl', async () => {
   const line =
     'create configmap c --from-literal=k=v=w --from-file=app.conf --from-file=key=dir/a --from-file=dir';
   const { out, err } = await rig.run(`${line} --dry-run=client -o yaml`, { files });
@@ -50,7 +50,7 @@ test("creates a ConfigMap from literals and files, and prints it like kubectl", 
   expect((await rig.run('delete cm c')).out).toBe('configmap "c" deleted\n');
 });
 
-test("--from-env-file reads variables from a file", async () => {
+test('--from-env-file reads variables from a file', async () => {
   const { out } = await rig.run('create cm c --from-env-file=vars -o json', {
     files,
     env: { HOME_OF: 'us' },
@@ -58,7 +58,7 @@ test("--from-env-file reads variables from a file", async () => {
   expect(JSON.parse(out).data).toEqual({ A: '1 ', B: 'x=y', HOME_OF: 'us', C: '' });
 });
 
-test("creates Secrets of each type, and shows their values only in JSON or YAML output", async () => {
+test('creates Secrets of each type, and shows their values only in JSON or YAML output', async () => {
   const generic = `create secret generic s --from-literal=password=${CANARY} --from-literal=user=me`;
   expect((await rig.run(generic)).out).toBe('secret/s created\n');
   const docker = `create secret docker-registry d --docker-server=reg --docker-username=me --docker-password=${CANARY}`;
@@ -86,7 +86,7 @@ test("creates Secrets of each type, and shows their values only in JSON or YAML 
   );
 });
 
-test("describe hides the last-applied annotation of a Secret", async () => {
+test('describe hides the last-applied annotation of a Secret', async () => {
   const text = `apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: ${CANARY}}\n`;
   await rig.run('apply -f s.yaml', { files: { 's.yaml': text } });
   const { out } = await rig.run('describe secret s');
@@ -117,7 +117,7 @@ test.each([
     'create secret docker-registry d --docker-username=me',
     'either --from-file or the combination of --docker-username',
   ],
-])("rejects troupe %s", async (line, text) => {
+])('rejects troupe %s', async (line, text) => {
   const { code, out, err } = await rig.run(line, { files });
   expect({ code, out }).toEqual({ code: 1, out: '' });
   expect(err).toContain(`error: ${text}`);

@@ -4,10 +4,10 @@ import { dirname, join } from 'node:path';
 import {
   chooseContext,
   contextPath,
+  defaultStateDirectory,
   loadContext,
   removeContext,
   saveContext,
-  defaultStateDirectory,
 } from '../../../daemon/context.ts';
 
 let root: string;
@@ -27,7 +27,7 @@ test("the context file's path follows XDG_STATE_HOME", () => {
   );
 });
 
-test("the context file is written atomically with mode 600, and read back", async () => {
+test('the context file is written atomically with mode 600, and read back', async () => {
   const path = contextPath('dev', { XDG_STATE_HOME: root });
   await saveContext(path, { ...dev, pass: 'former' });
   await saveContext(path, { ...dev, system });
@@ -43,7 +43,7 @@ test("the context file is written atomically with mode 600, and read back", asyn
   await removeContext(path);
 });
 
-test("rejects a context file that others can read", async () => {
+test('rejects a context file that others can read', async () => {
   const path = join(root, 'context.json');
   await saveContext(path, dev);
   await chmod(path, 0o644);
@@ -54,7 +54,7 @@ test("rejects a context file that others can read", async () => {
 });
 
 test.each([['not json: secret'], ['[]'], ['{"server": 1, "cluster": "dev"}'], ['{"server": "nats://x"}']])(
-  "rejects a context file that contains %s without printing its content",
+  'rejects a context file that contains %s without printing its content',
   async (text) => {
     const path = join(root, 'context.json');
     await writeFile(path, text, { mode: 0o600 });
@@ -65,12 +65,12 @@ test.each([['not json: secret'], ['[]'], ['{"server": 1, "cluster": "dev"}'], ['
   },
 );
 
-describe("choosing the cluster for a command", () => {
+describe('choosing the cluster for a command', () => {
   const save = (cluster: string) =>
     saveContext(contextPath(cluster, { XDG_STATE_HOME: root }), { ...dev, cluster });
   const env = (more: Record<string, string> = {}) => ({ XDG_STATE_HOME: root, ...more });
 
-  test("defaults to the local cluster", async () => {
+  test('defaults to the local cluster', async () => {
     await save('dev');
     expect(await chooseContext({}, env())).toEqual(dev);
   });
@@ -79,7 +79,7 @@ describe("choosing the cluster for a command", () => {
     expect(await chooseContext({ cluster: 'lab' }, env())).toEqual({ ...dev, cluster: 'lab' });
     expect(await chooseContext({}, env({ TROUPE_CLUSTER: 'lab' }))).toEqual({ ...dev, cluster: 'lab' });
   });
-  test("works without a context file when a server is given", async () => {
+  test('works without a context file when a server is given', async () => {
     const remote = { cluster: 'dev', server: 'nats://far:4222' };
     expect(await chooseContext({ server: remote.server }, env())).toEqual(remote);
     expect(
@@ -95,7 +95,7 @@ describe("choosing the cluster for a command", () => {
     const chosen = await chooseContext({ server: 'nats://far:4222' }, env());
     expect(chosen.pass).toBeUndefined();
   });
-  test("reports that the cluster is down when there is no context file", async () => {
+  test('reports that the cluster is down when there is no context file', async () => {
     await expect(chooseContext({}, env())).rejects.toMatchObject({
       code: 'UNAVAILABLE',
       message:

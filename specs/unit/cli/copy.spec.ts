@@ -15,8 +15,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Headers as _Headers, pack as newPack } from 'tar-stream';
-import { packTree } from '../../../cli/copy/pack.ts';
 import { parseFileSpec } from '../../../cli/copy/file-spec.ts';
+import { packTree } from '../../../cli/copy/pack.ts';
 import { unpackTree } from '../../../cli/copy/unpack.ts';
 
 let tempDirectory: string;
@@ -56,16 +56,19 @@ test.each([
   ['web:/tmp/x', { isRemote: true, namespace: undefined, pod: 'web', path: '/tmp/x' }],
   ['shop/web:x', { isRemote: true, namespace: 'shop', pod: 'web', path: 'x' }],
   ['web:a:b', { isRemote: true, namespace: undefined, pod: 'web', path: 'a:b' }],
-])("parses %s as a file location", (text, expected) => {
+])('parses %s as a file location', (text, expected) => {
   expect(parseFileSpec(text)).toEqual(expected);
 });
 
-test.each([':/x', 'a/b/c:/x', '/web:', 'shop/:x', 'web:', ''])("does not parse %j as a location in a pod", (text) => {
-  if (text === '/web:') expect(parseFileSpec(text)).toEqual({ isRemote: false, path: '/web:' });
-  else expect(() => parseFileSpec(text)).toThrow(/filespec must match|filepath can not be empty/);
-});
+test.each([':/x', 'a/b/c:/x', '/web:', 'shop/:x', 'web:', ''])(
+  'does not parse %j as a location in a pod',
+  (text) => {
+    if (text === '/web:') expect(parseFileSpec(text)).toEqual({ isRemote: false, path: '/web:' });
+    else expect(() => parseFileSpec(text)).toThrow(/filespec must match|filepath can not be empty/);
+  },
+);
 
-test("a round trip preserves files, modes, empty files, directories and symlinks", async () => {
+test('a round trip preserves files, modes, empty files, directories and symlinks', async () => {
   const source = join(tempDirectory, 'source');
   mkdirSync(join(source, 'deep/er'), { recursive: true });
   writeFileSync(join(source, 'large'), Buffer.alloc(300_000, 'abc'));
@@ -83,7 +86,7 @@ test("a round trip preserves files, modes, empty files, directories and symlinks
   expect(skipped).toEqual([]);
 });
 
-test("a file is written under the requested name and replaces an existing file", async () => {
+test('a file is written under the requested name and replaces an existing file', async () => {
   writeFileSync(join(tempDirectory, 'out'), 'old and longer');
   await unpack(archiveOf([{ name: './top', body: 'new', mode: 0o4755 }]));
   expect(readFileSync(join(tempDirectory, 'out'), 'utf8')).toBe('new');
@@ -101,12 +104,12 @@ test.each([
       { name: 'top/link/../../../evil', body: 'x' },
     ],
   ],
-])("rejects an entry that escapes the destination: %j", async (entries) => {
+])('rejects an entry that escapes the destination: %j', async (entries) => {
   await expect(unpack(archiveOf(entries))).rejects.toThrow(/rejected the archive from the container/);
   expect(existsSync(join(tempDirectory, 'evil'))).toBe(false);
 });
 
-test("does not write through a symlink from earlier in the archive", async () => {
+test('does not write through a symlink from earlier in the archive', async () => {
   mkdirSync(join(tempDirectory, 'outside'));
   const entries = [
     { name: 'top/', type: 'directory' as const },
@@ -118,7 +121,7 @@ test("does not write through a symlink from earlier in the archive", async () =>
   expect(skipped).toEqual(['top/door']);
 });
 
-test("does not write through an existing symlink", async () => {
+test('does not write through an existing symlink', async () => {
   mkdirSync(join(tempDirectory, 'outside'));
   mkdirSync(join(tempDirectory, 'out'));
   symlinkSync(join(tempDirectory, 'outside'), join(tempDirectory, 'out/door'));
@@ -131,7 +134,7 @@ test("does not write through an existing symlink", async () => {
   expect(readFileSync(join(tempDirectory, 'out/file'), 'utf8')).toBe('ours');
 });
 
-test.each(['/etc/passwd', '../..', 'a/../../..'])("skips a symlink to %s", async (linkname) => {
+test.each(['/etc/passwd', '../..', 'a/../../..'])('skips a symlink to %s', async (linkname) => {
   await unpack(
     archiveOf([
       { name: 'top/', type: 'directory' },
@@ -141,7 +144,7 @@ test.each(['/etc/passwd', '../..', 'a/../../..'])("skips a symlink to %s", async
   expect([readdirSync(join(tempDirectory, 'out')), skipped]).toEqual([[], ['top/link']]);
 });
 
-test("unpacks a hard link as a file, and rejects a hard link to a path outside the archive", async () => {
+test('unpacks a hard link as a file, and rejects a hard link to a path outside the archive', async () => {
   await unpack(
     archiveOf([
       { name: 'top/one', body: 'x' },
@@ -153,7 +156,7 @@ test("unpacks a hard link as a file, and rejects a hard link to a path outside t
   await expect(unpack(outside)).rejects.toThrow(/rejected/);
 });
 
-test("skips device files", async () => {
+test('skips device files', async () => {
   await unpack(
     archiveOf([
       { name: 'top/', type: 'directory' },
@@ -163,7 +166,7 @@ test("skips device files", async () => {
   expect(skipped).toEqual(['top/null']);
 });
 
-test("a truncated archive is an error", async () => {
+test('a truncated archive is an error', async () => {
   const chunks: Uint8Array[] = [];
   for await (const piece of archiveOf([{ name: 'top', body: 'x'.repeat(5_000) }])) chunks.push(piece);
   const half = (async function* () {

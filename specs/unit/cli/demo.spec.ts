@@ -1,8 +1,9 @@
 // The pure parts of the demo: the comparison of the machine before and after, and the formatting of messages.
-import { formatDemoFact } from '../../../cli/demo/steps.ts';
-import { formatMessageLog, summarizeMessage } from '../../../cli/demo/message-log.ts';
+
 import { diffMachineState, parseRuleset } from '../../../cli/demo/machine-state.ts';
+import { formatMessageLog, summarizeMessage } from '../../../cli/demo/message-log.ts';
 import { pageTitle } from '../../../cli/demo/page.ts';
+import { formatDemoFact } from '../../../cli/demo/steps.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 
@@ -45,7 +46,7 @@ test.each<[Message, string]>([
     'node n1 → pod web: it is Pending, 10.0.0.2, ErrImagePull',
   ],
   [message('troupe.t.fact.pods.default.web.ready', {}), 'pod web → everybody: fact: ready'],
-])("formats a message about the pod: %#", (given, expected) => {
+])('formats a message about the pod: %#', (given, expected) => {
   const line = summarizeMessage(given, pod)!;
   expect(`${line.from} → ${line.to}: ${line.words}`).toBe(expected);
 });
@@ -55,11 +56,11 @@ test.each([
   message('troupe.t.api.get.pods.default.web', {}),
   message('troupe.t.node.n1.run', { pod: { metadata: { name: 'other' } } }),
   message('troupe.t.mail.3.pods.default.other', { type: 'node.reported' }),
-])("ignores a message that is not about the pod: %#", (given) => {
+])('ignores a message that is not about the pod: %#', (given) => {
   expect(summarizeMessage(given, pod)).toBeUndefined();
 });
 
-test("aligns lines, shows times relative to the first, and counts repeats", () => {
+test('aligns lines, shows times relative to the first, and counts repeats', () => {
   const line = (atMs: number, words: string) => ({ atMs, from: 'you', to: 'the API', words });
   expect(formatMessageLog([line(500, 'a'), line(510, 'a'), line(520, 'a'), line(1_512, 'b')])).toEqual([
     '    0.000 s  you → the API  a (3 times)',
@@ -67,7 +68,7 @@ test("aligns lines, shows times relative to the first, and counts repeats", () =
   ]);
 });
 
-test("lists nftables rules by table and chain, without counters and empty chains", () => {
+test('lists nftables rules by table and chain, without counters and empty chains', () => {
   const ruleset = `table ip nat {
 \tchain POSTROUTING {
 \t\ttype nat hook postrouting priority srcnat; policy accept;
@@ -80,7 +81,7 @@ test("lists nftables rules by table and chain, without counters and empty chains
   expect(parseRuleset(ruleset)).toEqual(['table ip nat chain POSTROUTING: ip saddr 10.0.0.0/24 masquerade']);
 });
 
-test("reports resources that were added or removed", () => {
+test('reports resources that were added or removed', () => {
   const before = { link: ['lo', 'eth0'], mount: ['/'] };
   expect(diffMachineState(before, { link: ['lo', 'cni0'], mount: ['/'] })).toEqual([
     { what: 'link', name: 'cni0', change: 'left' },

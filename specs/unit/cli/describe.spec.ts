@@ -1,8 +1,8 @@
 import { describeObject } from '../../../cli/describe/generic.ts';
 import { describeNamespace } from '../../../cli/describe/namespace.ts';
 import { describeNode } from '../../../cli/describe/node.ts';
-import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describePod } from '../../../cli/describe/pod.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { NOW_MS, podEvents, richNode, richPod } from './objects.ts';
 
 // The output of kubectl 1.32 for the same objects, except for ages, port names (which kubectl 1.34 shows) and the
@@ -185,19 +185,19 @@ const NODE = [
 const page = () => new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
 const lines = (output: DescribeWriter) => output.toString().trimEnd().split('\n');
 
-test("describes a pod like kubectl", () => {
+test('describes a pod like kubectl', () => {
   const output = page();
   describePod(output, richPod, podEvents);
   expect(lines(output)).toEqual(POD.split('\n'));
 });
 
-test("describes a node like kubectl", () => {
+test('describes a node like kubectl', () => {
   const output = page();
   describeNode(output, richNode, [richPod], []);
   expect(lines(output)).toEqual(NODE.split('\n'));
 });
 
-test("describes a terminating pod", () => {
+test('describes a terminating pod', () => {
   const output = page();
   const metadata = {
     name: 'web',
@@ -223,7 +223,7 @@ test("describes a terminating pod", () => {
   expect(text.some((line) => line.startsWith('Events'))).toBe(false);
 });
 
-test("describes a kind without its own describer generically", () => {
+test('describes a kind without its own describer generically', () => {
   const output = page();
   const object = {
     apiVersion: 'troupe.dev/v1',
@@ -254,7 +254,7 @@ test("describes a kind without its own describer generically", () => {
   ]);
 });
 
-test("describes a namespace", () => {
+test('describes a namespace', () => {
   const output = page();
   describeNamespace(
     output,
@@ -272,7 +272,7 @@ test("describes a namespace", () => {
   );
 });
 
-test("describes a namespace with a ResourceQuota and a LimitRange", () => {
+test('describes a namespace with a ResourceQuota and a LimitRange', () => {
   const output = page();
   const object = (kind: string) => ({ apiVersion: 'v1', kind, metadata: { name: 'lab' } });
   const quota = { ...object('ResourceQuota'), status: { hard: { pods: '5' }, used: { pods: '2' } } };

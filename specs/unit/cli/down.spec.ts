@@ -55,7 +55,7 @@ async function troupe(line: string, typed?: string): Promise<string> {
   return `${printed.join('')}exit ${code}`;
 }
 
-test("down removes the whole directory of a cluster without persistent volumes", async () => {
+test('down removes the whole directory of a cluster without persistent volumes', async () => {
   writePlan();
   write(...TROUPE_FILES);
   expect(await troupe('down')).toBe(
@@ -65,7 +65,7 @@ test("down removes the whole directory of a cluster without persistent volumes",
   expect(await troupe('down')).toBe('cluster "dev" is not up\nexit 0');
 });
 
-test("down keeps persistent volumes unless --volumes is given", async () => {
+test('down keeps persistent volumes unless --volumes is given', async () => {
   writePlan();
   write(...TROUPE_FILES, VOLUME);
   expect(await troupe('down')).toContain('kept 1 persistent volume in');
@@ -92,7 +92,7 @@ test("down keeps the user's files, even inside Troupe's directories", async () =
   expect(files()).toEqual([...userFiles, 'up.log']);
 });
 
-test("down keeps a kubeconfig that was copied to a joined node", async () => {
+test('down keeps a kubeconfig that was copied to a joined node', async () => {
   writePlan({ joined: { role: 'node', name: 'n2' } });
   write('kubeconfig', 'node.creds', 'context.json');
   await troupe('down');
@@ -111,7 +111,9 @@ test.each([
   writePlan();
   write(...TROUPE_FILES);
   expect(await troupe(line, typed)).toContain(`exit ${code}`);
-  expect(TROUPE_FILES.filter((name) => fs.existsSync(join(directory, name)))).toEqual(isKept ? TROUPE_FILES : []);
+  expect(TROUPE_FILES.filter((name) => fs.existsSync(join(directory, name)))).toEqual(
+    isKept ? TROUPE_FILES : [],
+  );
 });
 
 test.each([
@@ -120,14 +122,14 @@ test.each([
   ['up', 'nats/nats-server.conf'],
   ['up', 'node/volumes/a'],
   ['node join', 'context.json'],
-])("%s rejects a directory with a %s that Troupe did not create", async (line, name) => {
+])('%s rejects a directory with a %s that Troupe did not create', async (line, name) => {
   write(name);
   expect(await troupe(`${line} --runtime simulated`)).toContain('has files that Troupe would overwrite');
   await troupe('down --volumes');
   expect(files()).toEqual([name]);
 });
 
-test("a directory with other files keeps its mode, and is rejected if it is world-writable", () => {
+test('a directory with other files keeps its mode, and is rejected if it is world-writable', () => {
   write('index.html');
   fs.chmodSync(directory, 0o755);
   createStateDirectory(directory);

@@ -10,7 +10,7 @@ const event = (reason: string, lastTimestamp: string, resourceVersion: string): 
   lastTimestamp,
 });
 
-test("sorts Events by time, and by resourceVersion within one second", () => {
+test('sorts Events by time, and by resourceVersion within one second', () => {
   const second = '2026-01-01T00:00:05Z';
   const events = [
     event('Created', second, '12'),

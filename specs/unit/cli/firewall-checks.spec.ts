@@ -83,8 +83,10 @@ test.each([
   ['on one condition more', [rule('FORWARD', ACCEPT, matchPrefix('saddr'), CONNTRACK)]],
   ['where packets do not come by', [rule('INPUT', ACCEPT, matchPrefix('saddr'))]],
   ['nothing', [rule('FORWARD', '{"drop": null}', matchPrefix('saddr'))]],
-])("still warns when the only source rule accepts: %s", async (_title, rules) => {
-  const [check] = await firewallChecks(machineWithDropPolicy(...rules, rule('FORWARD', ACCEPT, matchPrefix('daddr'))));
+])('still warns when the only source rule accepts: %s', async (_title, rules) => {
+  const [check] = await firewallChecks(
+    machineWithDropPolicy(...rules, rule('FORWARD', ACCEPT, matchPrefix('daddr'))),
+  );
   expect(check!.cure).toBe(`nft insert rule ip filter FORWARD ip saddr ${PODS} accept`);
 });
 
@@ -129,7 +131,7 @@ test("checks a user's own inet table, and ignores IPv6 tables", async () => {
   ]);
 });
 
-test("checks iptables-legacy, which nft does not show, only if its filter table exists", async () => {
+test('checks iptables-legacy, which nft does not show, only if its filter table exists', async () => {
   const policies = '-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n-N DOCKER-USER\n';
   const rules =
     '-A FORWARD -j DOCKER-USER\n-A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n';
@@ -142,10 +144,12 @@ test("checks iptables-legacy, which nft does not show, only if its filter table 
     cure: `iptables-legacy -I FORWARD -s ${PODS} -j ACCEPT && iptables-legacy -I FORWARD -d ${PODS} -j ACCEPT`,
   });
   const fixed = `${policies}-A FORWARD -d ${PODS} -j ACCEPT\n-A FORWARD -s ${PODS} -j ACCEPT\n${rules}`;
-  expect(await firewallChecks(machine({ ...outputs, 'iptables-legacy -S': fixed }, 'filter\n'))).toEqual(OK_CHECKS);
+  expect(await firewallChecks(machine({ ...outputs, 'iptables-legacy -S': fixed }, 'filter\n'))).toEqual(
+    OK_CHECKS,
+  );
 });
 
-test("reports nothing without nft, iptables or permissions", async () => {
+test('reports nothing without nft, iptables or permissions', async () => {
   expect(await firewallChecks(machine({}))).toEqual([]);
   expect(await firewallChecks(machine({}, 'filter\n'))).toEqual([]);
 });

@@ -22,7 +22,7 @@ test.each([
   ['0:80', { local: 0, remote: 80 }],
   ['1:http', { local: 1, remote: 8080 }],
   ['http', { local: 8080, remote: 8080 }],
-])("parses the port specification %s", (spec, pair) => {
+])('parses the port specification %s', (spec, pair) => {
   expect(parsePortPairs([spec], POD)).toEqual([pair]);
 });
 
@@ -33,11 +33,11 @@ test.each([
   ['x:80', /local port 'x'/],
   ['70000', /remote port '70000'/],
   ['80:grpc', "Pod 'web' does not have a named port 'grpc'"],
-])("rejects the port specification %s", (spec, message) => {
+])('rejects the port specification %s', (spec, message) => {
   expect(() => parsePortPairs([spec], POD)).toThrow(message);
 });
 
-test("expands localhost and removes duplicate addresses", () => {
+test('expands localhost and removes duplicate addresses', () => {
   expect(parseListenAddresses(['localhost,10.0.0.1', '127.0.0.1'])).toEqual(['127.0.0.1', '::1', '10.0.0.1']);
 });
 
@@ -84,7 +84,7 @@ function roundTrip(port: number, text: string): Promise<string> {
   });
 }
 
-test("forwards concurrent connections that half-close before the reply", async () => {
+test('forwards concurrent connections that half-close before the reply', async () => {
   const { listener, errors } = await startForwarder();
   const large = 'abc'.repeat(700_000);
   const all = await Promise.all([
@@ -95,13 +95,13 @@ test("forwards concurrent connections that half-close before the reply", async (
   await listener.close();
 });
 
-test("a remote error closes the connection and is reported", async () => {
+test('a remote error closes the connection and is reported', async () => {
   const { listener, errors } = await startForwarder(new TroupeError('RUNTIME', 'connection refused'));
   expect([await roundTrip(listener.port, 'x'), errors]).toEqual(['', ['connection refused']]);
   await listener.close();
 });
 
-test("reports a port that is in use and an invalid address", async () => {
+test('reports a port that is in use and an invalid address', async () => {
   const first = await listenAt('127.0.0.1', 0, () => {});
   const text = `listen tcp4 127.0.0.1:${first.port}: bind: address already in use`;
   await expect(listenAt('127.0.0.1', first.port, () => {})).rejects.toThrow(text);

@@ -40,7 +40,7 @@ const served = () => waitForGateway(paths, clock, new AbortController().signal);
 const currentPort = () =>
   Number(parse(readFileSync(paths.kubeconfig, 'utf8')).clusters[0].cluster.server.split(':')[2]);
 
-test("keeps its port across restarts, and logs and waits while the port is in use", async () => {
+test('keeps its port across restarts, and logs and waits while the port is in use', async () => {
   const first = open();
   expect(await served()).toBe(true);
   const port = currentPort();
@@ -57,7 +57,7 @@ test("keeps its port across restarts, and logs and waits while the port is in us
   await second.stop();
 });
 
-test("is not started on a host without the cluster keys", () => {
+test('is not started on a host without the cluster keys', () => {
   const joined = { cluster: 'dev', bridge: 'none', joined: { role: 'host', name: 'h' } };
   writeFileSync(paths.plan, JSON.stringify(joined));
   expect(open()).toBeUndefined();
@@ -65,7 +65,7 @@ test("is not started on a host without the cluster keys", () => {
   expect(openGateway({ directory: undefined, cluster: 'dev', world, signal })).toBeUndefined();
 });
 
-test("closes when its host fails, so that the process can exit", async () => {
+test('closes when its host fails, so that the process can exit', async () => {
   const hostFailure = new AbortController();
   open(hostFailure.signal);
   expect(await served()).toBe(true);

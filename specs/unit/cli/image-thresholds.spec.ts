@@ -8,7 +8,7 @@ test.each([
     { imageGcHighThreshold: '1', imageGcLowThreshold: '0' },
     { highPercent: 1, lowPercent: 0 },
   ],
-])("parses the flags %j as %j", (flags, thresholds) => {
+])('parses the flags %j as %j', (flags, thresholds) => {
   expect(parseImageGcFlags(flags, 'up')).toEqual(thresholds);
 });
 
@@ -26,6 +26,6 @@ test.each([
     'invalid argument "" for "--image-gc-low-threshold" flag: must be in range [0-100]',
   ],
   [{ imageGcHighThreshold: '70' }, 'LowThresholdPercent 80 can not be higher than HighThresholdPercent 70'],
-])("rejects the flags %j", (flags, message) => {
+])('rejects the flags %j', (flags, message) => {
   expect(() => parseImageGcFlags(flags, 'up')).toThrow(message);
 });

@@ -20,7 +20,7 @@ const out = async (line: string) => {
   return code === 0 ? text : `${code} ${err}`;
 };
 
-test("create job generates the same Job as kubectl", async () => {
+test('create job generates the same Job as kubectl', async () => {
   expect(parse(await out('create job sum --image=busybox --dry-run=client -o yaml -- expr 1 + 1'))).toEqual({
     apiVersion: 'batch/v1',
     kind: 'Job',
@@ -42,7 +42,7 @@ test("create job generates the same Job as kubectl", async () => {
   expect(await out('delete job sum')).toBe('job.batch "sum" deleted\n');
 });
 
-test("create cronjob generates a CronJob, and create job --from runs it manually", async () => {
+test('create cronjob generates a CronJob, and create job --from runs it manually', async () => {
   const generated = parse(
     await out('create cronjob tick --image=busybox --schedule=@daily --dry-run=client -o yaml'),
   );
@@ -96,13 +96,13 @@ test.each<[string, object, object, string]>([
     },
     '',
   ],
-])("get jobs shows the status and completions %s", (expectedCells, spec, status, duration) => {
+])('get jobs shows the status and completions %s', (expectedCells, spec, status, duration) => {
   const object = { ...job(spec), status };
   const cells = columnsOf(findKind('jobs')!, false).map(({ cell }) => cell(object, NOW_MS));
   expect([`${cells[1]} ${cells[2]}`, cells[3]]).toEqual([expectedCells, duration]);
 });
 
-test("describe job prints the same text as kubectl", () => {
+test('describe job prints the same text as kubectl', () => {
   const owner = { apiVersion: 'batch/v1', kind: 'CronJob', name: 'nightly', uid: 'c', controller: true };
   const sizes = {
     completions: 5,
@@ -151,7 +151,7 @@ Events:            <none>
 `);
 });
 
-test("describe cronjob prints the same text as kubectl", () => {
+test('describe cronjob prints the same text as kubectl', () => {
   const more = {
     timeZone: 'Europe/Berlin',
     concurrencyPolicy: 'Forbid',

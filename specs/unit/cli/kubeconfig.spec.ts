@@ -6,8 +6,13 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'yaml';
 import { parseApiListen } from '../../../cli/gateway/flag.ts';
-import { issueApiCertificates, apiAuthoritySecret } from '../../../daemon/gateway/certificates.ts';
-import { type Address, publishGatewayEndpoint, gatewayEndpoints, gatewayAddressesIn } from '../../../daemon/gateway/endpoints.ts';
+import { apiAuthoritySecret, issueApiCertificates } from '../../../daemon/gateway/certificates.ts';
+import {
+  type Address,
+  gatewayAddressesIn,
+  gatewayEndpoints,
+  publishGatewayEndpoint,
+} from '../../../daemon/gateway/endpoints.ts';
 import { kubeconfigText } from '../../../daemon/gateway/kubeconfig.ts';
 import { type ClusterPlan, statePaths } from '../../../daemon/state-directory.ts';
 import { startCluster } from '../../../library/cluster.ts';
@@ -22,7 +27,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test("the kubeconfig names the cluster and embeds certificates that its CA verifies", async () => {
+test('the kubeconfig names the cluster and embeds certificates that its CA verifies', async () => {
   const certificates = await issueApiCertificates('secret', 'dev', ['10.0.0.1'], NOW);
   const config = parse(kubeconfigText('dev', 'https://10.0.0.1:6443', certificates));
   expect([config['current-context'], config.contexts[0].context]).toEqual([
@@ -41,20 +46,27 @@ test("the kubeconfig names the cluster and embeds certificates that its CA verif
   }
 });
 
-test("the CA is derived from the cluster keys, or else from a private secret on the first machine", () => {
+test('the CA is derived from the cluster keys, or else from a private secret on the first machine', () => {
   const place = statePaths(directory);
   const plan = { cluster: 'dev' } as ClusterPlan;
   const joined = { ...plan, joined: { role: 'host', name: 'h' } } as ClusterPlan;
-  expect([apiAuthoritySecret(place, undefined), apiAuthoritySecret(place, joined)]).toEqual([undefined, undefined]);
+  expect([apiAuthoritySecret(place, undefined), apiAuthoritySecret(place, joined)]).toEqual([
+    undefined,
+    undefined,
+  ]);
   const own = apiAuthoritySecret(place, plan);
-  expect([own!.length, apiAuthoritySecret(place, plan), statSync(place.apiKey).mode & 0o777]).toEqual([32, own, 0o600]);
+  expect([own!.length, apiAuthoritySecret(place, plan), statSync(place.apiKey).mode & 0o777]).toEqual([
+    32,
+    own,
+    0o600,
+  ]);
   mkdirSync(place.nats);
   const seeds = { operator: 'SO', system: 'S', account: 'A', signer: 'K' };
   writeFileSync(join(place.nats, 'trust.json'), JSON.stringify(seeds));
   expect([apiAuthoritySecret(place, plan), apiAuthoritySecret(place, joined)]).toEqual(['SO', 'SO']);
 });
 
-test("troupe kubeconfig prints the file or its path, and explains a missing file", async () => {
+test('troupe kubeconfig prints the file or its path, and explains a missing file', async () => {
   const rig = await Rig.start();
   const missing = await rig.run(`kubeconfig --directory ${directory}`);
   expect([missing.code, missing.err]).toEqual([
@@ -68,7 +80,7 @@ test("troupe kubeconfig prints the file or its path, and explains a missing file
   await rig.stop();
 });
 
-test("Endpoints group gateways by port, and the gateway addresses can be read back", () => {
+test('Endpoints group gateways by port, and the gateway addresses can be read back', () => {
   const gateways = [
     { ip: '10.0.0.1', port: 6443 },
     { ip: '10.0.0.2', port: 6444 },
@@ -83,7 +95,7 @@ test("Endpoints group gateways by port, and the gateway addresses can be read ba
   expect([gatewayAddressesIn(undefined), gatewayAddressesIn({})]).toEqual([[], []]);
 });
 
-test("a gateway adds itself to the Endpoints, removes unreachable gateways, and removes itself on shutdown", async () => {
+test('a gateway adds itself to the Endpoints, removes unreachable gateways, and removes itself on shutdown', async () => {
   await using cluster = await startCluster({ nodes: 0 });
   const [dead, other, own] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((ip) => ({ ip, port: 6443 }));
   // The entries of a killed host and of a live one.
@@ -104,10 +116,12 @@ test("a gateway adds itself to the Endpoints, removes unreachable gateways, and 
     if (isDeepStrictEqual(gatewayAddressesIn(object as Endpoints), [other, own])) break;
   }
   await withdraw();
-  expect(gatewayAddressesIn((await cluster.get('endpoints', 'default/kubernetes')) as Endpoints)).toEqual([other]);
+  expect(gatewayAddressesIn((await cluster.get('endpoints', 'default/kubernetes')) as Endpoints)).toEqual([
+    other,
+  ]);
 });
 
-test("--api-listen requires an address that other machines can reach", () => {
+test('--api-listen requires an address that other machines can reach', () => {
   expect(parseApiListen({ apiListen: '10.0.0.1:7443' }, 'up')).toEqual({ address: '10.0.0.1', port: 7443 });
   expect(parseApiListen({}, 'up')).toBeUndefined();
   expect(() => parseApiListen({ apiListen: '0.0.0.0' }, 'host')).toThrow('invalid --api-listen "0.0.0.0"');

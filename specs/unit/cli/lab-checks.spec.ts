@@ -10,7 +10,7 @@ function machine(outputs: Readonly<Record<string, string>>): MachineProbe {
   return { run } as MachineProbe;
 }
 
-test("a lab is running if its switch has processes, and is a leftover otherwise", async () => {
+test('a lab is running if its switch has processes, and is a leftover otherwise', async () => {
   const list = ['troupe-lab-a-n1 (id: 3)', 'troupe-lab-a-sw (id: 2)', 'troupe-lab-b-c-sw', 'other-sw', ''];
   const probe = machine({
     'ip netns list': list.join('\n'),
@@ -28,7 +28,7 @@ test("a lab is running if its switch has processes, and is a leftover otherwise"
   ]);
 });
 
-test("reports nothing without a lab or without ip", async () => {
+test('reports nothing without a lab or without ip', async () => {
   expect(await labChecks(machine({ 'ip netns list': '' }))).toEqual([]);
   expect(await labChecks(machine({}))).toEqual([]);
 });

@@ -31,7 +31,7 @@ test.each([
   ['lab status', 'error: there is no lab "lab" in '],
   ['lab cut n1', 'error: there is no lab "lab" in '],
   ['lab exec n1', 'error: there is no lab "lab" in '],
-])("rejects troupe %s", async (line, text) => {
+])('rejects troupe %s', async (line, text) => {
   const { code, out, err } = await rig.run(`${line} --directory ${directory}`);
   expect({ code, out }).toEqual({ code: 1, out: '' });
   expect(err).toContain(text);

@@ -3,12 +3,12 @@ import { parseEvictionThresholds } from '../../../actors/node/agent/eviction/thr
 import { parseLivenessFlags } from '../../../cli/up/liveness-flags.ts';
 import { parseEvictionHard, parseNodeLimits } from '../../../cli/up/node-flags.ts';
 
-test("keeps the Kubernetes defaults when no flags are given", () => {
+test('keeps the Kubernetes defaults when no flags are given', () => {
   expect(parseLivenessFlags({}, 'up')).toBeUndefined();
   expect(parseEvictionHard({}, 'up')).toBeUndefined();
 });
 
-test("converts the grace period and the eviction rate to milliseconds", () => {
+test('converts the grace period and the eviction rate to milliseconds', () => {
   expect(parseLivenessFlags({ nodeMonitorGracePeriod: '5s', nodeEvictionRate: '2' }, 'up')).toEqual({
     silentMs: 5_000,
     evictEveryMs: 500,
@@ -19,11 +19,11 @@ test.each([
   [{ nodeMonitorGracePeriod: '1s' }, /"1s" for "--node-monitor-grace-period" flag: must be at least 2s/],
   [{ nodeMonitorGracePeriod: 'soon' }, /"soon" for "--node-monitor-grace-period" flag/],
   [{ nodeEvictionRate: '0' }, /"0" for "--node-eviction-rate" flag: must be a number above 0/],
-])("rejects the flags %j", (flags, message) => {
+])('rejects the flags %j', (flags, message) => {
   expect(() => parseLivenessFlags(flags, 'up')).toThrow(message);
 });
 
-test("parses eviction thresholds and the pressure transition period", () => {
+test('parses eviction thresholds and the pressure transition period', () => {
   const text = 'memory.available<1Gi';
   expect(parseEvictionHard({ evictionHard: text }, 'up')).toEqual(parseEvictionThresholds(text));
   expect(() => parseEvictionHard({ evictionHard: 'memory<1' }, 'up')).toThrow(
@@ -32,5 +32,7 @@ test("parses eviction thresholds and the pressure transition period", () => {
   expect(parseNodeLimits({ evictionPressureTransitionPeriod: '30s' }, 'up')).toEqual({
     pressureTransitionMs: 30_000,
   });
-  expect(() => parseNodeLimits({ evictionPressureTransitionPeriod: 'x' }, 'up')).toThrow(/must be a duration/);
+  expect(() => parseNodeLimits({ evictionPressureTransitionPeriod: 'x' }, 'up')).toThrow(
+    /must be a duration/,
+  );
 });

@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 afterAll(() => rig.stop());
 
-test("--all-containers prints the logs in container start order", async () => {
+test('--all-containers prints the logs in container start order', async () => {
   expect(await rig.run('logs one --all-containers')).toEqual({
     code: 0,
     out: 'first all\nunendeda all\nunendedb all\nunended',
@@ -36,7 +36,7 @@ test("--all-containers prints the logs in container start order", async () => {
   });
 });
 
-test("--prefix labels each line with its pod and container", async () => {
+test('--prefix labels each line with its pod and container', async () => {
   expect(await rig.run('logs one -c b --prefix')).toEqual({
     code: 0,
     out: '[pod/one/b] b all\n[pod/one/b] unended\n',
@@ -44,7 +44,7 @@ test("--prefix labels each line with its pod and container", async () => {
   });
 });
 
-test("a selector prints the last 10 lines of each matching pod unless --tail is given", async () => {
+test('a selector prints the last 10 lines of each matching pod unless --tail is given', async () => {
   expect(await rig.run('logs -l app=web -c a --prefix')).toMatchObject({
     code: 0,
     out: '[pod/one/a] a 10\n[pod/one/a] unended\n[pod/two/a] a 10\n[pod/two/a] unended\n',
@@ -78,17 +78,19 @@ test.each([
     'you are attempting to follow 6 log streams, but maximum allowed concurrency is 5, ' +
       'use --max-log-requests to increase the limit',
   ],
-])("rejects troupe %s", async (line, problem) => {
+])('rejects troupe %s', async (line, problem) => {
   const { code, out, err } = await rig.run(line);
   expect([code, out]).toEqual([1, '']);
   expect(err).toContain(problem);
 });
 
-test("a container without a log stops the command, unless --ignore-errors is given", async () => {
+test('a container without a log stops the command, unless --ignore-errors is given', async () => {
   const { logs } = rig;
   rig.logs = ({ container, name, previous }) => {
     const reason = `previous terminated container "${container}" in pod "${name}" not found`;
-    throw previous ? new TroupeError('BAD_REQUEST', reason) : new Error('it is the former run that is wanted');
+    throw previous
+      ? new TroupeError('BAD_REQUEST', reason)
+      : new Error('it is the former run that is wanted');
   };
   const { code, out, err } = await rig.run('logs -l app=web -p -c a');
   const problem = 'previous terminated container "a" in pod "one" not found';

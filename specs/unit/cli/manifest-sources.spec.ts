@@ -17,7 +17,7 @@ afterEach(() => rm(root, { recursive: true }));
 const namesOf = async (path: string, recursive = false) =>
   (await sources(path, recursive)).map(({ name, text }) => `${name.slice(root.length + 1)}=${text}`);
 
-test("reads a named file regardless of its extension", async () => {
+test('reads a named file regardless of its extension', async () => {
   expect(await namesOf(join(root, 'notes.txt'))).toEqual(['notes.txt=no']);
 });
 
@@ -26,12 +26,12 @@ test("reads a directory's manifests in order, and its subdirectories only when r
   expect(await namesOf(root, true)).toEqual(['a.yaml=a', 'b.yml=b', 'below/c.json=c']);
 });
 
-test("does not follow a symlink loop", async () => {
+test('does not follow a symlink loop', async () => {
   await symlink(root, join(root, 'below', 'up'));
   expect(await namesOf(root, true)).toEqual(['a.yaml=a', 'b.yml=b', 'below/c.json=c']);
 });
 
-test("the error for a missing file or an empty directory names the path", async () => {
+test('the error for a missing file or an empty directory names the path', async () => {
   const path = join(root, 'none.yaml');
   await expect(sources(path, false)).rejects.toThrow(`the path "${path}" does not exist`);
   await mkdir(join(root, 'empty'));
@@ -40,7 +40,7 @@ test("the error for a missing file or an empty directory names the path", async 
   );
 });
 
-test("rejects an oversized file without reading it", async () => {
+test('rejects an oversized file without reading it', async () => {
   const path = join(root, 'huge.yaml');
   await writeFile(path, '');
   await truncate(path, 9 * 1024 * 1024);

@@ -3,7 +3,7 @@ import { readMachineInfo } from '../../../actors/node/agent/real/real-machine.ts
 import { parseNodeIpFlag } from '../../../cli/up/node-flags.ts';
 import { parseSettings } from '../../../cli/up/settings.ts';
 
-test("accepts an address of the machine, and saves it in the settings of a joining node", async () => {
+test('accepts an address of the machine, and saves it in the settings of a joining node', async () => {
   const { address: nodeIp } = await readMachineInfo();
   expect(parseNodeIpFlag({ nodeIp }, 'up')).toBe(nodeIp);
   expect(parseSettings({ nodeIp }, 'node', 'containerd')).toMatchObject({ nodeIp });
@@ -11,16 +11,20 @@ test("accepts an address of the machine, and saves it in the settings of a joini
   expect(parseNodeIpFlag({}, 'up')).toBeUndefined();
 });
 
-test.each(['203.0.113.9', '127.0.0.1', 'n1', ''])("rejects %j and lists the machine's addresses", async (nodeIp) => {
-  const { address } = await readMachineInfo();
-  const reason = "not found in the host's network interfaces: it has ";
-  const errorPattern = (before: string) => new RegExp(`^${before} ${reason}.*\\b${address.replaceAll('.', '\\.')}\\b`);
-  expect(() => parseNodeIpFlag({ nodeIp }, 'up')).toThrow(
-    errorPattern(`invalid argument "${nodeIp}" for "--node-ip" flag:`),
-  );
-  // The address may have been removed since the flag was checked.
-  await expect(readMachineInfo(nodeIp)).rejects.toMatchObject({
-    code: 'SETUP',
-    message: expect.stringMatching(errorPattern(`node IP: "${nodeIp}"`)),
-  });
-});
+test.each(['203.0.113.9', '127.0.0.1', 'n1', ''])(
+  "rejects %j and lists the machine's addresses",
+  async (nodeIp) => {
+    const { address } = await readMachineInfo();
+    const reason = "not found in the host's network interfaces: it has ";
+    const errorPattern = (before: string) =>
+      new RegExp(`^${before} ${reason}.*\\b${address.replaceAll('.', '\\.')}\\b`);
+    expect(() => parseNodeIpFlag({ nodeIp }, 'up')).toThrow(
+      errorPattern(`invalid argument "${nodeIp}" for "--node-ip" flag:`),
+    );
+    // The address may have been removed since the flag was checked.
+    await expect(readMachineInfo(nodeIp)).rejects.toMatchObject({
+      code: 'SETUP',
+      message: expect.stringMatching(errorPattern(`node IP: "${nodeIp}"`)),
+    });
+  },
+);

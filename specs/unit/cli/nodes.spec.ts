@@ -24,7 +24,7 @@ async function startPod(name: string, more: object = {}, labels = {}): Promise<v
 }
 
 describe('cordon and uncordon', () => {
-  test("update the node and print the result", async () => {
+  test('update the node and print the result', async () => {
     expect(await rig.run('cordon n1')).toEqual({ code: 0, out: 'node/n1 cordoned\n', err: '' });
     expect(await spec()).toMatchObject({
       unschedulable: true,
@@ -47,13 +47,13 @@ describe('cordon and uncordon', () => {
       'cordon n1 --dry-run=often',
       'error: Invalid dry-run value (often). Must be "none", "server", or "client".\n',
     ],
-  ])("rejects troupe %s", async (line, err) => {
+  ])('rejects troupe %s', async (line, err) => {
     expect(await rig.run(line)).toEqual({ code: 1, out: '', err });
   });
 });
 
 describe('drain', () => {
-  test("stops at pods without a controller, and leaves the node cordoned", async () => {
+  test('stops at pods without a controller, and leaves the node cordoned', async () => {
     await startPod('web');
     const error = 'cannot delete Pods that declare no controller (use --force to override): default/web';
     expect(await rig.run('drain n1')).toEqual({
@@ -66,7 +66,7 @@ describe('drain', () => {
     expect((await rig.client.get('pods', 'web')).metadata.deletionTimestamp).toBeUndefined();
   });
 
-  test("with --force, evicts pods without a controller and waits until they are deleted", async () => {
+  test('with --force, evicts pods without a controller and waits until they are deleted', async () => {
     await startPod('web', {}, { app: 'web' });
     await startPod('other');
     expect(await rig.run('drain n1 --force --pod-selector app=web --grace-period=1')).toEqual({
@@ -81,7 +81,7 @@ describe('drain', () => {
     );
   });
 
-  test("retries while a PodDisruptionBudget blocks the eviction, and fails after the timeout", async () => {
+  test('retries while a PodDisruptionBudget blocks the eviction, and fails after the timeout', async () => {
     await startPod('web', {}, { app: 'web' });
     await rig.client.create({
       apiVersion: 'policy/v1',
@@ -93,7 +93,9 @@ describe('drain', () => {
     const { code, err } = await running.outcome;
     const budgetMessage = "Cannot evict pod as it would violate the pod's disruption budget.";
     expect(code).toBe(1);
-    expect(err).toContain(`error when evicting pods/"web" -n "default" (will retry after 5s): ${budgetMessage}\n`);
+    expect(err).toContain(
+      `error when evicting pods/"web" -n "default" (will retry after 5s): ${budgetMessage}\n`,
+    );
     expect(err).toContain('drain did not complete within 1s');
     expect((await rig.client.get('pods', 'web')).metadata.deletionTimestamp).toBeUndefined();
     expect((await rig.run('get pdb')).out).toMatch(
@@ -129,7 +131,7 @@ describe('drain', () => {
       status: { phase: more.phase ?? 'Running' },
     }) as unknown as Pod;
 
-  test("classifies pods as blocking, skipped or to be evicted", () => {
+  test('classifies pods as blocking, skipped or to be evicted', () => {
     const pods = [
       pod('set', { owner: 'ReplicaSet' }),
       pod('daemon', { owner: 'DaemonSet' }),
@@ -154,7 +156,7 @@ describe('drain', () => {
 });
 
 describe('taint', () => {
-  test("adds, overwrites and removes taints", async () => {
+  test('adds, overwrites and removes taints', async () => {
     expect(await rig.run('taint nodes n1 upkeep=now:NoSchedule gpu:PreferNoSchedule')).toEqual({
       code: 0,
       out: 'node/n1 tainted\n',
@@ -180,7 +182,7 @@ describe('taint', () => {
     ['taint nodes n1', 'error: at least one taint update is required\n'],
     ['taint nodes n1 a=b', 'error: unknown taint spec: a=b\n'],
     ['taint nodes n1 a=b:Often', 'error: invalid taint effect: Often, unsupported taint effect\n'],
-  ])("rejects troupe %s", async (line, err) => {
+  ])('rejects troupe %s', async (line, err) => {
     expect(await rig.run(line)).toEqual({ code: 1, out: '', err });
   });
 
@@ -200,7 +202,7 @@ describe('taint', () => {
 });
 
 describe('label and annotate', () => {
-  test("add, overwrite and remove keys", async () => {
+  test('add, overwrite and remove keys', async () => {
     expect((await rig.run('label nodes n1 zone=a')).out).toBe('node/n1 labeled\n');
     expect((await rig.run('label nodes n1 zone=a')).out).toBe('node/n1 not labeled\n');
     expect(await rig.run('label node/n1 zone=b')).toEqual({
@@ -227,7 +229,7 @@ describe('label and annotate', () => {
       'error: one or more resources must be specified as <resource> <name> or <resource>/<name>\n',
     ],
     ['label nodes n1 a=b a-', 'error: cannot modify and remove the same label: "a"\n'],
-  ])("rejects troupe %s", async (line, err) => {
+  ])('rejects troupe %s', async (line, err) => {
     expect(await rig.run(line)).toEqual({ code: 1, out: '', err });
   });
 });

@@ -27,7 +27,7 @@ const two = { containers: [{ name: 'a' }, { name: 'b' }] };
 const init = { initContainers: [{ name: 'i1' }, { name: 'i2' }] };
 const sidecar = { initContainers: [{ name: 's', restartPolicy: 'Always' }, { name: 'i2' }] };
 
-describe("the READY, STATUS and RESTARTS columns of a pod", () => {
+describe('the READY, STATUS and RESTARTS columns of a pod', () => {
   test.each<[string, Pod, [ready: string, word: string, restarts: string]]>([
     ['nothing known', pod({}), ['0/1', 'Unknown', '0']],
     ['not placed', pod({ phase: 'Pending' }), ['0/1', 'Pending', '0']],
@@ -191,7 +191,7 @@ describe("the READY, STATUS and RESTARTS columns of a pod", () => {
       pod({ phase: 'Succeeded' }, { metadata: { deletionTimestamp: 'x' } }),
       ['0/1', 'Succeeded', '0'],
     ],
-  ])("match kubectl for the case: %s", (_name, given, [ready, statusText, restarts]) => {
+  ])('match kubectl for the case: %s', (_name, given, [ready, statusText, restarts]) => {
     expect(summarisePod(given, NOW_MS)).toEqual({ ready, status: statusText, restarts });
   });
 });

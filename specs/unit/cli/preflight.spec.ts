@@ -29,14 +29,17 @@ test.each([
   ['/v2 2.1.9', undefined, '1.1.5', 'ok', 'containerd 2.1.9 with runc 1.1.5'],
   ['/v2 2.1.9', '1.8.1', undefined, 'missing', 'crun 1.8.1 is too old for containerd 2.1.9'],
   ['/v2 2.1.9', undefined, undefined, 'missing', 'crun or runc: not found on this machine'],
-])("the runtime check rates containerd%s with crun %s and runc %s as %s", async (containerd, crun, runc, verdict, found) => {
-  const programs = {
-    containerd: `containerd github.com/containerd/containerd${containerd}`,
-    crun: crun && `crun version ${crun}\nspec: 1.0.0`,
-    runc: runc && `runc version ${runc}\nspec: 1.0.2`,
-  };
-  expect(await checks('runtime', programs)).toMatchObject([{ verdict, found }]);
-});
+])(
+  'the runtime check rates containerd%s with crun %s and runc %s as %s',
+  async (containerd, crun, runc, verdict, found) => {
+    const programs = {
+      containerd: `containerd github.com/containerd/containerd${containerd}`,
+      crun: crun && `crun version ${crun}\nspec: 1.0.0`,
+      runc: runc && `runc version ${runc}\nspec: 1.0.2`,
+    };
+    expect(await checks('runtime', programs)).toMatchObject([{ verdict, found }]);
+  },
+);
 
 const VPN = { dst: '10.0.0.0/8', dev: 'tun0' };
 const BRIDGE = 'troupe123456789';
@@ -60,7 +63,7 @@ test.each([
     ],
     ['ok'],
   ],
-])("the route check rates %s", async (_, routes, verdicts) => {
+])('the route check rates %s', async (_, routes, verdicts) => {
   expect((await checks('routes', { ip: JSON.stringify(routes) })).map(({ verdict }) => verdict)).toEqual(
     verdicts,
   );

@@ -34,9 +34,9 @@ describe('durations', () => {
     [730 * day, '2y'],
     [750 * day, '2y20d'],
     [9 * 365 * day + 3 * day, '9y'],
-  ])("formats %d ms as %s", (ms, text) => expect(humanDuration(ms)).toBe(text));
+  ])('formats %d ms as %s', (ms, text) => expect(humanDuration(ms)).toBe(text));
 
-  test("the age of a missing timestamp is <unknown>", () => {
+  test('the age of a missing timestamp is <unknown>', () => {
     expect(ageOf(undefined, NOW_MS)).toBe('<unknown>');
     expect(ageOf('2026-01-01T11:59:15Z', NOW_MS)).toBe('45s');
   });
@@ -49,7 +49,7 @@ describe('durations', () => {
     ['soon', undefined],
     ['5x', undefined],
     ['', undefined],
-  ])("parses %s as a duration", (text, ms) => expect(parseDuration(text)).toBe(ms));
+  ])('parses %s as a duration', (text, ms) => expect(parseDuration(text)).toBe(ms));
 
   test("formats a timestamp in the machine's time zone", () => {
     expect(longTime('2026-01-01T23:30:00Z', () => 0)).toBe('Thu, 01 Jan 2026 23:30:00 +0000');
@@ -58,15 +58,15 @@ describe('durations', () => {
   });
 });
 
-describe("tab alignment", () => {
-  test("a column is as wide as its widest cell in adjacent lines", () => {
+describe('tab alignment', () => {
+  test('a column is as wide as its widest cell in adjacent lines', () => {
     const text = 'Name:\tx\nNamespace:\tdefault\nPlain\nA:\tb';
     expect(alignTabs(text, DESCRIBE_TABS)).toBe('Name:       x\nNamespace:  default\nPlain\nA:  b');
   });
-  test("an empty column still gets its padding", () => {
+  test('an empty column still gets its padding', () => {
     expect(alignTabs('a\t\tb', DESCRIBE_TABS)).toBe('a    b');
   });
-  test("table columns have a minimum width", () => {
+  test('table columns have a minimum width', () => {
     expect(alignTabs('A\tB\tC\n1\t2\t3', TABLE_TABS)).toBe('A     B     C\n1     2     3');
   });
 });
@@ -80,13 +80,13 @@ function tableText(plural: string, objects: KubeObject[], more: object = {}): st
 }
 
 describe('tables', () => {
-  test("prints pods", () => {
+  test('prints pods', () => {
     expect(tableText('pods', [richPod])).toBe(
       'NAME   READY   STATUS             RESTARTS      AGE\n' +
         'web    1/2     CrashLoopBackOff   3 (30s ago)   60m\n',
     );
   });
-  test("prints pods in wide format with namespace and labels", () => {
+  test('prints pods in wide format with namespace and labels', () => {
     expect(tableText('pods', [richPod], { wide: true, withNamespace: true, showLabels: true })).toBe(
       'NAMESPACE   NAME   READY   STATUS             RESTARTS      AGE   IP           NODE   NOMINATED ' +
         'NODE   READINESS GATES   LABELS\n' +
@@ -94,7 +94,7 @@ describe('tables', () => {
         '         <none>            app=web,tier=front\n',
     );
   });
-  test("prints nodes", () => {
+  test('prints nodes', () => {
     expect(tableText('nodes', [richNode])).toBe(
       'NAME   STATUS   ROLES           AGE    VERSION\nn1     Ready    control-plane   120m   v0.1.0\n',
     );
@@ -103,20 +103,20 @@ describe('tables', () => {
       'n1    Unknown,SchedulingDisabled   control-plane   120m   \n',
     );
   });
-  test("prints nodes in wide format", () => {
+  test('prints nodes in wide format', () => {
     expect(tableText('nodes', [richNode], { wide: true, noHeaders: true })).toBe(
       'n1    Ready   control-plane   120m   v0.1.0   192.168.0.2   <none>   Debian GNU/Linux 12 ' +
         '(bookworm)   6.18.0   containerd://1.6.20\n',
     );
   });
-  test("prints Events", () => {
+  test('prints Events', () => {
     expect(tableText('events', podEvents)).toBe(
       'LAST SEEN   TYPE      REASON      OBJECT    MESSAGE\n' +
         '60m         Normal    Scheduled   pod/web   Successfully assigned default/web to n1\n' +
         '20s         Warning   BackOff     pod/web   Back-off restarting failed container\n',
     );
   });
-  test("prints Events in the format of `kubectl events`", () => {
+  test('prints Events in the format of `kubectl events`', () => {
     const rows = (wide: boolean) => new Table({ columns: eventColumns(wide) }).rows(podEvents, NOW_MS);
     expect(rows(false)).toBe(
       'LAST SEEN           TYPE      REASON      OBJECT    MESSAGE\n' +
@@ -125,13 +125,13 @@ describe('tables', () => {
     );
     expect(rows(true).split('\n')[0]).toMatch(/SUBOBJECT +SOURCE +MESSAGE +FIRST SEEN +COUNT +NAME$/);
   });
-  test("prints NAME and AGE for a kind without its own columns", () => {
+  test('prints NAME and AGE for a kind without its own columns', () => {
     const widget = { apiVersion: 'x/v1', kind: 'Widget', metadata: { name: 'w' } };
     expect(tableText('widgets', [widget], { prefix: 'widget/' })).toBe(
       'NAME       AGE\nwidget/w   <unknown>\n',
     );
   });
-  test("later rows keep the column widths of earlier rows", () => {
+  test('later rows keep the column widths of earlier rows', () => {
     const table = new Table({ columns: columnsOf(findKind('pods')!, false) });
     table.rows([richPod], NOW_MS);
     const metadata = { name: 'web', creationTimestamp: '2026-01-01T11:59:58Z' };
@@ -139,7 +139,7 @@ describe('tables', () => {
     const short = { apiVersion: 'v1', kind: 'Pod', metadata, spec, status: { phase: 'Pending' } };
     expect(table.rows([short], NOW_MS)).toBe('web    0/1     Pending            0             2s\n');
   });
-  test("escapes terminal control characters in untrusted text", () => {
+  test('escapes terminal control characters in untrusted text', () => {
     expect(printable('a\x1b[2Jb\u009b\x7f\tc')).toBe('a^[[2Jb\\u009b\\u007f\tc');
     const evil = { ...podEvents[0]!, message: 'one\ntwo\x1b]0;x\x07' };
     expect(tableText('events', [evil], { noHeaders: true })).toContain('one\\ntwo^[]0;x^G\n');

@@ -11,7 +11,7 @@ test.each([
     { mode: 'ipvs', scheduler: 'lc' },
   ],
   [{ ipvsScheduler: 'sh' }, { scheduler: 'sh' }],
-])("parses the flags %j as %j", (flags, choice) => {
+])('parses the flags %j as %j', (flags, choice) => {
   expect(parseProxyFlags(flags, 'up')).toEqual(choice);
 });
 
@@ -28,11 +28,11 @@ test.each([
     { proxyMode: 'nftables', ipvsScheduler: 'rr' },
     '--ipvs-scheduler applies only to ip_vs: omit --proxy-mode nftables',
   ],
-])("rejects the flags %j", (flags, message) => {
+])('rejects the flags %j', (flags, message) => {
   expect(() => parseProxyFlags(flags, 'up')).toThrow(message);
 });
 
-test("a joining machine saves all node flags in its settings", () => {
+test('a joining machine saves all node flags in its settings', () => {
   const flags = { systemReserved: 'cpu=200m', evictionHard: 'memory.available<1Gi', ipvsScheduler: 'lc' };
   expect(parseSettings(flags, 'node', 'containerd')).toMatchObject({
     reserved: { cpuMillis: 200 },

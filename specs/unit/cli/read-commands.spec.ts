@@ -34,7 +34,7 @@ describe('get', () => {
     await Promise.all([running('web'), running('db')]);
   });
 
-  test("prints one table per kind", async () => {
+  test('prints one table per kind', async () => {
     const { out, code } = await rig.run('get po,no');
     expect(code).toBe(0);
     expect(out.replace(/\d+s/g, '9s')).toBe(
@@ -47,7 +47,7 @@ describe('get', () => {
     );
   });
 
-  test("gets objects by name, and reports missing ones", async () => {
+  test('gets objects by name, and reports missing ones', async () => {
     const { code, out, err } = await rig.run('get pods web nope --no-headers');
     expect(code).toBe(1);
     expect(out).toMatch(/^web {3}0\/1 {3}Running {3}0 {5}\d+s\n$/);
@@ -55,7 +55,7 @@ describe('get', () => {
     expect(await rig.run('get pod/nope --ignore-not-found')).toEqual({ code: 0, out: '', err: '' });
   });
 
-  test("filters by label and field selectors", async () => {
+  test('filters by label and field selectors', async () => {
     expect(await rig.run('get pods -l app=web -o name')).toEqual({ code: 0, out: 'pod/web\n', err: '' });
     expect(await rig.run('get pods --field-selector=metadata.name!=web -o name')).toMatchObject({
       out: 'pod/db\n',
@@ -63,7 +63,7 @@ describe('get', () => {
     expect((await rig.run("get pods -l 'app in ('")).err).toMatch(/^Error from server \(BadRequest\): /);
   });
 
-  test("prints JSON and YAML", async () => {
+  test('prints JSON and YAML', async () => {
     const one = JSON.parse((await rig.run('get pod web -o json')).out);
     expect(one).toMatchObject({
       apiVersion: 'v1',
@@ -79,13 +79,13 @@ describe('get', () => {
     expect(JSON.parse((await rig.run('get pods -n empty -o json')).out).items).toEqual([]);
   });
 
-  test("lists all namespaces with -A", async () => {
+  test('lists all namespaces with -A', async () => {
     const { out } = await rig.run('get pods -A --show-labels');
     expect(out.split('\n')[0]).toBe('NAMESPACE   NAME   READY   STATUS    RESTARTS   AGE   LABELS');
     expect(await rig.run('get pods -A -n x -l none=here')).toMatchObject({ err: 'No resources found\n' });
   });
 
-  test("-w prints a row for each change", async () => {
+  test('-w prints a row for each change', async () => {
     const watch = rig.spawn('get pods -w -o name');
     await watch.printed(/pod\/db\npod\/web\n/);
     await rig.client.patch('pods', 'web', { metadata: { labels: { app: 'new' } } });
@@ -94,7 +94,7 @@ describe('get', () => {
     expect(await watch.outcome).toMatchObject({ code: 0, err: '' });
   });
 
-  test("-w shows a claim changing from Pending to Bound", async () => {
+  test('-w shows a claim changing from Pending to Bound', async () => {
     const watch = rig.spawn('get pvc -w');
     await rig.client.create(claim('data', '1Gi'));
     await watch.printed(/data +Pending/);
@@ -106,7 +106,7 @@ describe('get', () => {
     await watch.outcome;
   });
 
-  test("-w fails for an object that does not exist", async () => {
+  test('-w fails for an object that does not exist', async () => {
     expect(await rig.run('get pods nope -w')).toEqual({
       code: 1,
       out: '',
@@ -114,14 +114,14 @@ describe('get', () => {
     });
   });
 
-  test("lists Events", async () => {
+  test('lists Events', async () => {
     const { out } = await rig.run('events');
     expect(out).toMatch(/^LAST SEEN {3}TYPE {5}REASON {6}OBJECT {4}MESSAGE\n/);
     expect(out).toContain('Pod/web   Successfully assigned default/web to n1\n');
     expect((await rig.run('get events')).out).toContain('pod/web   Successfully assigned');
   });
 
-  test("events filters by --for and --types, and rejects invalid values", async () => {
+  test('events filters by --for and --types, and rejects invalid values', async () => {
     const rows = async (flags: string) =>
       (await rig.run(`events --no-headers ${flags}`)).out.split('\n').filter(Boolean);
     const all = await rows('--for pod/web');
@@ -135,7 +135,7 @@ describe('get', () => {
   });
 });
 
-test("describe matches a name prefix and prints Events last", async () => {
+test('describe matches a name prefix and prints Events last', async () => {
   await rig.run('apply -f pod.yaml', { files });
   await running('nginx-pod');
   const { code, out } = await rig.run('describe pod nginx');
@@ -155,10 +155,13 @@ test("describe matches a name prefix and prints Events last", async () => {
 });
 
 describe('logs', () => {
-  test("reads the default container or a named one", async () => {
+  test('reads the default container or a named one', async () => {
     rig.logs = (request) => [`${request.container} ${request.tailLines ?? 'all'} `, 'done\n'];
     const two = {
-      'two.yaml': podManifest('two').replace('[{name: a, image: b}]', '[{name: a, image: b}, {name: c, image: d}]'),
+      'two.yaml': podManifest('two').replace(
+        '[{name: a, image: b}]',
+        '[{name: a, image: b}, {name: c, image: d}]',
+      ),
     };
     await rig.run('apply -f two.yaml', { files: two });
     await running('two');
@@ -181,7 +184,7 @@ describe('logs', () => {
 });
 
 describe('facts', () => {
-  test("prints one readable line per fact", async () => {
+  test('prints one readable line per fact', async () => {
     const facts = rig.spawn('facts pods --count 2');
     await rig.run('apply -f pod.yaml', { files });
     const { code, out } = await facts.outcome;
@@ -191,9 +194,11 @@ describe('facts', () => {
       expect.stringMatching(/^\d\d:\d\d:\d\d\.\d{3} {2}pod default\/nginx-pod {2}scheduled .*#\d+$/),
     ]);
   });
-  test("prints CloudEvents with -o json", async () => {
+  test('prints CloudEvents with -o json', async () => {
     const facts = rig.spawn('facts pod/two -o json --count 1');
-    await rig.run('apply -f all.yaml', { files: { 'all.yaml': `${podManifest('one')}---\n${podManifest('two')}` } });
+    await rig.run('apply -f all.yaml', {
+      files: { 'all.yaml': `${podManifest('one')}---\n${podManifest('two')}` },
+    });
     const fact = JSON.parse((await facts.outcome).out);
     expect(fact).toMatchObject({
       specversion: '1.0',
@@ -201,7 +206,7 @@ describe('facts', () => {
       subject: 'pods.default.two',
     });
   });
-  test("runs until it is interrupted", async () => {
+  test('runs until it is interrupted', async () => {
     const facts = rig.spawn('facts');
     await rig.run('apply -f pod.yaml', { files });
     await facts.printed(/created/);
@@ -210,7 +215,7 @@ describe('facts', () => {
   });
 });
 
-test("version prints the client and server versions", async () => {
+test('version prints the client and server versions', async () => {
   expect(await rig.run('version')).toEqual({
     code: 0,
     out: `Client Version: v9.9.9\nServer Version: v${VERSION}\n`,
@@ -219,7 +224,7 @@ test("version prints the client and server versions", async () => {
   expect(JSON.parse((await rig.run('version --client -o json')).out)).toEqual({ clientVersion: 'v9.9.9' });
 });
 
-test("api-resources lists the kinds as a table, as names and as JSON", async () => {
+test('api-resources lists the kinds as a table, as names and as JSON', async () => {
   const { out } = await rig.run('api-resources');
   const rows = out.split('\n').map((line) => line.split(/ +/));
   expect(rows[0]).toEqual(['NAME', 'SHORTNAMES', 'APIVERSION', 'NAMESPACED', 'KIND']);

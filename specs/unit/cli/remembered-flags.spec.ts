@@ -4,7 +4,7 @@ import { command as host } from '../../../cli/commands/host.ts';
 import { command as node } from '../../../cli/commands/node.ts';
 import { command as up } from '../../../cli/commands/up.ts';
 import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
-import { type SettingFlags, parseSettings } from '../../../cli/up/settings.ts';
+import { parseSettings, type SettingFlags } from '../../../cli/up/settings.ts';
 import type { ClusterPlan } from '../../../daemon/state-directory.ts';
 
 function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): SettingFlags {
@@ -41,7 +41,7 @@ test('a plan without flags yields the same settings again', () => {
   expect(recovered).toMatchObject({ node: 'a', syncAlways: true, runtime: 'simulated' });
 });
 
-test.each(['0', '1.5', 'many'])("rejects --max-cluster-pods %s", (maxClusterPods) => {
+test.each(['0', '1.5', 'many'])('rejects --max-cluster-pods %s', (maxClusterPods) => {
   expect(() => parseSettings({ maxClusterPods }, 'up', 'simulated')).toThrow('must be a positive integer');
 });
 

@@ -157,12 +157,19 @@ export class Rig {
       files: async (path) => filesOf(path, options.files ?? {}),
       zoneMinutes: () => 0,
     };
-    const outcome = run(splitCommandLine(line), this.#world(io, options.clock)).then((code) => ({ code, ...text }));
+    const outcome = run(splitCommandLine(line), this.#world(io, options.clock)).then((code) => ({
+      code,
+      ...text,
+    }));
     const printed = (pattern: RegExp) =>
       new Promise<string>((resolve, reject) => {
         const printedSoFar = () => `${text.out}${text.err}`;
         const timer = this.clock.after(OUTPUT_TIMEOUT_MS, () =>
-          reject(new Error(`"${line}" did not print ${pattern} within ${OUTPUT_TIMEOUT_MS} ms, but: ${printedSoFar()}`)),
+          reject(
+            new Error(
+              `"${line}" did not print ${pattern} within ${OUTPUT_TIMEOUT_MS} ms, but: ${printedSoFar()}`,
+            ),
+          ),
         );
         const check = () => {
           if (!pattern.test(printedSoFar())) return;

@@ -97,7 +97,7 @@ test.each<[string, object]>([
     'create service externalname web --external-name a.example',
     { type: 'ExternalName', externalName: 'a.example', ports: [] },
   ],
-])("troupe %s generates the same Service as kubectl", async (line, expected) => {
+])('troupe %s generates the same Service as kubectl', async (line, expected) => {
   expect(await generatedService(line)).toMatchObject(expected);
 });
 
@@ -148,12 +148,12 @@ test.each([
     'exec svc/kubernetes -- ls',
     "error: cannot exec into a service: invalid service 'kubernetes': Service is defined without a selector",
   ],
-])("rejects troupe %s", async (line, expected) => {
+])('rejects troupe %s', async (line, expected) => {
   const { code, out, err } = await rig.run(line);
   expect([code, out, err.split('\n')[0]]).toEqual([1, '', expected]);
 });
 
-test("prints the result of creating a Service, and exposes an object from a file", async () => {
+test('prints the result of creating a Service, and exposes an object from a file', async () => {
   expect(await rig.run('expose pod one --name=stored')).toEqual({
     code: 0,
     out: 'service/stored exposed\n',
@@ -189,7 +189,7 @@ describe("svc/NAME resolves to one of the Service's pods", () => {
   test.each([
     ['svc/front :80', /^Forwarding from 127.0.0.1:\d+ -> 8080$/m],
     ['service/front :web', /^Forwarding from 127.0.0.1:\d+ -> 8080$/m],
-  ])("port-forward %s forwards to the target port", async (args, expected) => {
+  ])('port-forward %s forwards to the target port', async (args, expected) => {
     const forward = rig.spawn(`port-forward --address=127.0.0.1 ${args}`);
     expect(await forward.printed(/-> /)).toMatch(expected);
     forward.stop();
@@ -202,11 +202,11 @@ describe("svc/NAME resolves to one of the Service's pods", () => {
     ['svc/front 9:53', 'UDP protocol is not supported for 53'],
     ['svc/front 9:lost', "Pod 'front' does not have a named port 'nope'"],
     ['svc/front 1:2:3', "invalid port format '1:2:3'"],
-  ])("rejects port-forward %s", async (args, expected) => {
+  ])('rejects port-forward %s', async (args, expected) => {
     expect(await rig.run(`port-forward ${args}`)).toEqual({ code: 1, out: '', err: `error: ${expected}\n` });
   });
 
-  test("logs and exec use a pod of the Service", async () => {
+  test('logs and exec use a pod of the Service', async () => {
     rig.logs = () => ['hello\n'];
     expect(await rig.run('logs svc/front')).toEqual({ code: 0, out: 'hello\n', err: '' });
     expect(await rig.run('logs svc/stored')).toMatchObject({
@@ -219,7 +219,7 @@ describe("svc/NAME resolves to one of the Service's pods", () => {
     expect(await rig.run('exec svc/front -- ls')).toMatchObject({ code: 0, out: 'in main' });
   });
 
-  test("waits for a pod until --pod-running-timeout", async () => {
+  test('waits for a pod until --pod-running-timeout', async () => {
     const spec = { selector: { app: 'late' }, ports: [{ port: 80 }] };
     await rig.client.create({ apiVersion: 'v1', kind: 'Service', metadata: { name: 'late' }, spec } as any);
     expect(await rig.run('logs svc/late --pod-running-timeout=50ms')).toEqual({

@@ -1,7 +1,7 @@
 // `get` and `describe` for Services and their endpoints. The expected output is kubectl's for the same objects.
 
-import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describeEndpoints, describeService, describeSlice } from '../../../cli/describe/service.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import { NOW_MS } from './objects.ts';
@@ -59,7 +59,7 @@ test.each<[object, object, string[]]>([
     {},
     ['ExternalName', '<none>', 'a.example', '<none>'],
   ],
-])("get services prints the same columns as kubectl (case %#)", (spec, status, expected) => {
+])('get services prints the same columns as kubectl (case %#)', (spec, status, expected) => {
   expect(row('services', service(spec, status))).toEqual(expected);
 });
 
@@ -96,7 +96,7 @@ function described(write: (page: DescribeWriter) => void): string[] {
   return page.toString().trimEnd().split('\n');
 }
 
-test("describe service prints the same text as kubectl", () => {
+test('describe service prints the same text as kubectl', () => {
   const object = service({
     type: 'NodePort',
     clusterIP: '10.96.0.9',
@@ -137,7 +137,7 @@ test("describe service prints the same text as kubectl", () => {
   ]);
 });
 
-test("describe prints Endpoints and EndpointSlices like kubectl", () => {
+test('describe prints Endpoints and EndpointSlices like kubectl', () => {
   const endpoints: any = {
     metadata,
     subsets: [{ ...subset('10.0.0.1'), notReadyAddresses: [{ ip: '10.0.0.2' }] }],

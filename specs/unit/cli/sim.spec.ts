@@ -42,7 +42,7 @@ test.each([
     'lab run -f app.yaml --scenario subject.yaml',
     'subject.yaml:6: spec.faults[0].steps[0].subject: Forbidden',
   ],
-])("troupe %s fails with exit code 2", async (line, message) => {
+])('troupe %s fails with exit code 2', async (line, message) => {
   expect(await rig.run(line, { files })).toMatchObject({
     code: 2,
     out: '',

@@ -25,7 +25,7 @@ test.each([
   ['root: without CAP_NET_ADMIN, CAP_SYS_ADMIN', 'linux', 0, machine('a80425fb')],
   ['containerd: containerd not found', 'linux', 0, machine('ffffffff', 'containerd')],
   [undefined, 'linux', 0, machine('ffffffff', 'dig')],
-])("reports why containers cannot run: %s", async (expected, platform, uid, probe) => {
+])('reports why containers cannot run: %s', async (expected, platform, uid, probe) => {
   expect(await containerProblem(probe, platform, uid)).toBe(expected);
 });
 

@@ -14,7 +14,7 @@ beforeEach(async () => {
 afterEach(() => rig.stop());
 
 describe('exec', () => {
-  test("passes on the arguments after --, and returns the output and exit code", async () => {
+  test('passes on the arguments after --, and returns the output and exit code', async () => {
     let command: string[] = [];
     rig.streams = async (_verb, request, stream) => {
       command = request.command;
@@ -35,7 +35,7 @@ describe('exec', () => {
     });
   });
 
-  test("forwards stdin, and requests a TTY only if the client has one", async () => {
+  test('forwards stdin, and requests a TTY only if the client has one', async () => {
     rig.streams = async (_verb, request, stream) => {
       let input = '';
       for await (const piece of stream.read('stdin')) input += Buffer.from(piece).toString();
@@ -52,7 +52,7 @@ describe('exec', () => {
     });
   });
 
-  test("reports errors from the node and a broken stream", async () => {
+  test('reports errors from the node and a broken stream', async () => {
     rig.streams = async () => {
       throw new TroupeError('NOT_FOUND', 'container not found ("a")');
     };
@@ -69,7 +69,7 @@ describe('exec', () => {
     });
   });
 
-  test("rejects an unknown container, an unknown pod and the syntax without --", async () => {
+  test('rejects an unknown container, an unknown pod and the syntax without --', async () => {
     expect(await rig.run('exec web -c nope -- x')).toMatchObject({
       code: 1,
       err: 'error: container nope is not valid for pod web\n',
@@ -97,7 +97,7 @@ test.each([
   ['port-forward web', 'at least 1 PORT is required for port-forward'],
   ['port-forward web 1:2:3', "invalid port format '1:2:3'"],
   ['port-forward no/web 80', 'cannot forward ports of nodes: only pods'],
-])("troupe %s fails with: %s", async (line, message) => {
+])('troupe %s fails with: %s', async (line, message) => {
   const { code, err } = await rig.run(line);
   expect([code, err]).toEqual([1, expect.stringContaining(`error: ${message}`)]);
 });
@@ -110,7 +110,7 @@ test("attach prints the container's output", async () => {
   expect(await rig.run('attach web -c c')).toEqual({ code: 0, out: 'attach c\n', err: '' });
 });
 
-test("port-forward prints its local address, and exits when the pod is deleted", async () => {
+test('port-forward prints its local address, and exits when the pod is deleted', async () => {
   const running = rig.spawn('port-forward web :80');
   expect(await running.printed(/Forwarding from 127\.0\.0\.1:\d+ -> 80\n/)).toMatch(/^Forwarding/);
   await rig.client.delete('pods', 'web', { gracePeriodSeconds: 0 });

@@ -44,7 +44,7 @@ async function createPodsWithUsage(): Promise<void> {
   rig.agent.usage = { at, windowMs: 1_000, cpuNanoCores: 1e9, memoryBytes: 2 * 1024 * MEBIBYTE, pods };
 }
 
-test("top pods supports --containers, --sort-by, -A, a selector and a name", async () => {
+test('top pods supports --containers, --sort-by, -A, a selector and a name', async () => {
   await createPodsWithUsage();
   const top = async (line: string) => (await rig.run(`top ${line}`)).out;
   expect(await top('pods')).toBe('NAME   CPU(cores)   MEMORY(bytes)\nweb    5m           17Mi\n');
@@ -62,7 +62,7 @@ test("top pods supports --containers, --sort-by, -A, a selector and a name", asy
   expect(await top('po -A -l app=db --no-headers')).toBe('other   db    11m   13Mi\n');
 });
 
-test("top nodes shows percentages, and -o json prints metrics.k8s.io lists", async () => {
+test('top nodes shows percentages, and -o json prints metrics.k8s.io lists', async () => {
   await createPodsWithUsage();
   expect((await rig.run('top nodes')).out).toBe(
     'NAME   CPU(cores)   CPU%   MEMORY(bytes)   MEMORY%\nn1     1000m        25%    2048Mi          25%\n',
@@ -96,7 +96,7 @@ test("top nodes shows percentages, and -o json prints metrics.k8s.io lists", asy
   });
 });
 
-test("a node with an invalid usage response is reported and omitted", async () => {
+test('a node with an invalid usage response is reported and omitted', async () => {
   await createPodsWithUsage();
   rig.agent.usage = { at: 'yesterday' };
   expect(await rig.run('top nodes')).toEqual({
@@ -106,7 +106,7 @@ test("a node with an invalid usage response is reported and omitted", async () =
   });
 });
 
-test("reports when there are no pods or no metrics yet", async () => {
+test('reports when there are no pods or no metrics yet', async () => {
   expect(await rig.run('top pods')).toEqual({
     code: 0,
     out: '',
@@ -125,7 +125,7 @@ test.each([
   ['top pods web -l app=web', 'only one of NAME or --selector can be provided'],
   ['top pods nope', 'Error from server (NotFound): pods "nope" not found'],
   ['top pods -o wide', 'unable to match a printer suitable for the output format "wide"'],
-])("rejects troupe %s", async (line, problem) => {
+])('rejects troupe %s', async (line, problem) => {
   const { code, out, err } = await rig.run(line);
   expect([code, out]).toEqual([1, '']);
   expect(err).toContain(problem);

@@ -1,6 +1,6 @@
 // The pure parts of up, down and doctor: process command lines, registry mirrors, and checks on a fake machine.
 
-import { stateDirectoryInCommand, leftoverChecks } from '../../../cli/doctor/leftovers.ts';
+import { leftoverChecks, stateDirectoryInCommand } from '../../../cli/doctor/leftovers.ts';
 import { machineChecks, nodeCheck } from '../../../cli/doctor/machine-checks.ts';
 import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
 import { commandName } from '../../../cli/up/summary.ts';
@@ -19,7 +19,7 @@ test.each([
   [['vim', MAIN, 'host', '--directory', '/a'], undefined],
   [['node', '/x/other.js', 'host', '--directory', '/a'], undefined],
   [[], undefined],
-])("finds the role of the command line %j", (argv, role) => {
+])('finds the role of the command line %j', (argv, role) => {
   expect(roleOfCommandLine(argv, '/a')).toBe(role);
 });
 
@@ -30,11 +30,11 @@ test.each([
   [['/usr/bin/containerd', '-c', '/a/node/containerd/config.toml'], '/a'],
   [['/usr/bin/containerd-shim-runc-v2', '-address', '/a/node/containerd/containerd.sock'], '/a'],
   [['/usr/bin/containerd', '-c', '/etc/containerd/config.toml'], undefined],
-])("finds the state directory of the command line %j", (argv, directory) => {
+])('finds the state directory of the command line %j', (argv, directory) => {
   expect(stateDirectoryInCommand(argv)).toBe(directory);
 });
 
-test("reports all nftables tables of a node whose directory was deleted, and no other tables", async () => {
+test('reports all nftables tables of a node whose directory was deleted, and no other tables', async () => {
   const tables = ['troupe0123456ab', 'troupe0123456ab-services', 'troupe0123456ab-held', 'troupes', 'mine'];
   const probe = {
     read: async () => undefined,
@@ -50,22 +50,24 @@ test("reports all nftables tables of a node whose directory was deleted, and no 
   );
 });
 
-test("parses per-registry mirrors and a default mirror", () => {
+test('parses per-registry mirrors and a default mirror', () => {
   expect(parseRegistryMirrors(['docker.io=http://127.0.0.1:5000', 'https://mirror.example/a=b'])).toEqual({
     'docker.io': 'http://127.0.0.1:5000',
     _default: 'https://mirror.example/a=b',
   });
-  expect(() => parseRegistryMirrors(['docker.io'])).toThrow('invalid --registry-mirror "docker.io": use NAME=URL');
+  expect(() => parseRegistryMirrors(['docker.io'])).toThrow(
+    'invalid --registry-mirror "docker.io": use NAME=URL',
+  );
   expect(() => parseRegistryMirrors(['../x=http://a'])).toThrow('invalid --registry-mirror');
 });
 
-test("names the program the way the user invoked it", () => {
+test('names the program the way the user invoked it', () => {
   expect(commandName(['node', '/usr/bin/troupe'], '/home')).toBe('troupe');
   expect(commandName(['node', '/home/me/t/dist/cli/main.js'], '/home/me/t')).toBe('node dist/cli/main.js');
   expect(commandName(['node', '/opt/t/dist/cli/main.js'], '/home/me')).toBe('node /opt/t/dist/cli/main.js');
 });
 
-test("requires Node.js 20.11 or newer", () => {
+test('requires Node.js 20.11 or newer', () => {
   expect([nodeCheck('v20.11.0').verdict, nodeCheck('v22.0.0').verdict]).toEqual(['ok', 'ok']);
   expect(nodeCheck('v20.10.9')).toEqual({
     name: 'node',
@@ -87,7 +89,7 @@ function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number)
   };
 }
 
-test("suggests a fix for each missing requirement on a bare machine", async () => {
+test('suggests a fix for each missing requirement on a bare machine', async () => {
   const files = {
     '/proc/self/status': 'CapEff:\t0000000000000000\n',
     '/proc/self/mounts': 'cgroup /sys/fs/cgroup/cpu cgroup rw 0 0\n',

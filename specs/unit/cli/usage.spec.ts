@@ -16,7 +16,7 @@ test('the context is chosen by options and environment', async () => {
   ]);
 });
 
-test("the error for an unreachable cluster names it and omits the password", async () => {
+test('the error for an unreachable cluster names it and omits the password', async () => {
   const { code, out, err } = await rig.run(
     'get pods --cluster lab --server nats://u:secret@h:4222 --request-timeout 1s',
   );
@@ -24,7 +24,7 @@ test("the error for an unreachable cluster names it and omits the password", asy
   expect(err).toBe('The connection to the cluster "lab" at nats://h:4222 failed - is it up? (troupe up)\n');
 });
 
-test("reports a cluster with no context file and no --server", async () => {
+test('reports a cluster with no context file and no --server', async () => {
   const env = { TROUPE_SERVER: '', XDG_STATE_HOME: '/no/where' };
   expect(await rig.run('get pods', { env })).toEqual({
     code: 1,
@@ -36,7 +36,7 @@ test("reports a cluster with no context file and no --server", async () => {
   });
 });
 
-test("Ctrl-C cancels a request in flight", async () => {
+test('Ctrl-C cancels a request in flight', async () => {
   await rig.host.stop();
   const waiting = rig.spawn('get pods --request-timeout 60s', { tty: true });
   const notice = 'Waiting for the cluster "dev" to respond; press Ctrl-C to cancel\n';
@@ -45,7 +45,7 @@ test("Ctrl-C cancels a request in flight", async () => {
   expect(await waiting.outcome).toEqual({ code: 130, out: '', err: notice });
 });
 
-describe("invalid command lines", () => {
+describe('invalid command lines', () => {
   test.each([
     ['foo', 'error: unknown command "foo" for "troupe"'],
     ['-n shop foo', 'error: unknown command "foo" for "troupe"'],
@@ -106,7 +106,7 @@ describe("invalid command lines", () => {
         "required argument for the logs command\nSee 'troupe logs --help' for usage.",
     ],
     ['api-resources x', "error: unexpected arguments: [x]\nSee 'troupe api-resources --help' for usage."],
-  ])("rejects troupe %s", async (line, text) => {
+  ])('rejects troupe %s', async (line, text) => {
     expect(await rig.run(line, { files: { 'empty.yaml': '# nothing\n' } })).toEqual({
       code: 1,
       out: '',
@@ -116,13 +116,13 @@ describe("invalid command lines", () => {
 });
 
 describe('help', () => {
-  test("lists every command", async () => {
+  test('lists every command', async () => {
     const { code, out } = await rig.run('--help');
     expect(code).toBe(0);
     for (const { name, about } of COMMANDS) expect(out.replace(/\s+/g, ' ')).toContain(`${name} ${about}`);
     expect((await rig.run('')).out).toBe(out);
   });
-  test.each(COMMANDS.map(({ name }) => name))("%s --help prints usage without connecting", async (name) => {
+  test.each(COMMANDS.map(({ name }) => name))('%s --help prints usage without connecting', async (name) => {
     const { code, out, err } = await rig.run(`${name} --help`);
     expect({ code, err }).toEqual({ code: 0, err: '' });
     expect(out).toContain(`Usage: troupe ${name} `);
@@ -134,7 +134,7 @@ describe('help', () => {
     expect(out).toMatch(/^Workload Commands:\n {2}expose .*\n {2}scale /m);
     expect(out).not.toMatch(/^Commands:/m);
   });
-  test("a lab subcommand shows only the flags that apply to it", async () => {
+  test('a lab subcommand shows only the flags that apply to it', async () => {
     const { code, out } = await rig.run('lab cut --help');
     expect(code).toBe(0);
     expect(out).toMatch(/^Usage: troupe lab cut .*--one-way.*--directory/s);
@@ -153,7 +153,7 @@ describe('help', () => {
     'api-resources',
     'version',
   ];
-  test.each(CLIENT_COMMANDS)("%s --help has usage, examples and the global options", async (name) => {
+  test.each(CLIENT_COMMANDS)('%s --help has usage, examples and the global options', async (name) => {
     const { code, out, err } = await rig.run(`${name} --help`);
     expect({ code, err }).toEqual({ code: 0, err: '' });
     expect(out).toContain(`Usage: troupe ${name} `);

@@ -1,7 +1,7 @@
 // `get` and `describe` for volumes, claims and classes. The expected output is kubectl's for the same objects.
 
-import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describeClaim, describeClass, describePersistentVolume } from '../../../cli/describe/storage.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import {
@@ -49,7 +49,7 @@ const rowOf = (plural: string, object: object) =>
     columnsOf(findKind(plural)!, true).map(({ header, cell }) => [header, cell(object, NOW_MS)]),
   );
 
-test("get prints the columns of volumes, claims and StorageClasses", () => {
+test('get prints the columns of volumes, claims and StorageClasses', () => {
   expect(rowOf('persistentvolumes', pv)).toEqual({
     NAME: 'pv',
     CAPACITY: '8Gi',
@@ -86,7 +86,7 @@ test("get prints the columns of volumes, claims and StorageClasses", () => {
   });
 });
 
-test("get prints the columns of snapshots, snapshot contents and snapshot classes", () => {
+test('get prints the columns of snapshots, snapshot contents and snapshot classes', () => {
   const status = {
     boundVolumeSnapshotContentName: 'c',
     creationTime: new Date(NOW_MS - 60_000).toISOString(),
@@ -131,7 +131,7 @@ function textOf(describe: (page: DescribeWriter) => void): string {
   return page.toString();
 }
 
-test("describe prints volumes, claims and StorageClasses like kubectl", () => {
+test('describe prints volumes, claims and StorageClasses like kubectl', () => {
   expect(textOf((page) => describePersistentVolume(page, pv, []))).toMatchInlineSnapshot(`
 "Name:              pv
 Labels:            name=pv

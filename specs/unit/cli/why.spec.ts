@@ -23,7 +23,7 @@ const pending: PlacementReport = {
   ],
 };
 
-test("prints the result for each node for a pending pod", () => {
+test('prints the result for each node for a pending pod', () => {
   expect(formatPlacementReport(pending)).toBe(
     [
       'Pod default/web is Pending.',
@@ -37,7 +37,7 @@ test("prints the result for each node for a pending pod", () => {
   );
 });
 
-test("prints the scheduling decision for a scheduled pod", () => {
+test('prints the scheduling decision for a scheduled pod', () => {
   const decided = {
     at: '2026-01-01T00:00:00Z',
     nodes: 3,
@@ -72,13 +72,16 @@ describe('the command', () => {
   });
   afterAll(() => rig.stop());
 
-  test.each(['why pod/web', 'why web', 'why pods web'])("troupe %s prints why the node does not fit", async (line) => {
-    const { code, out } = await rig.run(line);
-    expect(code).toBe(0);
-    expect(out).toContain("n1     no     -       node(s) didn't match Pod's node affinity/selector\n");
-  });
+  test.each(['why pod/web', 'why web', 'why pods web'])(
+    'troupe %s prints why the node does not fit',
+    async (line) => {
+      const { code, out } = await rig.run(line);
+      expect(code).toBe(0);
+      expect(out).toContain("n1     no     -       node(s) didn't match Pod's node affinity/selector\n");
+    },
+  );
 
-  test("prints a PlacementReport as JSON or YAML", async () => {
+  test('prints a PlacementReport as JSON or YAML', async () => {
     const { out } = await rig.run('why pod/web -o json');
     expect(JSON.parse(out)).toMatchObject({ kind: 'PlacementReport', nodes: [{ name: 'n1', fits: false }] });
     expect((await rig.run('why pod/web -o yaml')).out).toContain('kind: PlacementReport\n');
@@ -88,7 +91,7 @@ describe('the command', () => {
     ['why node/n1', 'exactly one pod is required'],
     ['why pod/a pod/b', 'exactly one pod is required'],
     ['why pod/none', 'pods "none" not found'],
-  ])("troupe %s fails with: %s", async (line, message) => {
+  ])('troupe %s fails with: %s', async (line, message) => {
     const { code, err } = await rig.run(line);
     expect(code).toBe(1);
     expect(err).toContain(message);

@@ -2,8 +2,8 @@
 // for the same commands.
 
 import { parse, parseAllDocuments } from 'yaml';
-import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { describeDeployment, describeReplicaSet } from '../../../cli/describe/workload.ts';
+import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { Client } from '../../../messaging/client/client.ts';
 import { rolloutProgress } from '../../../messaging/client/rollout/progress.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
@@ -27,7 +27,7 @@ const out = async (line: string) => {
 const revisions = async () =>
   (await out('rollout history deploy/web')).split('\n').map((line) => line.split(' ')[0]);
 
-test("a Deployment is created, scaled, restarted, rolled back and deleted", async () => {
+test('a Deployment is created, scaled, restarted, rolled back and deleted', async () => {
   expect(await out('create deployment web --image=nginx:1 --replicas=2')).toBe(
     'deployment.apps/web created\n',
   );
@@ -63,7 +63,7 @@ test("a Deployment is created, scaled, restarted, rolled back and deleted", asyn
   expect((await rig.client.list('rs')).items).toEqual([]);
 });
 
-test("logs and expose accept a Deployment", async () => {
+test('logs and expose accept a Deployment', async () => {
   await out('create deployment shown --image=nginx --port=80');
   await out('rollout status deploy/shown');
   rig.logs = () => ['hello\n'];
@@ -91,7 +91,7 @@ test("drain moves a Deployment's pods to another node", async () => {
   await out('delete deploy/moving');
 });
 
-test("a DaemonSet is listed, rolled out, and skipped by drain --ignore-daemonsets", async () => {
+test('a DaemonSet is listed, rolled out, and skipped by drain --ignore-daemonsets', async () => {
   await rig.client.create(daemonSet());
   expect(await out('rollout status ds/web')).toMatch(/^daemon set "web" successfully rolled out\n$/m);
   expect(await out('get ds')).toMatch(
@@ -114,7 +114,7 @@ test("a DaemonSet is listed, rolled out, and skipped by drain --ignore-daemonset
   await out('delete ds/web');
 });
 
-test("a StatefulSet is listed, scaled and rolled out", async () => {
+test('a StatefulSet is listed, scaled and rolled out', async () => {
   await rig.client.create(statefulSet(2));
   const rolled = /^partitioned roll out complete: 2 new pods have been updated\.\.\.$/m;
   expect(await out('rollout status sts/web')).toMatch(rolled);
@@ -141,7 +141,7 @@ test("a StatefulSet is listed, scaled and rolled out", async () => {
   await out('delete sts/web');
 });
 
-test("rollout pause and resume change a Deployment, and reject invalid states", async () => {
+test('rollout pause and resume change a Deployment, and reject invalid states', async () => {
   await out('create deploy held --image=nginx');
   expect(await out('rollout resume deploy/held')).toBe('1 error: deployments.apps "held" is not paused\n');
   expect(await out('rollout pause deploy/held')).toBe('deployment.apps/held paused\n');
@@ -160,7 +160,7 @@ test("rollout pause and resume change a Deployment, and reject invalid states", 
   await out('delete deploy/new');
 });
 
-test("scale retries after a concurrent update, unless --resource-version is given", async () => {
+test('scale retries after a concurrent update, unless --resource-version is given', async () => {
   await out('create deploy busy --image=nginx --replicas=2');
   const before = await rig.client.get('deploy', 'busy');
   const { scale } = Client.prototype;
@@ -189,7 +189,7 @@ test("scale retries after a concurrent update, unless --resource-version is give
   await out('delete deploy/busy');
 });
 
-test("a flag with an optional value does not consume the next argument", async () => {
+test('a flag with an optional value does not consume the next argument', async () => {
   await out('create deploy alone --image=nginx');
   expect(await out('rollout status -w deploy/alone')).toMatch(
     /^deployment "alone" successfully rolled out$/m,
@@ -199,7 +199,7 @@ test("a flag with an optional value does not consume the next argument", async (
   expect((await rig.run('up --listen 10.0.0.1 --nats-keys /nowhere')).err).toContain('/nowhere');
 });
 
-test("scale, rollout and delete accept several objects by name, selector or --all", async () => {
+test('scale, rollout and delete accept several objects by name, selector or --all', async () => {
   for (const name of ['a', 'b']) await out(`create deploy ${name} --image=nginx`);
   expect(await out('scale deploy -l app=a --replicas=0')).toBe('deployment.apps/a scaled\n');
   expect(await out('scale deploy --all --replicas=0')).toBe(
@@ -231,7 +231,7 @@ test("scale, rollout and delete accept several objects by name, selector or --al
   expect((await rig.run('rollout status deploy')).err).toBe('No resources found in default namespace.\n');
 });
 
-test("create deployment generates the same Deployment as kubectl", async () => {
+test('create deployment generates the same Deployment as kubectl', async () => {
   const generated = await out(
     'create deployment web --image=registry.example/busy_box:1 --port=80 -r 2 --dry-run=client -o yaml -- sleep 9',
   );
@@ -271,19 +271,21 @@ test.each([
   [{ updatedReplicas: 3, replicas: 4 }, '1 old replicas are pending termination...'],
   [{ updatedReplicas: 3, replicas: 3, availableReplicas: 2 }, '2 of 3 updated replicas are available...'],
   [{ updatedReplicas: 3, replicas: 3, availableReplicas: 3 }, 'successfully rolled out'],
-])("rollout status reports %j as: %s", (status, suffix) => {
+])('rollout status reports %j as: %s', (status, suffix) => {
   const { text } = rolloutProgress({ ...web, status: { observedGeneration: 2, ...status } }, 0);
   expect(text.endsWith(suffix)).toBe(true);
 });
 
-test("rollout status reports an exceeded deadline and a revision mismatch", () => {
+test('rollout status reports an exceeded deadline and a revision mismatch', () => {
   const conditions = [{ type: 'Progressing', status: 'False', reason: 'ProgressDeadlineExceeded' }];
   const failed = { ...web, status: { observedGeneration: 2, conditions } };
   expect(() => rolloutProgress(failed, 0)).toThrow('deployment "web" exceeded its progress deadline');
-  expect(() => rolloutProgress(web, 7)).toThrow('desired revision (7) is different from the running revision (0)');
+  expect(() => rolloutProgress(web, 7)).toThrow(
+    'desired revision (7) is different from the running revision (0)',
+  );
 });
 
-test("get -o wide adds containers, images and selector", () => {
+test('get -o wide adds containers, images and selector', () => {
   for (const plural of ['deployments', 'replicasets']) {
     const cells = columnsOf(findKind(plural)!, true).map(({ cell }) => cell(web, NOW_MS));
     expect(cells.slice(-3)).toEqual(['main', 'nginx', 'app=web']);
@@ -310,7 +312,7 @@ const TEMPLATE = `Pod Template:
   Tolerations:     <none>
 `;
 
-test("describe prints a Deployment and a ReplicaSet like kubectl", () => {
+test('describe prints a Deployment and a ReplicaSet like kubectl', () => {
   const owner = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web', uid: 'd', controller: true };
   const set: any = { ...replicaSet(3), status: { replicas: 2 } };
   set.metadata = { ...set.metadata, name: 'web-5d', uid: 's', ownerReferences: [owner] };

@@ -27,7 +27,7 @@ const running = (name: string) =>
   rig.client.pod(name).until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
 
 describe('apply', () => {
-  test("prints created, unchanged or configured for each object", async () => {
+  test('prints created, unchanged or configured for each object', async () => {
     expect(await rig.run('apply -f pod.yaml', { files })).toEqual({
       code: 0,
       out: 'pod/nginx-pod created\n',
@@ -49,7 +49,7 @@ describe('apply', () => {
     });
   });
 
-  test("applies valid objects, and reports the file, line and field path of invalid ones", async () => {
+  test('applies valid objects, and reports the file, line and field path of invalid ones', async () => {
     const manifests = [
       NGINX,
       NGINX.replace('image: nginx', 'imagee: nginx').replace('nginx-pod', 'typo'),
@@ -69,7 +69,7 @@ describe('apply', () => {
     ]);
   });
 
-  test("--validate=warn warns about unknown fields, and --validate=ignore ignores them", async () => {
+  test('--validate=warn warns about unknown fields, and --validate=ignore ignores them', async () => {
     const typo = { 'pod.yaml': NGINX.replace('spec:', 'spec:\n  colour: red') };
     expect(await rig.run('apply -f pod.yaml --validate=warn', { files: typo })).toEqual({
       code: 0,
@@ -82,14 +82,14 @@ describe('apply', () => {
     });
   });
 
-  test("reports the line of a YAML error, and continues with other files", async () => {
+  test('reports the line of a YAML error, and continues with other files', async () => {
     const broken = { 'bad.yaml': 'a: [\nb', 'pod.yaml': NGINX };
     const { code, out, err } = await rig.run('apply -f bad.yaml -f pod.yaml', { files: broken });
     expect({ code, out }).toEqual({ code: 1, out: 'pod/nginx-pod created\n' });
     expect(err).toMatch(/^error: error parsing bad.yaml: line \d+: /);
   });
 
-  test("rejects an object over the NATS payload limit, and applies the others", async () => {
+  test('rejects an object over the NATS payload limit, and applies the others', async () => {
     const big = `${named('big')
       .trimEnd()
       .replace('labels: {}', `annotations: {a: ${'x'.repeat(2_000_000)}}`)}\n---\n${NGINX}`;
@@ -114,7 +114,7 @@ describe('apply', () => {
     });
   });
 
-  test("rejects an object whose namespace differs from --namespace", async () => {
+  test('rejects an object whose namespace differs from --namespace', async () => {
     const lab = { 'pod.yaml': NGINX.replace('name: nginx-pod', 'name: nginx-pod\n  namespace: lab') };
     const { code, err } = await rig.run('apply -f pod.yaml -n other', { files: lab });
     expect(code).toBe(1);
@@ -125,7 +125,7 @@ describe('apply', () => {
   });
 });
 
-test("create rejects an object that already exists", async () => {
+test('create rejects an object that already exists', async () => {
   expect(await rig.run('create -f pod.yaml', { files })).toEqual({
     code: 0,
     out: 'pod/nginx-pod created\n',
@@ -141,7 +141,7 @@ test("create rejects an object that already exists", async () => {
 });
 
 describe('delete', () => {
-  test("waits until the object is deleted", async () => {
+  test('waits until the object is deleted', async () => {
     await rig.run('apply -f pod.yaml', { files });
     await running('nginx-pod');
     expect(await rig.run('delete -f pod.yaml', { files })).toEqual({
@@ -158,7 +158,7 @@ describe('delete', () => {
     expect(await rig.run('delete pod nginx-pod --ignore-not-found')).toEqual({ code: 0, out: '', err: '' });
   });
 
-  test("deletes by label selector and with --all", async () => {
+  test('deletes by label selector and with --all', async () => {
     const all = { 'all.yaml': `${named('web', '{app: web}')}---\n${named('db')}---\n${named('job')}` };
     await rig.run('apply -f all.yaml', { files: all });
     expect(await rig.run('delete pods -l app=web')).toMatchObject({ code: 0, out: 'pod "web" deleted\n' });
@@ -166,7 +166,7 @@ describe('delete', () => {
     expect(await rig.run('delete pods --all')).toEqual({ code: 0, out: '', err: 'No resources found\n' });
   });
 
-  test("stops waiting after --timeout, and shows progress on a terminal", async () => {
+  test('stops waiting after --timeout, and shows progress on a terminal', async () => {
     await rig.run('apply -f pod.yaml', { files });
     await running('nginx-pod');
     // With an unresponsive agent, the pod is never removed.
@@ -198,7 +198,7 @@ test.each(['apply', 'create'])('%s accepts an exported object, and warns of a re
 });
 
 describe('patch', () => {
-  test("changes the given fields, and reports when nothing changed", async () => {
+  test('changes the given fields, and reports when nothing changed', async () => {
     await rig.run('apply -f pod.yaml', { files });
     await running('nginx-pod');
     const patch = `patch pod nginx-pod -p '{"metadata":{"labels":{"tier":"front"}}}'`;
@@ -220,7 +220,7 @@ describe('patch', () => {
     expect(shown.out.match(/(?<=manager: ).*/g)).toEqual(['troupe-client-side-apply', 'troupe-patch']);
   });
 
-  test("--subresource=status changes only the status", async () => {
+  test('--subresource=status changes only the status', async () => {
     await rig.run('apply -f pod.yaml', { files });
     const body =
       '{"status":{"conditions":[{"type":"a.b/c","status":"True"}]},"metadata":{"labels":{"a":"b"}}}';
@@ -237,7 +237,7 @@ describe('patch', () => {
     ['patch pod a -p {} --type xml', 'error: --type must be one of [json merge strategic], not "xml"'],
     ['patch pod a -p {} --subresource x', 'error: invalid subresource value: "x". Must be one of [status]'],
     ['patch pod a -p {}', 'Error from server (NotFound): pods "a" not found'],
-  ])("rejects troupe %s", async (line, message) => {
+  ])('rejects troupe %s', async (line, message) => {
     const { code, err } = await rig.run(line);
     expect([code, err.split('\n')[0]]).toEqual([1, message]);
   });

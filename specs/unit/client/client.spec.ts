@@ -1,12 +1,12 @@
 import type { Client } from '../../../messaging/client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ScriptedRequest, podOf, ScriptedApi } from './scripted-api.ts';
+import { podOf, ScriptedApi, type ScriptedRequest } from './scripted-api.ts';
 
 const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers: [] } };
 const notFound = () => new TroupeError('NOT_FOUND', 'pods "web" not found');
 
 describe('verbs', () => {
-  test("map to subjects, bodies and options", async () => {
+  test('map to subjects, bodies and options', async () => {
     const rig = new ScriptedApi();
     rig.script = ({ respond, verb }) => respond(verb === 'list' ? { items: [] } : podOf('web', 1));
     const all = async () => {
@@ -26,7 +26,11 @@ describe('verbs', () => {
     };
     await rig.clock.until(all());
     expect(
-      rig.requests.map(({ subject, body, options }) => [subject.slice('troupe.dev.api.'.length), body, options]),
+      rig.requests.map(({ subject, body, options }) => [
+        subject.slice('troupe.dev.api.'.length),
+        body,
+        options,
+      ]),
     ).toEqual([
       [
         'create.pods.lab.web',
@@ -52,7 +56,7 @@ describe('verbs', () => {
     expect(new Set(rig.requests.map(({ id }) => id)).size).toBe(rig.requests.length);
   });
 
-  test("apply accepts text, an object or a list of objects, and returns a result for each", async () => {
+  test('apply accepts text, an object or a list of objects, and returns a result for each', async () => {
     const rig = new ScriptedApi();
     const results = ['created', 'configured', 'unchanged', 'created', 'created'];
     rig.script = ({ body, respond }) =>
@@ -80,7 +84,7 @@ describe('verbs', () => {
     ['an object of no kind', { metadata: { name: 'x' } }, 'BAD_REQUEST', /^Object 'Kind' is missing in /],
     ['a null name', { ...pod, metadata: { name: null } }, 'INVALID', /^metadata.name: Required value/],
     ['an object without a name', { ...pod, metadata: {} }, 'INVALID', /^metadata.name: Required value/],
-  ])("apply rejects %s without sending a request", async (_name, given, code, message) => {
+  ])('apply rejects %s without sending a request', async (_name, given, code, message) => {
     const rig = new ScriptedApi();
     await expect(rig.client.apply(given as any)).rejects.toMatchObject({
       code,
@@ -89,7 +93,7 @@ describe('verbs', () => {
     expect(rig.requests).toEqual([]);
   });
 
-  test("a kind that discovery does not list is rejected", async () => {
+  test('a kind that discovery does not list is rejected', async () => {
     const rig = new ScriptedApi();
     rig.script = ({ respond }) => respond({ items: [] });
     await expect(rig.clock.until(rig.client.get('foo', 'x'))).rejects.toMatchObject({
@@ -104,8 +108,8 @@ describe('verbs', () => {
   });
 });
 
-describe("an unanswered request", () => {
-  test("is retried with the same request ID and exponential backoff", async () => {
+describe('an unanswered request', () => {
+  test('is retried with the same request ID and exponential backoff', async () => {
     const rig = new ScriptedApi();
     rig.script = ({ respond }) => {
       if (rig.requests.length === 10) respond(podOf('web', 1));
@@ -122,7 +126,7 @@ describe("an unanswered request", () => {
     }
   });
 
-  test("fails with TIMEOUT after the request timeout", async () => {
+  test('fails with TIMEOUT after the request timeout', async () => {
     const rig = new ScriptedApi({ requestTimeoutMs: 12_000 });
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({ code: 'TIMEOUT' });
     // Five copies in each of two 5 s attempts, and three in the remaining time.
@@ -133,7 +137,7 @@ describe("an unanswered request", () => {
   test.each([
     ['a read', (client: Client) => client.get('pods', 'web'), 500],
     ['a write', (client: Client) => client.create(pod), 1_500],
-  ] as const)("%s is resent while the first copy is still pending", async (_what, send, againMs) => {
+  ] as const)('%s is resent while the first copy is still pending', async (_what, send, againMs) => {
     const rig = new ScriptedApi();
     let first: ScriptedRequest | undefined;
     rig.script = (request) => {
@@ -148,7 +152,7 @@ describe("an unanswered request", () => {
     expect(rig.requests).toHaveLength(3);
   });
 
-  test("reaches a host that starts in the meantime", async () => {
+  test('reaches a host that starts in the meantime', async () => {
     const rig = new ScriptedApi({ absent: true });
     rig.script = ({ respond }) => respond(podOf('web', 1));
     rig.clock.after(3_000, () => rig.open());
@@ -156,21 +160,21 @@ describe("an unanswered request", () => {
     expect(rig.clock.monotonic()).toBeLessThan(6_000);
   });
 
-  test("fails with UNAVAILABLE if there are never any responders", async () => {
+  test('fails with UNAVAILABLE if there are never any responders', async () => {
     const rig = new ScriptedApi({ absent: true, requestTimeoutMs: 1_000 });
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({
       code: 'UNAVAILABLE',
     });
   });
 
-  test("a rejected request is not retried", async () => {
+  test('a rejected request is not retried', async () => {
     const rig = new ScriptedApi();
     rig.script = ({ fail }) => fail(notFound());
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
     expect(rig.requests).toHaveLength(1);
   });
 
-  test("a non-final rejection is reported as TIMEOUT while another copy is unanswered", async () => {
+  test('a non-final rejection is reported as TIMEOUT while another copy is unanswered', async () => {
     const rig = new ScriptedApi();
     rig.script = ({ fail }) => {
       if (rig.requests.length > 1) fail(notFound());
@@ -186,12 +190,13 @@ describe("an unanswered request", () => {
 });
 
 describe('logs', () => {
-  test("stream the bytes of the default container", async () => {
+  test('stream the bytes of the default container', async () => {
     const rig = new ScriptedApi();
     const annotations = { 'kubectl.kubernetes.io/default-container': 'b' };
     const two = podOf('web', 1, { spec: { containers: [{ name: 'a' }, { name: 'b' }] } });
     rig.script = (request) => {
-      if (request.verb === 'get') return request.respond({ ...two, metadata: { ...two.metadata, annotations } });
+      if (request.verb === 'get')
+        return request.respond({ ...two, metadata: { ...two.metadata, annotations } });
       const stream = request.stream('logs');
       void stream.write('log', Buffer.from('{"line":1}'));
       void stream.end();
@@ -212,7 +217,7 @@ describe('facts', () => {
       JSON.stringify({ specversion: '1.0', type: 'dev.troupe.pod.created', subject: `pods.default.${name}` }),
     );
 
-  test("are delivered from the time of the call, filtered by key, without invalid messages", async () => {
+  test('are delivered from the time of the call, filtered by key, without invalid messages', async () => {
     const rig = new ScriptedApi();
     const bus = rig.network.bus('host');
     const facts = rig.client.facts('pods.default.*');
@@ -226,7 +231,7 @@ describe('facts', () => {
     expect(await facts.next()).toEqual({ done: true, value: undefined });
   });
 
-  test("a slow reader gets TOO_MANY_REQUESTS", async () => {
+  test('a slow reader gets TOO_MANY_REQUESTS', async () => {
     const rig = new ScriptedApi();
     const bus = rig.network.bus('host');
     const facts = rig.client.facts();
@@ -243,7 +248,7 @@ describe('facts', () => {
   });
 });
 
-test("closing the client ends its open watches and fact streams", async () => {
+test('closing the client ends its open watches and fact streams', async () => {
   const rig = new ScriptedApi();
   const facts = rig.client.facts();
   const watch = rig.client.watch('pods')[Symbol.asyncIterator]();

@@ -4,7 +4,7 @@ import { bookmark, podOf, ScriptedApi } from './scripted-api.ts';
 const isRunning = (pod: Pod) => pod.status?.phase === 'Running';
 const phase = (phase: string, more: object = {}) => ({ status: { phase, ...more } });
 
-test("until resolves immediately with the pod if the condition already holds", async () => {
+test('until resolves immediately with the pod if the condition already holds', async () => {
   const rig = new ScriptedApi();
   rig.script = ({ event }) => event('ADDED', podOf('web', 3, phase('Running')));
   const pod = await rig.clock.until(rig.client.pod('web').until(isRunning));
@@ -15,7 +15,7 @@ test("until resolves immediately with the pod if the condition already holds", a
   expect(rig.clock.armed).toBe(0);
 });
 
-test("until waits for a pod that does not exist yet, across a broken watch, without polling", async () => {
+test('until waits for a pod that does not exist yet, across a broken watch, without polling', async () => {
   const rig = new ScriptedApi();
   rig.script = ({ event, end }) => {
     if (rig.requests.length === 1) {
@@ -32,7 +32,7 @@ test("until waits for a pod that does not exist yet, across a broken watch, with
   expect(rig.requests.map(({ verb }) => verb)).toEqual(['watch', 'watch']);
 });
 
-test("a timeout reports the pod, its phase, the expected condition and the observed state", async () => {
+test('a timeout reports the pod, its phase, the expected condition and the observed state', async () => {
   const rig = new ScriptedApi();
   const waiting = { reason: 'ImagePullBackOff', message: 'Back-off pulling image "nginy"' };
   rig.script = ({ event }) => {
@@ -82,7 +82,7 @@ test("a timeout for a missing pod uses the caller's description of the condition
   );
 });
 
-test("untilGone resolves when the pod is deleted, never existed, or has another UID", async () => {
+test('untilGone resolves when the pod is deleted, never existed, or has another UID', async () => {
   const rig = new ScriptedApi();
   rig.script = ({ event }) => event('BOOKMARK', bookmark(3));
   await rig.clock.until(rig.client.pod('web').untilGone());
@@ -97,7 +97,7 @@ test("untilGone resolves when the pod is deleted, never existed, or has another 
   await rig.clock.until(rig.client.pod('web').untilGone({ uid: 'former' }));
 });
 
-test("until rejects with the error that the predicate throws", async () => {
+test('until rejects with the error that the predicate throws', async () => {
   const rig = new ScriptedApi();
   rig.script = ({ event }) => event('ADDED', podOf('web', 3));
   const broken = rig.client.pod('web').until(() => {

@@ -1,7 +1,7 @@
 // RawClient.changes: the changes after a revision, which a gateway forwards.
 import { bookmark, podOf, ScriptedApi, take } from './scripted-api.ts';
 
-test("a watch resumes on another host after its host is lost, even with a short request timeout", async () => {
+test('a watch resumes on another host after its host is lost, even with a short request timeout', async () => {
   const rig = new ScriptedApi({ requestTimeoutMs: 10_000 });
   rig.script = ({ event }) => {
     // The first host sends one event and then stalls.

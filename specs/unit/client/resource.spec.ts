@@ -94,7 +94,7 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     expect((await cluster.resource(plural).list()).kind).toBe(`${kind}List`);
 });
 
-test("the compiler and the cluster both reject misspelt fields and wrong types", async () => {
+test('the compiler and the cluster both reject misspelt fields and wrong types', async () => {
   const pods = cluster.resource('pods');
   const metadata = { name: 'web' };
   await pods.create({ metadata, spec: podSpec('web') });
@@ -128,7 +128,7 @@ test('the untyped methods accept kubernetes-types and generateName', async () =>
   expect(created.metadata.name).toMatch(/^a-\w{5}$/);
 });
 
-test("a handle with a namespace reads, writes and watches in that namespace", async () => {
+test('a handle with a namespace reads, writes and watches in that namespace', async () => {
   await cluster.resource('namespaces').create({ metadata: { name: 'shop' } });
   await cluster.resource('configmaps').create({ metadata: { name: 'elsewhere' } });
   const maps = cluster.resource('configmaps', { namespace: 'shop' });

@@ -1,6 +1,6 @@
 import { CLIENT_LIMITS, type WatchEvent } from '../../../messaging/client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ScriptedRequest, bookmark, podOf, ScriptedApi, take } from './scripted-api.ts';
+import { bookmark, podOf, ScriptedApi, type ScriptedRequest, take } from './scripted-api.ts';
 
 const formatEvent = ({ type, object }: WatchEvent) =>
   `${type} ${object.metadata.name || '-'}@${object.metadata.resourceVersion}`;
@@ -17,7 +17,7 @@ function scriptedWatch(...scripts: ((request: ScriptedRequest) => void)[]) {
   return { rig, watch, next };
 }
 
-test("yields the existing objects, a bookmark, and then changes", async () => {
+test('yields the existing objects, a bookmark, and then changes', async () => {
   const { rig, watch, next } = scriptedWatch(({ event }) => {
     event('ADDED', podOf('a', 3));
     event('BOOKMARK', bookmark(5));
@@ -39,7 +39,7 @@ test.each<[string, (request: ScriptedRequest) => void]>([
   ['a host that stops', ({ fail }) => fail(stopping())],
   ['a stream that ends', ({ end }) => end()],
   ['a stream that falls silent', () => {}],
-])("resumes from the last revision seen after %s", async (_name, breakIt) => {
+])('resumes from the last revision seen after %s', async (_name, breakIt) => {
   const { rig, next } = scriptedWatch(
     (request) => {
       request.event('ADDED', podOf('a', 3));
@@ -53,7 +53,7 @@ test.each<[string, (request: ScriptedRequest) => void]>([
   expect(rig.requests.map(({ options }) => options.resourceVersion)).toEqual([undefined, '6']);
 });
 
-test("resumes after a sequence gap to fetch the lost event, and drops duplicate or late events", async () => {
+test('resumes after a sequence gap to fetch the lost event, and drops duplicate or late events', async () => {
   const { rig, next } = scriptedWatch(
     ({ event }) => {
       event('BOOKMARK', bookmark(5), 1);
@@ -69,7 +69,7 @@ test("resumes after a sequence gap to fetch the lost event, and drops duplicate 
   expect(rig.requests.map(({ options }) => options.resourceVersion)).toEqual([undefined, '7']);
 });
 
-test("reopens the watch when two responders answer a duplicated request", async () => {
+test('reopens the watch when two responders answer a duplicated request', async () => {
   const { rig, next } = scriptedWatch(
     ({ event }) => {
       event('ADDED', podOf('a', 3), 1, 'one');
@@ -84,7 +84,7 @@ test("reopens the watch when two responders answer a duplicated request", async 
   expect(rig.requests).toHaveLength(2);
 });
 
-test("reopens the watch and yields all existing objects when initial events were lost", async () => {
+test('reopens the watch and yields all existing objects when initial events were lost', async () => {
   const { rig, next } = scriptedWatch(
     ({ event }) => {
       event('ADDED', podOf('b', 4));
@@ -101,7 +101,7 @@ test("reopens the watch and yields all existing objects when initial events were
   expect(rig.requests.map(({ options }) => options.resourceVersion)).toEqual([undefined, undefined]);
 });
 
-test("reopens the watch after one attempt timeout when a subscriber exists but does not reply", async () => {
+test('reopens the watch after one attempt timeout when a subscriber exists but does not reply', async () => {
   const { rig, next } = scriptedWatch(
     () => {},
     ({ event }) => event('ADDED', podOf('a', 3)),
@@ -112,7 +112,7 @@ test("reopens the watch after one attempt timeout when a subscriber exists but d
   expect(second! - first!).toBeLessThan(CLIENT_LIMITS.attemptMs + CLIENT_LIMITS.longestPauseMs);
 });
 
-test("restarts a stream that breaks during the initial events, without duplicate events", async () => {
+test('restarts a stream that breaks during the initial events, without duplicate events', async () => {
   const { rig, next } = scriptedWatch(
     ({ event, fail }) => {
       event('ADDED', podOf('b', 9));
@@ -129,7 +129,7 @@ test("restarts a stream that breaks during the initial events, without duplicate
   expect(rig.requests.map(({ options }) => options.resourceVersion)).toEqual([undefined, undefined]);
 });
 
-test("relists and yields the differences when the revision is no longer retained", async () => {
+test('relists and yields the differences when the revision is no longer retained', async () => {
   const { rig, next } = scriptedWatch(
     ({ event, fail }) => {
       for (const name of ['gone', 'same', 'changed', 'replaced']) event('ADDED', podOf(name, 2));
@@ -158,7 +158,7 @@ test("relists and yields the differences when the revision is no longer retained
   expect(rig.requests.map(({ options }) => options.resourceVersion)).toEqual([undefined, '5', undefined]);
 });
 
-test("yields an event only once when a reopened stream repeats it", async () => {
+test('yields an event only once when a reopened stream repeats it', async () => {
   const { next } = scriptedWatch(
     ({ event, end }) => {
       event('BOOKMARK', bookmark(5));
@@ -173,12 +173,14 @@ test("yields an event only once when a reopened stream repeats it", async () => 
   expect(await next(3)).toEqual(['BOOKMARK -@5', 'ADDED a@6', 'MODIFIED a@7']);
 });
 
-test("throws an unrecoverable error", async () => {
-  const { next } = scriptedWatch(({ fail }) => fail(new TroupeError('BAD_REQUEST', 'unable to parse selector')));
+test('throws an unrecoverable error', async () => {
+  const { next } = scriptedWatch(({ fail }) =>
+    fail(new TroupeError('BAD_REQUEST', 'unable to parse selector')),
+  );
   await expect(next(1)).rejects.toMatchObject({ code: 'BAD_REQUEST', message: 'unable to parse selector' });
 });
 
-test("fails with UNAVAILABLE after the request timeout if the cluster has no hosts", async () => {
+test('fails with UNAVAILABLE after the request timeout if the cluster has no hosts', async () => {
   const rig = new ScriptedApi({ absent: true, requestTimeoutMs: 4_000 });
   const watch = rig.client.watch('pods')[Symbol.asyncIterator]();
   await expect(rig.clock.until(watch.next())).rejects.toMatchObject({ code: 'UNAVAILABLE' });

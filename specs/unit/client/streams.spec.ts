@@ -10,7 +10,7 @@ async function text(source: AsyncIterable<Uint8Array>): Promise<string> {
   return whole;
 }
 
-test("exec sends the command, forwards stdin, and returns stdout, stderr and the exit code", async () => {
+test('exec sends the command, forwards stdin, and returns stdout, stderr and the exit code', async () => {
   const rig = new ScriptedApi();
   rig.script = (request) => {
     if (request.verb === 'get') return request.respond(POD);
@@ -34,7 +34,7 @@ test("exec sends the command, forwards stdin, and returns stdout, stderr and the
   });
 });
 
-test("attach sends terminal sizes as JSON on the resize channel, and rejects input without `stdin`", async () => {
+test('attach sends terminal sizes as JSON on the resize channel, and rejects input without `stdin`', async () => {
   const rig = new ScriptedApi();
   let size = '';
   rig.script = (request) => {
@@ -52,7 +52,7 @@ test("attach sends terminal sizes as JSON on the resize channel, and rejects inp
   await expect(remote.exit).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
 });
 
-test("portForward carries data in both directions, and reports a refused connection", async () => {
+test('portForward carries data in both directions, and reports a refused connection', async () => {
   const rig = new ScriptedApi();
   rig.script = (request) => {
     const stream = request.stream('portforward');
@@ -71,7 +71,7 @@ test("portForward carries data in both directions, and reports a refused connect
   await expect(rig.clock.until(text(refused))).rejects.toMatchObject({ message: 'connection refused' });
 });
 
-test("opening a stream is retried if there were no responders, but not if the request was delivered", async () => {
+test('opening a stream is retried if there were no responders, but not if the request was delivered', async () => {
   const rig = new ScriptedApi({ absent: true });
   const opening = rig.client.portForward('web', 80);
   await rig.clock.advance(500);
@@ -84,7 +84,7 @@ test("opening a stream is retried if there were no responders, but not if the re
   expect(rig.requests.length).toBe(requestCount + 1);
 });
 
-test("exec fails immediately when the API rejects the request", async () => {
+test('exec fails immediately when the API rejects the request', async () => {
   const rig = new ScriptedApi();
   rig.script = ({ fail }) => fail(new TroupeError('BAD_REQUEST', 'pod web does not have a host assigned'));
   await expect(rig.clock.until(rig.client.exec('web', ['x'], { container: 'a' }))).rejects.toMatchObject({
@@ -93,7 +93,7 @@ test("exec fails immediately when the API rejects the request", async () => {
   });
 });
 
-test("closing the client ends its streams", async () => {
+test('closing the client ends its streams', async () => {
   const rig = new ScriptedApi();
   let isEnded = false;
   rig.script = (request) => {

@@ -13,7 +13,13 @@ async function setup() {
     const created = await until(
       api.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, ...metadata } }),
     );
-    return { apiVersion: 'v1', kind: 'ConfigMap', name, uid: created.metadata.uid!, blockOwnerDeletion: true };
+    return {
+      apiVersion: 'v1',
+      kind: 'ConfigMap',
+      name,
+      uid: created.metadata.uid!,
+      blockOwnerDeletion: true,
+    };
   };
   const names = async () => {
     const { items } = await until(api.list('configmaps', { namespace: 'default' }));
@@ -28,7 +34,7 @@ async function setup() {
   return { world, api, until, createOwner, names, setWatchFaults };
 }
 
-test("keeps dependents whose frequently updated owner reaches the view after them", async () => {
+test('keeps dependents whose frequently updated owner reaches the view after them', async () => {
   const { world, api, until, createOwner, names, setWatchFaults } = await setup();
   // The watch stalls, and resumes after the owner's first revisions have been compacted.
   setWatchFaults([{ delayMs: 1_000 }, 'break'], { delayMs: 10 });
@@ -45,7 +51,7 @@ test("keeps dependents whose frequently updated owner reaches the view after the
   expect(await names()).toEqual(['first']);
 });
 
-test("foreground deletion keeps a dependent that has another owner", async () => {
+test('foreground deletion keeps a dependent that has another owner', async () => {
   const { world, api, until, createOwner, names } = await setup();
   const [a, b] = [await createOwner('a'), await createOwner('b')];
   await createOwner('shared', { ownerReferences: [a, b] });
@@ -56,7 +62,7 @@ test("foreground deletion keeps a dependent that has another owner", async () =>
   expect((await until(api.get('configmaps', 'shared'))).metadata.ownerReferences).toEqual([b]);
 });
 
-test("foreground deletion does not restore a finalizer that was removed concurrently", async () => {
+test('foreground deletion does not restore a finalizer that was removed concurrently', async () => {
   const { world, api, until, createOwner, names, setWatchFaults } = await setup();
   await createOwner('held', { finalizers: ['a.io/b'] });
   await world.clock.advance(100);
@@ -73,7 +79,7 @@ test("foreground deletion does not restore a finalizer that was removed concurre
   expect([await names(), after.filter((text) => text.includes('a.io/b'))]).toEqual([[], []]);
 });
 
-test("keeps a cluster-scoped object that references a namespaced owner", async () => {
+test('keeps a cluster-scoped object that references a namespaced owner', async () => {
   const { world, api, until, createOwner } = await setup();
   const owner = await createOwner('owner');
   const metadata = { name: 'fast', ownerReferences: [owner] };
@@ -84,7 +90,7 @@ test("keeps a cluster-scoped object that references a namespaced owner", async (
   expect((await until(api.get('storageclasses', 'fast'))).metadata.name).toBe('fast');
 });
 
-test("foreground deletion does not deadlock on an ownership cycle", async () => {
+test('foreground deletion does not deadlock on an ownership cycle', async () => {
   const { world, api, until, createOwner, names } = await setup();
   const a = await createOwner('a');
   const b = await createOwner('b', { ownerReferences: [a] });

@@ -1,11 +1,11 @@
 // Node loss: the node's conditions and taints, taint-based eviction of its pods, and recovery.
-import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
+import { conditionOf, HeartbeatWorld } from '../../support/heartbeat-world.ts';
 
 const FIVE_MINUTES = 300;
 /** The heartbeat timeout plus the time allowed for detecting nodes that fail together. */
 const LOST_SECONDS = 48;
 
-test("a node without heartbeats gets Unknown conditions and the unreachable taints", async () => {
+test('a node without heartbeats gets Unknown conditions and the unreachable taints', async () => {
   const world = await HeartbeatWorld.start(3);
   world.partition('n1');
   await world.advanceSeconds(42);
@@ -62,7 +62,7 @@ test("a lost node's pods become unready immediately, and are evicted after the d
   expect((await world.nodeState('n1')).taints).toEqual([]);
 });
 
-test("a node that recovers within the toleration keeps its pods", async () => {
+test('a node that recovers within the toleration keeps its pods', async () => {
   const world = await HeartbeatWorld.start(3);
   await world.runPod('web', 'n1');
   world.partition('n1');
@@ -76,7 +76,7 @@ test("a node that recovers within the toleration keeps its pods", async () => {
   expect(await world.events('TaintManagerEviction')).toEqual(['Cancelling deletion of Pod default/web']);
 });
 
-test("the eviction deadline is stored in the record and survives a host failover", async () => {
+test('the eviction deadline is stored in the record and survives a host failover', async () => {
   const world = await HeartbeatWorld.start(3, { hosts: 2 });
   await world.runPod('web', 'n1');
   world.partition('n1');
@@ -92,7 +92,7 @@ test("the eviction deadline is stored in the record and survives a host failover
   first.crash();
 });
 
-test("pods can tolerate a lost node forever or for zero seconds", async () => {
+test('pods can tolerate a lost node forever or for zero seconds', async () => {
   const world = await HeartbeatWorld.start(3);
   await world.runPod('ever', 'n1', { tolerations: [{ operator: 'Exists' }] });
   const key = 'node.kubernetes.io/unreachable';
@@ -126,7 +126,7 @@ test("a user's NoExecute taint evicts pods after their tolerationSeconds, and re
   expect((await world.pod('patient')).metadata.deletionTimestamp).toBeUndefined();
 });
 
-test("tolerating another taint forever does not change when a pod is evicted from a lost node", async () => {
+test('tolerating another taint forever does not change when a pod is evicted from a lost node', async () => {
   const world = await HeartbeatWorld.start(3);
   const taints = [{ key: 'dedicated', effect: 'NoExecute' }];
   await world.clock.until(world.api.patch('nodes', 'n1', { spec: { taints } }));
@@ -139,7 +139,7 @@ test("tolerating another taint forever does not change when a pod is evicted fro
   expect((await world.pod('web')).metadata.deletionTimestamp).toBeDefined();
 });
 
-test("adding tolerationSeconds to an unlimited toleration starts the countdown from then", async () => {
+test('adding tolerationSeconds to an unlimited toleration starts the countdown from then', async () => {
   const world = await HeartbeatWorld.start(2);
   const taints = [{ key: 'upkeep', effect: 'NoExecute' }];
   await world.clock.until(world.api.patch('nodes', 'n1', { spec: { taints } }));
@@ -170,7 +170,7 @@ test("deletes a lost node's pods shortly after its Node is deleted", async () =>
   expect(await world.exists('web')).toBe(false);
 });
 
-test("a pod that is bound to an already tainted node is evicted after its tolerationSeconds", async () => {
+test('a pod that is bound to an already tainted node is evicted after its tolerationSeconds', async () => {
   const world = await HeartbeatWorld.start(2);
   await world.clock.until(
     world.api.patch('nodes', 'n1', { spec: { taints: [{ key: 'upkeep', effect: 'NoExecute' }] } }),

@@ -25,7 +25,7 @@ async function setup(hosts = 1) {
   return { world, agent, api, inTeam, outcome };
 }
 
-test("a namespace always has the metadata.name label, even if it was stored without it", async () => {
+test('a namespace always has the metadata.name label, even if it was stored without it', async () => {
   const { world, api } = await setup();
   const label = 'kubernetes.io/metadata.name';
   const selected = async () =>
@@ -60,7 +60,7 @@ test.each([1, 3])("deletes a namespace's contents, then the namespace (%i hosts)
   expect(facts.filter((fact) => /^pods\.team\..*\.deleted$/.test(fact))).toHaveLength(5);
 });
 
-test("a Terminating namespace waits for its pods, refuses new objects and allows updates", async () => {
+test('a Terminating namespace waits for its pods, refuses new objects and allows updates', async () => {
   const { world, api, agent, inTeam, outcome } = await setup();
   await world.clock.until(api.create(inTeam('slow')));
   await world.clock.advance(2_000);

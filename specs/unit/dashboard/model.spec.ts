@@ -6,7 +6,7 @@ import { statechartOf } from '../../../actors/kernel/inspect/statechart.ts';
 import { layoutOf } from '../../../dashboard/app/chart-layout.ts';
 import { isRoutine, linesOf, partiesOf, sinceLastRequest } from '../../../dashboard/model/conversation.ts';
 import { barsOf, stateAt } from '../../../dashboard/model/lanes.ts';
-import { familyOf, buildClusterMap } from '../../../dashboard/model/map.ts';
+import { buildClusterMap, familyOf } from '../../../dashboard/model/map.ts';
 import { partyOf } from '../../../dashboard/model/names.ts';
 import type { Item } from '../../../dashboard/model/protocol.ts';
 import { formatRoute, parseRoute, VIEWS } from '../../../dashboard/model/route.ts';
@@ -123,7 +123,7 @@ describe('the map', () => {
   });
 });
 
-test("a route round-trips through its link, and any fragment parses as a route", () => {
+test('a route round-trips through its link, and any fragment parses as a route', () => {
   const text = fc.string({ minLength: 1, unit: 'grapheme' });
   const fields = { view: fc.constantFrom(...VIEWS), selector: text, object: text, at: fc.integer() };
   fc.assert(

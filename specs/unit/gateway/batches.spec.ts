@@ -75,7 +75,7 @@ test('a burst reaches each watcher in a few messages, with implied managers', as
   expect(rig.take().messages).toBeLessThan(3 * 103 + 10 * 10);
 });
 
-test("lists with several pages, one page or no items are the same with and without batches", async () => {
+test('lists with several pages, one page or no items are the same with and without batches', async () => {
   for (let index = 0; index < 12; index += 1)
     await rig.client.create(map(`b${index}`, { text: 'é'.repeat(15_000) }));
   for (const [query, count] of [

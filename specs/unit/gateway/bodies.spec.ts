@@ -42,18 +42,18 @@ function refusalOf(act: () => unknown): string {
   return 'taken';
 }
 
-describe("protobuf field tables", () => {
+describe('protobuf field tables', () => {
   const typesOf = (fields: Message) =>
     [...fields.values()].map(({ type }) => type).filter((type) => /^[A-Z]/.test(type));
 
-  test("cover every served kind, except those that kubectl sends only as JSON", () => {
+  test('cover every served kind, except those that kubectl sends only as JSON', () => {
     const missing = KINDS.filter(({ apiVersion, kind }) => !GROUPS.get(apiVersion)?.has(kind));
     expect(new Set(missing.map(({ apiVersion }) => apiVersion))).toEqual(
       new Set(['apiextensions.k8s.io/v1', 'apiregistration.k8s.io/v1', 'snapshot.storage.k8s.io/v1']),
     );
   });
 
-  test("reference only defined messages, without recursion", () => {
+  test('reference only defined messages, without recursion', () => {
     const depth = (name: string, messages: Messages, above: readonly string[]): number => {
       if (above.includes(name) || !messages.has(name)) throw new Error([...above, name].join(' > '));
       const inner = typesOf(messages.get(name)!).map((type) => depth(type, messages, [...above, name]));
@@ -67,7 +67,7 @@ describe("protobuf field tables", () => {
 });
 
 describe('Protocol Buffers', () => {
-  test("omits zero values like the JSON form, but keeps those that are meaningful", () => {
+  test('omits zero values like the JSON form, but keeps those that are meaningful', () => {
     const cache = { 1: 'cache', 2: { 2: { 1: '' } } };
     expect(pod({ 1: cache, 3: '', 11: 0, 21: 0 })).toEqual({
       automountServiceAccountToken: false,
@@ -76,7 +76,7 @@ describe('Protocol Buffers', () => {
     expect(decoded('scheduling.k8s.io/v1', 'PriorityClass', { 2: 0 })).toMatchObject({ value: 0 });
   });
 
-  test("converts timestamps to their JSON form", () => {
+  test('converts timestamps to their JSON form', () => {
     const metadata = { 8: {}, 9: { 1: 1_700_000_000 } };
     const event = decoded('v1', 'Event', { 1: metadata, 10: { 1: 1_700_000_000, 2: 12_345_678 } });
     expect(event).toMatchObject({
@@ -86,7 +86,7 @@ describe('Protocol Buffers', () => {
     expect(event).not.toHaveProperty('metadata.creationTimestamp');
   });
 
-  test("converts int-or-string ports, quantities and bytes to their JSON form", () => {
+  test('converts int-or-string ports, quantities and bytes to their JSON form', () => {
     const service = (target: Fields) => decoded('v1', 'Service', { 2: { 1: { 3: 80, 4: target } } });
     expect(service({ 1: 1, 2: 0, 3: 'http' })).toMatchObject({
       spec: { ports: [{ port: 80, targetPort: 'http' }] },
@@ -97,7 +97,7 @@ describe('Protocol Buffers', () => {
     expect(decoded('v1', 'Secret', { 2: { 1: 'empty' } })).toMatchObject({ data: { empty: '' } });
   });
 
-  test("a __proto__ key does not change the prototype", () => {
+  test('a __proto__ key does not change the prototype', () => {
     const object = decoded('v1', 'ConfigMap', { 1: { 11: { 1: '__proto__', 2: 'x' } } }) as any;
     expect(Object.keys(object.metadata.labels)).toEqual(['__proto__']);
   });
@@ -111,11 +111,11 @@ describe('Protocol Buffers', () => {
     ['BAD_REQUEST .*begin with "k8s"', () => decodeBody(Buffer.from('{}'), PROTOBUF)],
     ['UNSUPPORTED no matches for kind "Sock" in version "v1"', () => decoded('v1', 'Sock', {})],
     ['UNSUPPORTED no matches for kind "Pod" in version "v2"', () => decoded('v2', 'Pod', {})],
-  ])("fails with %s", (expected, act) => {
+  ])('fails with %s', (expected, act) => {
     expect(refusalOf(act)).toMatch(new RegExp(expected));
   });
 
-  test("rejects corrupted bodies with API errors only", () => {
+  test('rejects corrupted bodies with API errors only', () => {
     const whole = body('v1', 'Pod', { 1: { 1: 'web' }, 2: { 2: { 1: 'c' } } });
     const broken = fc.tuple(fc.nat(whole.length - 1), fc.nat(255), fc.nat(whole.length));
     fc.assert(
@@ -139,7 +139,7 @@ describe('JSON and YAML', () => {
     ['{"a":[1]}', 'application/merge-patch+json'],
     ['{"a":[1]}', 'application/apply-patch+yaml'],
     ['a:\n- 1\n', 'application/yaml'],
-  ])("decodes %j as %s", (text, type) => expect(read(text, type)).toEqual({ a: [1] }));
+  ])('decodes %j as %s', (text, type) => expect(read(text, type)).toEqual({ a: [1] }));
 
   test.each<[string, () => unknown]>([
     ['BAD_REQUEST .*not JSON$', () => read('{"password": hunter2}')],
@@ -148,7 +148,7 @@ describe('JSON and YAML', () => {
     ['BAD_REQUEST .*found 2', () => read('a: 1\n---\na: 2\n', 'application/yaml')],
     ['TOO_LARGE', () => decodeBody(Buffer.alloc(MAX_BODY_BYTES + 1))],
     ['UNSUPPORTED_MEDIA .*unknown format', () => read('<a/>', 'text/xml')],
-  ])("fails with %s", (expected, act) => {
+  ])('fails with %s', (expected, act) => {
     expect(refusalOf(act)).toMatch(new RegExp(expected));
   });
 });

@@ -3,7 +3,7 @@ import { difference } from '../../../schemas/patch/difference.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 
-test("the merge patch between two objects turns the first into the second, for any key names", () => {
+test('the merge patch between two objects turns the first into the second, for any key names', () => {
   const key = fc.constantFrom('a', 'b', 'constructor', 'toString');
   const { object } = fc.letrec<{ value: unknown; object: Record<string, unknown> }>((tie) => ({
     value: fc.oneof({ maxDepth: 3 }, fc.constantFrom(0, 'x', ['x'], []), tie('object')),

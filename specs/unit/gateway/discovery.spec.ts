@@ -8,7 +8,7 @@ const RESOURCES = resourcesFor(KINDS);
 const AGGREGATED = (version: string) =>
   `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`;
 
-test("serves the newest aggregated discovery version that the client accepts, with its content type", () => {
+test('serves the newest aggregated discovery version that the client accepts, with its content type', () => {
   const accept = `${AGGREGATED('v2')},${AGGREGATED('v2beta1')},application/json`;
   const { type, value } = groupsResponse(RESOURCES, false, accept) as { type: string; value: any };
   expect([type, value.apiVersion]).toEqual([AGGREGATED('v2'), 'apidiscovery.k8s.io/v2']);
@@ -30,7 +30,7 @@ test("serves the newest aggregated discovery version that the client accepts, wi
   );
 });
 
-test("serves legacy discovery to older clients, including pods/eviction for drain", () => {
+test('serves legacy discovery to older clients, including pods/eviction for drain', () => {
   expect((groupsResponse(RESOURCES, true, 'application/json') as any).value).toMatchObject({
     kind: 'APIVersions',
     versions: ['v1'],
@@ -50,7 +50,7 @@ test("serves legacy discovery to older clients, including pods/eviction for drai
   ]);
 });
 
-test("lists no resource twice", () => {
+test('lists no resource twice', () => {
   for (const resources of RESOURCES.values()) {
     const names = resources.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);

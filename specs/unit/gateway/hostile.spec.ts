@@ -69,7 +69,7 @@ test("impersonation uses the impersonated user's permissions, and requires permi
   expect((await send('POST', path, other)).value.message).toContain('User "ann" cannot impersonate');
 });
 
-test("a server certificate grants no admin rights, whatever its name", async () => {
+test('a server certificate grants no admin rights, whatever its name', async () => {
   const server = await newServerCertificate(gateway.authority, ['system:masters'], now, HOUR_MS);
   expect((await send('GET', PODS, { as: server })).status).toBe(403);
 });
@@ -88,17 +88,17 @@ test.each([
   ['GET', `${PODS}?labelSelector=((`, 400],
   ['GET', `${PODS}?watch=true&resourceVersion=x`, 400],
   ['DELETE', `${PODS}/web?dryRun=Some`, 422],
-] as const)("%s %s returns %i", async (method, path, status) => {
+] as const)('%s %s returns %i', async (method, path, status) => {
   const reply = await send(method, path);
   expect([reply.status, reply.value.kind]).toEqual([status, status === 200 ? 'PodList' : 'Status']);
 });
 
-test("an overlong name returns 404, and an overlong URL returns 431", async () => {
+test('an overlong name returns 404, and an overlong URL returns 431', async () => {
   expect((await send('GET', `${PODS}/${'a'.repeat(5_000)}`)).status).toBe(404);
   expect((await send('GET', `${PODS}/${'a'.repeat(100_000)}`)).status).toBe(431);
 });
 
-test("rejects malformed, unsupported and oversized bodies", async () => {
+test('rejects malformed, unsupported and oversized bodies', async () => {
   const refused = async (body: unknown, type?: string) => (await send('POST', PODS, { body, type })).status;
   expect(await refused('{"kind":')).toBe(400);
   expect(await refused('[]')).toBe(400);
@@ -112,7 +112,7 @@ test("rejects malformed, unsupported and oversized bodies", async () => {
   expect(await refused(`a:\n${'- b\n'.repeat(50_000)}`, 'application/yaml')).toBe(413);
 });
 
-test("closes connections that send an incomplete request or none", async () => {
+test('closes connections that send an incomplete request or none', async () => {
   const strict = await startSpecGateway({ limits: { headersMs: 1_000, requestMs: 2_000 } });
   try {
     const { authority, admin } = strict;
@@ -132,7 +132,7 @@ test("closes connections that send an incomplete request or none", async () => {
   }
 }, 40_000);
 
-test("keeps serving after clients disconnect in the middle of a response", async () => {
+test('keeps serving after clients disconnect in the middle of a response', async () => {
   const disconnects = Array.from({ length: 20 }, async () => {
     const response = await gateway.open('GET', `${PODS}?watch=true`);
     response.on('error', () => {});

@@ -25,7 +25,7 @@ function startKeepAlive(onPing: (socket: FakeSocket) => void) {
   return { clock, socket, pings: () => pings };
 }
 
-test("keeps a responsive client, and disconnects an unresponsive one after 30 s", async () => {
+test('keeps a responsive client, and disconnects an unresponsive one after 30 s', async () => {
   const responsive = startKeepAlive((socket) => {
     socket.bytesRead += 2;
   });
@@ -38,7 +38,7 @@ test("keeps a responsive client, and disconnects an unresponsive one after 30 s"
   expect(silent.socket.destroyed).toBe(true);
 });
 
-test("pings a paused socket without timing it out, and stops pinging after it closes", async () => {
+test('pings a paused socket without timing it out, and stops pinging after it closes', async () => {
   const { clock, socket, pings } = startKeepAlive(() => {});
   socket.isListening = false;
   await clock.advance(60_000);

@@ -17,7 +17,7 @@ const map = (name: string, more: object = {}) => ({
 });
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
-test("200 concurrent patches of all types succeed, each with its own result", async () => {
+test('200 concurrent patches of all types succeed, each with its own result', async () => {
   await send('POST', MAPS, { body: { ...map('busy'), data: { by: '' } } });
   const types = ['json-patch', 'strategic-merge-patch', 'merge-patch'];
   const patch = (by: string, n: number) =>
@@ -30,7 +30,7 @@ test("200 concurrent patches of all types succeed, each with its own result", as
   await send('DELETE', `${MAPS}/busy`);
 });
 
-test("creates, reads, replaces and deletes an object", async () => {
+test('creates, reads, replaces and deletes an object', async () => {
   const created = await send('POST', MAPS, { body: { ...map('a'), data: { x: '1' } } });
   expect([created.status, created.value.data, created.value.metadata.namespace]).toEqual([
     201,
@@ -64,7 +64,7 @@ test("creates, reads, replaces and deletes an object", async () => {
   ]);
 });
 
-test("paginates a list at one revision, and applies selectors to every page", async () => {
+test('paginates a list at one revision, and applies selectors to every page', async () => {
   const labels = { page: 'yes' };
   for (const name of ['p1', 'p2', 'p3', 'p4']) {
     await send('POST', MAPS, { body: map(name, { labels: name === 'p2' ? {} : labels }) });
@@ -84,7 +84,7 @@ test("paginates a list at one revision, and applies selectors to every page", as
   expect(names((await send('GET', MAPS)).value)).toEqual(['p2']);
 });
 
-test("a dry run stores nothing, and generateName generates a name", async () => {
+test('a dry run stores nothing, and generateName generates a name', async () => {
   const dryRun = await send('POST', `${MAPS}?dryRun=All`, { body: map('trial') });
   expect([dryRun.status, (await send('GET', `${MAPS}/trial`)).status]).toEqual([201, 404]);
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { generateName: 'made-' } };
@@ -94,7 +94,7 @@ test("a dry run stores nothing, and generateName generates a name", async () => 
   expect((await send('GET', `${MAPS}/${generated}`)).status).toBe(200);
 });
 
-test("rejects, warns about or ignores unknown fields according to fieldValidation", async () => {
+test('rejects, warns about or ignores unknown fields according to fieldValidation', async () => {
   const body = { ...map('odd'), dat: {} };
   const strict = await send('POST', `${MAPS}?fieldValidation=Strict`, { body });
   expect([strict.status, strict.value.message]).toEqual([
@@ -108,7 +108,7 @@ test("rejects, warns about or ignores unknown fields according to fieldValidatio
   ).toBeUndefined();
 });
 
-test("applies every patch type, and concurrent patches do not overwrite each other", async () => {
+test('applies every patch type, and concurrent patches do not overwrite each other', async () => {
   await send('POST', MAPS, { body: { ...map('patched'), data: { n: '0', gone: 'x' } } });
   const patch = (type: string, body: unknown) => {
     return send('PATCH', `${MAPS}/patched`, { body, type: `application/${type}-patch+json` });
@@ -130,7 +130,7 @@ test("applies every patch type, and concurrent patches do not overwrite each oth
   expect(fresh.status).toBe(201);
 });
 
-test("reads, patches and replaces the scale subresource", async () => {
+test('reads, patches and replaces the scale subresource', async () => {
   const container = { name: 'a', image: 'nginx' };
   const template = { metadata: { labels: { app: 'a' } }, spec: { containers: [container] } };
   const spec = { replicas: 1, selector: { matchLabels: { app: 'a' } }, template };
@@ -142,12 +142,14 @@ test("reads, patches and replaces the scale subresource", async () => {
   const scaled = await send('PATCH', scale, { type, body: { spec: { replicas: 3 } } });
   expect(scaled.value).toMatchObject({ kind: 'Scale', apiVersion: 'autoscaling/v1', spec: { replicas: 3 } });
   const read = (await send('GET', scale)).value;
-  expect((await send('PUT', scale, { body: { ...read, spec: { replicas: 0 } } })).value.spec.replicas).toBe(0);
+  expect((await send('PUT', scale, { body: { ...read, spec: { replicas: 0 } } })).value.spec.replicas).toBe(
+    0,
+  );
   expect((await send('PUT', scale, { body: { ...read, spec: { replicas: 2 } } })).status).toBe(409);
   expect((await send('GET', `${deployments}/a`)).value.spec.replicas).toBe(0);
 });
 
-test("returns PartialObjectMetadataList on request", async () => {
+test('returns PartialObjectMetadataList on request', async () => {
   const headers = {
     accept: 'application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io,application/json',
   };
@@ -158,7 +160,7 @@ test("returns PartialObjectMetadataList on request", async () => {
   ]);
 });
 
-test("compresses a large response for a client that accepts gzip", async () => {
+test('compresses a large response for a client that accepts gzip', async () => {
   const data = { text: 'x'.repeat(200_000) };
   await send('POST', MAPS, { body: { ...map('long'), data } });
   const response = await gateway.open('GET', `${MAPS}/long`, { headers: { 'accept-encoding': 'gzip' } });

@@ -5,7 +5,7 @@ const versions = [...new Set(KINDS.map(({ apiVersion }) => apiVersion))];
 const documentOf = (version: string) => openapiOf(version, KINDS) as any;
 const pods = documentOf('v1').components.schemas;
 
-test("the index links to a document for each API version, with a content hash in the URL", () => {
+test('the index links to a document for each API version, with a content hash in the URL', () => {
   const { paths } = openapiIndex(KINDS) as any;
   expect(Object.keys(paths)).toContain('apis/apps/v1');
   expect(Object.keys(paths)).toHaveLength(versions.length);
@@ -13,14 +13,14 @@ test("the index links to a document for each API version, with a content hash in
   expect(openapiOf('batch/v9', KINDS)).toBeUndefined();
 });
 
-test.each(versions)("%s: every reference resolves, and every schema is referenced", (version) => {
+test.each(versions)('%s: every reference resolves, and every schema is referenced', (version) => {
   const document = documentOf(version);
   const references = JSON.stringify(document).matchAll(/"#\/components\/schemas\/([^"]+)"/g);
   const names = new Set([...references].map(([, name]) => name));
   expect([...names].sort()).toEqual(Object.keys(document.components.schemas).sort());
 });
 
-test("a field has its list merge strategy, item type and enum values", () => {
+test('a field has its list merge strategy, item type and enum values', () => {
   const { ports, resources, imagePullPolicy } = pods['io.k8s.api.core.v1.Container'].properties;
   expect(ports).toMatchObject({
     type: 'array',
@@ -34,7 +34,7 @@ test("a field has its list merge strategy, item type and enum values", () => {
   expect(imagePullPolicy).toMatchObject({ type: 'string', enum: ['Always', 'IfNotPresent', 'Never'] });
 });
 
-test("write operations declare the fieldValidation parameter", () => {
+test('write operations declare the fieldValidation parameter', () => {
   const { paths } = documentOf('apps/v1');
   const { patch, get } = paths['/apis/apps/v1/namespaces/{namespace}/deployments/{name}'];
   expect(patch['x-kubernetes-group-version-kind']).toEqual({

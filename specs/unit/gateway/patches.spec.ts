@@ -28,7 +28,7 @@ function outcome(patch: unknown, type: string, current = pod): any {
 
 const specAfter = (patch: unknown, type: string) => outcome(patch, type).spec;
 
-test("a merge patch replaces whole lists, and null removes a field", () => {
+test('a merge patch replaces whole lists, and null removes a field', () => {
   const patch = { spec: { containers: [{ name: 'e' }], unschedulable: null } };
   expect(specAfter(patch, MERGE)).toEqual({ containers: [{ name: 'e' }] });
 });
@@ -37,19 +37,19 @@ test.each([
   ['of no known type', {}, 'text/plain', /^UNSUPPORTED_MEDIA .*application\/merge-patch\+json/],
   ['that is not an object', [], MERGE, /^BAD_REQUEST/],
   ['that removes the metadata', { metadata: null }, MERGE, /^INVALID/],
-])("rejects a patch %s", (_about, patch, type, expected) => {
+])('rejects a patch %s', (_about, patch, type, expected) => {
   expect(outcome(patch, type)).toMatch(expected);
 });
 
 describe('strategic merge patch', () => {
-  test("merges lists by their merge key, and null removes a field", () => {
+  test('merges lists by their merge key, and null removes a field', () => {
     const patch = { spec: { containers: [{ name: 'd', image: 'd:1' }, { name: 'e' }], unschedulable: null } };
     expect(specAfter(patch, STRATEGIC)).toEqual({
       containers: [{ name: 'c', image: 'c:1' }, { name: 'd', image: 'd:1' }, { name: 'e' }],
     });
   });
 
-  test("$patch replaces, deletes or merges an object", () => {
+  test('$patch replaces, deletes or merges an object', () => {
     const labels = (change: object) => outcome({ metadata: { labels: change } }, STRATEGIC).metadata.labels;
     expect(labels({ $patch: 'replace', c: 'y' })).toEqual({ c: 'y' });
     expect(labels({ $patch: 'delete' })).toEqual({});
@@ -69,12 +69,12 @@ describe('strategic merge patch', () => {
       /containers needs a list as the value of \$setElementOrder/,
       { spec: { '$setElementOrder/containers': {} } },
     ],
-  ])("fails with %s", (expected, patch) => {
+  ])('fails with %s', (expected, patch) => {
     expect(outcome(patch, STRATEGIC)).toMatch(/^BAD_REQUEST /);
     expect(outcome(patch, STRATEGIC)).toMatch(expected);
   });
 
-  test("orders the listed items as the patch specifies, and keeps the other items between them", () => {
+  test('orders the listed items as the patch specifies, and keeps the other items between them', () => {
     const names = fc.uniqueArray(fc.constantFrom(...'abcdefgh'), { maxLength: 8 });
     fc.assert(
       fc.property(names, names, (old, ordered) => {
@@ -94,7 +94,7 @@ describe('strategic merge patch', () => {
 });
 
 describe('JSON patch', () => {
-  test("applies operations in order", () => {
+  test('applies operations in order', () => {
     const patch = [
       { op: 'test', path: '/metadata/labels/a~1b', value: 'x' },
       { op: 'replace', path: '/metadata/labels/a~1b', value: 'y' },
@@ -131,11 +131,11 @@ describe('JSON patch', () => {
     [/^INVALID .*does not match the tested value/, [{ op: 'test', path: '/metadata/name', value: 'x' }]],
     [/^INVALID .*inside the value being moved/, [{ op: 'move', from: '/spec', path: '/spec/x' }]],
     [/^INVALID the result of the patch is not an object/, [{ op: 'remove', path: '' }]],
-  ])("fails with %s", (expected, patch) => {
+  ])('fails with %s', (expected, patch) => {
     expect(outcome(patch, JSON_PATCH)).toMatch(expected);
   });
 
-  test("limits the growth from copy operations", () => {
+  test('limits the growth from copy operations', () => {
     const doubling = Array.from({ length: 40 }, (_, at) => ({
       op: 'copy',
       from: '/spec',

@@ -36,7 +36,7 @@ const ownersOf = ({ metadata }: KubeObject) =>
     ]),
   );
 
-test("each manager owns the fields that it applies, and omitted fields are removed", async () => {
+test('each manager owns the fields that it applies, and omitted fields are removed', async () => {
   const ports = [{ containerPort: 80 }];
   const first = await apply('one', whole('web', [{ name: 'a', image: 'a:1', ports }], { replicas: 2 }));
   expect(first.status).toBe(201);
@@ -81,7 +81,7 @@ test("each manager owns the fields that it applies, and omitted fields are remov
   expect(same.value.metadata).toMatchObject({ generation, managedFields });
 });
 
-test("reports conflicts with other managers, and force takes ownership", async () => {
+test('reports conflicts with other managers, and force takes ownership', async () => {
   await apply('one', whole('shop', [{ name: 'a', image: 'a:1' }], { replicas: 2 }));
   await gateway.request('PATCH', `${PATH}shop?fieldManager=hand`, {
     type: 'application/merge-patch+json',
@@ -117,7 +117,7 @@ test("reports conflicts with other managers, and force takes ownership", async (
   expect(Object.keys(ownersOf(forced.value))).toEqual(['one Apply', 'two Apply']);
 });
 
-test("a create owns its fields and their defaults, with a manager name from the User-Agent", async () => {
+test('a create owns its fields and their defaults, with a manager name from the User-Agent', async () => {
   const created = await gateway.request('POST', PATH.slice(0, -1), {
     headers: { 'User-Agent': 'shop/1.2 (linux)' },
     body: whole('old', [{ name: 'a', image: 'a:1' }]),
@@ -130,7 +130,7 @@ test("a create owns its fields and their defaults, with a manager name from the 
   expect((await apply('two', document('old', { minReadySeconds: 4 }))).status).toBe(200);
 });
 
-test("rejects an apply without fieldManager or with managedFields", async () => {
+test('rejects an apply without fieldManager or with managedFields', async () => {
   expect((await apply('', whole('no', []))).value).toMatchObject({
     code: 422,
     message: expect.stringContaining('fieldManager: Required value'),

@@ -31,20 +31,22 @@ const EXIT_7 = {
   details: { causes: [{ reason: 'ExitCode', message: '7' }] },
 };
 
-test("returns a whole log, and applies tailLines, limitBytes and timestamps", async () => {
+test('returns a whole log, and applies tailLines, limitBytes and timestamps', async () => {
   const whole = await gateway.request('GET', `${POD}/log`);
   expect([whole.status, whole.headers['content-type'], whole.text]).toEqual([
     200,
     'text/plain',
     'one\ntwo\nthree\n',
   ]);
-  expect((await gateway.request('GET', `${POD}/log?container=main&tailLines=1&limitBytes=3`)).text).toBe('thr');
+  expect((await gateway.request('GET', `${POD}/log?container=main&tailLines=1&limitBytes=3`)).text).toBe(
+    'thr',
+  );
   expect((await gateway.request('GET', `${POD}/log?tailLines=1&timestamps=true`)).text).toMatch(
     /^\d{4}-\S+Z three\n$/,
   );
 });
 
-test("sends the response headers for a followed log before any new line is written", async () => {
+test('sends the response headers for a followed log before any new line is written', async () => {
   const following = await gateway.open('GET', `${POD}/log?follow=true&tailLines=0`);
   expect(following.statusCode).toBe(200);
   following.destroy();
@@ -56,7 +58,7 @@ test.each([
   ['log?container=no', 400, 'container no is not valid for pod web'],
   ['log?previous=true', 400, 'previous terminated container "main" in pod "web" not found'],
   ['exec?command=ls', 400, 'Upgrade request required'],
-])("rejects %s", async (path, status, message) => {
+])('rejects %s', async (path, status, message) => {
   expect((await gateway.request('GET', `${POD}/${path}`)).value).toMatchObject({
     kind: 'Status',
     code: status,
@@ -65,7 +67,7 @@ test.each([
 });
 
 test.each(['v5.channel.k8s.io', 'v4.channel.k8s.io'])(
-  "exec over %s returns the exit code",
+  'exec over %s returns the exit code',
   async (protocol) => {
     const command = new SocketCommand(gateway, SEVEN, protocol);
     expect(await command.ended()).toEqual(['out\n', 'err\n', expect.objectContaining(EXIT_7)]);
@@ -73,7 +75,7 @@ test.each(['v5.channel.k8s.io', 'v4.channel.k8s.io'])(
   },
 );
 
-test("forwards the end of stdin and the terminal size", async () => {
+test('forwards the end of stdin and the terminal size', async () => {
   const count = new SocketCommand(gateway, `${commandOf('wc', '-c')}&stdin=true`);
   await count.send(0, 'abc\n');
   await count.send(255, Buffer.of(0));
@@ -84,14 +86,14 @@ test("forwards the end of stdin and the terminal size", async () => {
   expect((await size.ended())[0]).toBe('41 101');
 });
 
-test("attach forwards stdin and stdout", async () => {
+test('attach forwards stdin and stdout', async () => {
   const attached = new SocketCommand(gateway, `attach?${OUT}&stdin=true`);
   await attached.send(0, 'hello');
   await until('it comes back', () => attached.channels[1] === 'hello' || undefined);
   attached.socket.terminate();
 });
 
-test("exec over SPDY transfers a large input and output", async () => {
+test('exec over SPDY transfers a large input and output', async () => {
   const connection = await spdy(
     gateway,
     `${commandOf('cat')}&stdin=true`,
@@ -109,7 +111,7 @@ test("exec over SPDY transfers a large input and output", async () => {
   connection.close();
 });
 
-test.each(['websocket', 'spdy'])("kills a command when its %s client disconnects", async (carrier) => {
+test.each(['websocket', 'spdy'])('kills a command when its %s client disconnects', async (carrier) => {
   const path = commandOf('sleep', carrier);
   if (carrier === 'spdy') {
     const connection = await spdy(gateway, path, 'v4.channel.k8s.io');
@@ -124,7 +126,7 @@ test.each(['websocket', 'spdy'])("kills a command when its %s client disconnects
   await until('it has ended', () => !gateway.living.has(`sleep ${carrier}`) || undefined);
 });
 
-test("a client that does not read blocks the command, with bounded buffering", async () => {
+test('a client that does not read blocks the command, with bounded buffering', async () => {
   const command = new SocketCommand(gateway, commandOf('yes'));
   await new Promise((resolve) => command.socket.once('message', resolve));
   command.socket.pause();
@@ -149,7 +151,13 @@ const V5 = { ...WEB_SOCKET, 'Sec-WebSocket-Protocol': 'v5.channel.k8s.io' };
 
 test.each([
   ['no such container', `${SEVEN}&container=no`, V5, 400, 'container no is not valid for pod web'],
-  ['no streams requested', 'exec?command=ls', V5, 400, 'you must specify at least 1 of stdin, stdout, stderr'],
+  [
+    'no streams requested',
+    'exec?command=ls',
+    V5,
+    400,
+    'you must specify at least 1 of stdin, stdout, stderr',
+  ],
   [
     'another protocol',
     SEVEN,
@@ -173,7 +181,7 @@ test.each([
     'Missing or invalid Sec-WebSocket-Key header',
   ],
   ['a subresource without streams', 'status', V5, 404, 'the server could not find the requested resource'],
-])("rejects an upgrade with %s as an HTTP error", async (_, path, headers, status, message) => {
+])('rejects an upgrade with %s as an HTTP error', async (_, path, headers, status, message) => {
   const { answer, text } = await upgrade(gateway, path, headers);
   expect([answer.statusCode, JSON.parse(text).message]).toEqual([status, message]);
 });
@@ -181,7 +189,7 @@ test.each([
 const pairOf = (port: string, requestid: string) =>
   ['error', 'data'].map((streamtype) => ({ streamtype, port, requestid }));
 
-test("forwards many concurrent connections, and a refused one gets an error without affecting the others", async () => {
+test('forwards many concurrent connections, and a refused one gets an error without affecting the others', async () => {
   const connection = await spdy(gateway, 'portforward', 'portforward.k8s.io');
   const open = (port: string, id: string) => pairOf(port, id).map((headers) => connection.open(headers));
   const [, longLived] = open('80', 'lasting');
@@ -205,7 +213,7 @@ test("forwards many concurrent connections, and a refused one gets an error with
 /** Builds a client WebSocket frame with an all-zero mask. */
 const message = (bytes: Buffer) => Buffer.concat([Buffer.of(0x82, 0x80 | bytes.length, 0, 0, 0, 0), bytes]);
 
-test("tunnels SPDY through a WebSocket with arbitrary message boundaries", async () => {
+test('tunnels SPDY through a WebSocket with arbitrary message boundaries', async () => {
   const protocol = 'SPDY/3.1+portforward.k8s.io';
   const { answer, socket } = await upgrade(gateway, 'portforward', {
     ...WEB_SOCKET,
@@ -222,7 +230,7 @@ test("tunnels SPDY through a WebSocket with arbitrary message boundaries", async
   socket!.destroy();
 });
 
-test("invalid frames close only their own connection", async () => {
+test('invalid frames close only their own connection', async () => {
   const garbage = Buffer.alloc(5_000, 0xff);
   const upgrades = [
     ['portforward', { Upgrade: 'SPDY/3.1', 'X-Stream-Protocol-Version': 'portforward.k8s.io' }],
@@ -241,7 +249,7 @@ test("invalid frames close only their own connection", async () => {
   expect((await gateway.request('GET', `${POD}/log`)).status).toBe(200);
 });
 
-test("a gateway shutdown ends running commands with ServiceUnavailable", async () => {
+test('a gateway shutdown ends running commands with ServiceUnavailable', async () => {
   const other = await gatewayOf(gateway.cluster);
   const command = new SocketCommand(other, commandOf('sleep', 'other'));
   await until('it runs', () => gateway.living.has('sleep other') || undefined);

@@ -20,7 +20,7 @@ test("columns have Kubernetes' names, and those for -o wide have priority 1", ()
   expect(rows[0]!.cells).toEqual(['web', '2/3', '3', '1', '2m5s', '', '', 'app=web']);
 });
 
-test("a row includes the metadata, the object or nothing, according to includeObject", () => {
+test('a row includes the metadata, the object or nothing, according to includeObject', () => {
   const objectOf = (includeObject?: 'None' | 'Object') =>
     tableOf(deploymentKind, [web], { nowMs: NOW_MS, includeObject }).rows[0]!.object;
   expect(objectOf()).toEqual({

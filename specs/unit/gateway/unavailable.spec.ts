@@ -4,7 +4,7 @@ import { memoryNetwork } from '../../../messaging/memory/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
 import { gatewayOf } from '../../support/gateway.ts';
 
-test("without a host, reads and writes return 503 and watches end with a 503 error", async () => {
+test('without a host, reads and writes return 503 and watches end with a 503 error', async () => {
   const ports = { clock: systemClock(), random: systemRandom() };
   const bus = memoryNetwork({ ...ports, trace: silentTrace }).bus('gateway');
   await using client = clientOf({ ...ports, bus, cluster: 'dev', requestTimeoutMs: 200 });

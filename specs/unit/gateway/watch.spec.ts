@@ -56,7 +56,7 @@ test("a watch from a list's resourceVersion gets only later changes", async () =
   response.destroy();
 });
 
-test("sendInitialEvents sends existing objects, then a bookmark, then changes", async () => {
+test('sendInitialEvents sends existing objects, then a bookmark, then changes', async () => {
   const query = 'watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true';
   const response = await gateway.open('GET', `${MAPS}?${query}&labelSelector=a=b`);
   const events = eventsOf(response);
@@ -77,7 +77,7 @@ test("sendInitialEvents sends existing objects, then a bookmark, then changes", 
   expect([without.status, without.value.reason]).toEqual([422, 'Invalid']);
 });
 
-test("a watch without a resourceVersion starts with existing objects, and ends at timeoutSeconds", async () => {
+test('a watch without a resourceVersion starts with existing objects, and ends at timeoutSeconds', async () => {
   const { text, status } = await gateway.request(
     'GET',
     `${MAPS}?watch=true&timeoutSeconds=1&fieldSelector=metadata.name=old`,
@@ -92,7 +92,7 @@ test("a watch without a resourceVersion starts with existing objects, and ends a
   ]);
 });
 
-test("a compacted resourceVersion gets an Expired error, so that clients relist", async () => {
+test('a compacted resourceVersion gets an Expired error, so that clients relist', async () => {
   const changes = () => {
     throw new TroupeError('GONE', 'too old resource version: 1 (5)');
   };
@@ -108,7 +108,7 @@ test("a compacted resourceVersion gets an Expired error, so that clients relist"
   expect(sent).toMatchObject([{ type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } }]);
 });
 
-test("disconnects a watcher that does not read once its buffer limit is reached", async () => {
+test('disconnects a watcher that does not read once its buffer limit is reached', async () => {
   const small = await startSpecGateway({ limits: { unreadBytes: 100_000 } });
   try {
     const response = await small.open('GET', `${MAPS}?watch=true`);
@@ -127,7 +127,7 @@ test("disconnects a watcher that does not read once its buffer limit is reached"
   }
 });
 
-test("a gateway shutdown ends its watches cleanly", async () => {
+test('a gateway shutdown ends its watches cleanly', async () => {
   const other = await startSpecGateway();
   try {
     const response = await other.open('GET', `${MAPS}?watch=true`);

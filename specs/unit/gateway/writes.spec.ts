@@ -122,7 +122,7 @@ test.each([
   expect(comparable(dry)).toBe(comparable(await gateway.cluster.create(manifest)));
 });
 
-test("a dry run allocates no node port, and rejects one that is in use", async () => {
+test('a dry run allocates no node port, and rejects one that is in use', async () => {
   const create = (name: string, dryRun: boolean) =>
     gateway.cluster.create(
       object('Service', name, { spec: { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] } }),

@@ -32,7 +32,7 @@ async function started(onWork?: Parameters<typeof counterKind>[0]) {
   return { world, host, send, stored, definitions, bus };
 }
 
-test("replies to an unhandled event without writing", async () => {
+test('replies to an unhandled event without writing', async () => {
   const { send, stored, world } = await started();
   const bucket = await world.network.store('reader').bucket('troupe_spec');
   const before = await world.clock.until(bucket.lastRevision());
@@ -41,7 +41,7 @@ test("replies to an unhandled event without writing", async () => {
   expect((await stored()).object.status).toEqual({ state: 'resting', count: 0, fired: 0 });
 });
 
-test("repeats a stale read from a former leader when the view has a newer revision", async () => {
+test('repeats a stale read from a former leader when the view has a newer revision', async () => {
   const { world, host, send, definitions } = await started();
   await send('add');
   await world.clock.until(host.stop());
@@ -61,7 +61,7 @@ test("repeats a stale read from a former leader when the view has a newer revisi
   expect(isStale).toBe(false);
 });
 
-test("acknowledges a delete whose reply was lost even if the object has been removed since", async () => {
+test('acknowledges a delete whose reply was lost even if the object has been removed since', async () => {
   const { world, send } = await started();
   await send('object.patch', {}, { metadata: { finalizers: ['example.com/kept'] } });
   const rival = await world.network.store('rival').bucket('troupe_spec');
@@ -80,7 +80,7 @@ test("acknowledges a delete whose reply was lost even if the object has been rem
   expect(await send('object.delete')).toMatchObject({ metadata: { deletionTimestamp: expect.any(String) } });
 });
 
-test("returns the original reply to a delete that is retried after the object is removed", async () => {
+test('returns the original reply to a delete that is retried after the object is removed', async () => {
   const { send } = await started();
   const remove = (id: string) => send('object.delete', { [HEADER.id]: id, [HEADER.from]: 'api' });
   await send('object.patch', {}, { metadata: { finalizers: ['example.com/kept'] } });
@@ -95,7 +95,7 @@ test("returns the original reply to a delete that is retried after the object is
   });
 });
 
-test("completes a routed delete whose first reply is lost", async () => {
+test('completes a routed delete whose first reply is lost', async () => {
   const { world, bus } = await started();
   const router = new Router({ bus, clock: world.clock, subjects, limits: KERNEL_LIMITS, newId: () => 'm' });
   let replies = 0;
@@ -108,7 +108,7 @@ test("completes a routed delete whose first reply is lost", async () => {
   expect(await remove()).toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test("returns Timeout, not Conflict, when the leader rejects every retry of an unacknowledged write", async () => {
+test('returns Timeout, not Conflict, when the leader rejects every retry of an unacknowledged write', async () => {
   const { world, send } = await started();
   const bucket = await world.network.store('host').bucket('troupe_spec');
   const { update } = Object.getPrototypeOf(bucket);
@@ -129,7 +129,7 @@ test("returns Timeout, not Conflict, when the leader rejects every retry of an u
   expect(writes).toBe(5);
 });
 
-test("applies a duplicate message with the same ID once", async () => {
+test('applies a duplicate message with the same ID once', async () => {
   const { send, stored } = await started();
   expect(await send('add', { [HEADER.id]: 'm1' })).toEqual({ accepted: true });
   expect(await send('add', { [HEADER.id]: 'm1' })).toEqual({ accepted: true });
@@ -161,7 +161,7 @@ test("publishes the fact of a write once when the store's reply is lost", async 
   expect(facts).toEqual(['changed']);
 });
 
-test("retries a write that was lost on its way to the store", async () => {
+test('retries a write that was lost on its way to the store', async () => {
   const { world, send, stored } = await started();
   let lose = 1;
   world.network.faults = {
@@ -175,7 +175,7 @@ test("retries a write that was lost on its way to the store", async () => {
   expect((await stored()).object.status.count).toBe(1);
 });
 
-test("reloads the record after a concurrent write and loses no update", async () => {
+test('reloads the record after a concurrent write and loses no update', async () => {
   const { world, send, stored } = await started();
   await send('add');
   const bucket = await world.network.store('rival').bucket('troupe_spec');
@@ -190,7 +190,7 @@ test("reloads the record after a concurrent write and loses no update", async ()
   expect((await stored()).object.status.count).toBe(11);
 });
 
-test("runs an effect after its commit, with that revision as its fence", async () => {
+test('runs an effect after its commit, with that revision as its fence', async () => {
   const seen: { fence: number; stored: unknown }[] = [];
   const world = new KernelWorld();
   const bucketOf = () => world.network.store('reader').bucket('troupe_spec');
@@ -201,7 +201,8 @@ test("runs an effect after its commit, with that revision as its fence", async (
   await world.host('h1', { definitions: [definition] });
   const bus = world.network.bus('client');
   const subject = subjects.mail(shardOf(id, 64), id);
-  const sendEvent = (event: object) => world.clock.until(bus.request(subject, encode(event), { timeoutMs: 5_000 }));
+  const sendEvent = (event: object) =>
+    world.clock.until(bus.request(subject, encode(event), { timeoutMs: 5_000 }));
   await sendEvent({ type: 'object.create', body: counter });
   await sendEvent({ type: 'work' });
   await world.clock.advance(10);
@@ -209,7 +210,7 @@ test("runs an effect after its commit, with that revision as its fence", async (
   expect(seen[0]!.fence).toBe(seen[0]!.stored);
 });
 
-test("rejects a message with a lower fence than its sender has used before", async () => {
+test('rejects a message with a lower fence than its sender has used before', async () => {
   const { send, stored } = await started();
   await send('add', { [HEADER.from]: 'pods.default.a', [HEADER.fence]: '7' });
   const refused = await send('add', { [HEADER.from]: 'pods.default.a', [HEADER.fence]: '6' });
@@ -217,7 +218,7 @@ test("rejects a message with a lower fence than its sender has used before", asy
   expect((await stored()).object.status.count).toBe(1);
 });
 
-test("rejects messages with 429 when the mailbox is full, and replies to every message", async () => {
+test('rejects messages with 429 when the mailbox is full, and replies to every message', async () => {
   const { bus, world, stored } = await started();
   const subject = subjects.mail(shardOf(id, 64), id);
   const all = Array.from({ length: 12 }, () =>
@@ -231,7 +232,7 @@ test("rejects messages with 429 when the mailbox is full, and replies to every m
   expect(accepted).toBeGreaterThanOrEqual(4);
 });
 
-test("retries and then quarantines a throwing actor, keeps its state and leaves other actors running", async () => {
+test('retries and then quarantines a throwing actor, keeps its state and leaves other actors running', async () => {
   const { world, send, stored, bus } = await started();
   await send('add');
   const dead: string[] = [];
@@ -257,7 +258,7 @@ test("retries and then quarantines a throwing actor, keeps its state and leaves 
   expect(decode((await world.clock.until(created)).data)).toMatchObject({ metadata: { name: 'd' } });
 });
 
-test("releases a quarantined actor when its object changes, and allows deleting it", async () => {
+test('releases a quarantined actor when its object changes, and allows deleting it', async () => {
   const { send, stored } = await started();
   await send('throw');
   const labelled = { ...counter, metadata: { name: 'c', labels: { a: 'b' } } };
@@ -269,7 +270,7 @@ test("releases a quarantined actor when its object changes, and allows deleting 
   expect(await stored()).toBeUndefined();
 });
 
-test("resumes the effects and deadlines of an actor that leaves quarantine", async () => {
+test('resumes the effects and deadlines of an actor that leaves quarantine', async () => {
   let works = 0;
   const { world, send, stored } = await started(async () => {
     works += 1;
@@ -290,7 +291,7 @@ test("resumes the effects and deadlines of an actor that leaves quarantine", asy
   expect((await stored()).object.status).toMatchObject({ state: 'resting' });
 });
 
-test("loads the record for the next message after a rejected create presumed it absent", async () => {
+test('loads the record for the next message after a rejected create presumed it absent', async () => {
   const { world, bus, stored } = await started();
   const other = { ...id, name: 'd' };
   const { object, actor } = await stored();
@@ -310,7 +311,7 @@ test("loads the record for the next message after a rejected create presumed it 
   expect(await sendEvent({ type: 'add' })).toEqual({ accepted: true });
 });
 
-test("ignores the effect result of a deleted object with the same name", async () => {
+test('ignores the effect result of a deleted object with the same name', async () => {
   const finishers: (() => void)[] = [];
   const { world, send, stored } = await started(() => new Promise((resolve) => finishers.push(resolve)));
   await send('work');
@@ -326,7 +327,7 @@ test("ignores the effect result of a deleted object with the same name", async (
   expect((await stored()).object.status.state).toBe('resting');
 });
 
-test("deletes a quarantined object only after its finalizer is removed", async () => {
+test('deletes a quarantined object only after its finalizer is removed', async () => {
   const { send, stored } = await started();
   await send('object.patch', {}, { metadata: { finalizers: ['spec.dev/hold'] } });
   await send('throw');
@@ -338,7 +339,7 @@ test("deletes a quarantined object only after its finalizer is removed", async (
   expect(await stored()).toBeUndefined();
 });
 
-test("fires a deadline once even if all hosts are down when it is due", async () => {
+test('fires a deadline once even if all hosts are down when it is due', async () => {
   const { world, host, send, stored, definitions } = await started();
   await send('arm');
   host.crash();
@@ -354,7 +355,7 @@ test("fires a deadline once even if all hosts are down when it is due", async ()
   expect((await stored()).object.status.fired).toBe(1);
 });
 
-test("deactivates an idle actor and reloads it with the same state", async () => {
+test('deactivates an idle actor and reloads it with the same state', async () => {
   const { world, host, send, stored } = await started();
   await send('add');
   const before = host.kernel.activationCount;
@@ -364,7 +365,7 @@ test("deactivates an idle actor and reloads it with the same state", async () =>
   expect((await stored()).object.status.count).toBe(2);
 });
 
-test("keeps a deleted object until its finalizer is removed", async () => {
+test('keeps a deleted object until its finalizer is removed', async () => {
   const { send, stored } = await started();
   await send('object.patch', {}, { metadata: { finalizers: ['spec.dev/hold'] } });
   const deleted = await send('object.delete');
@@ -374,12 +375,12 @@ test("keeps a deleted object until its finalizer is removed", async () => {
   expect(await stored()).toBeUndefined();
 });
 
-test("maps an error without a code to INTERNAL", () => {
+test('maps an error without a code to INTERNAL', () => {
   expect(asTroupeError(new Error('x')).code).toBe('INTERNAL');
 });
 
 test.each(['effect.failed', 'kernel.deadline', 'record.loaded'])(
-  "rejects the internal event \"%s\" from the bus",
+  'rejects the internal event "%s" from the bus',
   async (type) => {
     const { send } = await started();
     expect(await send(type)).toMatchObject({ kind: 'Status', details: { troupeCode: 'BAD_REQUEST' } });

@@ -31,7 +31,7 @@ function generated(prefix: string): KubeObject {
   return { ...podNamed(''), metadata: { generateName: prefix } } as unknown as KubeObject;
 }
 
-test("creates one object for a duplicate create with generateName", async () => {
+test('creates one object for a duplicate create with generateName', async () => {
   const { send, names } = await started();
   const headers = { [HEADER.id]: 'r1' };
   const first = await send('create', { ...web, name: '' }, generated('web-'), headers);
@@ -50,7 +50,7 @@ test.each([true, 'All', ['All']])('dryRun %j stores nothing', async (dryRun) => 
 });
 
 test.each(['true', 1, 'Some', {}])(
-  "rejects the invalid dryRun value %j and stores nothing",
+  'rejects the invalid dryRun value %j and stores nothing',
   async (dryRun) => {
     const { send, names } = await started();
     const headers = { [HEADER.options]: JSON.stringify({ dryRun }) };
@@ -59,7 +59,7 @@ test.each(['true', 1, 'Some', {}])(
   },
 );
 
-test("rejects a patch that changes the name", async () => {
+test('rejects a patch that changes the name', async () => {
   const { world, client, send } = await started();
   const id = { plural: 'namespaces', namespace: '', name: 'kube-public' };
   const refused = await send('patch', id, { metadata: { name: 'other' } });
@@ -68,7 +68,7 @@ test("rejects a patch that changes the name", async () => {
   expect(kept.metadata.name).toBe('kube-public');
 });
 
-test("rejects a write with the uid of an earlier object of the same name", async () => {
+test('rejects a write with the uid of an earlier object of the same name', async () => {
   const { client, world, send } = await started();
   const { metadata } = await world.clock.until(client.create(podNamed('web')));
   const uid = 'of-a-former-one';
@@ -81,7 +81,7 @@ test("rejects a write with the uid of an earlier object of the same name", async
   expect((await send('patch', web, patch)).value.metadata.labels).toEqual({ a: 'b' });
 });
 
-test("truncates the warnings to fit in a reply", async () => {
+test('truncates the warnings to fit in a reply', async () => {
   const { send } = await started();
   const spec = { ...podNamed('web').spec } as Record<string, unknown>;
   for (let field = 0; field < 2_000; field += 1) spec[`unknown${'x'.repeat(300)}${field}`] = 1;
@@ -92,14 +92,14 @@ test("truncates the warnings to fit in a reply", async () => {
   expect(warnings.at(-1)).toMatch(/^and \d+ more$/);
 });
 
-test("rejects a request ID that is too long", async () => {
+test('rejects a request ID that is too long', async () => {
   const { send } = await started();
   for (const headers of [{ [HEADER.id]: 'x'.repeat(257) }]) {
     expect(codeOf((await send('create', web, podNamed('web'), headers)).value)).toBe('BAD_REQUEST');
   }
 });
 
-test("pages a list with limit and continue", async () => {
+test('pages a list with limit and continue', async () => {
   const { send } = await started();
   for (const name of ['c', 'a', 'e', 'b', 'd']) await send('create', { ...web, name }, podNamed(name));
   const pages: string[][] = [];
@@ -109,21 +109,20 @@ test("pages a list with limit and continue", async () => {
     const { value } = await send('list', { ...web, name: '' }, {}, headers);
     pages.push(value.items.map(({ metadata }: KubeObject) => metadata.name));
     continueToken = value.metadata.continue;
-    expect(value.metadata.remainingItemCount).toBe(continueToken === undefined ? undefined : 5 - pages.flat().length);
+    expect(value.metadata.remainingItemCount).toBe(
+      continueToken === undefined ? undefined : 5 - pages.flat().length,
+    );
   } while (continueToken !== undefined && pages.length < 5);
   expect(pages).toEqual([['a', 'b'], ['c', 'd'], ['e']]);
 });
 
-test.each([{ limit: -1 }, { limit: 'x' }, { continue: '%%' }])(
-  "rejects a list with %j",
-  async (options) => {
-    const { send } = await started();
-    const headers = { [HEADER.options]: JSON.stringify(options) };
-    expect(codeOf((await send('list', { ...web, name: '' }, {}, headers)).value)).toBe('BAD_REQUEST');
-  },
-);
+test.each([{ limit: -1 }, { limit: 'x' }, { continue: '%%' }])('rejects a list with %j', async (options) => {
+  const { send } = await started();
+  const headers = { [HEADER.options]: JSON.stringify(options) };
+  expect(codeOf((await send('list', { ...web, name: '' }, {}, headers)).value)).toBe('BAD_REQUEST');
+});
 
-test("rejects an unsupported field selector instead of returning an empty result", async () => {
+test('rejects an unsupported field selector instead of returning an empty result', async () => {
   const { world, client, send } = await started();
   const criteria = { fieldSelector: 'spec.color=red' };
   const message = '"spec.color" is not a known field selector: field label not supported';
@@ -135,7 +134,7 @@ test("rejects an unsupported field selector instead of returning an empty result
   expect((await send('usage', { ...web, name: '' }, {}, headers)).value).toMatchObject({ message });
 });
 
-test("pages a list that exceeds one message, and the client joins the pages", async () => {
+test('pages a list that exceeds one message, and the client joins the pages', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();

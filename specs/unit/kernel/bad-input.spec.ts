@@ -44,13 +44,13 @@ test.each([
     'INVALID',
     /spec\.containers\[1\]\.name: Duplicate value: "main"/,
   ],
-])("%s: reports the field path and stores nothing", async (_what, object, code, message) => {
+])('%s: reports the field path and stores nothing', async (_what, object, code, message) => {
   const { create, stored } = await started();
   await expect(create(object)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
   expect(await stored()).toEqual([]);
 });
 
-test("rejects an unknown field in strict mode, and warns about it otherwise", async () => {
+test('rejects an unknown field in strict mode, and warns about it otherwise', async () => {
   const { create, stored, world } = await started();
   const object = podNamed('web', { contaniers: [] });
   await expect(create(object, { fieldValidation: 'Strict' })).rejects.toMatchObject({
@@ -63,7 +63,7 @@ test("rejects an unknown field in strict mode, and warns about it otherwise", as
   expect(await stored()).toEqual(['web']);
 });
 
-test("rejects a duplicate name and keeps the first object", async () => {
+test('rejects a duplicate name and keeps the first object', async () => {
   const { create, stored } = await started();
   const first = await create(podNamed('web'));
   await expect(create(podNamed('web'))).rejects.toMatchObject({
@@ -74,7 +74,7 @@ test("rejects a duplicate name and keeps the first object", async () => {
   expect(await stored()).toEqual(['web']);
 });
 
-test("reports the invalid one of two documents and keeps the valid one", async () => {
+test('reports the invalid one of two documents and keeps the valid one', async () => {
   const { client, world, stored } = await started();
   const text = [
     'apiVersion: v1',
@@ -94,7 +94,7 @@ test("reports the invalid one of two documents and keeps the valid one", async (
   expect(await stored()).toEqual(['good']);
 });
 
-test("rejects a 2 MB manifest and keeps serving", async () => {
+test('rejects a 2 MB manifest and keeps serving', async () => {
   const { create, stored } = await started();
   const big = podNamed('big', { containers: [{ ...container, args: ['x'.repeat(2 * 1024 * 1024)] }] });
   await expect(create(big)).rejects.toMatchObject({ code: 'TOO_LARGE' });
@@ -102,7 +102,7 @@ test("rejects a 2 MB manifest and keeps serving", async () => {
   expect(await stored()).toEqual(['web']);
 });
 
-test("rejects an object that exceeds the size limit only with its last-applied annotation", async () => {
+test('rejects an object that exceeds the size limit only with its last-applied annotation', async () => {
   const { client, world, stored } = await started();
   // Fits in a message, but not together with the last-applied annotation.
   const big = podNamed('big', { containers: [{ ...container, args: ['x'.repeat(600 * 1024)] }] });
@@ -112,7 +112,7 @@ test("rejects an object that exceeds the size limit only with its last-applied a
   expect(await stored()).toEqual([]);
 });
 
-test("replies with BadRequest to a body that is not JSON", async () => {
+test('replies with BadRequest to a body that is not JSON', async () => {
   const { world } = await started();
   const bus = world.network.bus('rude');
   const subject = 'troupe.spec.api.create.pods.default.web';

@@ -32,7 +32,7 @@ async function started() {
   return { world, host, clock, definitions, send, fired };
 }
 
-test("a deadline set while the clock was ahead fires on time after the clock is corrected", async () => {
+test('a deadline set while the clock was ahead fires on time after the clock is corrected', async () => {
   const { world, clock, send, fired } = await started();
   clock.offsetMs = TEN_MINUTES_MS;
   await send('arm');
@@ -45,7 +45,7 @@ test("a deadline set while the clock was ahead fires on time after the clock is 
   expect(await fired()).toBe(1);
 });
 
-test("a deadline set before the clock was set back fires on time", async () => {
+test('a deadline set before the clock was set back fires on time', async () => {
   const { world, clock, send, fired } = await started();
   await send('arm');
   clock.offsetMs = -TEN_MINUTES_MS;
@@ -55,7 +55,7 @@ test("a deadline set before the clock was set back fires on time", async () => {
   expect(await fired()).toBe(1);
 });
 
-test("a deadline fires on time after a takeover from a host whose clock was ahead", async () => {
+test('a deadline fires on time after a takeover from a host whose clock was ahead', async () => {
   const { world, host, clock, definitions, send, fired } = await started();
   clock.offsetMs = TEN_MINUTES_MS;
   await send('arm');
@@ -71,7 +71,7 @@ test("a deadline fires on time after a takeover from a host whose clock was ahea
   expect(await fired()).toBe(1);
 });
 
-test("a commit by the new owner converts a deadline from a clock that was ahead", async () => {
+test('a commit by the new owner converts a deadline from a clock that was ahead', async () => {
   const { world, host, clock, definitions, send, fired } = await started();
   clock.offsetMs = TEN_MINUTES_MS;
   await send('arm');

@@ -74,7 +74,7 @@ test.each([
   ['names', () => ({ name: 'for-a' })],
   ['selects', () => ({ name: 'x', labels: { reader: 'a' } })],
 ])(
-  "reconciles only the actor that %s an object, and only for relevant changes",
+  'reconciles only the actor that %s an object, and only for relevant changes',
   async (_how, metadataFor) => {
     const { api, settle, messages, reader, put } = await startScenario();
     const metadata = metadataFor(await reader('a'));
@@ -90,7 +90,7 @@ test.each([
   },
 );
 
-test("reconciles both actors when an object moves between their selectors", async () => {
+test('reconciles both actors when an object moves between their selectors', async () => {
   const { settle, reader, put } = await startScenario();
   await settle(put({ name: 'x', labels: { reader: 'a' } }, '1'));
   await settle(put({ name: 'x', labels: { reader: 'b' } }, '1'));
@@ -114,7 +114,7 @@ test('changes made while the owning host is down reach the actors after the take
   for (const name of names) expect((await reader(name)).status.read).toEqual([`for-${name}=1`]);
 });
 
-test("quarantines only the actor whose observe throws, and stops reconciling it", async () => {
+test('quarantines only the actor whose observe throws, and stops reconciling it', async () => {
   const { world, settle, messages, reader, put } = await startScenario();
   await settle(Promise.all([put({ name: 'for-a' }, 'poison'), put({ name: 'for-b' }, '1')]));
   expect((await reader('a')).status.conditions).toMatchObject([

@@ -30,7 +30,7 @@ async function fixture() {
   return { clock, newNotes: newRecorder, stored };
 }
 
-test("counts a repeated Event, with its first and last timestamps and its source", async () => {
+test('counts a repeated Event, with its first and last timestamps and its source', async () => {
   const { clock, newNotes: newRecorder, stored } = await fixture();
   const recorder = newRecorder();
   const fieldPath = 'spec.containers{main}';
@@ -61,7 +61,7 @@ test("counts a repeated Event, with its first and last timestamps and its source
   ]);
 });
 
-test("Event names sort in the order of recording, within a millisecond and across processes", async () => {
+test('Event names sort in the order of recording, within a millisecond and across processes', async () => {
   const { clock, newNotes: newRecorder, stored } = await fixture();
   const reasons = ['Pulling', 'Pulled', 'Created', 'Started'];
   for (const recorder of [newRecorder(), newRecorder('n2'), newRecorder()]) {
@@ -72,7 +72,7 @@ test("Event names sort in the order of recording, within a millisecond and acros
   expect(sorted.map(({ reason }) => reason)).toEqual([...reasons, ...reasons, ...reasons]);
 });
 
-test("combines Events that differ only in their message from the tenth on, and resets after ten idle minutes", async () => {
+test('combines Events that differ only in their message from the tenth on, and resets after ten idle minutes', async () => {
   const { clock, newNotes: newRecorder, stored } = await fixture();
   const recorder = newRecorder();
   const record = async (text: string) => {
@@ -91,7 +91,7 @@ test("combines Events that differ only in their message from the tenth on, and r
   expect((await combined())[0]!.count).toBe(3);
 });
 
-test("limits each object to 25 Event writes and then one per five minutes, and keeps the true count", async () => {
+test('limits each object to 25 Event writes and then one per five minutes, and keeps the true count', async () => {
   const { clock, newNotes: newRecorder, stored } = await fixture();
   const recorder = newRecorder();
   const record = (name = 'web') => recorder.note({ ...pod, name }, { ...failed, message: 'again' });
@@ -117,7 +117,7 @@ test("limits each object to 25 Event writes and then one per five minutes, and k
   ]);
 });
 
-test("drops Events instead of queueing them when too many writes are in flight", async () => {
+test('drops Events instead of queueing them when too many writes are in flight', async () => {
   const { clock, newNotes: newRecorder, stored } = await fixture();
   const recorder = newRecorder('n1', 2);
   for (const name of ['a', 'b', 'c']) recorder.note({ ...pod, name }, { ...failed, message: 'x' });

@@ -55,8 +55,8 @@ async function started() {
   return { world, client, other, run, holdFirstCopies, dropReplies, replaceHost };
 }
 
-describe("a delayed duplicate", () => {
-  test("of a delete does not delete a new object with the same name", async () => {
+describe('a delayed duplicate', () => {
+  test('of a delete does not delete a new object with the same name', async () => {
     const { client, other, run, holdFirstCopies, replaceHost } = await started();
     await run(times(200, (n) => other.create(map(`m${n}`))));
     const release = holdFirstCopies();
@@ -68,7 +68,7 @@ describe("a delayed duplicate", () => {
     expect(items.filter((one: any) => one.data?.new)).toHaveLength(200);
   });
 
-  test("of a create does not recreate the deleted object", async () => {
+  test('of a create does not recreate the deleted object', async () => {
     const { client, other, run, holdFirstCopies } = await started();
     const release = holdFirstCopies();
     const created = await run(client.create(map('m')));
@@ -80,21 +80,24 @@ describe("a delayed duplicate", () => {
   test.each([
     ['a failed test', 'INVALID', { state: 'a' }, [{ op: 'test', path: '/data/state', value: 'b' }]],
     ['a missing object', 'NOT_FOUND', undefined, []],
-  ])("of a request rejected for %s is not applied when it would later pass", async (_why, code, data, tests) => {
-    const { client, other, run, holdFirstCopies, replaceHost } = await started();
-    if (data) await run(other.apply(map('m', data)));
-    const release = holdFirstCopies();
-    const patch = [...tests, { op: 'add', path: '/data/refused', value: 'applied' }];
-    expect(await run(codeOf(client.patch('configmaps', 'm', patch, { patchType: 'json' })))).toBe(code);
-    await run(other.apply(map('m', { state: 'b' })));
-    await replaceHost();
-    expect(await release()).toMatchObject([{ details: { troupeCode: code } }]);
-    expect(((await run(other.get('configmaps', 'm'))) as any).data).toEqual({ state: 'b' });
-    const { changes } = await run(other.history('configmaps', 'm'));
-    expect(changes.map(({ type }) => type)).toEqual(data ? ['ADDED', 'MODIFIED'] : ['ADDED']);
-  });
+  ])(
+    'of a request rejected for %s is not applied when it would later pass',
+    async (_why, code, data, tests) => {
+      const { client, other, run, holdFirstCopies, replaceHost } = await started();
+      if (data) await run(other.apply(map('m', data)));
+      const release = holdFirstCopies();
+      const patch = [...tests, { op: 'add', path: '/data/refused', value: 'applied' }];
+      expect(await run(codeOf(client.patch('configmaps', 'm', patch, { patchType: 'json' })))).toBe(code);
+      await run(other.apply(map('m', { state: 'b' })));
+      await replaceHost();
+      expect(await release()).toMatchObject([{ details: { troupeCode: code } }]);
+      expect(((await run(other.get('configmaps', 'm'))) as any).data).toEqual({ state: 'b' });
+      const { changes } = await run(other.history('configmaps', 'm'));
+      expect(changes.map(({ type }) => type)).toEqual(data ? ['ADDED', 'MODIFIED'] : ['ADDED']);
+    },
+  );
 
-  test("of a create rejected for a missing namespace is not applied after the namespace is created", async () => {
+  test('of a create rejected for a missing namespace is not applied after the namespace is created', async () => {
     const { client, other, run, holdFirstCopies } = await started();
     const release = holdFirstCopies();
     expect(await run(codeOf(client.create(map('m', {}, 'later'))))).toBe('NOT_FOUND');
@@ -103,7 +106,7 @@ describe("a delayed duplicate", () => {
     expect(await run(codeOf(other.get('configmaps', 'later/m')))).toBe('NOT_FOUND');
   });
 
-  test("of a no-op patch does not undo a later write", async () => {
+  test('of a no-op patch does not undo a later write', async () => {
     const { client, other, run, holdFirstCopies } = await started();
     const created = await run(other.create(map('m', { v: '1' })));
     const release = holdFirstCopies();
@@ -113,7 +116,7 @@ describe("a delayed duplicate", () => {
     expect(await run(other.get('configmaps', 'm'))).toMatchObject({ data: { v: '2' } });
   });
 
-  test("of a scale or an eviction does not affect a later scale or a new pod", async () => {
+  test('of a scale or an eviction does not affect a later scale or a new pod', async () => {
     const { world, client, other, run, holdFirstCopies } = await started();
     const containers = [{ name: 'c', image: 'i' }];
     const template = { metadata: { labels: { a: 'b' } }, spec: { containers } };
@@ -131,7 +134,7 @@ describe("a delayed duplicate", () => {
     expect((await run(other.get('pods', 'p'))).metadata.deletionTimestamp).toBeUndefined();
   });
 
-  test("is rejected after its session has expired, while a new client is served", async () => {
+  test('is rejected after its session has expired, while a new client is served', async () => {
     const { world, client, other, run, holdFirstCopies } = await started();
     await run(other.create(map('m')));
     const release = holdFirstCopies();
@@ -145,7 +148,7 @@ describe("a delayed duplicate", () => {
 });
 
 describe('a lost reply', () => {
-  test("is rebuilt from the result of that request, not from the newest version", async () => {
+  test('is rebuilt from the result of that request, not from the newest version', async () => {
     const { client, run, dropReplies } = await started();
     await run(client.create(map('m')));
     dropReplies(100);
@@ -165,7 +168,7 @@ describe('a lost reply', () => {
     expect(await world.clock.until(created)).toBe('TIMEOUT');
   });
 
-  test("to an Event write leads to TIMEOUT, since Event writes are not retried", async () => {
+  test('to an Event write leads to TIMEOUT, since Event writes are not retried', async () => {
     const { client, run, dropReplies } = await started();
     dropReplies(1);
     const event = {
@@ -179,7 +182,7 @@ describe('a lost reply', () => {
   });
 });
 
-test("acknowledges a write that is stored after its timeout without deciding it again", async () => {
+test('acknowledges a write that is stored after its timeout without deciding it again', async () => {
   const { world, client, run } = await started();
   await run(client.create(map('m', { v: 'a' })));
   let writes = 0;
@@ -233,7 +236,7 @@ test('200 concurrent JSON and strategic patches each take one request', async ()
   expect(Object.keys(((await run(client.get('configmaps', 'm'))) as any).data)).toHaveLength(201);
 });
 
-test("a record keeps one outcome entry per client, and drops it when the client is idle", async () => {
+test('a record keeps one outcome entry per client, and drops it when the client is idle', async () => {
   const { world, client, other, run } = await started();
   await run(client.create(map('m')));
   await run(times(200, (n) => client.patch('configmaps', 'm', { data: { by: `${n}` } })));
@@ -249,7 +252,7 @@ test("a record keeps one outcome entry per client, and drops it when the client 
   expect(await table(other)).toEqual([1]);
 });
 
-describe("a caller-supplied request ID", () => {
+describe('a caller-supplied request ID', () => {
   test('returns the first outcome to another client for two minutes, also after a deletion', async () => {
     const { world, client, other, run, replaceHost } = await started();
     const created = await run(client.create(map('m'), { requestId: 'create-1' }));
@@ -269,7 +272,7 @@ describe("a caller-supplied request ID", () => {
     expect(again.metadata.uid).not.toBe(created.metadata.uid);
   });
 
-  test("is not consumed by a dry run, and is rejected if it has control characters", async () => {
+  test('is not consumed by a dry run, and is rejected if it has control characters', async () => {
     const { client, run } = await started();
     await run(client.create(map('m'), { requestId: 'k', dryRun: true }));
     expect((await run(client.create(map('m'), { requestId: 'k' }))).metadata.resourceVersion).toMatch(
@@ -278,7 +281,7 @@ describe("a caller-supplied request ID", () => {
     expect(await run(codeOf(client.create(map('n'), { requestId: 'a\r\nb' })))).toBe('BAD_REQUEST');
   });
 
-  test("gets 429 from a full outcome table, which evicts nothing and does not block a delete", async () => {
+  test('gets 429 from a full outcome table, which evicts nothing and does not block a delete', async () => {
     const { world, client, run } = await started();
     await run(client.create(map('m')));
     const bus = world.network.bus('raw');

@@ -38,7 +38,7 @@ function slowWork(last: (scope: EffectScope) => Promise<void> = async () => {}) 
   return { begun: startedNames, end, kind };
 }
 
-test("finishes in-flight effects during a graceful stop, and the next owner does not repeat them", async () => {
+test('finishes in-flight effects during a graceful stop, and the next owner does not repeat them', async () => {
   const world = new KernelWorld();
   const work = slowWork();
   const first = await world.host('h1', { definitions: [work.kind()] });
@@ -65,7 +65,7 @@ test("finishes in-flight effects during a graceful stop, and the next owner does
 test.each([
   ['one shard', 1],
   ['two shards that are handed over', 64],
-])("finishes requests between actors of %s during a graceful stop", async (_, shards) => {
+])('finishes requests between actors of %s during a graceful stop', async (_, shards) => {
   const world = new KernelWorld();
   const work = slowWork(async ({ self, ask }) => {
     await ask(idOf(self.name === 'a' ? 'b' : 'a'), { type: 'add' });
@@ -93,7 +93,7 @@ test.each([
   }
 });
 
-test("the next owner resumes an effect that does not finish before the handover timeout", async () => {
+test('the next owner resumes an effect that does not finish before the handover timeout', async () => {
   const world = new KernelWorld();
   const work = slowWork();
   const first = await world.host('h1', { definitions: [work.kind()] });
@@ -111,7 +111,7 @@ test("the next owner resumes an effect that does not finish before the handover 
 });
 
 test.each(['object.create', 'object.apply'])(
-  "a retried %s gets its first reply and does not recreate the deleted object, on any host",
+  'a retried %s gets its first reply and does not recreate the deleted object, on any host',
   async (verb) => {
     const world = new KernelWorld();
     const ask = mailboxSender(world);
@@ -131,7 +131,7 @@ test.each(['object.create', 'object.apply'])(
   },
 );
 
-test("processes and answers queued messages during a graceful stop", async () => {
+test('processes and answers queued messages during a graceful stop', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1', { definitions: [counterKind()] });
   await world.host('h2', { definitions: [counterKind()] });
@@ -160,7 +160,7 @@ test("processes and answers queued messages during a graceful stop", async () =>
   }
 });
 
-test("offers and runs each pod once during a rolling restart of hosts", async () => {
+test('offers and runs each pod once during a rolling restart of hosts', async () => {
   const world = new KernelWorld();
   let host = await world.host('h0');
   const agent = await world.agent('n1');
@@ -190,7 +190,7 @@ test("offers and runs each pod once during a rolling restart of hosts", async ()
   expect([...runs.values()]).toEqual(Array(100).fill(1));
 });
 
-test("a host that was paused past its lease does not commit when it resumes", async () => {
+test('a host that was paused past its lease does not commit when it resumes', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1', { definitions: [counterKind()] });
   const ask = mailboxSender(world);

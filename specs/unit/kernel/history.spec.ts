@@ -13,32 +13,35 @@ async function start(maxAgeMs = 30_000) {
   return { clock: world.clock, client: world.client() };
 }
 
-test.each([1, 2])("a list with asOf equals the list recorded at that time, or has expired (seed %d)", async (seed) => {
-  const { clock, client } = await start();
-  const random = seededRandom(seed);
-  const recorded: { atMs: number; list: ObjectList }[] = [];
-  for (let step = 0; step < 60; step += 1) {
-    const name = `c${random.below(6)}`;
-    await clock.until(client.apply(configMapOf(name, `${step}`)));
-    if (random.below(3) === 0) await clock.until(client.delete('cm', name));
-    recorded.push({ list: await clock.until(client.list('cm')), atMs: clock.now() });
-    await clock.advance(1_000);
-  }
-  for (const { atMs, list } of recorded) {
-    for (const asOf of [list.metadata.resourceVersion, new Date(atMs)]) {
-      const result = await clock.until(
-        client.list('cm', { asOf }).then(
-          ({ items }) => items,
-          ({ code }) => code,
-        ),
-      );
-      const ageMs = clock.now() - atMs;
-      expect([ageMs < 40_000 && list.items, ageMs > 30_000 && 'GONE']).toContainEqual(result);
+test.each([1, 2])(
+  'a list with asOf equals the list recorded at that time, or has expired (seed %d)',
+  async (seed) => {
+    const { clock, client } = await start();
+    const random = seededRandom(seed);
+    const recorded: { atMs: number; list: ObjectList }[] = [];
+    for (let step = 0; step < 60; step += 1) {
+      const name = `c${random.below(6)}`;
+      await clock.until(client.apply(configMapOf(name, `${step}`)));
+      if (random.below(3) === 0) await clock.until(client.delete('cm', name));
+      recorded.push({ list: await clock.until(client.list('cm')), atMs: clock.now() });
+      await clock.advance(1_000);
     }
-  }
-});
+    for (const { atMs, list } of recorded) {
+      for (const asOf of [list.metadata.resourceVersion, new Date(atMs)]) {
+        const result = await clock.until(
+          client.list('cm', { asOf }).then(
+            ({ items }) => items,
+            ({ code }) => code,
+          ),
+        );
+        const ageMs = clock.now() - atMs;
+        expect([ageMs < 40_000 && list.items, ageMs > 30_000 && 'GONE']).toContainEqual(result);
+      }
+    }
+  },
+);
 
-test("an idle cluster keeps its retention window when the entry at the compaction mark is removed", async () => {
+test('an idle cluster keeps its retention window when the entry at the compaction mark is removed', async () => {
   const { clock, client } = await start();
   await clock.advance(5_000);
   await clock.until(client.create(configMapOf('a', '1')));
@@ -58,7 +61,7 @@ test('large objects are paged, and their diffs truncated', async () => {
   expect(truncated).toBe(true);
 });
 
-test("history reports a timer and a controller as causes", async () => {
+test('history reports a timer and a controller as causes', async () => {
   const { clock, client } = await start(600_000);
   const pod = '{spec: {restartPolicy: Never, containers: [{name: a, image: a}]}}';
   const spec = `{schedule: "* * * * *", jobTemplate: {spec: {template: ${pod}}}}`;
@@ -73,7 +76,7 @@ test("history reports a timer and a controller as causes", async () => {
   expect(cause).toMatchObject({ type: 'create', from: 'cronjobs.default.c' });
 });
 
-test("rejects an invalid or future asOf", async () => {
+test('rejects an invalid or future asOf', async () => {
   const { clock, client } = await start();
   const times = ['2020-02-30T00:00:00Z', '2020-01-01', '2999-01-01T00:00:00Z', new Date(Number.NaN)];
   for (const asOf of ['', 0, -1, 1.5, 99_999, Number.NaN, ...times])

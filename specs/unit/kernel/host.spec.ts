@@ -1,7 +1,7 @@
 // One host with a fake agent and a client: the lifecycle of a pod from creation to deletion.
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
-test("creates, schedules, runs and deletes a pod, and publishes a fact for each step", async () => {
+test('creates, schedules, runs and deletes a pod, and publishes a fact for each step', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const agent = await world.agent('n1');
@@ -27,7 +27,7 @@ test("creates, schedules, runs and deletes a pod, and publishes a fact for each 
   );
 });
 
-test("requests to a node carry the revision of their commit as an increasing fence", async () => {
+test('requests to a node carry the revision of their commit as an increasing fence', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const agent = await world.agent('n1');
@@ -42,7 +42,7 @@ test("requests to a node carry the revision of their commit as an increasing fen
   expect(new Set(fences).size).toBe(3);
 });
 
-test("keeps a pod Pending with a reason while all nodes reject it, and runs it when one accepts", async () => {
+test('keeps a pod Pending with a reason while all nodes reject it, and runs it when one accepts', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const agent = await world.agent('n1');
@@ -70,7 +70,7 @@ test("keeps a pod Pending with a reason while all nodes reject it, and runs it w
   expect(running.status).toMatchObject({ phase: 'Running' });
 });
 
-test("reports \"no nodes available\" for a pod when there are no nodes", async () => {
+test('reports "no nodes available" for a pod when there are no nodes', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();
@@ -80,7 +80,7 @@ test("reports \"no nodes available\" for a pod when there are no nodes", async (
   expect(waiting.status).toMatchObject({ conditions: [{ message: 'no nodes available to schedule pods' }] });
 });
 
-test("sends the run request again after the host restarts during a pod start", async () => {
+test('sends the run request again after the host restarts during a pod start', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const agent = await world.agent('n1', false);
@@ -105,7 +105,7 @@ test('a host that starts while the store has no leader waits for one', async () 
   expect(hasLeader()).toBe(true);
 });
 
-test("a node becomes Unknown when its heartbeat stops, and Ready when it resumes", async () => {
+test('a node becomes Unknown when its heartbeat stops, and Ready when it resumes', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await world.agent('n1');
@@ -126,7 +126,7 @@ test("a node becomes Unknown when its heartbeat stops, and Ready when it resumes
   expect(await readiness()).toBe('True');
 });
 
-test("allocates a distinct pod CIDR to each node", async () => {
+test('allocates a distinct pod CIDR to each node', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await Promise.all([world.agent('n1'), world.agent('n2'), world.agent('n3')]);
@@ -135,7 +135,7 @@ test("allocates a distinct pod CIDR to each node", async () => {
   expect([...ranges].sort()).toEqual(['10.244.0.0/24', '10.244.1.0/24', '10.244.2.0/24']);
 });
 
-test("allocates pod CIDRs to 100 concurrent nodes without a quadratic number of writes", async () => {
+test('allocates pod CIDRs to 100 concurrent nodes without a quadratic number of writes', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   let writes = 0;
@@ -155,7 +155,7 @@ test("allocates pod CIDRs to 100 concurrent nodes without a quadratic number of 
   expect(writes).toBeLessThan(1_000);
 });
 
-test("rejects a create in a namespace that does not exist", async () => {
+test('rejects a create in a namespace that does not exist', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();

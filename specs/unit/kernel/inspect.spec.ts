@@ -17,7 +17,7 @@ async function inspect(client: Client, key: string): Promise<ActorInspection> {
   return (await client.door.ask('inspect', idOfKey(key))).value as ActorInspection;
 }
 
-test("every host records messages after one inspect request, and stops when no more arrive", async () => {
+test('every host records messages after one inspect request, and stops when no more arrive', async () => {
   await using cluster = await startCluster({ time: 'virtual', hosts: 3 });
   const recording = () => cluster.hosts.map(({ kernel }) => kernel.inspector.log !== undefined);
   expect(recording()).toEqual([false, false, false]);
@@ -75,7 +75,7 @@ test("a user's kind shows its machine, its timers, rejected messages and a quara
   expect(owner!.messages).toContainEqual(expect.objectContaining({ name: 'go', error: 'QUARANTINED' }));
 });
 
-test("omits message bodies, and shows a limited user only the senders that the user may get", async () => {
+test('omits message bodies, and shows a limited user only the senders that the user may get', async () => {
   await using cluster = await startCluster({ time: 'virtual' });
   await inspect(cluster, 'pods._._');
   await cluster.apply({

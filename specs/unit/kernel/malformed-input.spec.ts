@@ -50,14 +50,17 @@ async function expectHealthy({ world, client }: Fixture, name: string): Promise<
 
 const codeOf = ({ value }: { value: any }) => value?.details?.troupeCode ?? 'answered';
 
-test("rejects oversized invalid input with an error reply and keeps serving", async () => {
+test('rejects oversized invalid input with an error reply and keeps serving', async () => {
   const fixture = await startFixture();
   const name = 'X'.repeat(700_000);
   const body = encode({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: {} });
   const refused = await fixture.send(subjects.api('create', { ...web, name: '' }), body);
   expect(codeOf(refused)).toBe('INVALID');
   const event = encode({ type: 'add', text: '"'.repeat(400_000) });
-  const unknown = await fixture.send(mailboxSubject({ plural: 'namespaces', namespace: '', name: 'default' }), event);
+  const unknown = await fixture.send(
+    mailboxSubject({ plural: 'namespaces', namespace: '', name: 'default' }),
+    event,
+  );
   expect(codeOf(unknown)).toBe('BAD_REQUEST');
   await expectHealthy(fixture, 'after');
 });
@@ -71,7 +74,7 @@ test.each([
   ['metadata that is text', encode({ metadata: 'text' })],
   ['a hundred thousand levels', deep(100_000)],
   ['a key named __proto__', new TextEncoder().encode('{"metadata":{"__proto__":{"a":1}}}')],
-])("rejects a patch of %s without quarantining the pod", async (_what, body) => {
+])('rejects a patch of %s without quarantining the pod', async (_what, body) => {
   const fixture = await startFixture();
   expect(['BAD_REQUEST', 'INVALID']).toContain(codeOf(await fixture.send(subjects.api('patch', web), body)));
   await expectHealthy(fixture, 'after');
@@ -81,13 +84,13 @@ test.each([
   ['create', { ...web, name: 'other' }],
   ['apply', web],
   ['replace', web],
-] as const)("rejects %s of a document that is nested 100,000 levels deep", async (verb, id) => {
+] as const)('rejects %s of a document that is nested 100,000 levels deep', async (verb, id) => {
   const fixture = await startFixture();
   expect(codeOf(await fixture.send(subjects.api(verb, id), deep(100_000)))).toBe('BAD_REQUEST');
   await expectHealthy(fixture, 'after');
 });
 
-test("rejects an invalid or out-of-range grace period", async () => {
+test('rejects an invalid or out-of-range grace period', async () => {
   const fixture = await startFixture();
   for (const gracePeriodSeconds of [1e15, -1, 1.5, '5', {}]) {
     const refused = await fixture.send(subjects.api('delete', web), encode({ gracePeriodSeconds }));
@@ -96,18 +99,20 @@ test("rejects an invalid or out-of-range grace period", async () => {
   await expectHealthy(fixture, 'after');
 });
 
-test.each(['not json', 'null', '5', '[]', '"text"'])("rejects an options header of %s", async (options) => {
+test.each(['not json', 'null', '5', '[]', '"text"'])('rejects an options header of %s', async (options) => {
   const fixture = await startFixture();
   const headers = { [HEADER.options]: options };
   for (const verb of ['get', 'list', 'create', 'patch', 'delete']) {
     const refused = await fixture.send(subjects.api(verb, web), encode({}), headers);
     expect(codeOf(refused)).toBe('BAD_REQUEST');
   }
-  expect(codeOf(await fixture.send(mailboxSubject(web), encode({ type: 'pod.gone' }), headers))).toBe('BAD_REQUEST');
+  expect(codeOf(await fixture.send(mailboxSubject(web), encode({ type: 'pod.gone' }), headers))).toBe(
+    'BAD_REQUEST',
+  );
   await expectHealthy(fixture, 'after');
 });
 
-test("rejects a name that is not a string", async () => {
+test('rejects a name that is not a string', async () => {
   const fixture = await startFixture();
   for (const name of [5, {}, [], true]) {
     const body = encode({ ...podNamed('x'), metadata: { name } });
@@ -118,14 +123,17 @@ test("rejects a name that is not a string", async () => {
   await expectHealthy(fixture, 'after');
 });
 
-test("rejects creating a pod without a namespace", async () => {
+test('rejects creating a pod without a namespace', async () => {
   const fixture = await startFixture();
   const nowhere = { ...web, namespace: '' };
-  const answer = await fixture.send(mailboxSubject(nowhere), encode({ type: 'object.create', body: podNamed('web') }));
+  const answer = await fixture.send(
+    mailboxSubject(nowhere),
+    encode({ type: 'object.create', body: podNamed('web') }),
+  );
   expect(codeOf(answer)).toBe('BAD_REQUEST');
 });
 
-test("rejects a deadline event from the bus, whatever its name", async () => {
+test('rejects a deadline event from the bus, whatever its name', async () => {
   const fixture = await startFixture();
   for (const deadline of ['toString', '__proto__', 'constructor', 5, null]) {
     const answer = await fixture.send(mailboxSubject(web), encode({ type: 'kernel.deadline', deadline }));
@@ -154,7 +162,7 @@ test.each([
   { conditions: [null] },
   { allocatable: { cpu: 'rubbish', memory: {} } },
   { allocatable: 'x' },
-])("keeps scheduling pods after a node reports the status %j", async (status) => {
+])('keeps scheduling pods after a node reports the status %j', async (status) => {
   const fixture = await startFixture();
   const n2 = { ...n1, name: 'n2' };
   const body = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n2' } };
@@ -163,7 +171,7 @@ test.each([
   await expectHealthy(fixture, 'after');
 });
 
-test("ignores malformed heartbeats", async () => {
+test('ignores malformed heartbeats', async () => {
   const fixture = await startFixture();
   for (const text of ['', 'x', 'null', '5', '{"node":5}', '{"node":{}}']) {
     fixture.bus.publish(subjects.beat('n1'), new TextEncoder().encode(text));
@@ -172,7 +180,7 @@ test("ignores malformed heartbeats", async () => {
   await expectHealthy(fixture, 'after');
 });
 
-test("ignores invalid entries in the objects bucket, also when a host starts", async () => {
+test('ignores invalid entries in the objects bucket, also when a host starts', async () => {
   const fixture = await startFixture();
   const { world, client } = fixture;
   const bucket = await world.network.store('stranger').bucket('troupe_spec');
@@ -194,7 +202,7 @@ test("ignores invalid entries in the objects bucket, also when a host starts", a
   expect(items.map(({ metadata }) => metadata.name)).toEqual(['web']);
 });
 
-test("a host acquires its shards despite invalid entries in the leases bucket", async () => {
+test('a host acquires its shards despite invalid entries in the leases bucket', async () => {
   const fixture = await startFixture();
   const { world } = fixture;
   const bucket = await world.network.store('stranger').bucket('troupe_spec_leases');
@@ -305,7 +313,7 @@ async function fuzz(bus: Bus, world: KernelWorld, to: string, data: Uint8Array, 
   expect(outcome.code === 'TIMEOUT').toBe(false);
 }
 
-test("survives random messages with random headers on all subjects", async () => {
+test('survives random messages with random headers on all subjects', async () => {
   const fixture = await startFixture();
   const { world, bus } = fixture;
   const uid = (await world.clock.until(fixture.client.get('pods', 'default/web'))).metadata.uid;

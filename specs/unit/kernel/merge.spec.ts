@@ -7,7 +7,7 @@ import { sameJson } from '../../../schemas/same-json.ts';
 const object = (more: object): KubeObject =>
   ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w' }, ...more }) as KubeObject;
 
-test("RFC 7386: null removes a key, objects merge, and other values replace", () => {
+test('RFC 7386: null removes a key, objects merge, and other values replace', () => {
   expect(mergePatch({ a: 1, b: { c: 2, d: 3 } }, { a: null, b: { c: 4 }, e: [1] })).toEqual({
     b: { c: 4, d: 3 },
     e: [1],
@@ -16,12 +16,12 @@ test("RFC 7386: null removes a key, objects merge, and other values replace", ()
   expect(mergePatch('text', { a: 1 })).toEqual({ a: 1 });
 });
 
-test("rejects a patch with a __proto__ key", () => {
+test('rejects a patch with a __proto__ key', () => {
   const patch = JSON.parse('{"__proto__": {"polluted": true}}');
   expect(() => mergePatch({}, patch)).toThrow('the patch contains the key "__proto__"');
 });
 
-test("apply removes fields that were dropped from the manifest, and keeps fields that others set", () => {
+test('apply removes fields that were dropped from the manifest, and keeps fields that others set', () => {
   const first = object({ metadata: { name: 'w', labels: { a: '1', b: '2' } } });
   const stored = withLastApplied({ ...first, status: { phase: 'Running' } }, first);
   stored.metadata.labels = { ...stored.metadata.labels, other: 'x' };
@@ -30,7 +30,7 @@ test("apply removes fields that were dropped from the manifest, and keeps fields
   expect(after.status).toEqual({ phase: 'Running' });
 });
 
-test("apply removes a key that has the name of an Object.prototype member", () => {
+test('apply removes a key that has the name of an Object.prototype member', () => {
   const labels = (...names: string[]) =>
     object({ metadata: { name: 'w', labels: Object.fromEntries(names.map((name) => [name, 'x'])) } });
   const before = withLastApplied(labels('a', 'constructor'), labels('a', 'constructor'));
@@ -44,14 +44,14 @@ test('applying one document twice changes nothing', () => {
   expect(JSON.parse(once.metadata.annotations![LAST_APPLIED]!)).toMatchObject({ spec: document.spec });
 });
 
-test("JSON equality ignores the order of keys, but not the order of list items", () => {
+test('JSON equality ignores the order of keys, but not the order of list items', () => {
   expect(sameJson({ a: 1, b: [1, { c: 2 }] }, { b: [1, { c: 2 }], a: 1 })).toBe(true);
   expect(sameJson({ a: undefined }, {})).toBe(true);
   expect(sameJson([1, 2], [2, 1])).toBe(false);
   expect(sameJson({ a: 1 }, { a: 1, b: null })).toBe(false);
 });
 
-test("apply distinguishes ports by protocol, and keeps duplicate environment variables", () => {
+test('apply distinguishes ports by protocol, and keeps duplicate environment variables', () => {
   const pod = (ports: object[], env: object[]) =>
     object({ spec: { containers: [{ name: 'a', ports, env }] } });
   const [tcp, udp] = [{ containerPort: 53 }, { containerPort: 53, protocol: 'UDP' }];

@@ -1,7 +1,7 @@
 import { writeNodeEvent } from '../../../actors/kernel/events/node-events.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 
-test("creates an Event once when a node sends it to two hosts, and both report success", async () => {
+test('creates an Event once when a node sends it to two hosts, and both report success', async () => {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom('node-events') });
   const bucket = await clock.until(network.store('h1').bucket('events', { history: 1, storage: 'memory' }));

@@ -17,7 +17,7 @@ async function expectUntouched(): Promise<void> {
 }
 
 test.each([[true], ['All'], [['All']]])(
-  "dryRun %j prevents a delete and an eviction, in the header or in the body",
+  'dryRun %j prevents a delete and an eviction, in the header or in the body',
   async (value) => {
     const options = { dryRun: value as boolean };
     await api.ask('delete', 'configmaps/a', {}, options);
@@ -38,14 +38,14 @@ test.each([
   { dryRun: ['', 'All'] },
   { preconditions: { UID: 'x' } },
   'All',
-])("rejects the invalid DeleteOptions %j", async (body) => {
+])('rejects the invalid DeleteOptions %j', async (body) => {
   await expect(api.ask('delete', 'configmaps/a', {}, body)).rejects.toMatchObject(refused);
   await expect(api.ask('evict', 'pods/a', {}, { deleteOptions: body })).rejects.toMatchObject(refused);
   await expect(api.ask('evict', 'pods/a', {}, body)).rejects.toMatchObject(refused);
   await expectUntouched();
 });
 
-test("checks preconditions in the header and in the body", async () => {
+test('checks preconditions in the header and in the body', async () => {
   const stale = { resourceVersion: '1' };
   const conflict = { code: 'CONFLICT' };
   for (const verb of ['delete', 'evict']) {
@@ -74,7 +74,7 @@ test('a dry run of scale changes nothing', async () => {
   expect((await api.ask('get', 'deployments/a')).spec.replicas).toBe(0);
 });
 
-test("every verb and client method rejects an unknown option by name", async () => {
+test('every verb and client method rejects an unknown option by name', async () => {
   const { client } = api;
   const typo = { typo: true } as never;
   for (const verb of [...Object.keys(HEADER_OPTIONS), 'why'].filter((verb) => verb !== 'watch')) {

@@ -23,13 +23,16 @@ test.each([
   ['ab', 'xa', 'xab'],
   ['abcd', 'xdya', 'bcxdya'],
   ['abcde', 'ebz', 'acdebz'],
-])("merges live containers %s with containers %s of another manager in the order %s", (live, applied, expectedOrder) => {
-  const named = (names: string) => pod({ containers: [...names].map((name) => ({ name })) });
-  const { spec } = apply(apply(undefined, named(live), 'one'), named(applied), 'two');
-  expect((spec!.containers as { name: string }[]).map(({ name }) => name).join('')).toBe(expectedOrder);
-});
+])(
+  'merges live containers %s with containers %s of another manager in the order %s',
+  (live, applied, expectedOrder) => {
+    const named = (names: string) => pod({ containers: [...names].map((name) => ({ name })) });
+    const { spec } = apply(apply(undefined, named(live), 'one'), named(applied), 'two');
+    expect((spec!.containers as { name: string }[]).map(({ name }) => name).join('')).toBe(expectedOrder);
+  },
+);
 
-test("keeps a field that two managers own until both stop applying it", () => {
+test('keeps a field that two managers own until both stop applying it', () => {
   const manifest = (spec: object) => pod({ priority: 1, ...spec });
   const first = apply(undefined, manifest({ hostname: 'a', subdomain: 'b' }), 'one');
   const still = apply(apply(first, manifest({ hostname: 'a' }), 'two'), manifest({}), 'one');
@@ -39,7 +42,7 @@ test("keeps a field that two managers own until both stop applying it", () => {
   expect(ownersOf(none)).toEqual(['one {"f:spec":{"f:priority":{}}}', 'two {"f:spec":{"f:priority":{}}}']);
 });
 
-test("treats nodeSelector as atomic, so different keys conflict", () => {
+test('treats nodeSelector as atomic, so different keys conflict', () => {
   const first = apply(undefined, pod({ nodeSelector: { zone: 'a' } }), 'one');
   expect(() => apply(first, pod({ nodeSelector: { disk: 'ssd' } }), 'two')).toThrow(
     'Apply failed with 1 conflict: conflict with "one": .spec.nodeSelector',
@@ -59,7 +62,7 @@ test('an update takes over the fields that it changes', () => {
   expect(update(changed, changed)).toEqual(changed);
 });
 
-test("clears managedFields with [{}], and ignores malformed entries", () => {
+test('clears managedFields with [{}], and ignores malformed entries', () => {
   const applied = apply(undefined, pod({ hostname: 'a' }), 'one');
   const withFields = (managedFields: object[]) =>
     ({ ...applied, metadata: { ...applied.metadata, managedFields } }) as KubeObject;

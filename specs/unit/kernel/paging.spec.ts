@@ -40,7 +40,7 @@ test('a paged list with a selector reads each object twice, however many pages i
   expect(count).toBe(200);
 });
 
-test("a list or watch from an expired snapshot gets 410", async () => {
+test('a list or watch from an expired snapshot gets 410', async () => {
   const { client, until, ask, watch } = await apiWorld({ watchBacklog: 2 });
   await until(client.apply([configMap('a'), configMap('b')]));
   const { metadata } = await ask('list', 'configmaps', { limit: 1 });
@@ -88,7 +88,7 @@ test('a deleted Secret cannot be read from the backlog after ten seconds', async
   ).rejects.toMatchObject(gone);
 });
 
-test("Events: a watch from before a NATS restart gets 410, and lists omit lost or expired Events", async () => {
+test('Events: a watch from before a NATS restart gets 410, and lists omit lost or expired Events', async () => {
   const { world, ask, watch } = await apiWorld({ eventTtlMs: 30_000 });
   const bucket = await world.network.store('writer').bucket(bucketsOf('spec').events);
   const write = (name: string) =>

@@ -38,7 +38,7 @@ async function start() {
   return { client, names, create, perPod, expectAtMost, phases };
 }
 
-test("starting and deleting a pod stays within its budget of writes and messages", async () => {
+test('starting and deleting a pod stays within its budget of writes and messages', async () => {
   const { client, names, create, expectAtMost, phases } = await start();
   await expectAtMost(
     { writes: 3.1, writtenBytes: 6_500, events: 1, reads: 0.1, messages: 8.3, messageBytes: 3_800 },
@@ -52,7 +52,7 @@ test("starting and deleting a pod stays within its budget of writes and messages
   expect(await phases()).toHaveLength(PODS);
 });
 
-test("scaling and rolling out a Deployment stays within its budget of writes and messages", async () => {
+test('scaling and rolling out a Deployment stays within its budget of writes and messages', async () => {
   const { client, expectAtMost, phases } = await start();
   const apply = (version: string) => () =>
     client.apply(deployment(PODS, { template: template(IMAGE, { app: 'web', version }) }));

@@ -24,7 +24,7 @@ const codeOf = (promise: Promise<unknown>) =>
     (error: unknown) => (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'NOT_FOUND') ? error.code : String(error)),
   );
 
-describe.each(['lose', 'before'] as const)("when store reads have the fault %s", (fate) => {
+describe.each(['lose', 'before'] as const)('when store reads have the fault %s', (fate) => {
   async function cutOff() {
     const api = await apiWorld();
     const { resourceVersion } = (await api.until(api.client.create(configMap('a')))).metadata;
@@ -72,7 +72,7 @@ describe.each(['lose', 'before'] as const)("when store reads have the fault %s",
     expect(['UNAVAILABLE', 'TIMEOUT']).toContain(await codeOf(ask('list', 'configmaps', options)));
   });
 
-  test("a new watch is rejected, and an open one closes", async () => {
+  test('a new watch is rejected, and an open one closes', async () => {
     const { world, watch } = await cutOff();
     const { faults } = world.network;
     world.network.faults = {};
@@ -84,14 +84,14 @@ describe.each(['lose', 'before'] as const)("when store reads have the fault %s",
   });
 });
 
-test("never answers NOT_FOUND from the view while the store is unavailable", async () => {
+test('never answers NOT_FOUND from the view while the store is unavailable', async () => {
   const { world, client, warnings } = await leaderless();
   const absent = codeOf(client.get('pods', 'default/other'));
   expect(['UNAVAILABLE', 'TIMEOUT']).toContain(await world.clock.until(absent));
   expect(warnings).toEqual([]);
 });
 
-test("serves reads without warnings once the store is available again", async () => {
+test('serves reads without warnings once the store is available again', async () => {
   const { world, client, warnings } = await leaderless();
   world.network.faults = {};
   await world.clock.until(client.get('pods', 'default/web'));
@@ -99,7 +99,7 @@ test("serves reads without warnings once the store is available again", async ()
   expect(warnings).toEqual([]);
 });
 
-test("repeats a read that a former leader answered with a stale value", async () => {
+test('repeats a read that a former leader answered with a stale value', async () => {
   const { world, client, warnings, made: created } = await leaderless();
   let observed = 0;
   world.network.faults = {
@@ -113,7 +113,7 @@ test("repeats a read that a former leader answered with a stale value", async ()
   expect(warnings).toEqual([]);
 });
 
-test("a host whose view lags catches up before it lists", async () => {
+test('a host whose view lags catches up before it lists', async () => {
   const { world, client, warnings } = await leaderless();
   world.network.faults = { onWatch: () => ({ delayMs: 2_500 }) };
   await world.clock.until(client.delete('pods', 'default/web', { gracePeriodSeconds: 0 }));
@@ -121,7 +121,7 @@ test("a host whose view lags catches up before it lists", async () => {
   expect(warnings).toEqual([]);
 });
 
-test("a self-fenced host does not answer a get from its view", async () => {
+test('a self-fenced host does not answer a get from its view', async () => {
   const { world, client, warnings } = await leaderless();
   world.network.faults = {
     onRead: () => 'lose',
@@ -135,7 +135,7 @@ test("a self-fenced host does not answer a get from its view", async () => {
   expect(warnings).toEqual([]);
 });
 
-test("a self-fenced host does not forward writes to mailboxes", async () => {
+test('a self-fenced host does not forward writes to mailboxes', async () => {
   const { world, client } = await leaderless();
   world.network.faults = {};
   await world.host('h2');

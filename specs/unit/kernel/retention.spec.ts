@@ -19,7 +19,7 @@ async function start(options: Partial<StartHostOptions> = {}, world = new Kernel
   return { world, clock: world.clock, host, client, bucket, kept: retained };
 }
 
-test("removes old values after an hour and tombstones later, and never removes current objects", async () => {
+test('removes old values after an hour and tombstones later, and never removes current objects', async () => {
   const { clock, client, bucket, kept: retained } = await start();
   const both = async () => [await retained('configmaps.default.a'), await retained('configmaps.default.b')];
   for (const name of ['a', 'b']) await clock.until(client.create(configMapOf(name, '1')));
@@ -65,7 +65,7 @@ test('a name can be used again at once after its tombstone is removed', async ()
   expect(clock.now() - before).toBeLessThan(25);
 });
 
-test("a store without a retention policy removes only old Secret values, and a policy persists once set", async () => {
+test('a store without a retention policy removes only old Secret values, and a policy persists once set', async () => {
   const world = new KernelWorld();
   const old = {
     apiVersion: 'troupe.dev/v1',
@@ -73,7 +73,12 @@ test("a store without a retention policy removes only old Secret values, and a p
     metadata: { name: 'spec' },
     spec: { shards: 64 },
   };
-  await writePlainRecord(await world.of('old').store.bucket('troupe_spec'), clusterId('spec'), plainRecord(old), 0);
+  await writePlainRecord(
+    await world.of('old').store.bucket('troupe_spec'),
+    clusterId('spec'),
+    plainRecord(old),
+    0,
+  );
   const { clock, client, bucket, kept: retained, host } = await start({}, world);
   for (const objectOf of [configMapOf, secretOf]) {
     await clock.until(client.create(objectOf('a', '1')));
@@ -96,7 +101,7 @@ test("a store without a retention policy removes only old Secret values, and a p
 test.each([
   [{ compactedRevision: 2 }, 'current'],
   [{ tombstoneRevision: 2 }, 'GONE'],
-])("a load that races with compaction to %j ends with %s", async (mark, expected) => {
+])('a load that races with compaction to %j ends with %s', async (mark, expected) => {
   const bucket = await new KernelWorld().of('a').store.bucket('b');
   await bucket.put('a', new Uint8Array(1));
   const watch = new CompactedLog(bucket).watch();
@@ -110,7 +115,7 @@ test.each([
   expect(await finish().catch((error) => error.code)).toBe(expected);
 });
 
-test("validates the retention flags and options", async () => {
+test('validates the retention flags and options', async () => {
   expect(parseHistoryRetention({}, 'up')).toBeUndefined();
   expect(parseHistoryRetention({ historyRetention: '2h' }, 'up')).toStrictEqual({ maxAgeMs: 120 * MINUTE });
   expect(parseHistoryRetention({ historyMaxBytes: '1Gi' }, 'up')).toStrictEqual({ maxBytes: 2 ** 30 });

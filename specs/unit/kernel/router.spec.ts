@@ -6,7 +6,7 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 
 test.each([-3_600_000, 3_600_000])(
-  "a wall clock step of %d ms does not change the request timeout",
+  'a wall clock step of %d ms does not change the request timeout',
   async (stepMs) => {
     const manual = new ManualClock();
     let offsetMs = 0;
@@ -39,7 +39,7 @@ test.each([-3_600_000, 3_600_000])(
   },
 );
 
-test("stops retrying once the sender has moved to another host", async () => {
+test('stops retrying once the sender has moved to another host', async () => {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom(1) });
   const subjects = subjectsOf('spec');
@@ -68,7 +68,7 @@ test("stops retrying once the sender has moved to another host", async () => {
   expect(requested).toBe(1);
 });
 
-test("sends the remaining time in the timeout header, since the clocks of machines differ", async () => {
+test('sends the remaining time in the timeout header, since the clocks of machines differ', async () => {
   const clock = new ManualClock();
   const network = memoryNetwork({ clock, random: seededRandom(1) });
   const subjects = subjectsOf('spec');
@@ -78,7 +78,9 @@ test("sends the remaining time in the timeout header, since the clocks of machin
   network.bus('n1').subscribe(subjects.node('n1', 'stop'), (message) => {
     timeouts.push(message.headers['Troupe-Timeout']);
   });
-  const requested = router.askNode('n1', 'stop', {}, { from: 'spec', withinMs: 9_000 }).catch((error) => error);
+  const requested = router
+    .askNode('n1', 'stop', {}, { from: 'spec', withinMs: 9_000 })
+    .catch((error) => error);
   await clock.advance(30_000);
   expect(await requested).toMatchObject({ code: 'TIMEOUT' });
   expect(timeouts.length).toBeGreaterThan(1);

@@ -5,7 +5,7 @@ import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 const SHARDS = 64;
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-test("rendezvous hashing spreads the shards, and moves only those of a removed host", () => {
+test('rendezvous hashing spreads the shards, and moves only those of a removed host', () => {
   const three = Array.from({ length: SHARDS }, (_, shard) => preferredHost(shard, ['h1', 'h2', 'h3']));
   for (const host of ['h1', 'h2', 'h3']) {
     const share = three.filter((holder) => holder === host).length;
@@ -16,7 +16,7 @@ test("rendezvous hashing spreads the shards, and moves only those of a removed h
   expect(moved).toEqual([]);
 });
 
-test("a second host acquires its share of shards, and releases them when it stops", async () => {
+test('a second host acquires its share of shards, and releases them when it stops', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   expect(first.kernel.shardCount).toBe(SHARDS);
@@ -29,7 +29,7 @@ test("a second host acquires its share of shards, and releases them when it stop
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test("a crashed host loses its shards, and its actors continue on another host", async () => {
+test('a crashed host loses its shards, and its actors continue on another host', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -47,7 +47,7 @@ test("a crashed host loses its shards, and its actors continue on another host",
   expect(items.map(({ status }) => (status as { phase: string }).phase)).toEqual(Array(20).fill('Running'));
 });
 
-test("the shards of a host whose connection closed move before its lease expires", async () => {
+test('the shards of a host whose connection closed move before its lease expires', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -59,7 +59,7 @@ test("the shards of a host whose connection closed move before its lease expires
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test("a connected host whose heartbeats are lost keeps its shards until its lease expires", async () => {
+test('a connected host whose heartbeats are lost keeps its shards until its lease expires', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -72,7 +72,7 @@ test("a connected host whose heartbeats are lost keeps its shards until its leas
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test("a host that was disconnected drops all shards when it reconnects, and then reacquires them", async () => {
+test('a host that was disconnected drops all shards when it reconnects, and then reacquires them', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const second = await world.host('h2');
@@ -88,7 +88,7 @@ test("a host that was disconnected drops all shards when it reconnects, and then
   expect(second.kernel.shardCount).toBeGreaterThan(8);
 });
 
-test("a host that cannot reach the store drops all shards before others take over", async () => {
+test('a host that cannot reach the store drops all shards before others take over', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -106,7 +106,7 @@ test("a host that cannot reach the store drops all shards before others take ove
   expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
 });
 
-test("reacquires the leases after a NATS restart loses them", async () => {
+test('reacquires the leases after a NATS restart loses them', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   await world.agent('n1');
@@ -121,7 +121,7 @@ test("reacquires the leases after a NATS restart loses them", async () => {
   });
 });
 
-test("rebalances shards after their leases were deleted manually", async () => {
+test('rebalances shards after their leases were deleted manually', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const bucket = await world.network.store('stranger').bucket('troupe_spec_leases');
@@ -135,7 +135,7 @@ test("rebalances shards after their leases were deleted manually", async () => {
   expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
 });
 
-test("takes over a shard whose lease names a host that never saw that lease", async () => {
+test('takes over a shard whose lease names a host that never saw that lease', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
@@ -155,7 +155,7 @@ test("takes over a shard whose lease names a host that never saw that lease", as
   expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
 });
 
-test("a host that stops while acquiring shards releases them with their finished flag unchanged", async () => {
+test('a host that stops while acquiring shards releases them with their finished flag unchanged', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const leaseHistory = new Map<string, string[]>();
@@ -180,7 +180,7 @@ test("a host that stops while acquiring shards releases them with their finished
   for (const lease of after) expect(lease).toMatchObject({ host: '', finished: true });
 });
 
-test("reacquires leases after the store reverts to older ones", async () => {
+test('reacquires leases after the store reverts to older ones', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   const store = world.network.store('stranger');
@@ -206,7 +206,7 @@ test("reacquires leases after the store reverts to older ones", async () => {
   expect([first.kernel.shardCount, second.kernel.shardCount]).toEqual([SHARDS - share, share]);
 });
 
-test("two partitioned hosts take shards from each other at most once per heartbeat", async () => {
+test('two partitioned hosts take shards from each other at most once per heartbeat', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await world.host('h2');

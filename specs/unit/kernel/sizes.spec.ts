@@ -50,7 +50,7 @@ test('with a small max_payload the error names the setting, and the largest acce
   await expect(until(client.get('cm', 'a'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test("a host rejects requests over its byte limit, and frees the bytes after each reply", async () => {
+test('a host rejects requests over its byte limit, and frees the bytes after each reply', async () => {
   const { client, until } = await apiWorld({ requestBytes: 50_000 });
   const create = (name: string, size: number) =>
     until(client.create(configMap(name, { a: 'x'.repeat(size) })));
@@ -66,7 +66,7 @@ test('a mailbox is bounded by bytes', () => {
   expect(push()).toBe(true);
 });
 
-test("an overflowed queue yields its earlier items and accepts no more", () => {
+test('an overflowed queue yields its earlier items and accepts no more', () => {
   const queue = new BoundedQueue<string>(10, 100);
   expect([queue.push('a', 50), queue.push('b', 40), queue.push('c', 20)]).toEqual([true, true, false]);
   expect([queue.shift(), queue.push('d', 1), queue.shift(), queue.shift()]).toEqual([

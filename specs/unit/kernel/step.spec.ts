@@ -37,7 +37,7 @@ const machine = setup({
 });
 const stepper = new Stepper<Context>(machine);
 
-test("start requests the entry effects with the given context, and arms the deadline", () => {
+test('start requests the entry effects with the given context, and arms the deadline', () => {
   const first = stepper.start({ n: 3 });
   expect(first).toMatchObject({ value: 'a', context: { n: 3 }, effects: [{ type: 'go', params: { n: 3 } }] });
   expect([...first.arm]).toEqual([['xstate.after.retry.m.a', 800]]);
@@ -60,7 +60,7 @@ test('an unhandled event changes nothing', () => {
   });
 });
 
-test("two actors interleaved on the shared scope do not affect each other", () => {
+test('two actors interleaved on the shared scope do not affect each other', () => {
   let left = stepper.step(stepper.start({ n: 1 }), { type: 'next' });
   let right = stepper.step(stepper.start({ n: 10 }), { type: 'next' });
   for (let round = 0; round < 3; round += 1) {
@@ -71,7 +71,7 @@ test("two actors interleaved on the shared scope do not affect each other", () =
   expect(right).toMatchObject({ context: { n: 13 }, effects: [] });
 });
 
-test("resume requests the entry effects of a stored state, and steps report settled and done", () => {
+test('resume requests the entry effects of a stored state, and steps report settled and done', () => {
   const stored = JSON.parse(JSON.stringify({ value: 'a', context: { n: 2 } }));
   expect(stepper.resume(stored)).toMatchObject({
     changed: false,
@@ -88,7 +88,7 @@ test("propagates a machine's exception without affecting the next step", () => {
   expect(stepper.step(first, { type: 'next' })).toMatchObject({ value: 'b', effects: [] });
 });
 
-test("a state restored from JSON steps exactly like the live one", () => {
+test('a state restored from JSON steps exactly like the live one', () => {
   const events = ['xstate.after.retry.m.a', 'nonsense', 'next', 'add', 'add', 'xstate.after.5000.m.b', 'add'];
   let live = stepper.start({});
   for (const type of events) {

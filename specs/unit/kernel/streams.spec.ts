@@ -28,7 +28,7 @@ test.each([
   expect(resolveStreamTarget('exec', object, request)).toEqual({ node: 'n1', body });
 });
 
-test("port-forward targets the pod without selecting a container", () => {
+test('port-forward targets the pod without selecting a container', () => {
   const resolved = resolveStreamTarget('portforward', pod(['a', 'b']), { port: 80 });
   expect(resolved).toEqual({ node: 'n1', body: { ...target, port: 80 } });
 });
@@ -39,6 +39,6 @@ test.each([
   [pod(['a', 'b']), {}, 'a container name must be specified for pod web, choose one of: [a b]'],
   [pod(['a']), 'text', 'the body of the request must be an object'],
   [pod(['a']), [], 'the body of the request must be an object'],
-])("rejects an invalid stream request: %#", (object, request, message) => {
+])('rejects an invalid stream request: %#', (object, request, message) => {
   expect(() => resolveStreamTarget('exec', object, request)).toThrow(message);
 });

@@ -9,14 +9,14 @@ function fixture() {
   return { clock, fired, timers };
 }
 
-test("deadlines fire in time order, regardless of the order in which they were set", async () => {
+test('deadlines fire in time order, regardless of the order in which they were set', async () => {
   const { clock, fired, timers } = fixture();
   for (const at of [500, 100, 300, 200, 400]) timers.set(`k${at}`, { due: at }, 1);
   await clock.advance(350);
   expect(fired).toEqual(['k100/due@100', 'k200/due@200', 'k300/due@300']);
 });
 
-test("a moved deadline fires only at its new time, and a removed one never fires", async () => {
+test('a moved deadline fires only at its new time, and a removed one never fires', async () => {
   const { clock, fired, timers } = fixture();
   timers.set('a', { due: 100 }, 1);
   timers.set('a', { due: 250 }, 2);
@@ -26,7 +26,7 @@ test("a moved deadline fires only at its new time, and a removed one never fires
   expect(fired).toEqual(['a/due@250']);
 });
 
-test("ignores the deadlines of an older revision", async () => {
+test('ignores the deadlines of an older revision', async () => {
   const { clock, fired, timers } = fixture();
   timers.set('a', { due: 250 }, 2);
   timers.set('a', { due: 100 }, 1);
@@ -35,7 +35,7 @@ test("ignores the deadlines of an older revision", async () => {
   expect(fired).toEqual(['a/due@250']);
 });
 
-test("an overdue deadline fires at once", async () => {
+test('an overdue deadline fires at once', async () => {
   const { clock, fired, timers } = fixture();
   await clock.advance(5_000);
   timers.set('a', { due: 10 }, 1);
@@ -43,7 +43,7 @@ test("an overdue deadline fires at once", async () => {
   expect(fired).toEqual(['a/due@5000']);
 });
 
-test("retries a deadline with backoff until it is removed", async () => {
+test('retries a deadline with backoff until it is removed', async () => {
   const { clock, fired, timers } = fixture();
   timers.set('a', { due: 100 }, 1);
   await clock.advance(100);
@@ -58,7 +58,7 @@ test("retries a deadline with backoff until it is removed", async () => {
   expect(timers.size).toBe(0);
 });
 
-test("stop cancels all deadlines and leaves no timer armed", async () => {
+test('stop cancels all deadlines and leaves no timer armed', async () => {
   const { clock, fired, timers } = fixture();
   timers.set('a', { due: 100 }, 1);
   timers.stop();

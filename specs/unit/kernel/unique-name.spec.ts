@@ -18,7 +18,7 @@ async function countLeaseWrites(world: KernelWorld, ms: number): Promise<number>
   return (await world.clock.until(leases.lastRevision())) - before;
 }
 
-test("a second host with the same name fails to start, and the first keeps its shards", async () => {
+test('a second host with the same name fails to start, and the first keeps its shards', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   await expect(startDuplicate(world, 'other')).rejects.toMatchObject(TAKEN);
@@ -26,7 +26,7 @@ test("a second host with the same name fails to start, and the first keeps its s
   expect(first.kernel.shardCount).toBe(SHARDS);
 });
 
-test("a host name is free at once after a crash, and after the handover during a graceful stop", async () => {
+test('a host name is free at once after a crash, and after the handover during a graceful stop', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   world.network.crash('h1');
@@ -39,7 +39,7 @@ test("a host name is free at once after a crash, and after the handover during a
   expect((await third).kernel.shardCount).toBe(SHARDS);
 });
 
-test("a paused host whose name was taken by a new process stops when it resumes", async () => {
+test('a paused host whose name was taken by a new process stops when it resumes', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1');
   world.network.faults = { onMessage: (from, to) => ([from, to].includes('h1') ? 'drop' : 'deliver') };
@@ -53,7 +53,7 @@ test("a paused host whose name was taken by a new process stops when it resumes"
   expect([first.kernel.shardCount, second.kernel.shardCount]).toEqual([0, SHARDS]);
 });
 
-test("only one of two hosts that start simultaneously with the same name keeps running", async () => {
+test('only one of two hosts that start simultaneously with the same name keeps running', async () => {
   const world = new KernelWorld();
   const both = await Promise.allSettled([startDuplicate(world, 'one'), startDuplicate(world, 'two')]);
   await world.clock.advance(3_000);

@@ -21,7 +21,7 @@ async function started() {
   return { world, agents, client, warnings };
 }
 
-test("warns about an unresponsive node within the timeout, and returns the other nodes", async () => {
+test('warns about an unresponsive node within the timeout, and returns the other nodes', async () => {
   const { world, agents, client, warnings } = await started();
   for (const agent of agents) agent.usage = use([]);
   const both = await world.clock.until(client.usage('nodes'));
@@ -42,7 +42,7 @@ test("warns about an unresponsive node within the timeout, and returns the other
   expect(world.clock.monotonic() - before).toBeLessThanOrEqual(4_000);
 });
 
-test("queries only the nodes of the requested pods, and returns only measured pods", async () => {
+test('queries only the nodes of the requested pods, and returns only measured pods', async () => {
   const { world, agents, client } = await started();
   await world.clock.until(client.create(podNamed('web', { nodeName: 'n1' })));
   await world.clock.until(client.create(podNamed('db', { nodeName: 'n2' })));

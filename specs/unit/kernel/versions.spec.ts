@@ -74,7 +74,7 @@ async function started() {
   return { world, ask, stored };
 }
 
-test("upgrades an old record, and writes the new version once all hosts can read it", async () => {
+test('upgrades an old record, and writes the new version once all hosts can read it', async () => {
   const { world, ask, stored } = await started();
   const first = await world.host('h1', { definitions: [older] });
   await ask('object.create', counter);
@@ -91,7 +91,7 @@ test("upgrades an old record, and writes the new version once all hosts can read
   expect(record.object.status).toEqual({ state: 'idle', count: 2 });
 });
 
-test("writes the old version without losing data while an older host is running", async () => {
+test('writes the old version without losing data while an older host is running', async () => {
   const { world, ask, stored } = await started();
   const newest = await world.host('h2', { definitions: [newer] });
   const old = await world.host('h1', { definitions: [older] });
@@ -110,7 +110,7 @@ test("writes the old version without losing data while an older host is running"
   expect(actor.context.count ?? actor.context.total).toBe(4);
 });
 
-test("an older host acquires no shards once a newer host has stored a newer version", async () => {
+test('an older host acquires no shards once a newer host has stored a newer version', async () => {
   const { world, ask, stored } = await started();
   const newest = await world.host('h2', { definitions: [newer] });
   await world.clock.advance(8_000);
@@ -125,7 +125,7 @@ test("an older host acquires no shards once a newer host has stored a newer vers
   expect((await stored()).actor).toMatchObject({ version: 2, context: { total: 2 } });
 });
 
-test("an older host that is alone rejects requests for a newer record and leaves it unchanged", async () => {
+test('an older host that is alone rejects requests for a newer record and leaves it unchanged', async () => {
   const { world, ask, stored } = await started();
   const newest = await world.host('h2', { definitions: [newer] });
   await world.clock.advance(8_000);
@@ -143,7 +143,7 @@ test("an older host that is alone rejects requests for a newer record and leaves
   expect(await stored()).toEqual(before);
 });
 
-test("a client gets the version error instead of a timeout when no host can read a record", async () => {
+test('a client gets the version error instead of a timeout when no host can read a record', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   await world.host('h2');
@@ -165,7 +165,7 @@ test("a client gets the version error instead of a timeout when no host can read
   }
 });
 
-test("a record survives an upgrade and a downgrade unchanged", () => {
+test('a record survives an upgrade and a downgrade unchanged', () => {
   const actor = { value: 'resting', context: { count: 3, fired: 0 }, deadlines: {}, settled: true };
   const record = {
     object: counter,

@@ -70,7 +70,7 @@ test('a watch of Events ends with 410 when one was replaced before the host read
 });
 
 test.each([1, 2, 3, 4, 5])(
-  "seed %i: a synced view equals the store at its revision, and reports gaps",
+  'seed %i: a synced view equals the store at its revision, and reports gaps',
   async (seed) => {
     const world = new KernelWorld();
     const random = seededRandom(seed);

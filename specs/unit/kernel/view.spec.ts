@@ -16,7 +16,7 @@ async function fixture(names: string[], history = 64) {
   return { clock, network, bucket, view };
 }
 
-test("loads a bucket that takes 30 seconds to read", async () => {
+test('loads a bucket that takes 30 seconds to read', async () => {
   const names = Array.from({ length: 30 }, (_, index) => `p${index}`);
   const { clock, network, view } = await fixture(names);
   network.faults = { onWatch: () => ({ delayMs: 1_000 }) };
@@ -24,14 +24,14 @@ test("loads a bucket that takes 30 seconds to read", async () => {
   expect(view.count('pods')).toBe(30);
 });
 
-test("start times out when the watch delivers nothing", async () => {
+test('start times out when the watch delivers nothing', async () => {
   const { clock, network, view } = await fixture(['a']);
   network.faults = { onWatch: () => ({ delayMs: 600_000 }) };
   await expect(clock.until(view.start())).rejects.toMatchObject({ code: 'TIMEOUT' });
   view.stop();
 });
 
-test("a throwing listener does not affect other listeners or the view", async () => {
+test('a throwing listener does not affect other listeners or the view', async () => {
   const { clock, bucket, view } = await fixture([]);
   await clock.until(view.start());
   const received: string[] = [];
@@ -45,7 +45,7 @@ test("a throwing listener does not affect other listeners or the view", async ()
   expect(view.get('pods.default.a')?.record.object.metadata.name).toBe('a');
 });
 
-test("removes a key that is overwritten by an invalid value, and restores it with a valid record", async () => {
+test('removes a key that is overwritten by an invalid value, and restores it with a valid record', async () => {
   const { clock, bucket, view } = await fixture(['a']);
   await clock.until(view.start());
   await clock.until(view.reach(await bucket.put('pods.default.a', Buffer.from('a text'))));
@@ -54,7 +54,7 @@ test("removes a key that is overwritten by an invalid value, and restores it wit
   expect(view.count('pods')).toBe(1);
 });
 
-test("reports that it is not synced until a restarted watch has delivered all entries", async () => {
+test('reports that it is not synced until a restarted watch has delivered all entries', async () => {
   const { clock, network, bucket, view } = await fixture(['a'], 1);
   await clock.until(view.start());
   const received: string[] = [];

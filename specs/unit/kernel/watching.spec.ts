@@ -27,7 +27,7 @@ async function watched(options: object = {}) {
   return { world, host, heard: received, outcome };
 }
 
-test("fails a watch with UNAVAILABLE when a disconnected host could not send an event", async () => {
+test('fails a watch with UNAVAILABLE when a disconnected host could not send an event', async () => {
   const { world, heard: received, outcome } = await watched();
   const client = world.client();
   world.network.faults = { onWatch: (name) => (name === 'h1' ? { delayMs: 1_000 } : 'ok') };
@@ -42,18 +42,18 @@ test("fails a watch with UNAVAILABLE when a disconnected host could not send an 
   expect(await world.clock.until(outcome)).toBe('UNAVAILABLE');
 });
 
-test("fails a watch with UNAVAILABLE when its host stops", async () => {
+test('fails a watch with UNAVAILABLE when its host stops', async () => {
   const { world, host, outcome } = await watched();
   await world.clock.until(host.stop());
   expect(await world.clock.until(outcome)).toBe('UNAVAILABLE');
 });
 
-test.each(['x', -1, 1.5, {}])("rejects a watch from the resourceVersion %j", async (resourceVersion) => {
+test.each(['x', -1, 1.5, {}])('rejects a watch from the resourceVersion %j', async (resourceVersion) => {
   const { outcome } = await watched({ resourceVersion });
   expect(await outcome).toBe('BAD_REQUEST');
 });
 
-test("a watch from resourceVersion \"0\" starts with the current state", async () => {
+test('a watch from resourceVersion "0" starts with the current state', async () => {
   const { heard: received } = await watched({ resourceVersion: '0' });
   expect(received).toEqual(['BOOKMARK ']);
 });

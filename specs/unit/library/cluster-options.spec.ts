@@ -46,14 +46,14 @@ test.each<[unknown, string]>([
   [{ ...REAL, images: {} }, 'options.images: requires runtime: "simulated"'],
   [{ ...REAL, registryMirrors: { _default: 'mirror:5000' } }, 'must be an http or https URL'],
   [{ registryMirrors: {} }, 'options.registryMirrors: requires runtime: "containerd"'],
-])("rejects the options %j", async (options, message) => {
+])('rejects the options %j', async (options, message) => {
   await expect(startCluster(options as never)).rejects.toMatchObject({
     code: 'BAD_REQUEST',
     message: expect.stringContaining(message),
   });
 });
 
-test("using a feature that is not enabled throws an error that names its option", async () => {
+test('using a feature that is not enabled throws an error that names its option', async () => {
   await using cluster = await startCluster({ nodes: 0, api: undefined });
   expect(() => cluster.kubeconfigPath).toThrow('api: true');
   await expect(cluster.advance('1s')).rejects.toThrow('time: "virtual"');

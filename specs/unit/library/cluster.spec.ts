@@ -8,7 +8,7 @@ metadata: { name: web, labels: { app: web } }
 spec: { containers: [{ name: main, image: nginx }] }
 `;
 
-test("an in-memory cluster runs and deletes a pod, and publishes its facts", async () => {
+test('an in-memory cluster runs and deletes a pod, and publishes its facts', async () => {
   await using cluster = await startCluster({ nodes: 2, hosts: 2 });
   const received: string[] = [];
   const facts = cluster.facts('pods.default.web');
@@ -35,7 +35,7 @@ test("an in-memory cluster runs and deletes a pod, and publishes its facts", asy
   expect((await cluster.list('pods')).items).toEqual([]);
 });
 
-test("two clusters in one process are isolated from each other", async () => {
+test('two clusters in one process are isolated from each other', async () => {
   await using one = await startCluster();
   await using two = await startCluster();
   await one.apply(WEB);
@@ -43,6 +43,6 @@ test("two clusters in one process are isolated from each other", async () => {
   await expect(two.pod('default/web').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test("rejects an embedded server without a directory", async () => {
+test('rejects an embedded server without a directory', async () => {
   await expect(startCluster({ nats: 'embedded' })).rejects.toThrow('nats: "embedded" needs a directory');
 });

@@ -73,7 +73,7 @@ test.each([
   ['docs/guides/volumes.md', ['web has data-8gi: {"storage":"8Gi"}']],
   ['docs/guides/pods.md', ['listening', 'uname ran', 'exit code 3']],
 ])(
-  "the program in %s compiles, runs and prints the expected output",
+  'the program in %s compiles, runs and prints the expected output',
   async (document, expected) => {
     const programs = programsOf(document);
     // All are compiled. The later programs of the embedding guide run in system/embedded-api.spec.ts.

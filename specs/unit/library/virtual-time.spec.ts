@@ -22,7 +22,7 @@ spec:
   template: { metadata: { labels: { app: web } }, spec: { containers: [{ name: main, image: crash }] } }`;
 const hasSucceeded = (pod: Pod): boolean => pod.status?.phase === 'Succeeded';
 
-test("advance moves the clock exactly and runs the timers that are due", async () => {
+test('advance moves the clock exactly and runs the timers that are due', async () => {
   await using cluster = await startCluster({ time: 'virtual', images });
   await cluster.apply(SLOW);
   const start = cluster.clock.now();
@@ -35,7 +35,7 @@ test("advance moves the clock exactly and runs the timers that are due", async (
     await expect(cluster.advance(bad)).rejects.toThrow('invalid duration');
 });
 
-test("a wait moves the clock until it times out or its condition holds", async () => {
+test('a wait moves the clock until it times out or its condition holds', async () => {
   await using cluster = await startCluster({ time: 'virtual', images });
   await cluster.apply(SLOW);
   const start = cluster.clock.now();
@@ -47,7 +47,7 @@ test("a wait moves the clock until it times out or its condition holds", async (
   expect((cluster.clock.now() - start) / 1_000).toBeCloseTo(300, -1);
 });
 
-test("streams work in virtual time, and an open stream does not move the clock", async () => {
+test('streams work in virtual time, and an open stream does not move the clock', async () => {
   await using cluster = await startCluster({ time: 'virtual', images });
   const phases = new Set<unknown>();
   const watching = (async () => {

@@ -26,7 +26,7 @@ beforeEach(() => {
   };
 });
 
-test("fails requests immediately with UNAVAILABLE before it is connected", async () => {
+test('fails requests immediately with UNAVAILABLE before it is connected', async () => {
   expect(bus.status).toBe('disconnected');
   bus.publish('x', text('lost'));
   const options = { timeoutMs: 1_000 };
@@ -38,7 +38,7 @@ test("fails requests immediately with UNAVAILABLE before it is connected", async
   expect(await codeOf(bus.flush())).toBe('UNAVAILABLE');
 });
 
-test("activates earlier subscriptions on connect, except those that were unsubscribed", async () => {
+test('activates earlier subscriptions on connect, except those that were unsubscribed', async () => {
   const received: string[] = [];
   const statuses: string[] = [];
   bus.onStatus((status) => statuses.push(status));
@@ -56,7 +56,7 @@ test("activates earlier subscriptions on connect, except those that were unsubsc
   expect(read(reply.data)).toBe('yes');
 });
 
-test("closes a connection that arrives after it was closed", async () => {
+test('closes a connection that arrives after it was closed', async () => {
   await bus.close();
   await connect();
   expect(bus.status).toBe('closed');

@@ -23,14 +23,14 @@ beforeAll(async () => {
   server = await newServerCertificate(authority, names, NOW, 90 * DAY_MS);
 });
 
-test("a CA certificate is self-signed and may sign other certificates", () => {
+test('a CA certificate is self-signed and may sign other certificates', () => {
   const read = new X509Certificate(authority.certificate);
   expect([read.ca, read.subject, read.issuer]).toEqual([true, 'CN=troupe dev', 'CN=troupe dev']);
   expect(read.verify(read.publicKey)).toBe(true);
   expect(Date.parse(read.validTo) - NOW).toBe(3_650 * DAY_MS);
 });
 
-test("a server certificate lists its addresses, is signed by the CA, and is not a CA", async () => {
+test('a server certificate lists its addresses, is signed by the CA, and is not a CA', async () => {
   const read = new X509Certificate(server.certificate);
   const issuer = new X509Certificate(authority.certificate);
   expect(read.subjectAltName).toBe('IP Address:10.1.2.3, IP Address:FD00:0:0:0:0:0:0:7, DNS:n1.example');
@@ -41,14 +41,20 @@ test("a server certificate lists its addresses, is signed by the CA, and is not 
   );
 });
 
-test("dates after 2049 are encoded correctly", async () => {
+test('dates after 2049 are encoded correctly', async () => {
   const late = await newAuthority('late', Date.UTC(2060, 5, 1), DAY_MS);
   expect(Date.parse(new X509Certificate(late.certificate).validTo)).toBe(Date.UTC(2060, 5, 2));
 });
 
-test("a certificate is accepted only for its names and its CA, and not when it is close to expiry", async () => {
+test('a certificate is accepted only for its names and its CA, and not when it is close to expiry', async () => {
   const good = (change: Partial<{ names: string[]; now: number; by: typeof authority }>) =>
-    isCertificateUsable(server.certificate, change.by ?? authority, change.names ?? names, change.now ?? NOW, 30 * DAY_MS);
+    isCertificateUsable(
+      server.certificate,
+      change.by ?? authority,
+      change.names ?? names,
+      change.now ?? NOW,
+      30 * DAY_MS,
+    );
   expect(good({})).toBe(true);
   expect(good({ names: ['10.1.2.3'] })).toBe(true);
   expect(good({ names: ['10.1.2.4'] })).toBe(false);
@@ -59,7 +65,7 @@ test("a certificate is accepted only for its names and its CA, and not when it i
   expect(isCertificateUsable('rubbish', authority, names, NOW, 0)).toBe(false);
 });
 
-test("a certificate for a remote server lasts as long as the CA, because it cannot be renewed there", async () => {
+test('a certificate for a remote server lasts as long as the CA, because it cannot be renewed there', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-issued-'));
   try {
     const [keys, server] = [join(directory, 'keys'), join(directory, 'server')];
@@ -83,7 +89,7 @@ test("a client certificate contains the user's name and groups, and allows only 
   expect(read.checkIssued(new X509Certificate(authority.certificate))).toBe(true);
 });
 
-test("the same secret and name derive the same CA, and others derive a different one", async () => {
+test('the same secret and name derive the same CA, and others derive a different one', async () => {
   const first = await derivedAuthority('secret', 'api', NOW, DAY_MS);
   const later = new X509Certificate(
     (await derivedAuthority('secret', 'api', NOW + DAY_MS, DAY_MS)).certificate,

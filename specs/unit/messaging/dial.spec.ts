@@ -17,7 +17,7 @@ afterEach(() => server.close());
 
 const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
 
-test("a connection attempt that times out closes its socket", async () => {
+test('a connection attempt that times out closes its socket', async () => {
   const accepted = once(server, 'connection') as Promise<[Socket]>;
   const connecting = connectNats({ servers, name: 'spec', connectTimeoutMs: 100, ...ports });
   await expect(connecting).rejects.toMatchObject({ code: 'UNAVAILABLE' });
@@ -26,7 +26,7 @@ test("a connection attempt that times out closes its socket", async () => {
   await once(socket, 'close');
 });
 
-test("closing the client closes the socket of a reconnect attempt in progress", async () => {
+test('closing the client closes the socket of a reconnect attempt in progress', async () => {
   server.once('connection', serveHandshake);
   const nats = await connectNats({ servers, name: 'spec', ...ports });
   const reconnected = once(server, 'connection') as Promise<[Socket]>;

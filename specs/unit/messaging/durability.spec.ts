@@ -10,18 +10,25 @@ import type { StoreServerInfo } from '../../../messaging/ports.ts';
 const replyFrom = (ver: string, config?: object) => ({ server: { name: 'n1', ver }, data: { config } });
 
 test.each([
-  ['2.10 with sync_interval: always', replyFrom('2.10.27', { sync_interval: 120e9, sync_always: true }), true],
+  [
+    '2.10 with sync_interval: always',
+    replyFrom('2.10.27', { sync_interval: 120e9, sync_always: true }),
+    true,
+  ],
   ['2.10 as it comes', replyFrom('2.10.27', { sync_interval: 120e9 }), false, 120_000],
   ['2.10 that syncs more often', replyFrom('2.10.27', { sync_interval: 5e9 }), false, 5_000],
   ['2.10 that does not tell', replyFrom('2.10.27'), undefined],
   ['2.9, which does not know the setting', replyFrom('2.9.10', { max_memory: 1, store_dir: '/x' }), false],
-])("parses the sync setting of a server: %s", (_name, reply, syncAlways, syncEveryMs = undefined) => {
+])('parses the sync setting of a server: %s', (_name, reply, syncAlways, syncEveryMs = undefined) => {
   expect(parseServerInfo(reply)).toEqual({ name: 'n1', version: reply.server.ver, syncAlways, syncEveryMs });
 });
 
-test.each([[{ error: { code: 403 } }], [undefined], [{ server: {} }]])("ignores the invalid reply %j", (reply) => {
-  expect(parseServerInfo(reply)).toBeUndefined();
-});
+test.each([[{ error: { code: 403 } }], [undefined], [{ server: {} }]])(
+  'ignores the invalid reply %j',
+  (reply) => {
+    expect(parseServerInfo(reply)).toBeUndefined();
+  },
+);
 
 const server = (name: string, version: string, syncAlways?: boolean): StoreServerInfo => {
   return { name, version, syncAlways };
@@ -52,7 +59,7 @@ const durabilityFor = (
 
 const LATE = 'Writes reach the disk up to 2 minutes late: a power cut loses them.';
 
-test("three identical servers that sync every write produce no warnings", () => {
+test('three identical servers that sync every write produce no warnings', () => {
   const servers = ['a', 'b', 'c'].map((name) => server(name, '2.12.1', true));
   const durability = durabilityFor(servers, { objects: stream(3, 'file'), leases: stream(3, 'memory') });
   expect(durability).toMatchObject({ replicas: 3, away: [], syncAlways: true, warnings: [] });
@@ -66,13 +73,13 @@ test.each([
   ['missing', 3, ['No system user is configured: NATS leader failover takes 4 to 9 s.']],
   ['missing', 1, []],
   ['away', 3, []],
-] as const)("warns as needed when the system user is %s, with %i servers", (system, count, expected) => {
+] as const)('warns as needed when the system user is %s, with %i servers', (system, count, expected) => {
   const servers = ['a', 'b', 'c'].slice(0, count).map((name) => server(name, '2.12.1', true));
   const { warnings } = durabilityFor(servers, { objects: stream(3, 'file') }, undefined, system);
   expect(warnings).toEqual(expected);
 });
 
-test("the warning about a missing system user has a suggested fix", () => {
+test('the warning about a missing system user has a suggested fix', () => {
   const [warning] = durabilityFor(
     [server('a', '2.12.1', true), server('b', '2.12.1', true)],
     {},
@@ -85,9 +92,12 @@ test("the warning about a missing system user has a suggested fix", () => {
   );
 });
 
-test("reports each server when their settings differ, and uses the weakest guarantee", () => {
+test('reports each server when their settings differ, and uses the weakest guarantee', () => {
   const servers = [server('a', '2.9.10', false), server('b', '2.12.1', true), server('c', '2.12.1')];
-  const durability = durabilityFor(servers, { objects: stream(3, 'file', ['c']), leases: stream(1, 'memory') });
+  const durability = durabilityFor(servers, {
+    objects: stream(3, 'file', ['c']),
+    leases: stream(1, 'memory'),
+  });
   expect(durability).toMatchObject({ replicas: 3, away: ['c'], syncAlways: false });
   expect(durability.warnings).toEqual([
     'NATS servers run different versions, so only the features of the oldest are used: "a" 2.9.10, "b" 2.12.1, "c" 2.12.1.',
@@ -99,18 +109,21 @@ test("reports each server when their settings differ, and uses the weakest guara
   ]);
 });
 
-test("uses the configured sync setting only if the server does not report its own", () => {
+test('uses the configured sync setting only if the server does not report its own', () => {
   const objects = { objects: stream(1, 'file') };
   const alone = 'Each write is stored on one server only: losing its disk loses the cluster.';
   expect(durabilityFor([server('a', '2.12.1')], objects).warnings).toEqual([
     alone,
     'The server does not report whether it syncs each write: set sync_interval: always.',
   ]);
-  expect(durabilityFor([server('a', '2.12.1')], objects, true)).toMatchObject({ syncAlways: true, warnings: [alone] });
+  expect(durabilityFor([server('a', '2.12.1')], objects, true)).toMatchObject({
+    syncAlways: true,
+    warnings: [alone],
+  });
   expect(durabilityFor([server('a', '2.12.1', false)], objects, true).warnings).toEqual([alone, LATE]);
 });
 
-test("summarizes the durability and each server in one sentence", () => {
+test('summarizes the durability and each server in one sentence', () => {
   const servers = [server('a', '2.10.27'), server('b', '2.12.1')];
   const durability = { servers, buckets: [], replicas: 3, away: ['n2'], syncAlways: true, warnings: [] };
   expect(durabilityLine(durability)).toBe(

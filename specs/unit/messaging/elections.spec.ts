@@ -1,7 +1,7 @@
 import { chargeElection } from '../../../messaging/nats/elections.ts';
 import { mayRequestVotes, parseRaftMembers } from '../../../messaging/nats/raft-group.ts';
 
-test("election requests are limited to a burst of five, and then one every 20 s", () => {
+test('election requests are limited to a burst of five, and then one every 20 s', () => {
   const calls: number[] = [];
   let until: number | undefined;
   for (let now = 0; now < 200_000; now += 1_000) {

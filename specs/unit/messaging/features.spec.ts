@@ -15,7 +15,7 @@ describe('features by server version', () => {
     expect(() => featuresOf('2.8.4')).toThrow(expect.objectContaining({ code: 'SETUP' }));
   });
 
-  test("compares versions numerically", () => {
+  test('compares versions numerically', () => {
     expect(compareVersions('2.10.0', '2.9.10')).toBeGreaterThan(0);
     expect(compareVersions('v2.9.10', '2.9.10')).toBe(0);
     expect(compareVersions('2.9.9', '2.9.10')).toBeLessThan(0);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { Heap } from '../../../messaging/heap.ts';
 
-test("pops items in order, whatever the insertion order", () => {
+test('pops items in order, whatever the insertion order', () => {
   fc.assert(
     fc.property(fc.array(fc.integer()), (numbers) => {
       const heap = new Heap<number>((left, right) => left < right);
@@ -13,7 +13,7 @@ test("pops items in order, whatever the insertion order", () => {
   );
 });
 
-test("keeps first and size correct across push, pop and clear", () => {
+test('keeps first and size correct across push, pop and clear', () => {
   const heap = new Heap<number>((left, right) => left < right);
   for (const number of [5, 3, 8]) heap.push(number);
   expect(heap.pop()).toBe(3);

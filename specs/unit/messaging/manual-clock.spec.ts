@@ -1,7 +1,7 @@
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
 describe('manual clock', () => {
-  test("runs promise callbacks between two timers that are due at the same instant", async () => {
+  test('runs promise callbacks between two timers that are due at the same instant', async () => {
     const clock = new ManualClock();
     const seen: string[] = [];
     clock.after(10, () => {
@@ -20,7 +20,7 @@ describe('manual clock', () => {
     expect(seen).toEqual(['first', 'then 1', 'then 2', 'then 3', 'second']);
   });
 
-  test("runs timers that are created while advancing, each at its due time", async () => {
+  test('runs timers that are created while advancing, each at its due time', async () => {
     const clock = new ManualClock(1_000);
     const seen: number[] = [];
     const again = () => {
@@ -33,7 +33,7 @@ describe('manual clock', () => {
     expect([clock.now(), clock.monotonic(), clock.armed, clock.untilNextMs]).toEqual([1_035, 35, 1, 5]);
   });
 
-  test("until reports why the promise did not settle", async () => {
+  test('until reports why the promise did not settle', async () => {
     const clock = new ManualClock();
     await expect(clock.until(new Promise(() => {}))).rejects.toThrow('no timer is scheduled');
     clock.after(1_000, () => {});

@@ -27,7 +27,7 @@ beforeEach(() => {
 });
 
 describe('messages', () => {
-  test("are dropped, delayed or duplicated by a hook that receives the sender, receiver and subject", async () => {
+  test('are dropped, delayed or duplicated by a hook that receives the sender, receiver and subject', async () => {
     const calls: string[] = [];
     network.faults = {
       onMessage(from, to, subject) {
@@ -41,7 +41,7 @@ describe('messages', () => {
     expect(got).toEqual(['thrice@0', 'plain@0', 'thrice@5', 'thrice@10', 'late@20']);
   });
 
-  test("a lost reply is a TIMEOUT although the request was handled", async () => {
+  test('a lost reply is a TIMEOUT although the request was handled', async () => {
     network.faults = {
       onMessage: (_from, _to, subject) => (subject.startsWith('_INBOX.') ? 'drop' : 'deliver'),
     };
@@ -52,7 +52,7 @@ describe('messages', () => {
     expect(await code).toBe('TIMEOUT');
   });
 
-  test("a disconnected client receives nothing and reports its status", async () => {
+  test('a disconnected client receives nothing and reports its status', async () => {
     network.faults = { connected: (client) => client !== 'b' };
     const seen: string[] = [];
     b.onStatus((status) => seen.push(status));
@@ -66,14 +66,14 @@ describe('messages', () => {
     expect(seen).toEqual(['disconnected', 'connected']);
   });
 
-  test("a message in flight to a client that disconnects is lost", async () => {
+  test('a message in flight to a client that disconnects is lost', async () => {
     a.publish('x', text('1'));
     network.faults = { connected: (client) => client !== 'b' };
     await clock.advance(0);
     expect(got).toEqual([]);
   });
 
-  test("the same program is deterministic across runs", async () => {
+  test('the same program is deterministic across runs', async () => {
     const run = async () => {
       const ticks = new ManualClock();
       const twin = memoryNetwork({ clock: ticks, random: seededRandom('same') });
@@ -100,7 +100,7 @@ describe('messages', () => {
     expect(await run()).toEqual(first);
   });
 
-  test("deliveriesPerTurn makes a busy program yield to the clock", async () => {
+  test('deliveriesPerTurn makes a busy program yield to the clock', async () => {
     const fair = memoryNetwork({ clock, random: seededRandom(1), deliveriesPerTurn: 10 });
     const bus = fair.bus('a');
     bus.subscribe('loop', (message) => bus.publish('loop', message.data));
@@ -125,7 +125,7 @@ describe('writes', () => {
     bucket = await network.store('a').bucket('t');
   });
 
-  test("are UNSURE whether the request or the reply was lost", async () => {
+  test('are UNSURE whether the request or the reply was lost', async () => {
     const fates = ['loseRequest', 'loseReply'] as const;
     let index = 0;
     network.faults = { onWrite: () => fates[index++] ?? 'ok' };
@@ -139,7 +139,7 @@ describe('writes', () => {
     expect((await bucket.get('stored'))?.revision).toBe(1);
   });
 
-  test("that are delayed are stored after their writer times out, unless another write came first", async () => {
+  test('that are delayed are stored after their writer times out, unless another write came first', async () => {
     network.faults = { onWrite: (client) => (client === 'a' ? { delayMs: 3_000 } : 'ok') };
     const late = codeOf(bucket.update('k', text('late'), 0));
     const beaten = codeOf(bucket.update('other', text('late'), 0));
@@ -152,7 +152,7 @@ describe('writes', () => {
     expect((await bucket.history('other')).length).toBe(1);
   });
 
-  test("are UNSURE immediately if the connection is lost while they are in flight", async () => {
+  test('are UNSURE immediately if the connection is lost while they are in flight', async () => {
     network.faults = { onWrite: () => ({ delayMs: 10, replyDelayMs: 10 }) };
     const write = codeOf(bucket.update('k', text('1'), 0));
     await clock.advance(15);
@@ -161,7 +161,7 @@ describe('writes', () => {
     expect(await write).toBe('UNSURE');
   });
 
-  test("reads can be lost or delayed", async () => {
+  test('reads can be lost or delayed', async () => {
     network.faults = { onRead: (_client, _bucket, key) => (key === 'lost' ? 'lose' : { delayMs: 50 }) };
     const lost = codeOf(bucket.get('lost'));
     const late = bucket.get('late');
@@ -181,7 +181,7 @@ describe('watches', () => {
     return { seen, done };
   };
 
-  test("resume without a gap after a break or a lost connection", async () => {
+  test('resume without a gap after a break or a lost connection', async () => {
     const bucket = await network.store('a').bucket('t');
     const writer = await network.store('w').bucket('t');
     let breaks = 0;
@@ -203,7 +203,7 @@ describe('watches', () => {
     expect(seen.slice(3)).toEqual(['put k@3 +10', 'put k@4 +10']);
   });
 
-  test("deliver entries in order when one is delayed", async () => {
+  test('deliver entries in order when one is delayed', async () => {
     const bucket = await network.store('a').bucket('t');
     network.faults = { onWatch: (_client, _bucket, key) => (key === 'slow' ? { delayMs: 30 } : 'ok') };
     const { seen } = watching(bucket);
@@ -214,7 +214,7 @@ describe('watches', () => {
     expect(seen).toEqual(['current@0 +0', 'put slow@1 +30', 'put fast@2 +30']);
   });
 
-  test("fail with GONE after a disconnect that outlasts the history", async () => {
+  test('fail with GONE after a disconnect that outlasts the history', async () => {
     const bucket = await network.store('a').bucket('t', { history: 2 });
     const writer = await network.store('w').bucket('t');
     const { seen, done } = watching(bucket);
@@ -231,7 +231,7 @@ describe('watches', () => {
   });
 });
 
-test("a crashed process never runs again, and a new one with the same name starts clean", async () => {
+test('a crashed process never runs again, and a new one with the same name starts clean', async () => {
   const store = network.store('b');
   const bucket = await store.bucket('t');
   const settled: string[] = [];
@@ -260,7 +260,7 @@ test("a crashed process never runs again, and a new one with the same name start
   expect((await a.request('y', text(''), { timeoutMs: 50 })).data).toEqual(text('alive'));
 });
 
-test("a handler that throws is logged to the trace and does not affect other handlers", async () => {
+test('a handler that throws is logged to the trace and does not affect other handlers', async () => {
   const lines: unknown[] = [];
   const trace = { log: (...line: unknown[]) => lines.push(line), with: () => trace };
   const traced = memoryNetwork({ clock, random: seededRandom(1), trace });

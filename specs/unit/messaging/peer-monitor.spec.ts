@@ -9,7 +9,7 @@ function setup() {
   return { clock, company, left };
 }
 
-test("disconnects from a server that has lost most of its peers, but not from one that has lost a minority", async () => {
+test('disconnects from a server that has lost most of its peers, but not from one that has lost a minority', async () => {
   const { clock, company, left } = setup();
   company.reportServerCount(3);
   company.reportServerCount(2);
@@ -20,7 +20,7 @@ test("disconnects from a server that has lost most of its peers, but not from on
   expect(left).toHaveLength(1);
 });
 
-test("does not disconnect from servers that are starting or briefly lose contact", async () => {
+test('does not disconnect from servers that are starting or briefly lose contact', async () => {
   const { clock, company, left } = setup();
   company.reportServerCount(1);
   company.reportServerCount(3);
@@ -31,7 +31,7 @@ test("does not disconnect from servers that are starting or briefly lose contact
   expect(left).toEqual([]);
 });
 
-test("backs off exponentially when every server is isolated", async () => {
+test('backs off exponentially when every server is isolated', async () => {
   const { clock, company, left } = setup();
   company.reportServerCount(3);
   const since = clock.monotonic();

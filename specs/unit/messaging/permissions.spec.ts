@@ -2,7 +2,7 @@
 import type { ReferencedPlural } from '../../../actors/node/ports/references.ts';
 import { HOST_SYSTEM_PERMISSIONS, inboxPrefixOf, permissionsOf } from '../../../messaging/permissions.ts';
 
-test("a node may publish under its own name, and subscribe to its requests, its replies, facts and drains", () => {
+test('a node may publish under its own name, and subscribe to its requests, its replies, facts and drains', () => {
   expect(permissionsOf({ role: 'node', name: 'n1.lab' }, 'dev')).toEqual({
     publish: ['troupe.dev.from.n1_lab.>', 'troupe.dev.beat.n1_lab', '_INBOX.>', '_INBOX_node_n1_lab.>'],
     subscribe: [
@@ -33,19 +33,19 @@ test('a node may subscribe to the facts of every kind that its agent follows', (
   for (const plural of Object.keys(followed)) expect(subscribe).toContain(`troupe.dev.fact.${plural}.>`);
 });
 
-test("a join token may only request to join and receive the reply", () => {
+test('a join token may only request to join and receive the reply', () => {
   expect(permissionsOf({ role: 'token', name: 'abc' }, 'dev')).toEqual({
     publish: ['troupe.dev.join.abc'],
     subscribe: ['_INBOX_token_abc.>'],
   });
 });
 
-test.each(['admin', 'host'] as const)("the role %s has full access to the account", (role) => {
+test.each(['admin', 'host'] as const)('the role %s has full access to the account', (role) => {
   expect(permissionsOf({ role, name: 'x' }, 'dev')).toBeUndefined();
   expect(inboxPrefixOf({ role, name: 'x' })).toBe('_INBOX');
 });
 
-test("a host may query the servers and request votes, but not update account claims", () => {
+test('a host may query the servers and request votes, but not update account claims', () => {
   expect(HOST_SYSTEM_PERMISSIONS).toEqual({
     publish: ['$SYS.REQ.SERVER.PING.RAFTZ', '$SYS.REQ.SERVER.PING.JSZ', '$NRG.V.>'],
     subscribe: ['_INBOX.>'],

@@ -1,11 +1,11 @@
 import {
   encodeVoteRequest,
-  isLeaderActive,
-  needsElection,
   hasRaftLeader,
+  isLeaderActive,
   isStuck,
-  type RaftMember,
+  needsElection,
   parseRaftMembers,
+  type RaftMember,
 } from '../../../messaging/nats/raft-group.ts';
 
 const member = (state: string, more: Partial<RaftMember> = {}): RaftMember => {
@@ -19,23 +19,23 @@ test.each([
   ['a leader is there', ['FOLLOWER', 'LEADER'], [true, false]],
   ['most are there, and none leads', ['FOLLOWER', 'FOLLOWER'], [false, true]],
   ['an election that nobody has won yet', ['FOLLOWER', 'CANDIDATE'], [false, true]],
-] as const)("detects a leader or the need for an election: %s", (_, states, expected) => {
+] as const)('detects a leader or the need for an election: %s', (_, states, expected) => {
   const members = states.map((state) => member(state));
   expect([hasRaftLeader(members), needsElection(members)]).toEqual(expected);
 });
 
-test("a group with empty logs is left to elect its first leader", () => {
+test('a group with empty logs is left to elect its first leader', () => {
   const empty = member('FOLLOWER', { pindex: 0, pterm: 0 });
   expect(needsElection([empty, empty, empty])).toBe(false);
   expect(needsElection([empty, member('FOLLOWER')])).toBe(true);
 });
 
-test("a leader of an earlier term does not count as the leader", () => {
+test('a leader of an earlier term does not count as the leader', () => {
   const members = [member('LEADER', { term: 6 }), member('FOLLOWER')];
   expect([hasRaftLeader(members), needsElection(members)]).toEqual([false, true]);
 });
 
-test("an election in progress is not restarted, unless its candidate cannot win", () => {
+test('an election in progress is not restarted, unless its candidate cannot win', () => {
   const waiting = member('FOLLOWER', { leader: 'S3cccccc' });
   const follower = member('FOLLOWER');
   expect(isStuck([waiting, waiting])).toBe(true);
@@ -55,7 +55,7 @@ test.each([
   ['1.01s', false],
   ['1m2s', false],
   [undefined, false],
-])("a leader whose last contact was %s ago is active: %s", (ago, expected) => {
+])('a leader whose last contact was %s ago is active: %s', (ago, expected) => {
   const peers = { S3cccccc: { last_seen: ago }, S2bbbbbb: { last_seen: '1ms' } };
   expect(isLeaderActive([member('FOLLOWER', { leader: 'S3cccccc', peers })])).toBe(expected);
   expect(isLeaderActive([member('FOLLOWER', { peers })])).toBe(false);
@@ -68,7 +68,7 @@ test("parses a server's state in the queried group from its RAFTZ reply", () => 
   expect(parseRaftMembers(undefined)).toEqual([]);
 });
 
-test("the vote request names the most up-to-date member and the next term, and omits the last entry", () => {
+test('the vote request names the most up-to-date member and the next term, and omits the last entry', () => {
   const ahead = member('FOLLOWER', { id: 'S2bbbbbb', pterm: 6, pindex: 9 });
   const newest = member('FOLLOWER', { id: 'S3cccccc', pterm: 7, pindex: 8 });
   const inTerm = member('CANDIDATE', { term: 2 ** 40, pterm: 7, pindex: 7 });

@@ -5,19 +5,19 @@ import { systemRandom } from '../../../messaging/system/index.ts';
 const draws = (random: Random, count = 5) => Array.from({ length: count }, () => random.next());
 
 describe('seeded random', () => {
-  test("produces the same sequence for the same seed, and a different one for another seed", () => {
+  test('produces the same sequence for the same seed, and a different one for another seed', () => {
     expect(draws(seededRandom(1))).toEqual(draws(seededRandom('1')));
     expect(draws(seededRandom(1))).not.toEqual(draws(seededRandom(2)));
   });
 
-  test("a fork depends only on the seed and its name, not on earlier draws", () => {
+  test('a fork depends only on the seed and its name, not on earlier draws', () => {
     const used = seededRandom(1);
     draws(used, 100);
     expect(draws(used.fork('x'))).toEqual(draws(seededRandom(1).fork('x')));
     expect(draws(used.fork('x'))).not.toEqual(draws(used.fork('y')));
   });
 
-  test("produces fixed values for a seed, because recorded failures depend on them", () => {
+  test('produces fixed values for a seed, because recorded failures depend on them', () => {
     const random = seededRandom(42);
     expect([random.below(1_000), random.below(1_000), random.token(8), random.uuid()]).toMatchInlineSnapshot(`
 [
@@ -34,7 +34,7 @@ describe.each([
   ['seeded', seededRandom('shape')],
   ['system', systemRandom()],
 ])('%s random', (_name, random) => {
-  test("returns values in the ranges and formats that the port specifies", () => {
+  test('returns values in the ranges and formats that the port specifies', () => {
     const counts = new Array<number>(10).fill(0);
     for (let index = 0; index < 10_000; index += 1) {
       const one = random.next();

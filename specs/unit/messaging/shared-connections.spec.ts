@@ -8,13 +8,16 @@ function setup() {
     const name = `${address} ${asked.length + 1}`;
     return new Promise<{ name: string; close(): Promise<unknown> }>((resolve, reject) => {
       const one = { name, close: async () => closed.push(name) };
-      asked.push({ place: address, done: (isOpen) => (isOpen ? resolve(one) : reject(new Error('refused'))) });
+      asked.push({
+        place: address,
+        done: (isOpen) => (isOpen ? resolve(one) : reject(new Error('refused'))),
+      });
     });
   });
   return { asked, closed, shared };
 }
 
-test("shares one connection per address, and reconnects after a failure or a close", async () => {
+test('shares one connection per address, and reconnects after a failure or a close', async () => {
   const { asked, closed, shared } = setup();
   const both = [shared.get('a'), shared.get('a')];
   asked[0]!.done(false);
@@ -29,7 +32,7 @@ test("shares one connection per address, and reconnects after a failure or a clo
   expect(asked).toHaveLength(3);
 });
 
-test("closes a connection that opens after the pool was closed", async () => {
+test('closes a connection that opens after the pool was closed', async () => {
   const { asked, closed, shared } = setup();
   const late = shared.get('a');
   shared.close();
@@ -38,7 +41,7 @@ test("closes a connection that opens after the pool was closed", async () => {
   expect(closed).toEqual(['a 1']);
 });
 
-test("a connection that fails after the pool was closed does not evict its replacement", async () => {
+test('a connection that fails after the pool was closed does not evict its replacement', async () => {
   const { asked, closed, shared } = setup();
   const late = shared.get('a');
   shared.close();

@@ -35,7 +35,7 @@ async function readAll(source: AsyncIterable<Uint8Array>): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-test("parses frames that are split at any byte", () => {
+test('parses frames that are split at any byte', () => {
   const bytes = Buffer.concat([
     reply(1),
     dataFrame(1, Buffer.from('hello'), false),
@@ -53,7 +53,7 @@ test("parses frames that are split at any byte", () => {
   }
 });
 
-test("encodes headers as a stored deflate block that any inflater can read", () => {
+test('encodes headers as a stored deflate block that any inflater can read', () => {
   const frame = openFrame(1, new HeaderWriter().block({ streamtype: 'error' }));
   // SPDY's well-known first six bytes, then a stored block of 27 bytes.
   expect(frame.subarray(18, 29).toString('hex')).toBe('78bbe3c6a7c2001b00e4ff');
@@ -61,7 +61,7 @@ test("encodes headers as a stored deflate block that any inflater can read", () 
   expect(frame.subarray(56).toString('hex')).toBe('000000ffff');
 });
 
-test("random bytes cause no error other than SpdyError", () => {
+test('random bytes cause no error other than SpdyError', () => {
   const garbage = fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 });
   fc.assert(
     fc.property(garbage, (chunks) => {
@@ -75,7 +75,7 @@ test("random bytes cause no error other than SpdyError", () => {
   );
 });
 
-test("invalid data closes the connection and its streams", async () => {
+test('invalid data closes the connection and its streams', async () => {
   const { near, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const stream = connection.open({ streamtype: 'stdout' });
@@ -85,12 +85,12 @@ test("invalid data closes the connection and its streams", async () => {
   await stream.write(Buffer.from('nobody takes this'));
 });
 
-test("rejects an oversized control frame without waiting for its body", () => {
+test('rejects an oversized control frame without waiting for its body', () => {
   const head = Buffer.from([0x80, 3, 0, 2, 0, 0xff, 0xff, 0xff]);
   expect(() => new FrameReader().push(head)).toThrow(SpdyError);
 });
 
-test("sends no data before the peer has accepted the stream", async () => {
+test('sends no data before the peer has accepted the stream', async () => {
   const { near, up, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const sent: Buffer[] = [];
@@ -109,7 +109,7 @@ test("sends no data before the peer has accepted the stream", async () => {
   connection.close();
 });
 
-test("echoes a ping", async () => {
+test('echoes a ping', async () => {
   const { near, up, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const echoed = new Promise((resolve) => up.once('data', resolve));
@@ -119,7 +119,7 @@ test("echoes a ping", async () => {
   connection.close();
 });
 
-test("pauses the socket while data is unread, and resumes it when the data is read", async () => {
+test('pauses the socket while data is unread, and resumes it when the data is read', async () => {
   const { near, down } = sockets();
   const connection = new SpdyConnection(near, Buffer.alloc(0));
   const stream = connection.open({ streamtype: 'stdout' });
@@ -152,7 +152,7 @@ class Compressor {
   }
 }
 
-test("decodes compressed header blocks, using the earlier blocks as the dictionary", async () => {
+test('decodes compressed header blocks, using the earlier blocks as the dictionary', async () => {
   const compressor = new Compressor();
   const reader = new HeaderReader();
   for (let round = 0; round < 1_000; round += 1) {
@@ -163,13 +163,13 @@ test("decodes compressed header blocks, using the earlier blocks as the dictiona
   }
 });
 
-test("rejects a header block that inflates beyond the size limit", async () => {
+test('rejects a header block that inflates beyond the size limit', async () => {
   const bomb = await new Compressor().compress(Buffer.alloc(10_000_000));
   expect(bomb.length).toBeLessThan(20_000);
   expect(() => new HeaderReader().read(bomb)).toThrow(SpdyError);
 });
 
-test("random header bytes cause no error other than SpdyError", () => {
+test('random header bytes cause no error other than SpdyError', () => {
   const head = new HeaderWriter().block({}).subarray(0, 6);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, hasHeader) => {
@@ -194,7 +194,7 @@ function pair() {
   return { client, server, taken, up };
 }
 
-test("a client and a server exchange data on several streams, which end or reset independently", async () => {
+test('a client and a server exchange data on several streams, which end or reset independently', async () => {
   const { client, server, taken } = pair();
   const streams = ['a', 'b'].map((streamtype) => client.open({ streamtype }));
   await Promise.all(streams.map((stream) => stream.write(Buffer.from(`to ${stream.id}`))));
@@ -219,7 +219,7 @@ test.each([
   ['an even number', openFrame(2, new HeaderWriter().block({}))],
   ['no headers', openFrame(1, Buffer.alloc(0))],
   ['a number that was used', Buffer.concat([1, 1].map((id) => openFrame(id, new HeaderWriter().block({}))))],
-])("a stream with %s closes the connection", async (_, bytes) => {
+])('a stream with %s closes the connection', async (_, bytes) => {
   const { server, up } = pair();
   up.write(bytes);
   expect(await server.closed).toBeInstanceOf(SpdyError);

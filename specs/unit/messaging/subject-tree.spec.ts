@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { subjectMatches, SubjectTree } from '../../../messaging/memory/subject-tree.ts';
+import { SubjectTree, subjectMatches } from '../../../messaging/memory/subject-tree.ts';
 
 const token = fc.constantFrom('a', 'b', 'c');
 const subject = fc.array(token, { minLength: 1, maxLength: 5 }).map((tokens) => tokens.join('.'));
@@ -38,7 +38,7 @@ describe('subject tree', () => {
     );
   });
 
-  test("matching a single pattern agrees with the reference implementation", () => {
+  test('matching a single pattern agrees with the reference implementation', () => {
     fc.assert(
       fc.property(pattern, subject, (wanted, given) => {
         expect(subjectMatches(wanted, given)).toBe(matches(wanted, given));

@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { systemClock } from '../../../messaging/system/index.ts';
 
-test("a background timer with no delay fires without waiting for another event", async () => {
+test('a background timer with no delay fires without waiting for another event', async () => {
   const clock = systemClock({ background: true });
   // This timer is the only other event that could wake the event loop.
   const other = setTimeout(() => {}, 2_000);

@@ -1,7 +1,7 @@
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { jsonTrace, silentTrace } from '../../../messaging/system/index.ts';
 
-test("writes one JSON line with its fields for each entry at or above the level", () => {
+test('writes one JSON line with its fields for each entry at or above the level', () => {
   let written = '';
   const sink = { write: (more: string) => (written += more) };
   const trace = jsonTrace({ sink, clock: new ManualClock(0), level: 'info' }).with({ host: 'h1' });

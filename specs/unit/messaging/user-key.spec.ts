@@ -2,7 +2,7 @@ import { createUser, fromPublic } from '@nats-io/jwt';
 import { newUser } from '../../../messaging/nats/trust.ts';
 import { isKeyPair, privateKeyOf, signNonce } from '../../../messaging/nats/user-key.ts';
 
-test("a signature verifies with the NKeys library, and only the matching public key pairs with the key", () => {
+test('a signature verifies with the NKeys library, and only the matching public key pairs with the key', () => {
   const { publicKey, seed } = newUser();
   const key = privateKeyOf(seed);
   expect([isKeyPair(key, publicKey), isKeyPair(key, createUser().getPublicKey())]).toEqual([true, false]);
@@ -11,6 +11,6 @@ test("a signature verifies with the NKeys library, and only the matching public 
   expect(fromPublic(publicKey).verify(Buffer.from('other'), signature)).toBe(false);
 });
 
-test.each(['', 'SU', 'no seed at all'])("rejects the invalid seed %j", (text) => {
+test.each(['', 'SU', 'no seed at all'])('rejects the invalid seed %j', (text) => {
   expect(() => privateKeyOf(text)).toThrow();
 });

@@ -50,8 +50,7 @@ function setup(newest: { seq: number | undefined; fails?: number }, waiting = 0,
   };
   const heard: string[] = [];
   const read = async () => {
-    for (let event = await consumer.next(); event; event = await consumer.next())
-      heard.push(nameOf(event));
+    for (let event = await consumer.next(); event; event = await consumer.next()) heard.push(nameOf(event));
     heard.push('end');
   };
   const open = async (lastRevision: number) => {
@@ -73,7 +72,7 @@ function nameOf(event: WatchEvent): string {
   return event.type === 'current' ? `current@${event.revision}` : `put@${event.entry.revision}`;
 }
 
-test("waits for a lagging server before reporting current", async () => {
+test('waits for a lagging server before reporting current', async () => {
   const { open, heartbeat, send, heard, settle } = setup({ seq: 9 });
   await open(9);
   heartbeat();
@@ -84,7 +83,7 @@ test("waits for a lagging server before reporting current", async () => {
   expect(heard).toEqual(['put@7', 'put@9', 'current@9']);
 });
 
-test("does not wait for entries that were removed", async () => {
+test('does not wait for entries that were removed', async () => {
   const { open, send, heard, settle } = setup({ seq: 7 }, 1);
   await open(9);
   send(7);
@@ -95,7 +94,7 @@ test("does not wait for entries that were removed", async () => {
   expect(empty.heard).toEqual(['current@9']);
 });
 
-test("queries the leader again on each heartbeat while there is no leader", async () => {
+test('queries the leader again on each heartbeat while there is no leader', async () => {
   const { open, heartbeat, heard, settle, asked } = setup({ seq: undefined, fails: 2 });
   await open(9);
   expect([asked(), heard]).toEqual([1, []]);
@@ -107,13 +106,13 @@ test("queries the leader again on each heartbeat while there is no leader", asyn
   expect([asked(), heard]).toEqual([3, ['current@9']]);
 });
 
-test("reports an empty bucket as current immediately, without querying the leader", async () => {
+test('reports an empty bucket as current immediately, without querying the leader', async () => {
   const { open, heard, asked } = setup({ seq: undefined });
   await open(0);
   expect([asked(), heard]).toEqual([0, ['current@0']]);
 });
 
-test("ends the consumer if its server does not catch up, both before and after the watch is current", async () => {
+test('ends the consumer if its server does not catch up, both before and after the watch is current', async () => {
   const never = setup({ seq: 9 });
   await never.open(9);
   await never.idle(2_000);
@@ -131,7 +130,7 @@ test("ends the consumer if its server does not catch up, both before and after t
   expect(later.heard).toEqual(['put@9', 'current@9', 'end']);
 });
 
-test("does not query a standalone server for entries that it has already sent", async () => {
+test('does not query a standalone server for entries that it has already sent', async () => {
   const { open, send, idle, asked, heard } = setup({ seq: 9 }, 1, false);
   await open(9);
   send(9);

@@ -13,7 +13,7 @@ const entry = (revision: number) =>
 const current = (revision: number): WatchEvent => ({ type: 'current', revision });
 const cursorAt = (fromRevision?: number) => new WatchCursor({ name: 'b', options: { fromRevision } });
 
-test("yields the entries that a lagging server delivers after the watch became current", () => {
+test('yields the entries that a lagging server delivers after the watch became current', () => {
   const cursor = cursorAt();
   expect(cursor.resume(stream(1, 9))).toEqual({ fromRevision: undefined });
   expect(cursor.accept(entry(5))).toBeDefined();
@@ -31,7 +31,7 @@ test("resumes after the last yielded revision, not after the bucket's last revis
   expect([cursor.accept(entry(6)), cursor.accept(entry(6))]).toEqual([entry(6), undefined]);
 });
 
-test("fails to resume if the revision is no longer retained or the bucket was re-created", () => {
+test('fails to resume if the revision is no longer retained or the bucket was re-created', () => {
   const cursor = cursorAt(3);
   expect(() => cursor.resume(stream(5, 9))).toThrow('revision 3 of bucket "b" is no longer retained');
   const other = cursorAt();

@@ -6,7 +6,7 @@ const names = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, index) => `n${from + index}`);
 
 test.each([1, 2])(
-  "evicts one node every ten seconds, regardless of the number of hosts (%i)",
+  'evicts one node every ten seconds, regardless of the number of hosts (%i)',
   async (hosts) => {
     const world = await HeartbeatWorld.start(8, { hosts });
     world.partition('n1', 'n2', 'n3');
@@ -21,7 +21,7 @@ test.each([1, 2])(
   },
 );
 
-test("starts no new evictions when most of a small zone is unhealthy, but continues earlier ones", async () => {
+test('starts no new evictions when most of a small zone is unhealthy, but continues earlier ones', async () => {
   const world = await HeartbeatWorld.start(8);
   world.partition('n1');
   await world.advanceSeconds(LOST_SECONDS);
@@ -34,7 +34,7 @@ test("starts no new evictions when most of a small zone is unhealthy, but contin
   }
 });
 
-test("stops all evictions when every node is unreachable, since the hosts are probably partitioned", async () => {
+test('stops all evictions when every node is unreachable, since the hosts are probably partitioned', async () => {
   const world = await HeartbeatWorld.start(4);
   await world.runPod('web', 'n1');
   world.partition('n1');
@@ -47,7 +47,7 @@ test("stops all evictions when every node is unreachable, since the hosts are pr
   expect((await world.pod('web')).metadata.deletionTimestamp).toBeUndefined();
 });
 
-test("evicts no node while the nodes recover one by one from a full outage", async () => {
+test('evicts no node while the nodes recover one by one from a full outage', async () => {
   const world = await HeartbeatWorld.start(4);
   world.partition(...names(1, 4));
   await world.advanceSeconds(LOST_SECONDS);
@@ -58,7 +58,7 @@ test("evicts no node while the nodes recover one by one from a full outage", asy
   }
 });
 
-test("evicts a fully unhealthy zone at the normal rate if another zone is healthy", async () => {
+test('evicts a fully unhealthy zone at the normal rate if another zone is healthy', async () => {
   const labels = (index: number) => ({ 'topology.kubernetes.io/zone': index <= 3 ? 'a' : 'b' });
   const world = await HeartbeatWorld.start(6, { labels });
   world.partition(...names(1, 3));

@@ -39,7 +39,7 @@ const eventsOf = (step: Step) =>
   step.effects.filter(({ type }) => type === 'note').map(({ params }) => params as any);
 const replyTo = (step: Step, event: object) => Node.answer!(event as never, {} as never, step.context);
 
-test("grants the name to the first machine, without an Event", () => {
+test('grants the name to the first machine, without an Event', () => {
   const first = walk([claim('1', 1_000)]);
   expect(contextOf(first)).toMatchObject({
     holder: { machine: '1', boot: 'b1', address: '10.0.0.1' },
@@ -50,14 +50,14 @@ test("grants the name to the first machine, without an Event", () => {
   expect(walk([claim('1', 9_000)], first).changed).toBe(false);
 });
 
-test("gives the first machine ten seconds to become ready before another can take the name", () => {
+test('gives the first machine ten seconds to become ready before another can take the name', () => {
   const first = walk([claim('1', 1_000)]);
   expect(replyTo(walk([claim('2', 11_000)], first), claim('2', 11_000))).toMatchObject({ granted: false });
   const idle = walk([claim('2', 11_001)], first);
   expect(replyTo(idle, claim('2', 11_001))).toEqual({ granted: true, epoch: 11_001 });
 });
 
-test("returns the grant in the reply to the first claim", async () => {
+test('returns the grant in the reply to the first claim', async () => {
   const world = new KernelWorld();
   await world.host('h1');
   const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } };
@@ -70,9 +70,13 @@ test("returns the grant in the reply to the first claim", async () => {
   expect(decode(data)).toEqual({ granted: true, epoch: expect.any(Number) });
 });
 
-test("refuses another machine while the holder sends heartbeats, and records one Event", () => {
+test('refuses another machine while the holder sends heartbeats, and records one Event', () => {
   const contested = walk([claim('2', 5_000)], ready());
-  expect(contextOf(contested)).toMatchObject({ holder: { machine: '1' }, epoch: 1_000, contested: { machine: '2' } });
+  expect(contextOf(contested)).toMatchObject({
+    holder: { machine: '1' },
+    epoch: 1_000,
+    contested: { machine: '2' },
+  });
   expect(replyTo(contested, claim('2', 5_000))).toEqual({ granted: false, holder: '10.0.0.1' });
   expect(replyTo(contested, claim('1', 5_000))).toEqual({ granted: true, epoch: 1_000 });
   expect(eventsOf(contested)).toEqual([
@@ -103,7 +107,7 @@ test("grants the name to another machine with a higher epoch after the holder's 
   expect(contextOf(walk([claim('3', 500)], taken)).epoch).toBe(70_001);
 });
 
-test("treats a rebooted machine as a new holder, and records a Rebooted Event", () => {
+test('treats a rebooted machine as a new holder, and records a Rebooted Event', () => {
   expect(replyTo(ready(), claim('1', 5_000, 'b2'))).toEqual({ granted: false, holder: '10.0.0.1' });
   const booted = walk([claim('1', 70_000, 'b2')], silent());
   expect(contextOf(booted)).toMatchObject({ holder: { machine: '1', boot: 'b2' }, epoch: 70_000 });
@@ -114,7 +118,7 @@ test("treats a rebooted machine as a new holder, and records a Rebooted Event", 
   });
 });
 
-test("grants an unclaimed node to the first machine, even if the node is already ready", () => {
+test('grants an unclaimed node to the first machine, even if the node is already ready', () => {
   const old = walk([described, cidr]);
   expect(old.value).toBe('ready');
   expect(contextOf(walk([claim('1', 5_000)], old))).toMatchObject({ holder: { machine: '1' }, epoch: 5_000 });

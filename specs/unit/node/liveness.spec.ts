@@ -32,7 +32,7 @@ async function started() {
   return { world, host, sendHeartbeatsFor, ready, nodeEvents };
 }
 
-test("a node becomes Unknown after 40 s without heartbeats, and Ready with the next one", async () => {
+test('a node becomes Unknown after 40 s without heartbeats, and Ready with the next one', async () => {
   const { world, sendHeartbeatsFor, ready } = await started();
   await sendHeartbeatsFor(50_000);
   expect(await ready()).toBe('True');
@@ -42,7 +42,7 @@ test("a node becomes Unknown after 40 s without heartbeats, and Ready with the n
   expect(await ready()).toBe('True');
 });
 
-test("records NodeNotReady and NodeReady Events", async () => {
+test('records NodeNotReady and NodeReady Events', async () => {
   const { world, sendHeartbeatsFor, nodeEvents } = await started();
   const event = (reason: string, count: number) => ({
     type: 'Normal',
@@ -60,7 +60,7 @@ test("records NodeNotReady and NodeReady Events", async () => {
   expect(await nodeEvents()).toEqual([event('NodeNotReady', 2), event('NodeReady', 3)]);
 });
 
-test("a restarted host does not mark a node without heartbeats as Ready", async () => {
+test('a restarted host does not mark a node without heartbeats as Ready', async () => {
   const { world, host, ready } = await started();
   await world.clock.advance(45_000);
   expect(await ready()).toBe('Unknown');
@@ -70,7 +70,7 @@ test("a restarted host does not mark a node without heartbeats as Ready", async 
   expect(await ready()).toBe('Unknown');
 });
 
-test("a host does not count its own partition as missed heartbeats", async () => {
+test('a host does not count its own partition as missed heartbeats', async () => {
   const { world, sendHeartbeatsFor, ready } = await started();
   await sendHeartbeatsFor(5_000);
   world.network.faults = { connected: (client) => client !== 'h1' };
@@ -84,7 +84,7 @@ test("a host does not count its own partition as missed heartbeats", async () =>
   expect(await ready()).toBe('Unknown');
 });
 
-test("attributes a heartbeat to the node in its subject, not in its body", async () => {
+test('attributes a heartbeat to the node in its subject, not in its body', async () => {
   const { world, ready } = await started();
   const bus = world.network.bus('stranger');
   for (let passed = 0; passed < 45; passed += 1) {

@@ -43,7 +43,7 @@ const taints = (step: Step) =>
     ({ key, effect }) => `${key.replace('node.kubernetes.io/', '')}:${effect}`,
   );
 
-test("adds valid, permitted CSI topology labels without overwriting existing labels", () => {
+test('adds valid, permitted CSI topology labels without overwriting existing labels', () => {
   const labels = { 'example.com/rack': '1' };
   const created = { ...object, metadata: { ...object.metadata, labels } };
   const topology = {
@@ -64,20 +64,17 @@ test("adds valid, permitted CSI topology labels without overwriting existing lab
   });
 });
 
-test("the test paths cover every state of the machine", () => {
+test('the test paths cover every state of the machine', () => {
   expect(Object.keys(PATHS).sort()).toEqual(Object.keys(nodeMachine.states).sort());
 });
 
-test.each(Object.entries(PATHS))(
-  "%s is reachable and can be deleted",
-  (state, events) => {
-    const reached = walk(events);
-    expect(reached.value).toBe(state);
-    expect(stepper.step(reached, { type: 'object.deleted', at: 2 } as never).value).toBe('gone');
-  },
-);
+test.each(Object.entries(PATHS))('%s is reachable and can be deleted', (state, events) => {
+  const reached = walk(events);
+  expect(reached.value).toBe(state);
+  expect(stepper.step(reached, { type: 'object.deleted', at: 2 } as never).value).toBe('gone');
+});
 
-test("a new node has the not-ready taint until its agent reports Ready and it has a pod CIDR", () => {
+test('a new node has the not-ready taint until its agent reports Ready and it has a pod CIDR', () => {
   expect(taints(walk([{ type: 'object.created', at: 1 }]))).toEqual(['not-ready:NoSchedule']);
   expect(taints(walk([described('True')]))).toEqual(['not-ready:NoSchedule']);
   expect(taints(walk(PATHS.ready!))).toEqual([]);
@@ -95,7 +92,7 @@ test("sets the agent's conditions to Unknown when heartbeats stop", () => {
   expect(status.conditions[3]).toMatchObject({ lastTransitionTime: '1970-01-01T00:01:00Z' });
 });
 
-test("node.evict adds NoExecute, node.spare removes it, and a recovered node is not evicted", () => {
+test('node.evict adds NoExecute, node.spare removes it, and a recovered node is not evicted', () => {
   const lost = walk([...PATHS.silent!, evict]);
   expect(taints(lost)).toEqual(['unreachable:NoSchedule', 'unreachable:NoExecute']);
   expect((lost.context as NodeContext).evictedAt).toBe(70_000);
@@ -111,7 +108,7 @@ test("node.evict adds NoExecute, node.spare removes it, and a recovered node is 
   expect(stepper.step(walk(PATHS.ready!), evict as never).changed).toBe(false);
 });
 
-test("evicts a NotReady node too, and switches its taints to unreachable when heartbeats stop", () => {
+test('evicts a NotReady node too, and switches its taints to unreachable when heartbeats stop', () => {
   const unready = walk([...PATHS.ready!, described('False', 5_000), evict]);
   expect(taints(unready)).toEqual(['not-ready:NoSchedule', 'not-ready:NoExecute']);
   expect(taints(stepper.step(unready, silent as never))).toEqual([
@@ -121,7 +118,7 @@ test("evicts a NotReady node too, and switches its taints to unreachable when he
   expect(taints(stepper.step(unready, described('True', 9_000) as never))).toEqual([]);
 });
 
-test("restores condition taints after a user replaces the taints", () => {
+test('restores condition taints after a user replaces the taints', () => {
   const lost = walk(PATHS.silent!);
   const mine = { key: 'mine', effect: 'NoSchedule' };
   const edited = {

@@ -17,7 +17,7 @@ async function started() {
   return { world, client, until, rangeOf };
 }
 
-test("a joining node does not get the CIDR of a just-deleted node", async () => {
+test('a joining node does not get the CIDR of a just-deleted node', async () => {
   const { world, client, until, rangeOf } = await started();
   for (const name of ['n1', 'n2']) await world.agent(name);
   expect(await rangeOf('n1')).toBe(FIRST);
@@ -40,7 +40,7 @@ test("reuses a deleted node's CIDR, if no other is free, once its pods are delet
   expect(await rangeOf('n2')).toBe(FIRST);
 });
 
-test("a machine whose Node was deleted registers again with the same CIDR", async () => {
+test('a machine whose Node was deleted registers again with the same CIDR', async () => {
   const { world, client, until, rangeOf } = await started();
   await world.agent('n0');
   const machine = new AgentMachine(world, 'a');
@@ -54,7 +54,7 @@ test("a machine whose Node was deleted registers again with the same CIDR", asyn
   await machine.agent!.stop({ leavePods: false });
 });
 
-test("nodes that join together on a slow store get one CIDR each, with one write each", async () => {
+test('nodes that join together on a slow store get one CIDR each, with one write each', async () => {
   const { world, rangeOf } = await started();
   let writes = 0;
   world.network.faults = {

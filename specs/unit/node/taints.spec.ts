@@ -13,7 +13,7 @@ const node = (spec: object = {}): KubeObject => ({
 const ready = (status: string) => [{ type: 'Ready', status }];
 const taintsOf = (object: KubeObject) => (object.spec as { taints?: object[] }).taints;
 
-test("leaves a healthy node unchanged", () => {
+test('leaves a healthy node unchanged', () => {
   const healthy = node({ taints: [{ key: 'mine', effect: 'NoExecute' }] });
   expect(withTaints(healthy, ready('True'), false, AT)).toBe(healthy);
   expect(taintsOf(withTaints(node(), ready('True'), false, AT))).toBeUndefined();
@@ -22,7 +22,7 @@ test("leaves a healthy node unchanged", () => {
 test.each([
   ['False', 'node.kubernetes.io/not-ready'],
   ['Unknown', 'node.kubernetes.io/unreachable'],
-])("Ready=%s adds %s as NoSchedule, and as NoExecute once eviction starts", (status, key) => {
+])('Ready=%s adds %s as NoSchedule, and as NoExecute once eviction starts', (status, key) => {
   const tainted = withTaints(node(), ready(status), false, AT);
   expect(taintsOf(tainted)).toEqual([{ key, effect: 'NoSchedule', timeAdded }]);
   const later = withTaints(tainted, ready(status), true, AT + 60_000);
@@ -33,7 +33,7 @@ test.each([
   expect(taintsOf(withTaints(later, ready('True'), false, AT))).toBeUndefined();
 });
 
-test("a node without conditions gets the not-ready taint", () => {
+test('a node without conditions gets the not-ready taint', () => {
   expect(taintsOf(withTaints(node(), [], false, AT))).toEqual([
     { key: 'node.kubernetes.io/not-ready', effect: 'NoSchedule', timeAdded },
   ]);
@@ -44,16 +44,18 @@ test.each([
   ['DiskPressure', 'disk-pressure'],
   ['PIDPressure', 'pid-pressure'],
   ['NetworkUnavailable', 'network-unavailable'],
-])("%s adds a NoSchedule taint while it is True", (type, name) => {
+])('%s adds a NoSchedule taint while it is True', (type, name) => {
   const conditions = (status: string) => [...ready('True'), { type, status }];
   const underPressure = withTaints(node(), conditions('True'), false, AT);
-  expect(taintsOf(underPressure)).toEqual([{ key: `node.kubernetes.io/${name}`, effect: 'NoSchedule', timeAdded }]);
+  expect(taintsOf(underPressure)).toEqual([
+    { key: `node.kubernetes.io/${name}`, effect: 'NoSchedule', timeAdded },
+  ]);
   for (const status of ['False', 'Unknown']) {
     expect(taintsOf(withTaints(underPressure, conditions(status), false, AT))).toBeUndefined();
   }
 });
 
-test("taints a cordoned node as unschedulable, and keeps user-defined taints", () => {
+test('taints a cordoned node as unschedulable, and keeps user-defined taints', () => {
   const mine = { key: 'gpu', value: 'yes', effect: 'NoSchedule' };
   const cordoned = withTaints(node({ unschedulable: true, taints: [mine] }), ready('True'), false, AT);
   expect(taintsOf(cordoned)).toEqual([

@@ -12,7 +12,10 @@ async function started() {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();
-  const [first, second] = ['a', 'bb'].map((name) => new AgentMachine(world, name)) as [AgentMachine, AgentMachine];
+  const [first, second] = ['a', 'bb'].map((name) => new AgentMachine(world, name)) as [
+    AgentMachine,
+    AgentMachine,
+  ];
   await first.start('n1');
   await world.clock.until(first.agent!.ready);
   await world.clock.until(client.create(podNamed('web', { nodeName: 'n1' })));
@@ -33,7 +36,7 @@ async function started() {
   return { world, client, first, second, cut, reasons };
 }
 
-test("refuses a second machine while the first sends heartbeats, and records NodeNameConflict", async () => {
+test('refuses a second machine while the first sends heartbeats, and records NodeNameConflict', async () => {
   const { world, client, first, second, reasons } = await started();
   await second.start('n1');
   await world.clock.advance(120_000);
@@ -48,7 +51,7 @@ test("refuses a second machine while the first sends heartbeats, and records Nod
   expect(await second.running()).toEqual([]);
 });
 
-test("the second machine takes over during a partition, and the first stops its pods after reconnecting", async () => {
+test('the second machine takes over during a partition, and the first stops its pods after reconnecting', async () => {
   const { world, client, first, second, cut, reasons } = await started();
   cut(first.client);
   await second.start('n1');
@@ -73,7 +76,7 @@ test("the second machine takes over during a partition, and the first stops its 
   expect(await first.running()).toEqual(['web']);
 });
 
-test("a restarted agent reclaims the name immediately and keeps its containers", async () => {
+test('a restarted agent reclaims the name immediately and keeps its containers', async () => {
   const { world, first, reasons } = await started();
   const [before] = await first.runtime.listContainers();
   await first.agent!.stop({ leavePods: true });
@@ -84,7 +87,7 @@ test("a restarted agent reclaims the name immediately and keeps its containers",
   expect(await reasons()).not.toContain('NodeNameConflict');
 });
 
-test("a rebooted machine reclaims its name after the shorter timeout for contested names", async () => {
+test('a rebooted machine reclaims its name after the shorter timeout for contested names', async () => {
   const { world, first, reasons } = await started();
   await first.agent!.stop({ leavePods: true });
   await first.start('n1', { identity: { boot: 'second' } });
@@ -95,7 +98,7 @@ test("a rebooted machine reclaims its name after the shorter timeout for contest
 test.each([
   ['has a lower epoch', { [HEADER.epoch]: '1' }],
   ['has no epoch', {}],
-])("rejects a pod report from a sender that %s", async (_, headers) => {
+])('rejects a pod report from a sender that %s', async (_, headers) => {
   const { world, client } = await started();
   const { metadata } = await world.clock.until(client.get('pods', 'web'));
   const id = { plural: 'pods', namespace: 'default', name: 'web' };
@@ -119,7 +122,7 @@ test.each([
   expect((await world.clock.until(client.get('pods', 'web'))).status).toMatchObject({ phase: 'Running' });
 });
 
-test("a Node that is deleted while its agent runs is recreated without its old pods", async () => {
+test('a Node that is deleted while its agent runs is recreated without its old pods', async () => {
   const { world, client, first } = await started();
   const before = await world.clock.until(client.get('nodes', 'n1'));
   await world.clock.until(client.delete('nodes', 'n1'));
@@ -136,7 +139,7 @@ test("a Node that is deleted while its agent runs is recreated without its old p
   expect(await first.running()).toEqual(['next']);
 });
 
-test("a deleted Node without pods is recreated immediately, and new pods get IPs from its CIDR", async () => {
+test('a deleted Node without pods is recreated immediately, and new pods get IPs from its CIDR', async () => {
   const { world, client, first } = await started();
   await world.clock.until(client.delete('pods', 'web'));
   await world.clock.advance(60_000);

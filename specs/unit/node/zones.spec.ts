@@ -1,12 +1,12 @@
 // The rules of the eviction rate limiter: how much of a zone can be unhealthy before evictions slow down or stop.
 import {
   EVICTION_RATE_LIMITS,
-  type NodeHealth,
-  isFullDisruption,
-  nextNodeToEvict,
   evictionIntervalMs,
-  zoneOf,
   groupByZone,
+  isFullDisruption,
+  type NodeHealth,
+  nextNodeToEvict,
+  zoneOf,
 } from '../../../actors/node/zones.ts';
 
 function nodes(zone: string, ready: number, unready: number): NodeHealth[] {
@@ -28,18 +28,23 @@ test.each([
   ['most of a zone of fifty', 20, 30, 'disturbed', undefined],
   ['most of a large zone', 20, 40, 'disturbed', 100_000],
   ['all of a zone', 0, 5, 'dark', 10_000],
-] as const)("zone state and eviction rate when nodes are unready: %s", (_what, ready, unready, state, paceMs) => {
-  const zone = groupByZone(nodes('a', ready, unready), EVICTION_RATE_LIMITS).get('a')!;
-  expect([zone.state, evictionIntervalMs(zone, EVICTION_RATE_LIMITS)]).toEqual([state, paceMs]);
-});
+] as const)(
+  'zone state and eviction rate when nodes are unready: %s',
+  (_what, ready, unready, state, paceMs) => {
+    const zone = groupByZone(nodes('a', ready, unready), EVICTION_RATE_LIMITS).get('a')!;
+    expect([zone.state, evictionIntervalMs(zone, EVICTION_RATE_LIMITS)]).toEqual([state, paceMs]);
+  },
+);
 
-test("detects a full disruption only when every zone is fully unhealthy", () => {
+test('detects a full disruption only when every zone is fully unhealthy', () => {
   const one = groupByZone([...nodes('a', 0, 3), ...nodes('b', 3, 0)], EVICTION_RATE_LIMITS);
   expect(isFullDisruption(one)).toBe(false);
-  expect(isFullDisruption(groupByZone([...nodes('a', 0, 3), ...nodes('b', 0, 1)], EVICTION_RATE_LIMITS))).toBe(true);
+  expect(
+    isFullDisruption(groupByZone([...nodes('a', 0, 3), ...nodes('b', 0, 1)], EVICTION_RATE_LIMITS)),
+  ).toBe(true);
 });
 
-test("evicts the node that has been unready longest first, regardless of input order", () => {
+test('evicts the node that has been unready longest first, regardless of input order', () => {
   const [first, second, third] = nodes('a', 0, 3);
   const late = { ...first!, since: '2026-01-01T00:00:09Z' };
   const zone = (all: NodeHealth[]) => groupByZone(all, EVICTION_RATE_LIMITS).get('a')!;
@@ -48,7 +53,7 @@ test("evicts the node that has been unready longest first, regardless of input o
   expect(nextNodeToEvict(zone(nodes('a', 3, 0)))).toBeUndefined();
 });
 
-test("a zone key combines the region and zone labels", () => {
+test('a zone key combines the region and zone labels', () => {
   const labels = { 'topology.kubernetes.io/region': 'r', 'topology.kubernetes.io/zone': 'z' };
   expect(zoneOf({ metadata: { name: 'n', labels } })).toBe('r:z');
   expect(zoneOf({ metadata: { name: 'n' } })).toBe(':');

@@ -1,5 +1,11 @@
 // How long pods tolerate their node's NoExecute taints, as Kubernetes' taint manager computes it.
-import { tolerationMs, taintEvictionDeadline, type ObservedNode, applyNodeReadiness, observedNodeOf } from '../../../actors/pod/disruption.ts';
+import {
+  applyNodeReadiness,
+  type ObservedNode,
+  observedNodeOf,
+  taintEvictionDeadline,
+  tolerationMs,
+} from '../../../actors/pod/disruption.ts';
 import type { Taint, Toleration } from '../../../schemas/pod/affinity.ts';
 
 const taint = (key: string, value = ''): Taint => ({ key, value, effect: 'NoExecute' });
@@ -21,11 +27,11 @@ test.each([
   ['the first toleration that matches counts', [taint('a')], [tolerating('a', 7), tolerating('a')], 7_000],
   ['a toleration for all taints', [taint('a')], [{ operator: 'Exists' } as Toleration], undefined],
   ['a different value does not match', [taint('a', 'x')], [{ key: 'a', value: 'y' } as Toleration], 0],
-] as const)("toleration time: %s", (_what, taints, tolerations, ms) => {
+] as const)('toleration time: %s', (_what, taints, tolerations, ms) => {
   expect(tolerationMs(taints, tolerations)).toBe(ms);
 });
 
-test("counts from the first taint that requires eviction, and restarts after that taint was cleared", () => {
+test('counts from the first taint that requires eviction, and restarts after that taint was cleared', () => {
   const tainted = (...keys: string[]) => ({
     exists: true,
     ready: false,
@@ -46,7 +52,7 @@ test("counts from the first taint that requires eviction, and restarts after tha
   expect(taintEvictionDeadline(again, tolerations)).toBe(30_000);
 });
 
-test("a pod on a NotReady node is not ready", () => {
+test('a pod on a NotReady node is not ready', () => {
   const ready = { type: 'Ready', status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z' };
   expect(applyNodeReadiness(undefined, ready)).toBe(ready);
   expect(applyNodeReadiness({ exists: true, ready: true, taints: [] }, ready)).toBe(ready);

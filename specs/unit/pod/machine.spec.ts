@@ -39,17 +39,17 @@ function walk(events: object[]): Step {
   return state;
 }
 
-test("the test paths cover every state of the machine", () => {
+test('the test paths cover every state of the machine', () => {
   // `forced` is normally transient on the way to `gone`, and has its own test below.
   const stable = Object.keys(podMachine.states).filter((state) => state !== 'forced');
   expect(Object.keys(PATHS).sort()).toEqual(stable.sort());
 });
 
-test.each(Object.entries(PATHS))("%s is reachable", (state, events) => {
+test.each(Object.entries(PATHS))('%s is reachable', (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(PATHS))("deleting a pod in %s leads to gone", (state) => {
+test.each(Object.keys(PATHS))('deleting a pod in %s leads to gone', (state) => {
   let now = stepper.step(walk(PATHS[state]!), { type: 'object.deleted', at: 2 } as never);
   if (!now.done) {
     expect(now.effects).toEqual([{ type: 'stop', params: { node: 'n1' } }]);
@@ -58,12 +58,12 @@ test.each(Object.keys(PATHS))("deleting a pod in %s leads to gone", (state) => {
   expect(now.value).toBe('gone');
 });
 
-test.each(Object.keys(PATHS))("%s is settled or has a pending deadline", (state) => {
+test.each(Object.keys(PATHS))('%s is settled or has a pending deadline', (state) => {
   const { settled, arm, value } = { ...stepper.resume(walk(PATHS[state]!)), value: state };
   expect([value, settled || arm.size > 0]).toEqual([state, true]);
 });
 
-test("ignores reports from another node, for another UID, or with an old counter", () => {
+test('ignores reports from another node, for another UID, or with an old counter', () => {
   const running = walk(PATHS.running!);
   for (const mismatch of [{ node: 'n2' }, { uid: 'v' }, { counter: 1 }]) {
     const step = stepper.step(running, { ...report('Failed', 2), ...mismatch } as never);
@@ -72,12 +72,12 @@ test("ignores reports from another node, for another UID, or with an old counter
   expect(stepper.step(running, report('Failed', 2) as never).value).toBe('ended');
 });
 
-test("resends the run request when the node reports the pod as lost", () => {
+test('resends the run request when the node reports the pod as lost', () => {
   const step = stepper.step(walk(PATHS.running!), report('Running', 2, true) as never);
   expect(step).toMatchObject({ value: 'bound', effects: [{ type: 'run', params: { node: 'n1' } }] });
 });
 
-test("resends the stop request when a node that missed it reports the pod", () => {
+test('resends the stop request when a node that missed it reports the pod', () => {
   const stop = [{ type: 'stop', params: { node: 'n1' } }];
   const stopping = walk([...PATHS.running!, { type: 'object.deleted', at: 2 }]);
   const reportWith = (counter: number, more: object) =>
@@ -90,7 +90,7 @@ test("resends the stop request when a node that missed it reports the pod", () =
   }
 });
 
-test("keeps the final status from a report that also marks the pod as gone", () => {
+test('keeps the final status from a report that also marks the pod as gone', () => {
   const stopping = walk([...PATHS.running!, { type: 'object.deleted', at: 2 }]);
   const last = (change: object) =>
     stepper.step(stopping, { ...report('Failed', 2, true), ...change } as never);
@@ -100,7 +100,7 @@ test("keeps the final status from a report that also marks the pod as gone", () 
   expect([value, context.counter, context.reported]).toEqual(['gone', 2, stopping.context.reported]);
 });
 
-test("a zero grace period removes the pod immediately and sends stop to its node", () => {
+test('a zero grace period removes the pod immediately and sends stop to its node', () => {
   const running = walk(PATHS.running!);
   const metadata = { ...object.metadata, deletionGracePeriodSeconds: 0 };
   const forced = {
@@ -111,7 +111,7 @@ test("a zero grace period removes the pod immediately and sends stop to its node
   expect(step).toMatchObject({ done: true, effects: [{ type: 'stop', params: { node: 'n1' } }] });
 });
 
-test("with a zero grace period and a finalizer, keeps taking status reports until the finalizer is removed", () => {
+test('with a zero grace period and a finalizer, keeps taking status reports until the finalizer is removed', () => {
   const running = walk(PATHS.running!);
   const held = (finalizers: readonly string[]) => {
     const metadata = { ...object.metadata, deletionGracePeriodSeconds: 0, finalizers };
@@ -130,7 +130,7 @@ test("with a zero grace period and a finalizer, keeps taking status reports unti
   expect(stepper.step(free, { type: 'object.changed', at: 3 } as never).done).toBe(true);
 });
 
-test("a yielding pod is stopped on its node before it is rescheduled", () => {
+test('a yielding pod is stopped on its node before it is rescheduled', () => {
   const yielding = walk(PATHS.yielding!);
   const effects = [
     { type: 'announce', params: { fact: 'unscheduled', node: 'n1', message: 'too near' } },
@@ -143,7 +143,7 @@ test("a yielding pod is stopped on its node before it is rescheduled", () => {
   expect(specOf(placing)).toEqual({});
 });
 
-test("ignores a yield result from an earlier run request", () => {
+test('ignores a yield result from an earlier run request', () => {
   const again = stepper.step(walk(PATHS.bound!), { type: 'xstate.after.reorder.pod.bound', at: 2 } as never);
   expect(again.value).toBe('bound');
   expect(
@@ -154,7 +154,7 @@ test("ignores a yield result from an earlier run request", () => {
 const refused = { type: 'pod.refused', message: 'the promise has lapsed', order: '1/0', at: 2 };
 const specOf = (step: Step) => (step.context.object as { spec: { nodeName?: string } }).spec;
 
-test("keeps a user-specified nodeName when that node refuses the run request", () => {
+test('keeps a user-specified nodeName when that node refuses the run request', () => {
   const named = { ...object, spec: { nodeName: 'n1' } };
   let state: Step = stepper.start({ object: named } as never);
   for (const event of [...PATHS.bound!, refused]) state = stepper.step(state, event as never);
@@ -163,7 +163,7 @@ test("keeps a user-specified nodeName when that node refuses the run request", (
   expect(specOf(stepper.step(walk(PATHS.bound!), refused as never))).toEqual({});
 });
 
-test("accepts the first report from a new node after rescheduling", () => {
+test('accepts the first report from a new node after rescheduling', () => {
   const lost = walk([...PATHS.running!, report('Running', 7, true), refused]);
   expect((lost.context as { reported?: unknown }).reported).toBeUndefined();
   let state = stepper.step({ ...lost, value: 'placing' }, {
@@ -186,7 +186,7 @@ test("ignores a node's old reports when the pod is bound to it again", () => {
   expect(state.value).toBe('bound');
 });
 
-test("a finished pod keeps its final status despite later reports", () => {
+test('a finished pod keeps its final status despite later reports', () => {
   const ended = walk(PATHS.ended!);
   for (const late of [report('Running', 2), { ...report('Succeeded', 2, true), status: {} }]) {
     const step = stepper.step(ended, late as never);

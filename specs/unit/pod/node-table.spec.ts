@@ -9,7 +9,7 @@ function used(fixture: SchedulingFixture): number[][] {
   return [...fixture.table.nodes].map((node) => [node.used.cpuMillis, node.used.pods]);
 }
 
-test("an assumed pod counts until the view shows its binding, and is not counted twice", () => {
+test('an assumed pod counts until the view shows its binding, and is not counted twice', () => {
   const fixture = new SchedulingFixture(nodeObject('n1'), web);
   fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision);
   expect(used(fixture)).toEqual([[500, 1]]);
@@ -19,7 +19,7 @@ test("an assumed pod counts until the view shows its binding, and is not counted
   expect(used(fixture)).toEqual([[0, 0]]);
 });
 
-test("undoing an assumption frees its resources, unless the pod has been bound since", () => {
+test('undoing an assumption frees its resources, unless the pod has been bound since', () => {
   const fixture = new SchedulingFixture(nodeObject('n1'), web);
   fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision)();
   expect(used(fixture)).toEqual([[0, 0]]);
@@ -29,7 +29,7 @@ test("undoing an assumption frees its resources, unless the pod has been bound s
   expect(used(fixture)).toEqual([[500, 1]]);
 });
 
-test("does not count an assumed pod that was deleted or replaced during scheduling", () => {
+test('does not count an assumed pod that was deleted or replaced during scheduling', () => {
   const fixture = new SchedulingFixture(nodeObject('n1'), web);
   fixture.remove(web);
   fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision);
@@ -39,7 +39,7 @@ test("does not count an assumed pod that was deleted or replaced during scheduli
   expect(used(fixture)).toEqual([[0, 0]]);
 });
 
-test("keeps an assumption when the record being scheduled reaches the view late", () => {
+test('keeps an assumption when the record being scheduled reaches the view late', () => {
   const fixture = new SchedulingFixture(nodeObject('n1'));
   // The record is stored as the next revision, and the host acts before its view has it.
   fixture.table.assume(id, podInfoOf(web), 'n1', fixture.revision + 1);
@@ -51,7 +51,7 @@ test("keeps an assumption when the record being scheduled reaches the view late"
   expect(used(fixture)).toEqual([[0, 0]]);
 });
 
-test("emits requeue triggers only for changes that can help a pending pod", () => {
+test('emits requeue triggers only for changes that can help a pending pod', () => {
   const fixture = new SchedulingFixture(nodeObject('n1'), web);
   const triggers: object[] = [];
   const off = fixture.table.onRequeueTrigger((trigger) => triggers.push(trigger));
@@ -73,7 +73,7 @@ test("emits requeue triggers only for changes that can help a pending pod", () =
   expect(after(() => fixture.add(nodeObject('n3')))).toEqual([]);
 });
 
-test("an updated node keeps its usage, and a deleted node is not a candidate", () => {
+test('an updated node keeps its usage, and a deleted node is not a candidate', () => {
   const fixture = new SchedulingFixture(nodeObject('n1'));
   fixture.bind(web, 'n1');
   fixture.add(nodeObject('n1', { allocatable: { cpu: '8' } }));

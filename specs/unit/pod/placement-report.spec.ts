@@ -44,7 +44,7 @@ test("for a pending pod, lists each node's reasons and the refusals of nodes tha
   await until(host.stop());
 });
 
-test("for a running pod, shows the decision and evaluates its own node without it", async () => {
+test('for a running pod, shows the decision and evaluates its own node without it', async () => {
   const { world, host, client, until } = await cluster('n1', 'n2');
   await until(client.create(podNamed('web', requesting('3'))));
   await world.clock.advance(500);
@@ -63,7 +63,7 @@ test("for a running pod, shows the decision and evaluates its own node without i
   await until(host.stop());
 });
 
-test("fails for a missing pod and for other kinds", async () => {
+test('fails for a missing pod and for other kinds', async () => {
   const { world, host, client, until } = await cluster('n1');
   await expect(until(client.why('default/none'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
   const subject = 'troupe.spec.api.why.nodes._.n1';

@@ -32,7 +32,7 @@ async function fullCluster(policy = 'PreemptLowerPriority') {
 const statusOf = ({ status }: KubeObject) =>
   status as { phase?: string; nominatedNodeName?: string; conditions?: Record<string, string>[] };
 
-test("terminates the victim gracefully with a Preempted Event, then binds the pod", async () => {
+test('terminates the victim gracefully with a Preempted Event, then binds the pod', async () => {
   const { world, host, agent, client, until } = await fullCluster();
   const facts = world.facts();
   const [low] = (await until(client.list('pods'))).items;
@@ -60,7 +60,7 @@ test("terminates the victim gracefully with a Preempted Event, then binds the po
   await until(host.stop());
 });
 
-test("while the victim terminates, it has DisruptionTarget and the pod has nominatedNodeName", async () => {
+test('while the victim terminates, it has DisruptionTarget and the pod has nominatedNodeName', async () => {
   const { world, host, agent, client, until } = await fullCluster();
   agent.lingering = true;
   await until(client.create(podNamed('high', requesting('3', 'high'))));
@@ -86,7 +86,7 @@ test("while the victim terminates, it has DisruptionTarget and the pod has nomin
   await until(host.stop());
 });
 
-test("a pod with preemptionPolicy Never stays pending", async () => {
+test('a pod with preemptionPolicy Never stays pending', async () => {
   const { world, host, agent, client, until } = await fullCluster('Never');
   await until(client.create(podNamed('high', requesting('3', 'high'))));
   await world.clock.advance(10_000);
@@ -98,7 +98,7 @@ test("a pod with preemptionPolicy Never stays pending", async () => {
   await until(host.stop());
 });
 
-test("`why` lists the victims whose preemption would make the pod fit", async () => {
+test('`why` lists the victims whose preemption would make the pod fit', async () => {
   const { world, host, client, until } = await fullCluster('Never');
   await until(client.create(podNamed('high', requesting('3', 'high'))));
   await world.clock.advance(1_000);
@@ -108,7 +108,7 @@ test("`why` lists the victims whose preemption would make the pod fit", async ()
   await until(host.stop());
 });
 
-test("keeps the nomination while the node is slow to release the resources", async () => {
+test('keeps the nomination while the node is slow to release the resources', async () => {
   const { world, host, agent, client, until } = await fullCluster();
   agent.refuse = 'Insufficient cpu';
   await until(client.create(podNamed('high', requesting('3', 'high'))));

@@ -27,7 +27,7 @@ async function gated(more: object = { readinessGates: [{ conditionType: GATE }] 
 
 const named = (list: any[], type: string) => list.find((one) => one.type === type);
 
-test("a pod with ready containers is not Ready until its gates are True, and the message names the gate", async () => {
+test('a pod with ready containers is not Ready until its gates are True, and the message names the gate', async () => {
   const { conditions, set, facts, now, world } = await gated();
   expect(named(await conditions(), 'ContainersReady').status).toBe('True');
   expect(named(await conditions(), 'Ready')).toMatchObject({
@@ -54,7 +54,7 @@ test("a pod with ready containers is not Ready until its gates are True, and the
   ]);
 });
 
-test("gate conditions survive node reports, and unready containers override the gates", async () => {
+test('gate conditions survive node reports, and unready containers override the gates', async () => {
   const { agent, pod, conditions, set } = await gated();
   await set('True');
   const unready = { ...ready, status: 'False', reason: 'ContainersNotReady' };
@@ -65,7 +65,7 @@ test("gate conditions survive node reports, and unready containers override the 
   expect(named(await conditions(), 'Ready').status).toBe('True');
 });
 
-test("an unchanged condition keeps its lastTransitionTime after an agent restart", async () => {
+test('an unchanged condition keeps its lastTransitionTime after an agent restart', async () => {
   const { agent, pod, conditions } = await gated({});
   const later = { ...ready, lastTransitionTime: '2026-05-05T00:00:00Z' };
   await agent.report(pod, { ...RUNNING, conditions: [later, { ...later, type: 'ContainersReady' }] });
@@ -96,7 +96,7 @@ test.each([
     { conditions: [{ type: 'a', status: 'Maybe' }] },
     /status\.conditions\[0\]\.status: /,
   ],
-])("rejects a status write of %s", async (_what, status, message) => {
+])('rejects a status write of %s', async (_what, status, message) => {
   const { write, now } = await gated();
   const before = await now();
   await expect(write(status)).rejects.toMatchObject({
@@ -108,7 +108,7 @@ test.each([
   expect(await now()).toEqual(before);
 });
 
-test("rejects status writes to other kinds, and an empty patch changes nothing", async () => {
+test('rejects status writes to other kinds, and an empty patch changes nothing', async () => {
   const { write, now, client, world } = await gated();
   await expect(write({ phase: 'Active' }, 'default', 'namespaces')).rejects.toMatchObject({
     code: 'UNSUPPORTED',

@@ -19,20 +19,20 @@ function apply(state: Step, event: object): Step {
 
 const refused = (order: string) => ({ type: 'pod.refused', message: 'full', order, at: 9 });
 
-test("a refusal of the latest run request unbinds the pod", () => {
+test('a refusal of the latest run request unbinds the pod', () => {
   const bound = apply(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
   const after = apply(bound, refused(runRequestIdOf(bound)));
   expect([after.value, after.context.object.spec]).toEqual(['unschedulable', {}]);
 });
 
-test("ignores a late refusal of a run request that was resent", () => {
+test('ignores a late refusal of a run request that was resent', () => {
   const first = apply(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
   const again = apply(first, { type: REORDER, at: 2 });
   expect(again.value).toBe('bound');
   expect(apply(again, refused(runRequestIdOf(first))).changed).toBe(false);
 });
 
-test("ignores a late refusal from the previous node", () => {
+test('ignores a late refusal from the previous node', () => {
   const first = apply(stepper.start({ object } as never), { type: 'pod.granted', node: 'n1', at: 1 });
   const unbound = apply(first, refused(runRequestIdOf(first)));
   const placing = apply(unbound, { type: REPLACE, at: 3 });

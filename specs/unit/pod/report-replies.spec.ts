@@ -22,6 +22,6 @@ test.each([
   ['from another node', { ...report, node: 'n2' }, { accepted: false, unknown: true }],
   ['about a former pod of this name', { ...report, uid: 'v' }, { accepted: false, unknown: true }],
   ['from a clock set back', { ...report, counter: 3 }, { accepted: false, unknown: false, counter: 10 }],
-])("replies to a report that is %s", (_what, event, expected) => {
+])('replies to a report that is %s', (_what, event, expected) => {
   expect(Pod.answer!(event, record, {})).toEqual(expected);
 });

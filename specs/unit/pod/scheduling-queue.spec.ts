@@ -43,7 +43,7 @@ const LONG_MS = 300_000;
 /** A requeued pod is bound within this time, which covers batching and a few messages. */
 const SOON_MS = 500;
 
-test("schedules a pod as soon as a node joins, however long it has been pending", async () => {
+test('schedules a pod as soon as a node joins, however long it has been pending', async () => {
   const { kernel, clock, create, nodeOf, stop } = await world();
   await create(podNamed('web', requesting('1')));
   await clock.advance(LONG_MS);
@@ -79,7 +79,7 @@ test.each<[string, object, (client: any) => Promise<unknown>]>([
     ),
     (client) => client.patch('namespaces', 'default', { metadata: { labels: { team: 'a' } } }),
   ],
-])("requeues a pod that waits for %s", async (_what, spec, change) => {
+])('requeues a pod that waits for %s', async (_what, spec, change) => {
   const { kernel, clock, client, until, create, named, nodeOf, stop } = await world();
   await kernel.agent('n1');
   await named('n1');
@@ -95,7 +95,7 @@ test.each<[string, object, (client: any) => Promise<unknown>]>([
   await stop();
 });
 
-test("requeues pods when a node is uncordoned or untainted", async () => {
+test('requeues pods when a node is uncordoned or untainted', async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world();
   await kernel.agent('n1');
   const cordon = (unschedulable: boolean | null) =>
@@ -117,7 +117,7 @@ test("requeues pods when a node is uncordoned or untainted", async () => {
   await stop();
 });
 
-test("schedules by priority and then by age, across hosts", async () => {
+test('schedules by priority and then by age, across hosts', async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world(2);
   await kernel.agent('n1');
   const classes = { low: -5, high: 5 };
@@ -156,7 +156,7 @@ test("schedules by priority and then by age, across hosts", async () => {
   await stop();
 });
 
-test("an irrelevant change causes no writes", async () => {
+test('an irrelevant change causes no writes', async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world();
   await kernel.agent('n1');
   await create(podNamed('first', requesting('4')));
@@ -179,7 +179,7 @@ test("an irrelevant change causes no writes", async () => {
   await stop();
 });
 
-test("limits the number of concurrent scheduling attempts", async () => {
+test('limits the number of concurrent scheduling attempts', async () => {
   const { kernel, clock, create, running, stop } = await world();
   for (let n = 0; n < 60; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
   await clock.advance(LONG_MS);
@@ -201,7 +201,7 @@ test("limits the number of concurrent scheduling attempts", async () => {
   await stop();
 });
 
-test("a host that takes over shards requeues their pending pods without a further change", async () => {
+test('a host that takes over shards requeues their pending pods without a further change', async () => {
   const { kernel, clock, running, create, nodeOf, client, until } = await world(2);
   for (let n = 0; n < 10; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
   await clock.advance(LONG_MS);
@@ -215,7 +215,7 @@ test("a host that takes over shards requeues their pending pods without a furthe
   await until(running[1]!.stop());
 });
 
-test("retries a pod that a node refused with back-off, without a requeue trigger", async () => {
+test('retries a pod that a node refused with back-off, without a requeue trigger', async () => {
   const { kernel, clock, create, stop } = await world();
   const agent = await kernel.agent('n1');
   agent.refuse = 'Insufficient cpu';

@@ -1,6 +1,7 @@
 // Scheduling gates, other schedulers, and the subresources that change a pod's spec.
-import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
+
 import { RUNNING } from '../../support/fake-agent.ts';
+import { conditionOf, HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 
 async function setup(spec: object) {

@@ -41,7 +41,7 @@ test.each<[string, object, object]>([
     { spec: { podSelector: { matchLabels: {} }, egress: [] } },
     { spec: { podSelector: {} } },
   ],
-])("normalizes the zero values of %s %j as kube-apiserver does", (kind, given, same) => {
+])('normalizes the zero values of %s %j as kube-apiserver does', (kind, given, same) => {
   expect(stored(kind, given)).toEqual(stored(kind, same));
 });
 
@@ -54,7 +54,7 @@ test.each<[string, object]>([
   expect(stored(kind, given)).toMatchObject(given);
 });
 
-test("every kind of k8s.io/api has a protobuf table that marks its pointer fields", () => {
+test('every kind of k8s.io/api has a protobuf table that marks its pointer fields', () => {
   const lacking = KINDS.filter(({ apiVersion, kind }) => !messagesOf(apiVersion)?.has(kind));
   const elsewhere = /^(snapshot\.storage|apiextensions|apiregistration)\.k8s\.io|troupe/;
   expect(lacking.filter(({ apiVersion }) => !elsewhere.test(apiVersion)).map(({ kind }) => kind)).toEqual([]);
@@ -72,6 +72,6 @@ test.each<[string, string, object]>([
     'values: Required',
     { provisioner: 'a', allowedTopologies: [{ matchLabelExpressions: [{ key: 'a', values: [] }] }] },
   ],
-])("an invalid %s is rejected with %s", (kind, message, given) => {
+])('an invalid %s is rejected with %s', (kind, message, given) => {
   expect(() => stored(kind, given)).toThrow(message);
 });

@@ -24,7 +24,8 @@ const secret = (fields: object) => ({
 });
 const configMapError = (fields: object) =>
   String(validated(configMap(fields))).replace('ConfigMap "c" is invalid: ', '');
-const secretError = (fields: object) => String(validated(secret(fields))).replace('Secret "s" is invalid: ', '');
+const secretError = (fields: object) =>
+  String(validated(secret(fields))).replace('Secret "s" is invalid: ', '');
 
 const KEY =
   "a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or " +
@@ -59,14 +60,18 @@ test.each<[object, string]>([
 });
 
 test("stores a ConfigMap's binary data in canonical base64, and allows exactly one mebibyte", () => {
-  const { data, binaryData } = validated(configMap({ data: { a: '1', b: null }, binaryData: { c: 'AQ\n==' } }));
+  const { data, binaryData } = validated(
+    configMap({ data: { a: '1', b: null }, binaryData: { c: 'AQ\n==' } }),
+  );
   expect({ data, binaryData }).toEqual({ data: { a: '1', b: '' }, binaryData: { c: 'AQ==' } });
   expect(validated(configMap({ data: { a: BIG.slice(1) } })).data.a.length).toBe(1_048_576);
   expect(validated(secret({ data: { a: text64(BIG.slice(1)) } })).type).toBe('Opaque');
 });
 
-test("merges stringData into data, overriding existing keys, and does not store it", () => {
-  const object = validated(secret({ data: { a: text64('old'), b: text64('b') }, stringData: { a: 'new ü' } }));
+test('merges stringData into data, overriding existing keys, and does not store it', () => {
+  const object = validated(
+    secret({ data: { a: text64('old'), b: text64('b') }, stringData: { a: 'new ü' } }),
+  );
   expect(object.data).toEqual({ a: text64('new ü'), b: text64('b') });
   expect(object).not.toHaveProperty('stringData');
   expect(object.type).toBe('Opaque');
@@ -112,7 +117,7 @@ test.each<[object, string]>([
     fields,
     `${path}: Invalid value: "<secret contents redacted>": ${detail}`,
   ]),
-])("rejects an invalid Secret without quoting its values (%#)", (fields, expected) => {
+])('rejects an invalid Secret without quoting its values (%#)', (fields, expected) => {
   const message = secretError(fields);
   expect(message.slice(0, expected.length)).toBe(expected);
   expect(message).not.toMatch(new RegExp(`${CANARY}|${CANARY64}`));
@@ -123,7 +128,7 @@ test.each([
   { kind: 'Secret', stringData: { a: CANARY } },
   { kind: 'Secrets', apiVersion: 'v1', data: { a: CANARY64 } },
   { kind: '', apiVersion: 'v1', metadata: { name: 's', annotations: { 'last-applied': CANARY64 } } },
-])("does not quote the values of a Secret with a missing or wrong kind or apiVersion (%#)", (object) => {
+])('does not quote the values of a Secret with a missing or wrong kind or apiVersion (%#)', (object) => {
   const message = validated(object);
   expect(message).toMatch(/^(Object '.*' is missing in|no matches for kind "Secrets")/);
   expect(message).not.toMatch(new RegExp(`${CANARY}|${CANARY64}`));
@@ -135,7 +140,7 @@ test.each<[string, object, object, string]>([
   ['ConfigMap', { immutable: true }, { immutable: true, binaryData: { a: 'AQ==' } }, 'binaryData'],
   ['Secret', { immutable: true, data: { a: 'AQ==' } }, { immutable: true, data: {} }, 'data'],
   ['Secret', { immutable: true }, {}, 'immutable'],
-])("rejects changes to an immutable %s (%#)", (kind, oldFields, newFields, path) => {
+])('rejects changes to an immutable %s (%#)', (kind, oldFields, newFields, path) => {
   const before = validated({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...oldFields });
   const after = validated({ apiVersion: 'v1', kind, metadata: { name: 'x' }, ...newFields });
   const result = validateUpdate(before, after);

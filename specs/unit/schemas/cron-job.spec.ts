@@ -28,11 +28,11 @@ test.each([
   // 2:30 does not exist on the day when daylight saving time starts, so the Job runs at the start of the skipped hour.
   ['30 2 29 3 *', 'Europe/Berlin', '03-01T00:00', '03-29T01:00'],
   ['0 0 31 2 *', undefined, '01-01T00:00', undefined],
-])("the next run of %s in %s after %s is %s", (schedule, timeZone, after, next) => {
+])('the next run of %s in %s after %s is %s', (schedule, timeZone, after, next) => {
   expect(shown(nextTime({ schedule, timeZone }, at(after)))).toBe(next);
 });
 
-test("finds the most recent of several missed times", () => {
+test('finds the most recent of several missed times', () => {
   const hourly = { schedule: '@hourly' };
   expect(shown(lastTime(hourly, at('01-01T00:00'), at('01-03T05:30')))).toBe('01-03T05:00');
   expect(shown(lastTime(hourly, at('01-01T00:00'), at('01-01T01:00')))).toBe('01-01T01:00');
@@ -66,7 +66,7 @@ test.each<[string, object, RegExp]>([
     { jobTemplate: { spec: { template: { spec: { containers: [{ name: 'a', image: 'b' }] } } } } },
     /spec\.jobTemplate\.spec\.template\.spec\.restartPolicy: Required value/,
   ],
-])("rejects the schedule %s with %j", (schedule, more, expected) => {
+])('rejects the schedule %s with %j', (schedule, more, expected) => {
   const outcome = validate(cronJob(schedule, more), { strict: true });
   expect(isLeft(outcome) && outcome.left.message).toMatch(expected);
 });
@@ -74,13 +74,13 @@ test.each<[string, object, RegExp]>([
 test.each([
   ['0 0 * * 7', /Kubernetes would reject this schedule: end of range \(7\)/],
   ['@every 10s', /at most one Job is created per minute/],
-])("the schedule %s gets a warning", (schedule, warning) => {
+])('the schedule %s gets a warning', (schedule, warning) => {
   expect(orThrow(validate(cronJob(schedule), { strict: true })).warnings).toEqual([
     expect.stringMatching(warning),
   ]);
 });
 
-test("the next run is the first minute that the range contains", () => {
+test('the next run is the first minute that the range contains', () => {
   const minute = fc.nat(59);
   const property = fc.property(
     minute,

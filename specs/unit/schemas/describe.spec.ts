@@ -13,7 +13,7 @@ const outer = struct(
   { size: meta(choice('S', 'L'), { description: 'How | big.', default: 'S' }), tags: map(text) },
 );
 
-test("meta annotates a copy of a codec and leaves the shared original unchanged", () => {
+test('meta annotates a copy of a codec and leaves the shared original unchanged', () => {
   expect(metaOf(inner)).toEqual({ description: 'What is inside.' });
   expect(metaOf(text)).toEqual({});
   expect(metaOf(meta(inner, { listType: 'map' }))).toEqual({
@@ -75,7 +75,7 @@ test("describes io-ts' own types", () => {
   expect(describeCodec(tree).fields?.children).toMatchObject({ type: 'array', items: { name: 'Tree' } });
 });
 
-test("generates Markdown reference tables", () => {
+test('generates Markdown reference tables', () => {
   expect(markdownOf(outer)).toBe(`## Outer
 
 | field | type | required | meaning |
@@ -95,7 +95,7 @@ What is inside.
 `);
 });
 
-test("generates exactly one table for every struct of a Pod", () => {
+test('generates exactly one table for every struct of a Pod', () => {
   const headings = markdownOf(podKind.codec).match(/^## .*$/gm) ?? [];
   expect(new Set(headings).size).toBe(headings.length);
   expect(headings).toEqual(
@@ -103,7 +103,7 @@ test("generates exactly one table for every struct of a Pod", () => {
   );
 });
 
-test("a shape inside an io-ts type reports the field path of an error", () => {
+test('a shape inside an io-ts type reports the field path of an error', () => {
   const result = t.type({ pod: outer }).decode({ pod: { inner: { id: 'x' } } });
   if (isRight(result)) throw new Error('it decoded');
   expect(result.left.map(({ context, message }) => [context.map(({ key }) => key), message])).toEqual([

@@ -9,7 +9,7 @@ import {
 
 const CODES = Object.keys(ERRORS) as ErrorCode[];
 
-test.each(CODES)("the error %s round-trips through its Status wire format", (code) => {
+test.each(CODES)('the error %s round-trips through its Status wire format', (code) => {
   const causes = [{ reason: 'FieldValueRequired', message: 'Required value', field: 'spec.x' }];
   const error = new TroupeError(code, `it is ${code}`, { details: { name: 'web', kind: 'Pod', causes } });
   const wire = JSON.parse(JSON.stringify(error.toStatus()));
@@ -21,7 +21,7 @@ test.each(CODES)("the error %s round-trips through its Status wire format", (cod
   expect(hasCode(back, code)).toBe(true);
 });
 
-test("every error code has a unique description and a valid HTTP status", () => {
+test('every error code has a unique description and a valid HTTP status', () => {
   const meanings = CODES.map((code) => ERRORS[code].about);
   expect(new Set(meanings).size).toBe(CODES.length);
   for (const code of CODES) {
@@ -31,7 +31,7 @@ test("every error code has a unique description and a valid HTTP status", () => 
   }
 });
 
-test("a Status without a Troupe code is mapped by its reason", () => {
+test('a Status without a Troupe code is mapped by its reason', () => {
   const status = { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Failure' } as const;
   expect(fromStatus({ ...status, reason: 'NotFound', message: 'no' }).code).toBe('NOT_FOUND');
   expect(fromStatus({ ...status, reason: 'Novel' }).code).toBe('INTERNAL');

@@ -1,6 +1,6 @@
 import { contains, networkOf, overlaps, subnetsOf } from '../../../schemas/ipv4-range.ts';
 
-test("splits a range into subnets, in order", () => {
+test('splits a range into subnets, in order', () => {
   expect([...subnetsOf('10.244.0.0/22', 24)]).toEqual([
     '10.244.0.0/24',
     '10.244.1.0/24',
@@ -20,7 +20,7 @@ test.each([
   expect(overlaps(right, left)).toBe(expected);
 });
 
-test.each(['10.244.0.0/33', '10.244.0/16', '300.1.1.1/8', 'x'])("rejects \"%s\" as a range", (text) => {
+test.each(['10.244.0.0/33', '10.244.0/16', '300.1.1.1/8', 'x'])('rejects "%s" as a range', (text) => {
   expect(() => [...subnetsOf(text, 24)]).toThrow(`"${text}" is not an IPv4 range such as 10.244.0.0/16`);
 });
 

@@ -17,7 +17,7 @@ const failing = (...rules: object[]) => ({ podFailurePolicy: { rules } });
 const codes = (more: object) =>
   failing({ action: 'Ignore', onExitCodes: { operator: 'In', values: [1], ...more } });
 
-test("sets the defaults of a Job", () => {
+test('sets the defaults of a Job', () => {
   expect(specOf({})).toMatchObject({
     parallelism: 1,
     completions: 1,
@@ -94,7 +94,7 @@ test.each<[string, object, RegExp]>([
     { ...codes({}), podReplacementPolicy: 'TerminatingOrFailed' },
     /podReplacementPolicy: Unsupported value: "TerminatingOrFailed": supported values: "Failed"/,
   ],
-])("rejects a Job with %s", (_what, more, expected) => {
+])('rejects a Job with %s', (_what, more, expected) => {
   expect(messageOf(job(more))).toMatch(expected);
 });
 
@@ -127,7 +127,7 @@ test.each<[object, object, string]>([
   ],
   [{}, { completionMode: 'Indexed' }, 'spec.completionMode: Invalid value: "Indexed": field is immutable'],
   [{}, restarting('OnFailure'), 'field is immutable'],
-])("validates an update from %j to %j: %s", (before, after, expected) => {
+])('validates an update from %j to %j: %s', (before, after, expected) => {
   const outcome = validateUpdate(job(before), job(after));
   expect(isLeft(outcome) ? outcome.left.message : 'fine').toContain(expected);
 });

@@ -12,11 +12,11 @@ test.each([
   ['ev', 'Event'],
   ['cm', 'ConfigMap'],
   ['secrets', 'Secret'],
-])("the name %s resolves to the kind %s", (name, kind) => {
+])('the name %s resolves to the kind %s', (name, kind) => {
   expect(findKind(name)?.kind).toBe(kind);
 });
 
-test("unknown names resolve to no kind", () => {
+test('unknown names resolve to no kind', () => {
   expect(['', 'pods.v2', 'pods.apps', 'constructor'].map(findKind)).toEqual(Array(4).fill(undefined));
 });
 
@@ -25,7 +25,7 @@ test("finds a kind by an object's apiVersion and kind", () => {
   expect(kindOf({ apiVersion: 'v2', kind: 'Pod' })).toBeUndefined();
 });
 
-test("no two kinds share a name or short name", () => {
+test('no two kinds share a name or short name', () => {
   const names = KINDS.flatMap((kind) => [...new Set([kind.plural, kind.singular, ...kind.shortNames])]);
   expect(new Set(names).size).toBe(names.length);
 });

@@ -28,7 +28,7 @@ spec:
         cpu: "1"
 `;
 
-test("finds the line of every field, or of its nearest ancestor", () => {
+test('finds the line of every field, or of its nearest ancestor', () => {
   const [manifest] = read(POD);
   expect(manifest!.line).toBe(2);
   const paths = [
@@ -40,7 +40,7 @@ test("finds the line of every field, or of its nearest ancestor", () => {
   expect(manifest!.lineOf('nowhere')).toBe(2);
 });
 
-test("reads several documents and expands lists into their items", () => {
+test('reads several documents and expands lists into their items', () => {
   const found = read(`${POD}---\n---\n# nothing\n---\nkind: PodList\nitems:\n- a: 1\n- b:\n    c: 2\n`);
   expect(found.map(({ line, value }) => [line, (value as any).kind])).toEqual([
     [2, 'Pod'],
@@ -88,7 +88,7 @@ test.each([
   ['? {a: 1}\n: 2\n', 'line 1: a key must be a string, number or boolean'],
   ['- a\n', 'line 1: an object with apiVersion and kind was expected'],
   ['hello\n', 'line 1: an object with apiVersion and kind was expected'],
-])("rejects a malformed file with its line (%#)", (text, reason) => {
+])('rejects a malformed file with its line (%#)', (text, reason) => {
   expect(parseFailure(text)).toBe(`BAD_REQUEST error parsing web.yaml: ${reason}`);
 });
 
@@ -102,13 +102,13 @@ test('many keys and aliases are read in linear time', () => {
   expect(process.cpuUsage(cpuBefore).user / 1_000).toBeLessThan(10_000);
 });
 
-test("rejects a file that is too large before parsing it", () => {
+test('rejects a file that is too large before parsing it', () => {
   expect(parseFailure('a: "ä"', { maxBytes: 6 })).toBe(
     'TOO_LARGE error parsing web.yaml: the file has 7 bytes; the limit is 6',
   );
 });
 
-test("prefixes validation errors with the file and line", () => {
+test('prefixes validation errors with the file and line', () => {
   const [manifest] = read(POD.replace('    image: nginx\n', '').replace('name: web', 'name: Web'));
   const result = validate(manifest!.value, { strict: true });
   if (!isLeft(result)) throw new Error('it is not valid');
@@ -123,7 +123,7 @@ test("prefixes validation errors with the file and line", () => {
   expect(located.details).toMatchObject({ file: 'web.yaml', line: 5, name: 'Web' });
 });
 
-test("prefixes errors about unknown fields and whole objects with the file and line", () => {
+test('prefixes errors about unknown fields and whole objects with the file and line', () => {
   const at = (text: string) => {
     const [manifest] = read(text);
     const result = validate(manifest!.value, { strict: true });
@@ -163,7 +163,7 @@ spec:
   expect(read(toYaml(object))[0]!.value).toEqual(JSON.parse(JSON.stringify(object)));
 });
 
-test("warns about duplicate keys, unknown tags and rounded integers", () => {
+test('warns about duplicate keys, unknown tags and rounded integers', () => {
   const warnings: string[] = [];
   const text = 'a: 1\na: 2\nb: !secret x\nc: 9007199254740993\n';
   parseManifests(text, 'web.yaml', { onWarning: (warning) => warnings.push(warning) });

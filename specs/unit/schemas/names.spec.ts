@@ -26,7 +26,7 @@ const NOT_VALUE =
   "and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for validation " +
   "is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')";
 
-test("validates DNS labels", () => {
+test('validates DNS labels', () => {
   expect(labelErrors('my-name')).toEqual([]);
   expect(labelErrors('My_Name')).toEqual([NOT_LABEL]);
   expect(labelErrors('a.b')).toEqual([NOT_LABEL]);
@@ -35,14 +35,14 @@ test("validates DNS labels", () => {
   expect(labelErrors('a'.repeat(64))).toEqual(['must be no more than 63 bytes']);
 });
 
-test("validates DNS subdomains", () => {
+test('validates DNS subdomains', () => {
   expect(subdomainErrors('a.b-c.1')).toEqual([]);
   expect(subdomainErrors('a..b')).toEqual([NOT_SUBDOMAIN]);
   expect(subdomainErrors('Web')).toEqual([NOT_SUBDOMAIN]);
   expect(subdomainErrors('a'.repeat(254))).toEqual(['must be no more than 253 bytes']);
 });
 
-test("validates qualified names", () => {
+test('validates qualified names', () => {
   expect(qualifiedNameErrors('example.com/My.Name')).toEqual([]);
   expect(qualifiedNameErrors('a b')).toEqual([`name part ${NOT_NAME}`]);
   expect(qualifiedNameErrors('/a')).toEqual(['prefix part must be non-empty']);
@@ -54,13 +54,13 @@ test("validates qualified names", () => {
   expect(qualifiedNameErrors('a'.repeat(64))).toEqual(['name part must be no more than 63 bytes']);
 });
 
-test("validates label values", () => {
+test('validates label values', () => {
   expect(labelValueErrors('')).toEqual([]);
   expect(labelValueErrors('v1.2_x')).toEqual([]);
   expect(labelValueErrors('-x')).toEqual([NOT_VALUE]);
 });
 
-test("validates environment variable names, config keys and ports", () => {
+test('validates environment variable names, config keys and ports', () => {
   expect(envNameErrors('my.env-NAME 1')).toEqual([]);
   expect(envNameErrors('a=b')).toEqual([
     "a valid environment variable name must consist only of printable ASCII characters other than '='",

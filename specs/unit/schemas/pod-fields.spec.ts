@@ -42,18 +42,21 @@ test.each([
   ['Node', nodeKind, 15],
   ['Event', eventKind, 4],
   ['Namespace', namespaceKind, 4],
-] as const)("the codec of %s and its nested structs have every field of the Kubernetes types", (_, kind, atLeast) => {
-  const missing: string[] = [];
-  let compared = 0;
-  for (const [name, struct] of structsOf(describeCodec(kind.codec))) {
-    const known = INTERFACES.get(name);
-    if (known === undefined) continue;
-    compared += 1;
-    for (const field of known) if (!(field in struct.fields!)) missing.push(`${name}.${field}`);
-  }
-  expect(missing).toEqual([]);
-  expect(compared).toBeGreaterThanOrEqual(atLeast);
-});
+] as const)(
+  'the codec of %s and its nested structs have every field of the Kubernetes types',
+  (_, kind, atLeast) => {
+    const missing: string[] = [];
+    let compared = 0;
+    for (const [name, struct] of structsOf(describeCodec(kind.codec))) {
+      const known = INTERFACES.get(name);
+      if (known === undefined) continue;
+      compared += 1;
+      for (const field of known) if (!(field in struct.fields!)) missing.push(`${name}.${field}`);
+    }
+    expect(missing).toEqual([]);
+    expect(compared).toBeGreaterThanOrEqual(atLeast);
+  },
+);
 
 /** Widens string enums such as `'Always' | 'Never'` to `string`, as Kubernetes' declarations have them. */
 type Widened<T> = T extends string

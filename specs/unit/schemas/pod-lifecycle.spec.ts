@@ -28,7 +28,7 @@ test.each([
     `metadata.annotations[${MAX}]: Invalid value: "3": must not be less than ${BASE}`,
   ],
   [{ [BASE]: '0.5', [MAX]: '60' }, ''],
-])("validates the back-off annotations %j: %s", (annotations, expected) => {
+])('validates the back-off annotations %j: %s', (annotations, expected) => {
   expect(validationError({}, {}, annotations)).toBe(expected);
 });
 
@@ -55,11 +55,11 @@ test.each([
     { readinessProbe: { exec: { command: ['a'] }, terminationGracePeriodSeconds: 5 } },
     'spec.containers[0].readinessProbe.terminationGracePeriodSeconds: Invalid value: 5: must not be set for readinessProbes',
   ],
-])("validates restart rules, hooks and probes in %j: %s", (container, expected) => {
+])('validates restart rules, hooks and probes in %j: %s', (container, expected) => {
   expect(validationError(container)).toBe(expected);
 });
 
-test("rejects restart rules on a sidecar, which always restarts", () => {
+test('rejects restart rules on a sidecar, which always restarts', () => {
   const sidecar = { name: 'b', image: 'b', restartPolicy: 'Always', restartPolicyRules: rules(1) };
   expect(validationError({}, { initContainers: [sidecar] })).toBe(
     'spec.initContainers[0].restartPolicyRules: Forbidden: may not be set for sidecar containers',

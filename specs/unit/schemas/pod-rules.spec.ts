@@ -9,7 +9,8 @@ function validationError(spec: object): string {
   return isLeft(result) ? result.left.message.replace('Pod "web" is invalid: ', '') : 'valid';
 }
 
-const inContainer = (fields: object) => validationError({ containers: [{ name: 'a', image: 'a', ...fields }] });
+const inContainer = (fields: object) =>
+  validationError({ containers: [{ name: 'a', image: 'a', ...fields }] });
 const inVolume = (fields: object) => validationError({ volumes: [{ name: 'v', ...fields }] });
 const inProbe = (fields: object) =>
   inContainer({ livenessProbe: { exec: { command: ['true'] }, ...fields } });
@@ -249,7 +250,7 @@ test.each<Row>([
   ],
 ])("validates a container with Kubernetes' message (%#)", check(inContainer));
 
-test("requires hostPort to equal containerPort on the host network", () => {
+test('requires hostPort to equal containerPort on the host network', () => {
   const containers = [{ name: 'a', image: 'a', ports: [{ containerPort: 80, hostPort: 81 }] }];
   expect(validationError({ hostNetwork: true, containers })).toBe(
     'spec.containers[0].ports[0].containerPort: Invalid value: 80: must match `hostPort` when `hostNetwork` is true',
@@ -330,7 +331,7 @@ test.each<Row>([
   ],
 ])("validates a volume with Kubernetes' message (%#)", check(inVolume));
 
-test("rejects duplicate volume names and invalid mounts", () => {
+test('rejects duplicate volume names and invalid mounts', () => {
   const volumes = [{ name: 'v' }, { name: 'v' }];
   expect(validationError({ volumes })).toBe('spec.volumes[1].name: Duplicate value: "v"');
   const mounts = (...volumeMounts: object[]) =>

@@ -50,11 +50,11 @@ test.each([
   ['12Q', "unable to parse quantity's suffix"],
   ['1mi', "unable to parse quantity's suffix"],
   ['1e999999', "unable to parse quantity's suffix"],
-])("rejects the quantity %s", (text, message) => {
+])('rejects the quantity %s', (text, message) => {
   expect(parseQuantity(text)).toEqual({ ok: false, message });
 });
 
-test("the canonical form has the same value and is stable", () => {
+test('the canonical form has the same value and is stable', () => {
   fc.assert(
     fc.property(quantityText, (text) => {
       const first = parseQuantity(text);
@@ -77,18 +77,18 @@ test('adding and comparing agree with the exact values', () => {
   );
 });
 
-test("parsing never throws, for any string", () => {
+test('parsing never throws, for any string', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => typeof parseQuantity(text).ok === 'boolean'),
   );
 });
 
-test("a number of bytes round-trips through formatting and parsing", () => {
+test('a number of bytes round-trips through formatting and parsing', () => {
   fc.assert(fc.property(fc.maxSafeNat(), (size) => bytesOf(formatBytes(size)) === size));
   expect(formatBytes(64 * 1024 * 1024)).toBe('64Mi');
 });
 
-test("CPU millicores and bytes are rounded up", () => {
+test('CPU millicores and bytes are rounded up', () => {
   expect([cpuMillis('100m'), cpuMillis('2'), cpuMillis('1u'), cpuMillis('0')]).toEqual([100, 2000, 1, 0]);
   expect([bytesOf('1Ki'), bytesOf('1k'), bytesOf('1500m')]).toEqual([1024, 1000, 2]);
   expect(() => bytesOf('lots')).toThrow(/^"lots": quantities must match/);

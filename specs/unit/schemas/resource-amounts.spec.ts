@@ -1,7 +1,7 @@
 import { podRequestsOf } from '../../../actors/pod/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { podLimit, podRequest } from '../../../schemas/pod/resource-amounts.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
+import { podLimit, podRequest } from '../../../schemas/pod/resource-amounts.ts';
 
 const container = (cpu: string, more: object = {}) => ({
   name: `c${cpu}`,
@@ -14,19 +14,39 @@ const sidecar = (cpu: string) => container(cpu, { restartPolicy: 'Always' });
 
 test.each([
   ['containers add up', spec([container('100m'), container('200m')]), 300],
-  ['a larger init container counts alone', spec([container('100m')], [container('500m'), container('400m')]), 500],
+  [
+    'a larger init container counts alone',
+    spec([container('100m')], [container('500m'), container('400m')]),
+    500,
+  ],
   ['a smaller init container does not count', spec([container('600m')], [container('500m')]), 600],
   ['sidecars add to the containers', spec([container('100m')], [sidecar('50m'), sidecar('50m')]), 200],
-  ['sidecars add to later init containers', spec([container('100m')], [sidecar('50m'), container('500m')]), 550],
-  ['sidecars do not add to earlier init containers', spec([container('100m')], [container('500m'), sidecar('50m')]), 500],
-  ['sidecars in the middle', spec([container('10m')], [sidecar('100m'), container('300m'), sidecar('100m')]), 400],
+  [
+    'sidecars add to later init containers',
+    spec([container('100m')], [sidecar('50m'), container('500m')]),
+    550,
+  ],
+  [
+    'sidecars do not add to earlier init containers',
+    spec([container('100m')], [container('500m'), sidecar('50m')]),
+    500,
+  ],
+  [
+    'sidecars in the middle',
+    spec([container('10m')], [sidecar('100m'), container('300m'), sidecar('100m')]),
+    400,
+  ],
   ['overhead is added', spec([container('100m')], [container('500m')], { overhead: { cpu: '10m' } }), 510],
-  ['pod-level resources take precedence', spec([container('1')], [], { resources: { requests: { cpu: '300m' } } }), 300],
-])("pod CPU request: %s", (_, pod, millis) => {
+  [
+    'pod-level resources take precedence',
+    spec([container('1')], [], { resources: { requests: { cpu: '300m' } } }),
+    300,
+  ],
+])('pod CPU request: %s', (_, pod, millis) => {
   expect(podRequest(pod, 'cpu')).toBe(millis);
 });
 
-test("a pod has a limit only if every container has one", () => {
+test('a pod has a limit only if every container has one', () => {
   const free = { name: 'free', resources: { requests: { memory: '1Mi' } } };
   const limited = { name: 'a', resources: { limits: { memory: '32Mi' } } };
   expect(podLimit(spec([limited, { ...limited, name: 'b' }]), 'memory')).toBe(64 * 2 ** 20);

@@ -53,7 +53,7 @@ test.each([
     /^\[spec\.containers\[0\]\.resources\.limits\[bad name\]: Invalid value: "bad name"/,
   ],
   [{ claims: [{ name: 'gpu' }] }, `${at}.claims[0].name: Not found: "gpu"`],
-])("validates the container resources %j", (resources, expected) => {
+])('validates the container resources %j', (resources, expected) => {
   const found = validationError(withResources(resources));
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
@@ -84,7 +84,7 @@ test.each([
     { overhead: { cpu: '-1' } },
     'spec.overhead.limits[cpu]: Invalid value: "-1": must be greater than or equal to 0',
   ],
-])("validates the pod-level resources %j", (spec, expected) => {
+])('validates the pod-level resources %j', (spec, expected) => {
   expect(validationError(spec)).toBe(expected);
 });
 
@@ -117,7 +117,7 @@ test.each([
     { allowPrivilegeEscalation: false, capabilities: { add: ['CAP_SYS_ADMIN'] } },
     /cannot set `allowPrivilegeEscalation` to false and `capabilities\.Add` CAP_SYS_ADMIN$/,
   ],
-])("validates the container securityContext %j", (securityContext, expected) => {
+])('validates the container securityContext %j', (securityContext, expected) => {
   const found = inSecurity(securityContext);
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
@@ -143,16 +143,18 @@ test.each([
     /sysctls\[0\]\.name: Invalid value: "A B": must have at most 253/,
   ],
   [{ sysctls: [{ value: '1' }] }, 'spec.securityContext.sysctls[0].name: Required value'],
-])("validates the pod securityContext %j", (securityContext, expected) => {
+])('validates the pod securityContext %j', (securityContext, expected) => {
   const found = validationError({ securityContext });
   if (typeof expected === 'string') expect(found).toBe(expected);
   else expect(found).toMatch(expected);
 });
 
-test("rejects a host port that is used twice with the same protocol", () => {
+test('rejects a host port that is used twice with the same protocol', () => {
   const port = { containerPort: 80, hostPort: 8080 };
   expect(
-    validationError({ containers: [{ name: 'a', image: 'a', ports: [port, { ...port, containerPort: 81 }] }] }),
+    validationError({
+      containers: [{ name: 'a', image: 'a', ports: [port, { ...port, containerPort: 81 }] }],
+    }),
   ).toBe('spec.containers[0].ports[1].hostPort: Duplicate value: "TCP//8080"');
   const other = { ...port, protocol: 'UDP' };
   expect(validationError({ containers: [{ name: 'a', image: 'a', ports: [port, other] }] })).toBe('valid');

@@ -43,7 +43,9 @@ test('a password with any punctuation appears in no syntax error or warning', ()
   const property = fc.property(templates, noise, noise, (template, before, after) => {
     const text = template(`${before}${CANARY}${after}`);
     const warnings: string[] = [];
-    const error = errorOf(() => orThrow(parseManifests(text, 'a', { onWarning: (one) => warnings.push(one) })));
+    const error = errorOf(() =>
+      orThrow(parseManifests(text, 'a', { onWarning: (one) => warnings.push(one) })),
+    );
     if (error) rejected += 1;
     expect([error, ...warnings].join()).not.toContain(CANARY);
   });
@@ -51,16 +53,19 @@ test('a password with any punctuation appears in no syntax error or warning', ()
   expect(rejected).toBeGreaterThan(500);
 });
 
-test.each([`{"password":${CANARY}}`, `password: *${CANARY}`])("neither the HTTPS nor the NATS API quotes the malformed body %s", (text) => {
-  const data = Buffer.from(text);
-  for (const error of [
-    errorOf(() => decodeBody(data, text.startsWith('{') ? 'application/json' : 'application/yaml')),
-    errorOf(() => decode(withJsonBody({ data } as unknown as Message).data)),
-  ]) {
-    expect(error).toContain('BAD_REQUEST');
-    expect(error).not.toContain(CANARY);
-  }
-});
+test.each([`{"password":${CANARY}}`, `password: *${CANARY}`])(
+  'neither the HTTPS nor the NATS API quotes the malformed body %s',
+  (text) => {
+    const data = Buffer.from(text);
+    for (const error of [
+      errorOf(() => decodeBody(data, text.startsWith('{') ? 'application/json' : 'application/yaml')),
+      errorOf(() => decode(withJsonBody({ data } as unknown as Message).data)),
+    ]) {
+      expect(error).toContain('BAD_REQUEST');
+      expect(error).not.toContain(CANARY);
+    }
+  },
+);
 
 test.each<[unknown]>([
   [{ apiVersion: 'v1', stringData: { password: CANARY } }],

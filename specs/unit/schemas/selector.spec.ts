@@ -44,7 +44,7 @@ test.each([
   ['in=x,notin in (in,notin)', { in: 'x', notin: 'in' }, true],
   ['example.com/a=1', { 'example.com/a': '1' }, true],
   ['toString', {}, false],
-])("the selector %s on the labels %j matches: %s", (text, labels, expected) => {
+])('the selector %s on the labels %j matches: %s', (text, labels, expected) => {
   expect(matches(read(text), labels as Record<string, string>)).toBe(expected);
 });
 
@@ -61,11 +61,11 @@ test.each([
   ['a=(', "found '(', expected: identifier"],
   ['a in ()', "values: Invalid value: []: for 'in', 'notin' operators, values set can't be empty"],
   ['a>x', `values[0]: Invalid value: "x": for 'Gt', 'Lt' operators, the value must be an integer`],
-])("rejects the selector %s", (text, reason) => {
+])('rejects the selector %s', (text, reason) => {
   expect(parseFailure(text)).toBe(`BAD_REQUEST unable to parse requirement: ${reason}`);
 });
 
-test("rejects selector keys and values that are not valid labels", () => {
+test('rejects selector keys and values that are not valid labels', () => {
   expect(parseFailure('a/b/c')).toMatch(
     /^BAD_REQUEST unable to parse requirement: key: Invalid value: "a\/b\/c": a qual/,
   );
@@ -74,7 +74,7 @@ test("rejects selector keys and values that are not valid labels", () => {
   );
 });
 
-test("a selector round-trips through formatting and parsing", () => {
+test('a selector round-trips through formatting and parsing', () => {
   const word = fc.stringMatching(/^[a-z0-9]{1,5}$/);
   const requirement = fc.oneof(
     fc.tuple(word, fc.constantFrom('=', '!='), word).map((parts) => parts.join('')),
@@ -92,11 +92,11 @@ test("a selector round-trips through formatting and parsing", () => {
   );
 });
 
-test("parsing a selector never throws, for any string", () => {
+test('parsing a selector never throws, for any string', () => {
   fc.assert(fc.property(fc.string(), (text) => '_tag' in parseSelector(text)));
 });
 
-test("converts and validates LabelSelector objects", () => {
+test('converts and validates LabelSelector objects', () => {
   const convert = (object: any) => {
     const result = selectorOf(object);
     return isLeft(result) ? result.left.message : result.right;
@@ -121,7 +121,7 @@ test("converts and validates LabelSelector objects", () => {
   );
 });
 
-test("parses and matches field selectors", () => {
+test('parses and matches field selectors', () => {
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, status: { phase: 'Running' } };
   const on = (text: string) => {
     const result = parseFieldSelector(text, podKind);

@@ -1,10 +1,10 @@
 // The defaults and validation of Services, Endpoints and EndpointSlices, with Kubernetes' messages.
 import { isLeft } from 'fp-ts/lib/Either.js';
 import type { Kind } from '../../../schemas/kind.ts';
-import { prepareServiceUpdate } from '../../../schemas/service/prepare-update.ts';
 import { endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import { endpointsKind } from '../../../schemas/service/endpoints.ts';
 import { type Service, serviceKind } from '../../../schemas/service/kind.ts';
+import { prepareServiceUpdate } from '../../../schemas/service/prepare-update.ts';
 import { validate, validateUpdate } from '../../../schemas/validate.ts';
 
 function validated(object: object, kind: Kind): any {
@@ -42,7 +42,10 @@ test("a Service gets Kubernetes' defaults", () => {
   });
   const headless = validated(service({ clusterIP: 'None' }), serviceKind).spec;
   expect(headless).toMatchObject({ clusterIP: 'None', clusterIPs: ['None'] });
-  const named = validated(service({ type: 'ExternalName', externalName: 'db.example.com.' }), serviceKind).spec;
+  const named = validated(
+    service({ type: 'ExternalName', externalName: 'db.example.com.' }),
+    serviceKind,
+  ).spec;
   expect(named).toEqual({ type: 'ExternalName', externalName: 'db.example.com.', sessionAffinity: 'None' });
 });
 
@@ -167,7 +170,7 @@ test.each<[object, string]>([
   expect(serviceError(spec)).toBe(expected);
 });
 
-test("the name of a Service must be a DNS-1035 label", () => {
+test('the name of a Service must be a DNS-1035 label', () => {
   expect(validated(service({ ports: PORTS }, '1s'), serviceKind)).toBe(
     'Service "1s" is invalid: metadata.name: Invalid value: "1s": a DNS-1035 label must consist of lower case ' +
       "alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character " +
@@ -184,7 +187,7 @@ const changed = (before: Service, spec: object) => {
   return isLeft(result) ? result.left.message.replace('Service "s" is invalid: ', '') : checked.spec;
 };
 
-test("an update keeps the allocated IP and node ports, and drops the fields of the previous type", () => {
+test('an update keeps the allocated IP and node ports, and drops the fields of the previous type', () => {
   const before = stored({
     type: 'NodePort',
     clusterIP: '10.96.0.9',
@@ -203,7 +206,7 @@ test("an update keeps the allocated IP and node ports, and drops the fields of t
   expect(named.clusterIPs).toBeUndefined();
 });
 
-test("an allocated cluster IP is immutable", () => {
+test('an allocated cluster IP is immutable', () => {
   const before = stored({ clusterIP: '10.96.0.9', ports: PORTS });
   expect(changed(before, { clusterIP: '10.96.0.10', ports: PORTS })).toBe(
     'spec.clusterIPs[0]: Invalid value: ["10.96.0.10"]: may not change once set',

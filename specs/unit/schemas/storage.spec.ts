@@ -58,7 +58,7 @@ test.each<[object, string]>([
     { persistentVolumeReclaimPolicy: 'Keep' },
     'spec.persistentVolumeReclaimPolicy: Unsupported value: "Keep": supported values: "Delete", "Recycle", "Retain"',
   ],
-])("rejects a PersistentVolume with %j", (spec, expected) => {
+])('rejects a PersistentVolume with %j', (spec, expected) => {
   expect(validated(volume('v', '1Gi', spec))).toBe(expected);
 });
 
@@ -78,11 +78,11 @@ test.each<[object, string]>([
     { selector: { matchExpressions: [{ key: 'a', operator: 'In' }] } },
     "spec.selector.matchExpressions[0].values: Required value: must be specified when `operator` is 'In' or 'NotIn'",
   ],
-])("rejects a claim with %j", (spec, expected) => {
+])('rejects a claim with %j', (spec, expected) => {
   expect(validated(claim('c', '1Gi', spec))).toBe(expected);
 });
 
-test("validates the template of an ephemeral volume like a claim", () => {
+test('validates the template of an ephemeral volume like a claim', () => {
   const ephemeral = { volumeClaimTemplate: { spec: { accessModes: ['ReadWriteOnce'] } } };
   const spec = { containers: [{ name: 'a', image: 'a' }], volumes: [{ name: 'v', ephemeral }] };
   expect(validated({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec })).toBe(
@@ -90,7 +90,7 @@ test("validates the template of an ephemeral volume like a claim", () => {
   );
 });
 
-test("rejects an ephemeral volume whose generated claim name is too long", () => {
+test('rejects an ephemeral volume whose generated claim name is too long', () => {
   const volumes = [{ name: 'v', ephemeral: { volumeClaimTemplate: { spec: claim('', '1Gi').spec } } }];
   const spec = { containers: [{ name: 'a', image: 'a' }], volumes };
   const name = 'p'.repeat(252);
@@ -147,7 +147,7 @@ test.each<[string, object, object, string]>([
     storageClass('s', { reclaimPolicy: 'Retain' }),
     'reclaimPolicy: Forbidden: updates to reclaimPolicy are forbidden.',
   ],
-])("validates a storage update: %s", (_what, before, after, expected) => {
+])('validates a storage update: %s', (_what, before, after, expected) => {
   expect(updateError(before, after)).toBe(expected);
 });
 
@@ -194,7 +194,9 @@ test.each<[object, string]>([
     snapshotClass('c', { driver: 'd', deletionPolicy: 'Keep' }),
     'deletionPolicy: Unsupported value: "Keep": supported values: "Delete", "Retain"',
   ],
-])("rejects an invalid snapshot object or data source (%#)", (object, expected) => expect(validated(object)).toBe(expected));
+])('rejects an invalid snapshot object or data source (%#)', (object, expected) =>
+  expect(validated(object)).toBe(expected),
+);
 
 test.each<[object, object, string]>([
   [
@@ -213,6 +215,6 @@ test.each<[object, object, string]>([
     'spec.sourceVolumeMode: Invalid value: "Filesystem": sourceVolumeMode is immutable',
   ],
   [snapshotContent('c', 's'), snapshotContent('c', 's', { deletionPolicy: 'Retain' }), 'valid'],
-])("enforces the immutable fields of snapshots and their contents (%#)", (before, after, expected) => {
+])('enforces the immutable fields of snapshots and their contents (%#)', (before, after, expected) => {
   expect(updateError(before, after)).toBe(expected);
 });

@@ -82,7 +82,7 @@ test('a warning names the path and the consequence', () => {
   ]);
 });
 
-test("values that do not use the unsupported feature get no warning", () => {
+test('values that do not use the unsupported feature get no warning', () => {
   const securityContext = { seLinuxOptions: {}, procMount: 'Default' };
   expect(warningsOf({ hostUsers: true, resourceClaims: [] }, { securityContext })).toEqual([]);
 });

@@ -70,12 +70,12 @@ test.each([
   ['localhost:5000/nginx', 'Always'],
   ['localhost:5000/nginx:2', 'IfNotPresent'],
   [`nginx@sha256:${'0'.repeat(64)}`, 'IfNotPresent'],
-])("the image %s gets the pull policy %s", (image, policy) => {
+])('the image %s gets the pull policy %s', (image, policy) => {
   const { object } = accepted({ ...POD, spec: { containers: [{ name: 'a', image }] } });
   expect(object.spec).toMatchObject({ containers: [{ imagePullPolicy: policy }] });
 });
 
-test("sets the defaults of probes, volumes, requests and host ports", () => {
+test('sets the defaults of probes, volumes, requests and host ports', () => {
   const { object } = accepted({
     ...POD,
     spec: {
@@ -112,7 +112,7 @@ test("sets the defaults of probes, volumes, requests and host ports", () => {
   });
 });
 
-test("strict validation lists all unknown fields, and otherwise they are kept with a warning", () => {
+test('strict validation lists all unknown fields, and otherwise they are kept with a warning', () => {
   const pod = {
     ...POD,
     colour: 1,
@@ -138,7 +138,7 @@ test('nulls are the same as absent fields', () => {
   expect(object.spec).not.toHaveProperty('volumes');
 });
 
-test("a __proto__ key is an unknown field and does not pollute the object", () => {
+test('a __proto__ key is an unknown field and does not pollute the object', () => {
   const { object, warnings } = accepted(
     JSON.parse(JSON.stringify(POD).replace('"spec":{', '"spec":{"__proto__":{"hostNetwork":true},')),
     false,
@@ -196,12 +196,12 @@ test.each([
     { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'a', namespace: 'b' } },
     'INVALID Namespace "a" is invalid: metadata.namespace: Forbidden: not allowed on this type',
   ],
-])("rejects a value with a missing or invalid kind or metadata (%#)", (value, text) => {
+])('rejects a value with a missing or invalid kind or metadata (%#)', (value, text) => {
   if (text instanceof RegExp) expect(validationError(value)).toMatch(text);
   else expect(validationError(value)).toBe(text);
 });
 
-test("a validation error has its causes in the Status, as in Kubernetes", () => {
+test('a validation error has its causes in the Status, as in Kubernetes', () => {
   const result = validate({ ...POD, spec: { containers: [{ name: 'a' }] } }, { strict: true });
   if (!isLeft(result)) throw new Error('it is valid');
   expect(result.left.toStatus()).toMatchObject({
@@ -218,16 +218,20 @@ test("a validation error has its causes in the Status, as in Kubernetes", () => 
   });
 });
 
-test("rejects input that is too deep, too long or has too many errors with a short message", () => {
+test('rejects input that is too deep, too long or has too many errors with a short message', () => {
   const deep = JSON.parse(`${'['.repeat(100_000)}${']'.repeat(100_000)}`);
-  expect(validationError({ ...POD, extra: deep })).toBe('BAD_REQUEST the object is nested more than 64 levels deep');
+  expect(validationError({ ...POD, extra: deep })).toBe(
+    'BAD_REQUEST the object is nested more than 64 levels deep',
+  );
   expect(validationError({ a: deep })).toBe("BAD_REQUEST Object 'Kind' is missing in '{}'");
   expect(validationError({ ...POD, spec: 'x'.repeat(1_000_000) }).length).toBeLessThan(1000);
   const containers = Array(10_000).fill({ name: 'a' });
-  expect(validationError({ ...POD, spec: { containers } }).match(/Required value|Duplicate/g)).toHaveLength(100);
+  expect(validationError({ ...POD, spec: { containers } }).match(/Required value|Duplicate/g)).toHaveLength(
+    100,
+  );
 });
 
-test("validation never throws and never accepts a malformed Pod, for any value", () => {
+test('validation never throws and never accepts a malformed Pod, for any value', () => {
   const leaf = fc.oneof(
     fc.jsonValue({ maxDepth: 2 }),
     fc.constantFrom(undefined, [{}], [null], ['a'], { a: 'b' }),
@@ -249,7 +253,7 @@ test("validation never throws and never accepts a malformed Pod, for any value",
   fc.assert(property, { numRuns: 2_000 });
 });
 
-test("validates Nodes, Namespaces and Events", () => {
+test('validates Nodes, Namespaces and Events', () => {
   const metadata = { name: 'n1' };
   expect(accepted({ apiVersion: 'v1', kind: 'Node', metadata }).object.metadata).toEqual(metadata);
   expect(accepted({ apiVersion: 'v1', kind: 'Namespace', metadata }).object.metadata).toEqual({
@@ -265,7 +269,7 @@ test("validates Nodes, Namespaces and Events", () => {
   );
 });
 
-describe("Pod updates", () => {
+describe('Pod updates', () => {
   const MAY_CHANGE =
     'spec: Forbidden: pod updates may not change fields other than `spec.containers[*].image`,' +
     '`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing ' +
@@ -382,7 +386,7 @@ describe("Pod updates", () => {
       },
       'metadata.namespace: Invalid value: "other": field is immutable',
     ],
-  ])("validates a change of: %s", (_, change, expected) => {
+  ])('validates a change of: %s', (_, change, expected) => {
     expect(update(change)).toBe(expected);
   });
 });

@@ -49,7 +49,7 @@ test.each([
     { downwardAPI: { items: [{ path: 'a', fieldRef: { fieldPath: 'status.podIP' } }] } },
     `${V}.downwardAPI.items[0].fieldRef.fieldPath: Unsupported value: "status.podIP"`,
   ],
-])("validates the volume source %j", (source, expected) => {
+])('validates the volume source %j', (source, expected) => {
   const text = validationError({ volumes: [{ name: 'v', ...source }] });
   if (expected === 'valid') expect(text).toBe('valid');
   else expect(text).toContain(expected);
@@ -75,7 +75,7 @@ test.each([
     `${M}.recursiveReadOnly: Forbidden: may only be specified when mountPropagation is None or not specified`,
   ],
   [{ recursiveReadOnly: 'IfPossible', readOnly: true }, 'valid'],
-])("validates the volume mount %j", (mount, expected) => {
+])('validates the volume mount %j', (mount, expected) => {
   const volumeMounts = [{ name: 'v', mountPath: '/v', ...mount }];
   const text = validationError({
     volumes: [{ name: 'v', emptyDir: {} }],

@@ -10,7 +10,7 @@ const messageOf = (object: KubeObject) => {
   return isLeft(outcome) ? outcome.left.message : 'fine';
 };
 
-test("sets the defaults of a Deployment", () => {
+test('sets the defaults of a Deployment', () => {
   const { replicas: _one, ...spec } = deployment(1).spec!;
   const { object } = orThrow(validate({ ...deployment(1), spec }, { strict: true }));
   expect(object.spec).toMatchObject({
@@ -26,7 +26,7 @@ test("sets the defaults of a Deployment", () => {
   expect((object.spec as any).template.spec.tolerations).toBeUndefined();
 });
 
-test("does not default host ports in a hostNetwork template, where they would remain after hostNetwork is removed", () => {
+test('does not default host ports in a hostNetwork template, where they would remain after hostNetwork is removed', () => {
   const ports = [{ containerPort: 80 }];
   const containers = [{ name: 'main', image: 'nginx', ports }];
   const { object } = orThrow(
@@ -103,11 +103,11 @@ test.each<[string, object, RegExp]>([
     { minReadySeconds: 600 },
     /spec\.progressDeadlineSeconds: Invalid value: 600: must be greater than minReadySeconds/,
   ],
-])("rejects an invalid Deployment: %s", (_what, more, expected) => {
+])('rejects an invalid Deployment: %s', (_what, more, expected) => {
   expect(messageOf(deployment(1, more))).toMatch(expected);
 });
 
-test("a ReplicaSet has the same rules as a Deployment, and the selector of both is immutable", () => {
+test('a ReplicaSet has the same rules as a Deployment, and the selector of both is immutable', () => {
   expect(messageOf(replicaSet(1))).toBe('fine');
   expect(messageOf(replicaSet(1, { selector: {} }))).toMatch(/empty selector is invalid for deployment/);
   const labels = { app: 'web', tier: 'front' };
@@ -139,7 +139,7 @@ test.each<[string, object, RegExp]>([
     { updateStrategy: { type: 'OnDelete', rollingUpdate: {} } },
     /rollingUpdate: Invalid value: {}: only allowed for updateStrategy 'RollingUpdate'/,
   ],
-])("rejects a %s with %j", (kind, more, expected) => {
+])('rejects a %s with %j', (kind, more, expected) => {
   expect(errorAs(kind, more)).toMatch(expected);
 });
 
@@ -152,12 +152,10 @@ test("a StatefulSet's containers may mount its claim templates, but not undeclar
     },
   ];
   expect(errorAs('StatefulSet', { ...spec({ containers }), volumeClaimTemplates: claims })).toBe('fine');
-  expect(errorAs('StatefulSet', spec({ containers }))).toMatch(
-    /volumeMounts\[0\]\.name: Not found: "data"/,
-  );
+  expect(errorAs('StatefulSet', spec({ containers }))).toMatch(/volumeMounts\[0\]\.name: Not found: "data"/);
 });
 
-test("the StatefulSet fields that determine pod names and claims are immutable", () => {
+test('the StatefulSet fields that determine pod names and claims are immutable', () => {
   const updated = (more: object) => {
     const [before, after] = [{}, more].map(
       (change) => orThrow(validate({ ...daemonSet(change), kind: 'StatefulSet' }, { strict: true })).object,

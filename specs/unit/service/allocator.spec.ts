@@ -32,7 +32,7 @@ beforeEach(async () => {
   bucket = await until(world.of('spec').store.bucket('troupe_spec'));
 });
 
-test("gives each Service its own cluster IP, and the first one to the `kubernetes` Service", async () => {
+test('gives each Service its own cluster IP, and the first one to the `kubernetes` Service', async () => {
   const api: any = await until(client.get('services', 'kubernetes'));
   expect(api.spec).toMatchObject({ clusterIP: '10.96.0.1', clusterIPs: ['10.96.0.1'] });
   const [web, db] = [await create('web'), await create('db')];
@@ -44,7 +44,7 @@ test("gives each Service its own cluster IP, and the first one to the `kubernete
   expect(await holder('address', web.spec.clusterIP)).toBe('web');
 });
 
-test("recreates a deleted `kubernetes` Service with the same IP", async () => {
+test('recreates a deleted `kubernetes` Service with the same IP', async () => {
   const { metadata } = await until(client.get('services', 'kubernetes'));
   await until(client.delete('services', 'kubernetes'));
   await world.clock.advance(10_000);
@@ -52,7 +52,7 @@ test("recreates a deleted `kubernetes` Service with the same IP", async () => {
   expect([api.spec.clusterIP, api.metadata.uid === metadata.uid]).toEqual(['10.96.0.1', false]);
 });
 
-test("50 concurrent creates never share an IP, and fail when the range is full", async () => {
+test('50 concurrent creates never share an IP, and fail when the range is full', async () => {
   const names = Array.from({ length: 50 }, (_, i) => `s${i}`);
   const results = await until(Promise.allSettled(names.map((name) => client.create(service(name)))));
   const allocated = results.flatMap((one) =>
@@ -89,12 +89,12 @@ test.each([
     { ipFamilies: ['IPv6'], clusterIP: 'None', selector: { app: 'web' } },
     'spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster',
   ],
-])("supports only IPv4, and rejects %j", async (spec, message) => {
+])('supports only IPv4, and rejects %j', async (spec, message) => {
   await expect(create('web', spec)).rejects.toThrow(`Service "web" is invalid: ${message}`);
   await create('own', { ...spec, clusterIP: 'None', selector: undefined });
 });
 
-test("allocates one unique node port per port, honouring requested ones", async () => {
+test('allocates one unique node port per port, honouring requested ones', async () => {
   const requested = await create('asked', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] });
   expect(requested.spec.ports[0].nodePort).toBe(30_001);
   await expect(create('late', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] })).rejects.toThrow(
@@ -116,14 +116,14 @@ test("allocates one unique node port per port, honouring requested ones", async 
   expect((await create('full', { type: 'NodePort' })).spec.ports[0].nodePort).toBeGreaterThanOrEqual(30_000);
 });
 
-describe("TCP and UDP ports with the same number", () => {
+describe('TCP and UDP ports with the same number', () => {
   const TCP = { name: 'tcp', port: 53 };
   const UDP = { name: 'udp', port: 53, protocol: 'UDP' };
   const nodePortsOf = ({ spec }: any): number[] => spec.ports.map(({ nodePort }: any) => nodePort);
   const patch = (name: string, spec: object): Promise<any> => until(client.patch('services', name, { spec }));
   const dns = (ports: object[], type = 'NodePort') => create('dns', { type, ports });
 
-  test("share one node port, which is reserved for both protocols until both are removed", async () => {
+  test('share one node port, which is reserved for both protocols until both are removed', async () => {
     const other = { name: 'other', port: 54, protocol: 'UDP' };
     const [tcp, third, udp] = nodePortsOf(await dns([TCP, other, UDP]));
     expect([udp, third === tcp]).toEqual([tcp, false]);
@@ -142,7 +142,7 @@ describe("TCP and UDP ports with the same number", () => {
     expect(await holder('port', String(tcp))).toBeUndefined();
   });
 
-  test("share a node port when the second is added later and when the type changes", async () => {
+  test('share a node port when the second is added later and when the type changes', async () => {
     const [first] = nodePortsOf(await dns([TCP]));
     expect(nodePortsOf(await patch('dns', { ports: [UDP, TCP] }))).toEqual([first, first]);
     expect(nodePortsOf(await patch('dns', { type: 'ClusterIP' }))).toEqual([undefined, undefined]);
@@ -152,7 +152,7 @@ describe("TCP and UDP ports with the same number", () => {
     expect([again! >= 30_000, same]).toEqual([true, again]);
   });
 
-  test("use explicit node ports, and share one that is set for only one of them", async () => {
+  test('use explicit node ports, and share one that is set for only one of them', async () => {
     const [named, others] = [
       { ...TCP, nodePort: 30_001 },
       { ...UDP, nodePort: 30_002 },
@@ -161,7 +161,7 @@ describe("TCP and UDP ports with the same number", () => {
     expect(nodePortsOf(await patch('dns', { ports: [named, others] }))).toEqual([30_001, 30_002]);
   });
 
-  test("get separate node ports if a third port uses the same node port for the other protocol", async () => {
+  test('get separate node ports if a third port uses the same node port for the other protocol', async () => {
     const third = { name: 'third', port: 54, protocol: 'UDP', nodePort: 30_001 };
     const [tcp, udp, other] = nodePortsOf(await dns([{ ...TCP, nodePort: 30_001 }, UDP, third]));
     expect([tcp, other, udp === tcp]).toEqual([30_001, 30_001, false]);
@@ -169,7 +169,7 @@ describe("TCP and UDP ports with the same number", () => {
   });
 });
 
-test("healthCheckNodePort never collides with a node port", async () => {
+test('healthCheckNodePort never collides with a node port', async () => {
   const local = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
   const { spec } = await create('front', local);
   expect(spec.healthCheckNodePort).toBeGreaterThanOrEqual(30_000);
@@ -186,7 +186,7 @@ test("healthCheckNodePort never collides with a node port", async () => {
   );
 });
 
-test("allocates an explicit node port even with allocateLoadBalancerNodePorts false, but not for ExternalName", async () => {
+test('allocates an explicit node port even with allocateLoadBalancerNodePorts false, but not for ExternalName', async () => {
   const ports = [{ port: 80, nodePort: 30_001 }];
   const taken = 'spec.ports[0].nodePort: Invalid value: 30001: provided port is already allocated';
   const patch = (name: string, spec: object): Promise<any> => until(client.patch('services', name, { spec }));
@@ -204,7 +204,7 @@ test("allocates an explicit node port even with allocateLoadBalancerNodePorts fa
   expect(await holder('port', '30001')).toBe('owner');
 });
 
-test("keeps existing node ports after allocateLoadBalancerNodePorts is disabled, until the spec omits them", async () => {
+test('keeps existing node ports after allocateLoadBalancerNodePorts is disabled, until the spec omits them', async () => {
   const type = 'LoadBalancer';
   const { spec } = await create('front', { type });
   const { nodePort } = spec.ports[0];
@@ -218,7 +218,7 @@ test("keeps existing node ports after allocateLoadBalancerNodePorts is disabled,
   expect(await holder('port', String(nodePort))).toBeUndefined();
 });
 
-test("releases a node port or IP as soon as the Service no longer needs it", async () => {
+test('releases a node port or IP as soon as the Service no longer needs it', async () => {
   const web = await create('web', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] });
   const { clusterIP } = web.spec;
   await until(client.patch('services', 'web', { spec: { type: 'ClusterIP' } }));
@@ -230,7 +230,7 @@ test("releases a node port or IP as soon as the Service no longer needs it", asy
   expect(await holder('address', clusterIP)).toBeUndefined();
 });
 
-test("a stale release does not free a port that was allocated again", async () => {
+test('a stale release does not free a port that was allocated again', async () => {
   const web = { namespace: 'default', service: 'web', uid: 'u' };
   const port = { kind: 'port', value: '30001' } as const;
   const allocatePort = () => until(tryAllocate(bucket, port.kind, port.value, web));
@@ -261,7 +261,7 @@ test("a stale release does not free a port that was allocated again", async () =
   expect(await holder('port', '30001')).toBeUndefined();
 });
 
-test("a rejected Service keeps no allocations", async () => {
+test('a rejected Service keeps no allocations', async () => {
   const ports = [{ port: 80, nodePort: 30_001 }];
   await create('owner', { type: 'NodePort', ports });
   const requestedPorts = [
@@ -283,7 +283,7 @@ test("a rejected Service keeps no allocations", async () => {
   ]);
 });
 
-test("allocates an IP when an ExternalName Service becomes ClusterIP", async () => {
+test('allocates an IP when an ExternalName Service becomes ClusterIP', async () => {
   await create('web', { type: 'ExternalName', externalName: 'a.example', ports: undefined });
   const patch = { spec: { type: 'ClusterIP', externalName: null, ports: [{ port: 80 }] } };
   const web: any = await until(client.patch('services', 'web', patch));
@@ -291,7 +291,7 @@ test("allocates an IP when an ExternalName Service becomes ClusterIP", async () 
   expect(await holder('address', web.spec.clusterIP)).toBe('web');
 });
 
-test("frees an allocation whose Service was never stored, and keeps one whose Service exists", async () => {
+test('frees an allocation whose Service was never stored, and keeps one whose Service exists', async () => {
   const ghost = { namespace: 'default', service: 'ghost', uid: 'u' };
   expect(await until(tryAllocate(bucket, 'address', '10.96.0.9', ghost))).toMatchObject({ isNew: true });
   await create('web', { clusterIP: '10.96.0.10' });
@@ -302,7 +302,7 @@ test("frees an allocation whose Service was never stored, and keeps one whose Se
   expect(await holder('address', '10.96.0.10')).toBe('web');
 });
 
-test("gives up after five writes with an unknown outcome", async () => {
+test('gives up after five writes with an unknown outcome', async () => {
   const unsure = new TroupeError('UNSURE', 'no answer');
   let requested = 0;
   const silent = {
@@ -317,7 +317,7 @@ test("gives up after five writes with an unknown outcome", async () => {
   expect(requested).toBe(5);
 });
 
-test("a reapply keeps the cluster IP, and a dry run allocates nothing", async () => {
+test('a reapply keeps the cluster IP, and a dry run allocates nothing', async () => {
   const dry: any = await until(client.create(service('web'), { dryRun: true }));
   const web = await create('web', { clusterIP: dry.spec.clusterIP });
   expect(web.spec.clusterIP).toMatch(/^10\.96\./);

@@ -13,7 +13,7 @@ test.each([
   ['192.0.2.9', ['192.0.2.9']],
   ['192.0.2.9-192.0.2.10, 192.0.2.5', ['192.0.2.5', '192.0.2.9', '192.0.2.10']],
   ['192.0.2.2-192.0.2.3,192.0.2.0/30', ['192.0.2.0', '192.0.2.1', '192.0.2.2', '192.0.2.3']],
-])("parses the pool %s", (text, expected) => {
+])('parses the pool %s', (text, expected) => {
   const pool = balancerPool(text);
   expect(Array.from({ length: pool.size }, (_, i) => pool.at(i))).toEqual(expected);
   expect(expected.map((address) => pool.indexOf(address))).toEqual(expected.map((_, i) => i));
@@ -24,7 +24,7 @@ test.each([
 });
 
 test.each(['x', '192.0.2.9-192.0.2.1', '192.0.2.0/33', '192.0.2.0/x', '1-2-3', 'fd00::/64', '10.0.0.0/8'])(
-  "rejects the pool %s",
+  'rejects the pool %s',
   (text) => {
     expect(() => balancerPool(text)).toThrow(`load balancer pool: Invalid value: "${text}": must `);
     expect(() => parseLoadBalancerPool({ loadBalancerPool: text }, 'up')).toThrow(
@@ -35,11 +35,14 @@ test.each(['x', '192.0.2.9-192.0.2.1', '192.0.2.0/33', '192.0.2.0/x', '1-2-3', '
 );
 
 test.each(['10.96.0.0/24', '10.95.255.250-10.96.0.0', '192.0.2.1,10.96.255.255'])(
-  "rejects the pool %s, which overlaps the Service CIDR",
+  'rejects the pool %s, which overlaps the Service CIDR',
   (text) => {
     const problem = `load balancer pool: Invalid value: "${text}": must not overlap ${SERVICES}, the Service CIDR`;
     const where = 'pool in configmap kube-system/load-balancer';
-    expect(readPoolConfig(poolConfig(text), SERVICES)).toEqual({ pool: undefined, problem: `${where}: ${problem}` });
+    expect(readPoolConfig(poolConfig(text), SERVICES)).toEqual({
+      pool: undefined,
+      problem: `${where}: ${problem}`,
+    });
     expect(readPoolConfig(poolConfig(text), '10.97.0.0/16').pool?.text).toBe(text);
     const flags = { loadBalancerPool: text };
     expect(parseLoadBalancerPool(flags, 'up')).toBe(text);
@@ -49,7 +52,7 @@ test.each(['10.96.0.0/24', '10.95.255.250-10.96.0.0', '192.0.2.1,10.96.255.255']
   },
 );
 
-test("reads the pool from its ConfigMap", () => {
+test('reads the pool from its ConfigMap', () => {
   expect(readPoolConfig(poolConfig('192.0.2.0/30'), SERVICES).pool?.size).toBe(4);
   expect(readPoolConfig(undefined, SERVICES)).toEqual({
     pool: undefined,
@@ -78,25 +81,26 @@ test.each<[object, string | undefined, () => boolean, object]>([
     free,
     { problem: 'requested address 1.2.3.4 is not in the pool 192.0.2.0/31' },
   ],
-])("plans the address of a Service (%#)", (spec, current, isFree, expected) => {
+])('plans the address of a Service (%#)', (spec, current, isFree, expected) => {
   expect(planAddress(service(spec), current, now, isFree)).toEqual(expected);
 });
 
-test("keeps an assigned address while there is no pool, even if another is requested", () => {
+test('keeps an assigned address while there is no pool, even if another is requested', () => {
   const none = { pool: undefined, problem: 'no pool' };
-  const plan = (current?: string) => planAddress(service({ loadBalancerIP: '192.0.2.0' }), current, none, free);
+  const plan = (current?: string) =>
+    planAddress(service({ loadBalancerIP: '192.0.2.0' }), current, none, free);
   expect([plan('192.0.2.1'), plan()]).toEqual([
     { keep: '192.0.2.1', problem: 'no pool' },
     { problem: 'no pool' },
   ]);
 });
 
-test("replaces an address that is no longer in the pool", () => {
+test('replaces an address that is no longer in the pool', () => {
   const plan: any = planAddress(service(), '198.51.100.1', now, free);
   expect(plan.claim.sort()).toEqual(['192.0.2.0', '192.0.2.1']);
 });
 
-test("keeps the announcing node while it is eligible, and otherwise picks an eligible one", () => {
+test('keeps the announcing node while it is eligible, and otherwise picks an eligible one', () => {
   const names = fc.uniqueArray(fc.constantFrom<string>('a', 'b', 'c', 'd', 'e'));
   fc.assert(
     fc.property(fc.string(), names, names, (key, first, second) => {
@@ -111,7 +115,7 @@ test("keeps the announcing node while it is eligible, and otherwise picks an eli
   );
 });
 
-test("spreads Services over the nodes", () => {
+test('spreads Services over the nodes', () => {
   const nodes = new Set(['a', 'b', 'c']);
   const found = new Set(
     Array.from({ length: 50 }, (_, i) => announcerFor(`services.default.s${i}`, {}, nodes)),

@@ -58,7 +58,7 @@ describe('with a pool', () => {
     await settle();
   });
 
-  test("assigns an address and an announcing node, with a fact and an Event", async () => {
+  test('assigns an address and an announcing node, with a fact and an Event', async () => {
     const facts = world.facts();
     const web = await create('web');
     expect(web.status.loadBalancer).toEqual({
@@ -81,7 +81,7 @@ describe('with a pool', () => {
     ]);
   });
 
-  test("assigns the requested loadBalancerIP, or reports that it is already allocated", async () => {
+  test('assigns the requested loadBalancerIP, or reports that it is already allocated', async () => {
     const web = await create('web', { loadBalancerIP: '192.0.2.2' });
     expect(addressOf(web)).toBe('192.0.2.2');
     const late = await create('late', { loadBalancerIP: '192.0.2.2' });
@@ -98,7 +98,7 @@ describe('with a pool', () => {
     expect(await holderOf('192.0.2.2')).toBe('late');
   });
 
-  test("ten concurrent Services share four addresses: four get one, and a released one is reassigned", async () => {
+  test('ten concurrent Services share four addresses: four get one, and a released one is reassigned', async () => {
     const names = Array.from({ length: 10 }, (_, i) => `s${i}`);
     await until(Promise.all(names.map((name) => client.create(service(name)))));
     await settle();
@@ -114,7 +114,7 @@ describe('with a pool', () => {
     expect(new Set(now.map(addressOf).filter(Boolean)).size).toBe(4);
   });
 
-  test("releases the address when the type changes or the Service is deleted", async () => {
+  test('releases the address when the type changes or the Service is deleted', async () => {
     const address = addressOf(await create('web'))!;
     const plain = await patch('web', { spec: { type: 'ClusterIP' } });
     expect([plain.status, await holderOf(address)]).toEqual([{ loadBalancer: {} }, undefined]);
@@ -125,12 +125,12 @@ describe('with a pool', () => {
     expect(await holderOf(again)).toBeUndefined();
   });
 
-  test("allocates no node ports with allocateLoadBalancerNodePorts false", async () => {
+  test('allocates no node ports with allocateLoadBalancerNodePorts false', async () => {
     const web = await create('web', { allocateLoadBalancerNodePorts: false });
     expect([web.spec.ports[0].nodePort, typeof addressOf(web)]).toEqual([undefined, 'string']);
   });
 
-  test("ignores another loadBalancerClass, and lets its controller write the status", async () => {
+  test('ignores another loadBalancerClass, and lets its controller write the status', async () => {
     const web = await create('web', { loadBalancerClass: 'example.com/other' });
     expect(web.status).toEqual({ loadBalancer: {} });
     const ingress = [{ ip: '198.51.100.7' }];
@@ -145,7 +145,7 @@ describe('with a pool', () => {
     );
   });
 
-  test("moves the announcement when nodes change, and keeps the address if no node is eligible", async () => {
+  test('moves the announcement when nodes change, and keeps the address if no node is eligible', async () => {
     const web = await create('web');
     await until(
       client.patch('nodes', 'n1', {
@@ -164,7 +164,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBe('n2');
   });
 
-  test("replaces a node that reports LoadBalancersUnavailable, and uses it again after it recovers", async () => {
+  test('replaces a node that reports LoadBalancersUnavailable, and uses it again after it recovers', async () => {
     await create('web');
     const [n1, n2] = [await world.agent('n1'), await world.agent('n2')];
     const announcer = async () => (await get('web')).status.loadBalancer.announcedBy;
@@ -179,7 +179,7 @@ describe('with a pool', () => {
     expect(await reportCondition(n1, 'False')).toBe('n1');
   });
 
-  test("stops announcing from a lost node, and keeps the address", async () => {
+  test('stops announcing from a lost node, and keeps the address', async () => {
     const web = await create('web');
     await world.clock.advance(60_000);
     const now = await get('web');
@@ -189,7 +189,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBe('n2');
   });
 
-  test("with policy Local, only a node with a ready pod announces", async () => {
+  test('with policy Local, only a node with a ready pod announces', async () => {
     await create('web', { externalTrafficPolicy: 'Local', selector: { app: 'web' } });
     expect((await get('web')).status.loadBalancer.announcedBy).toBeUndefined();
     const pod = podNamed('a');
@@ -199,7 +199,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBe('n1');
   });
 
-  test("with policy Local, a node stops announcing when its only pod terminates or its slice is removed", async () => {
+  test('with policy Local, a node stops announcing when its only pod terminates or its slice is removed', async () => {
     await create('web', { externalTrafficPolicy: 'Local' });
     const conditions = { ready: true, serving: true };
     const endpoint = { addresses: ['10.244.0.7'], nodeName: 'n1', conditions };
@@ -223,7 +223,7 @@ describe('with a pool', () => {
     expect((await get('web')).status.loadBalancer.announcedBy).toBeUndefined();
   });
 
-  test("a new host keeps the addresses and ignores its own configured pool", async () => {
+  test('a new host keeps the addresses and ignores its own configured pool', async () => {
     const address = addressOf(await create('web'));
     await world.host('h2', { loadBalancerPool: '198.51.100.0/24' });
     await world.clock.advance(20_000);
@@ -233,8 +233,10 @@ describe('with a pool', () => {
     );
   });
 
-  test("frees a leaked address allocation", async () => {
-    await until(tryAllocate(bucket, 'balancer', '192.0.2.3', { namespace: 'default', service: 'ghost', uid: 'u' }));
+  test('frees a leaked address allocation', async () => {
+    await until(
+      tryAllocate(bucket, 'balancer', '192.0.2.3', { namespace: 'default', service: 'ghost', uid: 'u' }),
+    );
     expect(await holderOf('192.0.2.3')).toBe('ghost');
     const address = addressOf(await create('web'))!;
     await world.clock.advance(130_000);
@@ -250,7 +252,7 @@ const config = (pool: string): any => ({
   data: { pool },
 });
 
-test("an invalid or recreated pool keeps existing addresses, and a different range reassigns them", async () => {
+test('an invalid or recreated pool keeps existing addresses, and a different range reassigns them', async () => {
   await start();
   await world.agent('n1');
   await settle();
@@ -276,7 +278,7 @@ test("an invalid or recreated pool keeps existing addresses, and a different ran
   expect((await now())[0]).toBe('198.51.100.1');
 });
 
-test("without a pool, a Service waits with a condition until one is configured", async () => {
+test('without a pool, a Service waits with a condition until one is configured', async () => {
   world = new KernelWorld();
   await world.host('h1');
   client = world.client();

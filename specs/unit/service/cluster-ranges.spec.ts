@@ -11,7 +11,7 @@ const service = (name: string): any => ({
   spec: { type: 'NodePort', ports: [{ port: 80 }] },
 });
 
-test("a host without configured ranges uses the stored ones, even after all hosts have stopped", async () => {
+test('a host without configured ranges uses the stored ones, even after all hosts have stopped', async () => {
   const world = new KernelWorld();
   const first = await world.host('h1', { services: NARROW });
   await world.clock.until(first.stop());
@@ -42,7 +42,7 @@ test.each([
     { nodePorts: '30000-32767' },
     'service-node-port-range: Invalid value: "30000-32767": cluster "spec" was created with 31000-31010',
   ],
-])("refuses a host with conflicting ranges (%j)", async (services, expected) => {
+])('refuses a host with conflicting ranges (%j)', async (services, expected) => {
   const world = new KernelWorld();
   await world.host('h1', { services: NARROW });
   await expect(world.host('h2', { services })).rejects.toMatchObject({
@@ -51,7 +51,7 @@ test.each([
   });
 });
 
-test("refuses one of two hosts that start concurrently with different ranges", async () => {
+test('refuses one of two hosts that start concurrently with different ranges', async () => {
   const world = new KernelWorld();
   const results = await Promise.allSettled([
     world.host('h1', { services: { network: '10.97.0.0/24' } }),
@@ -60,7 +60,7 @@ test("refuses one of two hosts that start concurrently with different ranges", a
   expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
 });
 
-test("parses and forwards the range flags", () => {
+test('parses and forwards the range flags', () => {
   expect(parseServiceRangeFlags({}, 'up')).toBeUndefined();
   const flags = { serviceClusterIpRange: '10.97.3.0/16', serviceNodePortRange: '40000-40100' };
   expect(parseServiceRangeFlags(flags, 'up')).toEqual({ network: '10.97.0.0/16', nodePorts: '40000-40100' });
@@ -90,15 +90,18 @@ test.each([
     'must not overlap 172.28.0.0/16',
   ],
   [{ serviceNodePortRange: '9-8' }, '"9-8" for "--service-node-port-range" flag: must be two ports'],
-])("rejects the flags %j", (flags, expected) => {
+])('rejects the flags %j', (flags, expected) => {
   expect(() => parseServiceRangeFlags(flags, 'up')).toThrow(expected);
 });
 
-test("the pod and Service CIDRs can swap their defaults", () => {
+test('the pod and Service CIDRs can swap their defaults', () => {
   const flags = { clusterCidr: '10.96.0.1/16', serviceClusterIpRange: '10.244.0.0/16' };
-  expect(parseServiceRangeFlags(flags, 'up')).toEqual({ podNetwork: '10.96.0.0/16', network: '10.244.0.0/16' });
+  expect(parseServiceRangeFlags(flags, 'up')).toEqual({
+    podNetwork: '10.96.0.0/16',
+    network: '10.244.0.0/16',
+  });
 });
 
-test("accepts an empty range configuration", () => {
+test('accepts an empty range configuration', () => {
   expect(checkedRanges({})).toEqual({});
 });

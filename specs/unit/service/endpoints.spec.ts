@@ -61,7 +61,7 @@ beforeEach(async () => {
   agent = await world.agent('n1', false);
 });
 
-test("marks only ready, non-terminating pods as ready endpoints", async () => {
+test('marks only ready, non-terminating pods as ready endpoints', async () => {
   await until(client.create(service('web', {})));
   const a = await pod('a', '10.0.0.1');
   await pod('b', '10.0.0.2', { ready: false });
@@ -105,7 +105,7 @@ test("slices carry their Service's labels, are owned by it, and are deleted with
   await expect(until(client.get('endpoints', 'web'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test("deleting a Service during an endpoint write leaves nothing behind, and it can be recreated", async () => {
+test('deleting a Service during an endpoint write leaves nothing behind, and it can be recreated', async () => {
   await pod('a', '10.0.0.1');
   for (let afterMs = 0; afterMs < 8; afterMs += 1) {
     await until(client.create(service('web', {})));
@@ -123,7 +123,7 @@ test("deleting a Service during an endpoint write leaves nothing behind, and it 
   expect(await slicesOf('web')).toHaveLength(1);
 });
 
-test("picks up existing pods, publishNotReadyAddresses and a changed selector", async () => {
+test('picks up existing pods, publishNotReadyAddresses and a changed selector', async () => {
   await pod('a', '10.0.0.1');
   await pod('b', '10.0.0.2', { ready: false });
   await until(client.create(service('web', { publishNotReadyAddresses: true })));
@@ -135,7 +135,7 @@ test("picks up existing pods, publishNotReadyAddresses and a changed selector", 
   expect(await slicesOf('web')).toHaveLength(1);
 });
 
-test("puts pods whose named port has different numbers in separate slices", async () => {
+test('puts pods whose named port has different numbers in separate slices', async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1', { port: 8080 });
   await pod('b', '10.0.0.2', { port: 9090 });
@@ -150,7 +150,7 @@ test("puts pods whose named port has different numbers in separate slices", asyn
   expect((await subsets('web')).map(({ ports }: any) => ports[0].port)).toEqual([8080, 9090]);
 });
 
-test("a port change never leaves a Service without its endpoints", async () => {
+test('a port change never leaves a Service without its endpoints', async () => {
   // Slice names are random, so several Services cover both choices of which slice is kept.
   const names = ['one', 'two', 'three', 'four'];
   for (const name of names) await until(client.create(service(name, {})));
@@ -194,7 +194,7 @@ test("sets an endpoint's hostname only if the pod's subdomain is the Service nam
   expect((await slicesOf('web'))[0]!.metadata.labels).toMatchObject({ 'service.kubernetes.io/headless': '' });
 });
 
-test("mirrors user-managed Endpoints of a Service without a selector into a slice", async () => {
+test('mirrors user-managed Endpoints of a Service without a selector into a slice', async () => {
   await until(client.create(service('db', { selector: undefined, ports: [{ port: 5432 }] })));
   await until(
     client.create({
@@ -215,7 +215,7 @@ test("mirrors user-managed Endpoints of a Service without a selector into a slic
   expect(await slicesOf('db')).toEqual([]);
 });
 
-test("user-created Endpoints wait for their Service, and are deleted with it", async () => {
+test('user-created Endpoints wait for their Service, and are deleted with it', async () => {
   const endpoints = {
     apiVersion: 'v1',
     kind: 'Endpoints',
@@ -236,7 +236,7 @@ test("user-created Endpoints wait for their Service, and are deleted with it", a
   }
 });
 
-test("removing the selector keeps the Endpoints, which the user manages from then on", async () => {
+test('removing the selector keeps the Endpoints, which the user manages from then on', async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   await until(client.patch('services', 'web', { spec: { selector: null } }));
@@ -265,7 +265,7 @@ test("updates slices immediately when a node's zone changes", async () => {
   }
 });
 
-test("sets topology hints according to trafficDistribution", async () => {
+test('sets topology hints according to trafficDistribution', async () => {
   await until(client.create(service('web', {})));
   await until(
     client.patch('nodes', 'n1', { metadata: { labels: { 'topology.kubernetes.io/zone': 'east' } } }),
@@ -283,7 +283,7 @@ test("sets topology hints according to trafficDistribution", async () => {
   expect(await hints(null)).toEqual([undefined, undefined]);
 });
 
-test("restores a slice that is modified or deleted", async () => {
+test('restores a slice that is modified or deleted', async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const [slice] = await slicesOf('web');
@@ -300,7 +300,7 @@ test.each<[string, object]>([
   ['its manager', { 'endpointslice.kubernetes.io/managed-by': null }],
   ['both labels', { 'kubernetes.io/service-name': null, 'endpointslice.kubernetes.io/managed-by': null }],
   ['another Service', { 'kubernetes.io/service-name': 'other' }],
-])("replaces a slice after a label change that affects %s", async (_what, labels) => {
+])('replaces a slice after a label change that affects %s', async (_what, labels) => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const [slice] = await slicesOf('web');
@@ -311,7 +311,7 @@ test.each<[string, object]>([
   expect(others.map(({ endpoints }) => endpoints[0]?.addresses)).toEqual([['10.0.0.1']]);
 });
 
-test("keeps updating one slice after a second host takes over shards", async () => {
+test('keeps updating one slice after a second host takes over shards', async () => {
   await until(client.create(service('web', {})));
   await pod('a', '10.0.0.1');
   const second = await world.host('h2');
@@ -326,7 +326,7 @@ test("keeps updating one slice after a second host takes over shards", async () 
   expect(all).toHaveLength(1);
 });
 
-test("splits 250 mirrored addresses into slices of at most 100", async () => {
+test('splits 250 mirrored addresses into slices of at most 100', async () => {
   await until(client.create(service('web', { selector: undefined, ports: [{ port: 1 }] })));
   const addresses = Array.from({ length: 250 }, (_, i) => ({ ip: `192.0.2.${i}` }));
   await until(

@@ -102,7 +102,7 @@ test.each<[object, string[]]>([
   expect(allowed).toMatchObject(protocols.map((protocol) => ({ protocol, ports: [53, 53] })));
 });
 
-test("an ipBlock contains exactly the addresses outside its exceptions", () => {
+test('an ipBlock contains exactly the addresses outside its exceptions', () => {
   const random = seededRandom(1);
   const below = (bound: number) => random.below(bound);
   const addresses = Array.from({ length: 70 }, (_, i) => i);

@@ -1,6 +1,11 @@
 // How endpoints are distributed over slices: each exactly once, with as few writes as possible.
 import fc from 'fast-check';
-import { type EndpointGroup, planSlices, SLICE_SIZE, type SlicePlan } from '../../../actors/service/slices.ts';
+import {
+  type EndpointGroup,
+  planSlices,
+  SLICE_SIZE,
+  type SlicePlan,
+} from '../../../actors/service/slices.ts';
 import type { Endpoint, EndpointSlice, SlicePort } from '../../../schemas/service/endpoint-slice.ts';
 
 const HTTP: SlicePort[] = [{ name: 'http', port: 80, protocol: 'TCP' }];
@@ -29,7 +34,7 @@ function after(known: readonly EndpointSlice[], { change, create, remove }: Slic
   return [...kept, ...fresh];
 }
 
-test("a Service without endpoints has one empty slice", () => {
+test('a Service without endpoints has one empty slice', () => {
   expect(planSlices([], [])).toEqual({
     change: new Map(),
     create: [{ ports: [], endpoints: [] }],
@@ -41,21 +46,21 @@ test("a Service without endpoints has one empty slice", () => {
   expect(planSlices([], [slice('a', [], [])])).toEqual({ change: new Map(), create: [], remove: [] });
 });
 
-test("a changed endpoint rewrites only its own slice", () => {
+test('a changed endpoint rewrites only its own slice', () => {
   const known = [slice('a', many(0, 100)), slice('b', many(100, 150))];
   const endpoints = many(0, 150).map((one, n) => (n === 120 ? endpoint(120, false) : one));
   const plan = planSlices([{ ports: HTTP, endpoints }], known);
   expect([[...plan.change.keys()], plan.create, plan.remove]).toEqual([['b'], [], []]);
 });
 
-test("adds a new endpoint to a slice that is already being written", () => {
+test('adds a new endpoint to a slice that is already being written', () => {
   const known = [slice('a', many(0, 99)), slice('b', many(100, 110))];
   const endpoints = [...many(0, 99), ...many(101, 110), endpoint(200)];
   const plan = planSlices([{ ports: HTTP, endpoints }], known);
   expect([...plan.change.keys()]).toEqual(['b']);
 });
 
-test("puts endpoints with different ports in separate slices", () => {
+test('puts endpoints with different ports in separate slices', () => {
   const groups = [
     { ports: HTTP, endpoints: many(0, 1) },
     { ports: OTHER, endpoints: many(1, 2) },
@@ -65,14 +70,14 @@ test("puts endpoints with different ports in separate slices", () => {
   expect(plan.create).toEqual([{ ports: OTHER, endpoints: many(1, 2) }]);
 });
 
-test("reuses a slice with obsolete ports before creating another", () => {
+test('reuses a slice with obsolete ports before creating another', () => {
   const plan = planSlices([{ ports: OTHER, endpoints: many(0, 150) }], [slice('a', many(0, 100))]);
   expect(plan.change).toEqual(new Map([['a', { ports: OTHER, endpoints: many(0, 100) }]]));
   expect(plan.create).toEqual([{ ports: OTHER, endpoints: many(100, 150) }]);
   expect(plan.remove).toEqual([]);
 });
 
-test("from any state, lists each endpoint once within the size limit, and a second plan is empty", () => {
+test('from any state, lists each endpoint once within the size limit, and a second plan is empty', () => {
   const numbers = fc.uniqueArray(fc.integer({ min: 0, max: 400 }), { maxLength: 300 });
   fc.assert(
     fc.property(numbers, numbers, numbers, (before, first, second) => {

@@ -10,7 +10,7 @@ const sources = (name: string, text: string) => {
 
 const MIRROR = 'Types: deb\nURIs: http://mirror/debian\nSuites: sid\nComponents: main\n';
 
-test("keeps the mirror and signing keys of deb822 sources, including inline keys", () => {
+test('keeps the mirror and signing keys of deb822 sources, including inline keys', () => {
   const stanza = (suites: string, more = '') =>
     `Types: deb deb-src\n# as installed\nURIs: http://mirror/debian\nSuites: ${suites}\nComponents: main contrib\n${more}`;
   const key =
@@ -25,7 +25,7 @@ test("keeps the mirror and signing keys of deb822 sources, including inline keys
   expect(sources('a.sources', stanza('bookworm', 'Enabled: no\n'))).toBe('');
 });
 
-test("keeps the mirror and signing keys of one-line sources", () => {
+test('keeps the mirror and signing keys of one-line sources', () => {
   const line = 'http://mirror/debian bookworm main non-free-firmware # as installed';
   expect(sources('sources.list', `deb ${line}\ndeb-src ${line}\n# deb http://other bookworm main\n`)).toBe(
     MIRROR,
@@ -35,7 +35,7 @@ test("keeps the mirror and signing keys of one-line sources", () => {
   );
 });
 
-test("ignores repositories that are not for this Debian release", () => {
+test('ignores repositories that are not for this Debian release', () => {
   expect(
     sources('a.list', 'deb http://vendor/node nodistro main\ndeb http://vendor/debian bookworm stable\n'),
   ).toBe('');

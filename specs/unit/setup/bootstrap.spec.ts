@@ -25,7 +25,7 @@ async function files(contents: Record<string, string>): Promise<void> {
   }
 }
 
-test("an unknown command exits with 1 and one line, before anything is installed", () => {
+test('an unknown command exits with 1 and one line, before anything is installed', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [join(SETUP, 'bootstrap.mjs'), 'dance'], {
     encoding: 'utf8',
   });
@@ -36,7 +36,7 @@ test("an unknown command exits with 1 and one line, before anything is installed
   });
 });
 
-test("stamps matching node_modules instead of reinstalling them", async () => {
+test('stamps matching node_modules instead of reinstalling them', async () => {
   const lock = JSON.stringify({ packages: { 'node_modules/a': { version: '1.0.0' } } });
   await files({
     'package-lock.json': lock,
@@ -50,7 +50,7 @@ test("stamps matching node_modules instead of reinstalling them", async () => {
   expect(existsSync(join(root, 'node_modules/a/x.js'))).toBe(true);
 });
 
-test("copies non-compiled assets to dist, and removes outputs whose source is gone", async () => {
+test('copies non-compiled assets to dist, and removes outputs whose source is gone', async () => {
   await files({
     'tsconfig.build.json': JSON.stringify({ include: ['index.ts', 'cli', 'actors', 'absent'] }),
     'index.ts': '',
@@ -104,7 +104,7 @@ test("forwards a signal to the child and exits with the child's exit code", asyn
   expect(await exit).toEqual([7, null]);
 });
 
-test("starts no further program after a signal", async () => {
+test('starts no further program after a signal', async () => {
   const code = `import { passSignals, run } from ${JSON.stringify(pathToFileURL(join(SETUP, 'run.mjs')).href)};
     passSignals();
     const child = ['-e', 'console.log("up"); setInterval(() => {}, 1000)'];
@@ -122,7 +122,7 @@ test("starts no further program after a signal", async () => {
   expect(output).toBe('up\nstopped by SIGINT\nstopped by SIGINT\n');
 });
 
-test("terminates a program on timeout, and returns 127 for a missing one", () => {
+test('terminates a program on timeout, and returns 127 for a missing one', () => {
   const sleeping = inNode('run.mjs', 'run', process.execPath, ['-e', 'setTimeout(() => {}, 60_000)'], {
     quiet: true,
     boundMs: 50,
@@ -131,7 +131,7 @@ test("terminates a program on timeout, and returns 127 for a missing one", () =>
   expect(inNode('run.mjs', 'run', '/nowhere/program', [], { quiet: true })).toMatchObject({ code: 127 });
 });
 
-test("a shielded program completes despite a signal, and nothing starts after it", async () => {
+test('a shielded program completes despite a signal, and nothing starts after it', async () => {
   const code = `import { passSignals, run } from ${JSON.stringify(pathToFileURL(join(SETUP, 'run.mjs')).href)};
     passSignals();
     process.on('SIGTERM', () => console.log('asked to stop'));

@@ -4,7 +4,7 @@ import { inNode, SETUP } from './in-node.ts';
 
 const decide = (name: string, ...args: unknown[]) => inNode('decide.mjs', name, ...args);
 
-test("rejects an old Node.js version and names the required one", () => {
+test('rejects an old Node.js version and names the required one', () => {
   expect(decide('nodeProblem', 'v18.19.1')).toBe(
     'Node.js 20.11 or newer is needed, this is v18.19.1; see https://nodejs.org/en/download',
   );
@@ -13,7 +13,7 @@ test("rejects an old Node.js version and names the required one", () => {
   expect(decide('nodeProblem', 'v22.1.0')).toBeNull();
 });
 
-test("rejects an unknown command and lists the valid ones", () => {
+test('rejects an unknown command and lists the valid ones', () => {
   expect(decide('commandProblem', 'tests')).toBe(
     'unknown command "tests"; use npm run demo, npm test, npm run test:system or npm run bench',
   );
@@ -56,20 +56,20 @@ describe('Debian packages', () => {
   const missing = (dpkgOutput: string, provided: string[]) =>
     decide('missingPackages', { packages, dpkgOutput, provided }).map(({ name }: { name: string }) => name);
 
-  test("count as present if dpkg has them installed or their programs exist", () => {
+  test('count as present if dpkg has them installed or their programs exist', () => {
     expect(missing('cni installed\ngone config-files\n', ['containerd'])).toEqual(['gone']);
     expect(missing('', ['/usr/lib/cni/bridge'])).toEqual(['containerd', 'cni', 'gone']);
     expect(missing('containerd not-installed\ncni installed\ngone installed', ['containerd'])).toEqual([]);
   });
 
-  test("count as missing if dpkg has them half installed, even when their programs exist", () => {
+  test('count as missing if dpkg has them half installed, even when their programs exist', () => {
     expect(missing('containerd unpacked\ncni installed\ngone installed', ['containerd'])).toEqual([
       'containerd',
     ]);
     expect(missing('containerd half-configured\ncni installed\ngone installed', [])).toEqual(['containerd']);
   });
 
-  test("are installed without removing other packages", () => {
+  test('are installed without removing other packages', () => {
     expect(decide('installArguments', ['a', 'b'])).toEqual([
       'install',
       '-y',
@@ -85,7 +85,7 @@ describe('Debian packages', () => {
     ]);
   });
 
-  test("that cannot be installed are reported in one line with a fix", () => {
+  test('that cannot be installed are reported in one line with a fix', () => {
     expect(decide('installProblem', { names: ['a', 'b'], root: false, debian: true })).toBe(
       'Debian packages are missing; as root run: apt-get install -y --no-install-recommends a b',
     );
@@ -95,7 +95,7 @@ describe('Debian packages', () => {
     expect(decide('installProblem', { names: ['a'], root: true, debian: true })).toBeNull();
   });
 
-  test("report a failed apt-get in one line with its first error", () => {
+  test('report a failed apt-get in one line with its first error', () => {
     const update = 'Err:1 http://x bookworm\nW: Failed to fetch http://x  Temporary failure resolving x\n';
     const install = 'E: Unable to locate package a\nE: No installation candidate\n';
     expect(decide('aptProblem', { names: ['a'], update, install })).toBe(
@@ -110,7 +110,7 @@ describe('Debian packages', () => {
     expect(decide('aptProblem', { names: ['a'], update: '', install: '' })).toContain('(apt-get failed)');
   });
 
-  test("each have a reason and a way to detect them in debian.json", () => {
+  test('each have a reason and a way to detect them in debian.json', () => {
     const table = JSON.parse(readFileSync(join(SETUP, 'debian.json'), 'utf8'));
     const names = table.packages.map(({ name }: { name: string }) => name);
     expect(new Set(names).size).toBe(names.length);
@@ -139,7 +139,7 @@ test("converts a child's exit status to a shell exit code", () => {
 describe('a test run', () => {
   const types = { name: 'types', passed: 1, failed: 0, skipped: 0 };
 
-  test("sums the results of its parts", () => {
+  test('sums the results of its parts', () => {
     const unit = { name: 'specs/unit', passed: 41, failed: 2, skipped: 0 };
     expect(decide('summaryOf', [types, unit], false)).toEqual({
       lines: ['failed in specs/unit: 2'],
@@ -150,13 +150,13 @@ describe('a test run', () => {
     expect(decide('summaryOf', [], false).code).toBe(1);
   });
 
-  test("counts skipped specs as failed unless a filter was given", () => {
+  test('counts skipped specs as failed unless a filter was given', () => {
     const unit = { name: 'specs/unit', passed: 1, failed: 0, skipped: 3 };
     expect(decide('summaryOf', [unit], false).last).toBe('1 passed, 3 failed');
     expect(decide('summaryOf', [unit], true)).toEqual({ lines: [], last: '1 passed, 0 failed', code: 0 });
   });
 
-  test("counts unloadable files, crashed runs and timed-out runs as failures", () => {
+  test('counts unloadable files, crashed runs and timed-out runs as failures', () => {
     const name = 'specs/unit';
     const result = { passed: 5, failed: 1, skipped: 0, brokenFiles: 2 };
     const clean = { passed: 5, failed: 0, skipped: 0, brokenFiles: 0 };
@@ -167,7 +167,7 @@ describe('a test run', () => {
     expect(decide('jestPart', { name, result: clean, code: 0 })).toMatchObject({ passed: 5, failed: 0 });
   });
 
-  test("runs specs/system separately, and specs/kernel in an emulated kernel", () => {
+  test('runs specs/system separately, and specs/kernel in an emulated kernel', () => {
     const files = [
       'specs/unit/a/b.spec.ts',
       'specs/system/c.spec.ts',
@@ -189,7 +189,7 @@ describe('a test run', () => {
   });
 });
 
-test("uses KVM if the processor supports it, and software emulation otherwise", () => {
+test('uses KVM if the processor supports it, and software emulation otherwise', () => {
   expect(decide('acceleratorsOf', 'flags\t\t: fpu svm sse4a\nmodel name : x')).toEqual([
     '-accel',
     'kvm',

@@ -88,7 +88,7 @@ const jestThat = (counts: object, code: number) => `
   require('node:fs').writeFileSync(process.env.TROUPE_SPEC_COUNTS, ${JSON.stringify(JSON.stringify(counts))});
   process.exit(${code});`;
 
-test("demo compiles once, receives its arguments, and returns its exit code", () => {
+test('demo compiles once, receives its arguments, and returns its exit code', () => {
   expect(bootstrap('demo', '--keep')).toEqual({
     status: 5,
     stdout: '["demo","--keep"]\n',
@@ -98,7 +98,7 @@ test("demo compiles once, receives its arguments, and returns its exit code", ()
   expect(statSync(join(root, 'dist/bin/main.js')).mode & 0o777).toBe(0o755);
 });
 
-test("recompiles after a source file is changed, added or removed", async () => {
+test('recompiles after a source file is changed, added or removed', async () => {
   bootstrap('demo');
   await write({ 'cli/added.ts': '' });
   expect(bootstrap('demo').stderr).toContain('compiling');
@@ -109,7 +109,7 @@ test("recompiles after a source file is changed, added or removed", async () => 
   expect(bootstrap('demo').stderr).toBe('');
 });
 
-test("prints compile errors and starts nothing", async () => {
+test('prints compile errors and starts nothing', async () => {
   await write({ [TSC]: 'console.log("index.ts(1,1): error"); process.exit(2);' });
   expect(bootstrap('demo')).toEqual({
     status: 1,
@@ -146,7 +146,7 @@ test('a filter that matches no spec fails', async () => {
   expect([status, stderr]).toEqual([1, expect.stringContaining('no spec in this suite matches "typo"')]);
 });
 
-test("test runs every part despite failures, and reports the counts per part", async () => {
+test('test runs every part despite failures, and reports the counts per part', async () => {
   await write({
     [BIOME]: 'console.log("cli/main.ts lint/style"); process.exit(1);',
     [JEST]: jestThat({ passed: 3, failed: 2, skipped: 0, brokenFiles: 1 }, 1),
@@ -160,7 +160,7 @@ test("test runs every part despite failures, and reports the counts per part", a
   expect(stderr).toMatch(/failed in lint: 1\nfailed in specs\/conformance specs\/unit: 3\n$/);
 });
 
-test("an unavailable newer nats-server counts as a failure, and the specs still run", async () => {
+test('an unavailable newer nats-server counts as a failure, and the specs still run', async () => {
   await write({
     [NEWER_SERVER]: '#!/bin/sh\necho nats-server: v2.10.27\n',
     'bin/apt-get': '#!/bin/sh\necho "E: Unable to locate package nats-server"\nexit 100\n',

@@ -18,7 +18,7 @@ const lock = {
   },
 };
 
-test("finds missing optional packages of other platforms, and adds them with their platform", () => {
+test('finds missing optional packages of other platforms, and adds them with their platform', () => {
   expect(inNode('lock.mjs', 'lockGaps', lock)).toEqual([
     { name: '@fast/core-linux-x64-musl', version: '2.0.0', dev: true },
     { name: '@fast/win32-arm64', version: '2.0.0', dev: true },

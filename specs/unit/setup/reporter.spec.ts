@@ -29,7 +29,7 @@ test.each([
     ['leaves'],
     { status: 1, stderr: '0.1 s after the last spec there is still open: Timeout\n' },
   ],
-])("reporter: %s", (_name, leaves, expected) => {
+])('reporter: %s', (_name, leaves, expected) => {
   const file = join(directory, 'counts.json');
   const url = pathToFileURL(join(SETUP, 'reporter.mjs')).href;
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', RUN, url, ...leaves], {

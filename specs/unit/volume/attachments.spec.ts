@@ -53,7 +53,7 @@ async function detach(name: string, node: string): Promise<void> {
   await sendAsNode(node, { type: 'volume.detach', node, uid: uids.get(name) });
 }
 
-test("ReadWriteOnce allows several pods on one node only", async () => {
+test('ReadWriteOnce allows several pods on one node only', async () => {
   await bound(['ReadWriteOnce']);
   expect([await attach('a', 'n1'), await attach('b', 'n1'), await attach('a', 'n1')]).toEqual([
     true,
@@ -69,7 +69,7 @@ test("ReadWriteOnce allows several pods on one node only", async () => {
   expect(await attach('c', 'n2')).toBe(true);
 });
 
-test("ReadWriteOncePod allows one pod only", async () => {
+test('ReadWriteOncePod allows one pod only', async () => {
   await bound(['ReadWriteOncePod']);
   expect([await attach('a', 'n1'), await attach('a', 'n1')]).toEqual([true, true]);
   expect(await attach('b', 'n1')).toBe(
@@ -79,25 +79,25 @@ test("ReadWriteOncePod allows one pod only", async () => {
   expect(await attach('b', 'n1')).toBe(true);
 });
 
-test("ReadOnlyMany allows any node, but only read-only", async () => {
+test('ReadOnlyMany allows any node, but only read-only', async () => {
   await bound(['ReadOnlyMany']);
   expect([await attach('a', 'n1', true), await attach('b', 'n2', true)]).toEqual([true, true]);
   expect(await attach('c', 'n1')).toBe('volume is read-only: its access mode is ReadOnlyMany');
 });
 
-test("ReadWriteMany allows any node", async () => {
+test('ReadWriteMany allows any node', async () => {
   await bound(['ReadWriteMany']);
   expect([await attach('a', 'n1'), await attach('b', 'n2')]).toEqual([true, true]);
 });
 
-test("refuses to attach an unbound volume, and forbids a node to act as another", async () => {
+test('refuses to attach an unbound volume, and forbids a node to act as another', async () => {
   await world.create(volume('pv', '1Gi', { claimRef: { namespace: 'default', name: 'web' } }));
   expect(await attach('a', 'n1')).toBe('volume is not bound to a claim');
   const event = { type: 'volume.detach', node: 'n2', uid: 'uid-a' };
   await expect(sendAsNode('n1', event)).rejects.toMatchObject({ code: 'FORBIDDEN' });
 });
 
-test("a node can attach a volume only for its own pods that use it", async () => {
+test('a node can attach a volume only for its own pods that use it', async () => {
   await bound(['ReadWriteOnce']);
   const theirs = await podOn('n1', 'a');
   const own = await podOn('n2', 'b', 'other');
@@ -112,7 +112,7 @@ test("a node can attach a volume only for its own pods that use it", async () =>
   expect(await attach('a', 'n1')).toBe(true);
 });
 
-test("a lost node keeps the attachment until it is tainted out-of-service", async () => {
+test('a lost node keeps the attachment until it is tainted out-of-service', async () => {
   await bound(['ReadWriteOnce']);
   await attach('a', 'n1');
   world.partition('n1');
@@ -123,7 +123,7 @@ test("a lost node keeps the attachment until it is tainted out-of-service", asyn
   expect(await attach('b', 'n2')).toBe(true);
 });
 
-test("a machine whose Node was deleted keeps the attachment until it detaches", async () => {
+test('a machine whose Node was deleted keeps the attachment until it detaches', async () => {
   await bound(['ReadWriteOncePod']);
   await attach('a', 'n1');
   await world.remove('nodes', 'n1');
@@ -141,7 +141,7 @@ test("a machine whose Node was deleted keeps the attachment until it detaches", 
   expect(await attach('c', 'n2')).toMatch('already in use');
 });
 
-test("force-detaches six minutes after the Node is deleted, even if the Node was recreated", async () => {
+test('force-detaches six minutes after the Node is deleted, even if the Node was recreated', async () => {
   await bound(['ReadWriteOnce']);
   await attach('a', 'n1');
   world.partition('n1');
@@ -160,7 +160,7 @@ test("force-detaches six minutes after the Node is deleted, even if the Node was
   );
 });
 
-test("force-detaches from a replaced machine six minutes after its pod is deleted", async () => {
+test('force-detaches from a replaced machine six minutes after its pod is deleted', async () => {
   await bound(['ReadWriteOnce']);
   const claimName = async (machine: string) => {
     const id = { plural: 'nodes', namespace: '', name: 'n1' };
@@ -195,7 +195,7 @@ test("force-detaches from a replaced machine six minutes after its pod is delete
   ]);
 });
 
-test("pods that survive the recreation of their Node keep the attachment", async () => {
+test('pods that survive the recreation of their Node keep the attachment', async () => {
   await bound(['ReadWriteOnce']);
   await world.create(podUsing('a', ['web'], { nodeName: 'n1' }));
   const { uid, name, namespace } = (await world.pod('a')).metadata;
@@ -231,7 +231,10 @@ test("passes the force-detached machines to the next attach and to the volume's 
   expect(await requestAttach('b', 'n2', { machine: 'i-2' })).toMatchObject({ granted: false });
   await markOutOfService('n1');
   for (let twice = 0; twice < 2; twice += 1) {
-    expect(await requestAttach('b', 'n2', { machine: 'i-2' })).toEqual({ granted: true, lostMachines: ['i-1'] });
+    expect(await requestAttach('b', 'n2', { machine: 'i-2' })).toEqual({
+      granted: true,
+      lostMachines: ['i-1'],
+    });
   }
   expect(await requestAttach('b', 'n2', { machine: 'i-2', takenFrom: ['i-1'] })).toEqual({ granted: true });
   await markOutOfService('n2');

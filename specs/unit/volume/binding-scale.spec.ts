@@ -14,7 +14,10 @@ beforeEach(async () => {
   await world.host('h1');
   work = { volumes: 0, looks: 0, inARow: 0 };
   const { availableVolumes: freeOf } = StorageTable.prototype;
-  jest.spyOn(StorageTable.prototype, 'availableVolumes').mockImplementation(function* (this: StorageTable, ...args) {
+  jest.spyOn(StorageTable.prototype, 'availableVolumes').mockImplementation(function* (
+    this: StorageTable,
+    ...args
+  ) {
     for (const one of freeOf.apply(this, args)) {
       work.volumes += 1;
       yield one;
@@ -39,7 +42,7 @@ const createAll = (one: (name: string, size: string) => KubeObject) =>
 test.each([
   ['the claims', volume, claim],
   ['the volumes', claim, volume],
-])("binds 150 claims with linear work when %s are created last", async (_what, first, second) => {
+])('binds 150 claims with linear work when %s are created last', async (_what, first, second) => {
   await createAll(first);
   await world.clock.advance(10_000);
   await createAll(second);

@@ -13,7 +13,7 @@ beforeEach(async () => {
   await world.host('h1');
 });
 
-test("a claim binds the smallest sufficient volume, and gets its whole capacity", async () => {
+test('a claim binds the smallest sufficient volume, and gets its whole capacity', async () => {
   for (const [name, size] of Object.entries({ a: '10Gi', b: '4Gi', c: '8Gi' }))
     await world.create(volume(name, size));
   await world.create(claim('web', '5Gi'));
@@ -36,7 +36,7 @@ test("a claim binds the smallest sufficient volume, and gets its whole capacity"
   expect((await world.volume('a')).status).toEqual({ phase: 'Available' });
 });
 
-test("a claim without a matching volume stays Pending, and binds one that is created later", async () => {
+test('a claim without a matching volume stays Pending, and binds one that is created later', async () => {
   await world.create(volume('small', '10Gi'));
   await world.create(claim('web', '100Gi'));
   await world.clock.advance(600_000);
@@ -46,7 +46,7 @@ test("a claim without a matching volume stays Pending, and binds one that is cre
 });
 
 test.each(BINDING_RULES.map((rule) => [rule.claim.metadata.name, rule] as const))(
-  "binding rule: %s",
+  'binding rule: %s',
   async (name, { volumes, claim: pvc, gets }) => {
     for (const one of volumes) await world.create(one);
     await world.create(pvc);
@@ -57,7 +57,7 @@ test.each(BINDING_RULES.map((rule) => [rule.claim.metadata.name, rule] as const)
   },
 );
 
-test("a claim with volumeName binds only that volume, or gets an Event with the reason", async () => {
+test('a claim with volumeName binds only that volume, or gets an Event with the reason', async () => {
   await world.create(volume('best', '5Gi'));
   await world.create(volume('wished', '50Gi'));
   await world.create(claim('web', '5Gi', { volumeName: 'wished' }));
@@ -76,7 +76,7 @@ test("a claim with volumeName binds only that volume, or gets an Event with the 
   ]);
 });
 
-test("a volume with a claimRef is reserved for that claim, and preferred over a better fit", async () => {
+test('a volume with a claimRef is reserved for that claim, and preferred over a better fit', async () => {
   await world.create(volume('kept', '50Gi', { claimRef: { namespace: 'default', name: 'web' } }));
   await world.create(claim('other', '5Gi'));
   expect(await world.stateOf('other')).toBe('Pending ');
@@ -86,7 +86,7 @@ test("a volume with a claimRef is reserved for that claim, and preferred over a 
   expect(await world.stateOf('web')).toBe('Bound kept');
 });
 
-test("of claims that race for one volume on two hosts, one binds it and the rest bind later ones", async () => {
+test('of claims that race for one volume on two hosts, one binds it and the rest bind later ones', async () => {
   await world.host('h2');
   await world.clock.advance(20_000);
   const names = ['a', 'b', 'c', 'd', 'e', 'f'];
@@ -106,7 +106,7 @@ test("of claims that race for one volume on two hosts, one binds it and the rest
   );
 });
 
-test("exactly one pending claim binds a new volume, whichever claim each host reconciles first", async () => {
+test('exactly one pending claim binds a new volume, whichever claim each host reconciles first', async () => {
   await world.host('h2');
   await world.clock.advance(20_000);
   const names = ['a', 'b', 'c', 'd'];
@@ -125,7 +125,7 @@ test("exactly one pending claim binds a new volume, whichever claim each host re
   }
 });
 
-test("a volume that was matched to a claim being deleted goes to another claim", async () => {
+test('a volume that was matched to a claim being deleted goes to another claim', async () => {
   for (const name of ['first', 'second']) await world.create(claim(name, '1Gi'));
   // The claim is matched while its deletion is being written and is not visible yet.
   const delayMs = 200;
@@ -140,7 +140,7 @@ test("a volume that was matched to a claim being deleted goes to another claim",
   expect(await world.stateOf('second')).toBe('Bound pv');
 });
 
-test("does not match a quarantined volume, and a claim that names it retries with back-off", async () => {
+test('does not match a quarantined volume, and a claim that names it retries with back-off', async () => {
   await world.create(volume('faulty', '1Gi'));
   const key = 'persistentvolumes._.faulty';
   const bucket = await world.network.store('spec').bucket(bucketsOf(world.cluster).objects);
@@ -175,7 +175,7 @@ async function sendLateBindRequest({ metadata, spec }: KubeObject, name: string)
   await world.advanceSeconds(5);
 }
 
-test("a late bind request from an already bound claim does not reserve a second volume", async () => {
+test('a late bind request from an already bound claim does not reserve a second volume', async () => {
   await world.create(volume('first', '1Gi'));
   await world.create(claim('web', '1Gi'));
   await world.create(volume('second', '1Gi'));
@@ -185,7 +185,7 @@ test("a late bind request from an already bound claim does not reserve a second 
   expect(await world.stateOf('web')).toBe('Bound first');
 });
 
-test("a late bind request from a deleted claim does not reserve the volume", async () => {
+test('a late bind request from a deleted claim does not reserve the volume', async () => {
   await world.create(claim('web', '1Gi'));
   const before = await world.claim('web');
   await world.remove('persistentvolumeclaims', 'web');

@@ -36,7 +36,7 @@ const web = (annotations: Record<string, string> = {}) => {
   return { ...pvc, metadata: { ...pvc.metadata, annotations } };
 };
 
-test("passes Secrets to provision, expand and delete calls, and stores only references in the volume", async () => {
+test('passes Secrets to provision, expand and delete calls, and stores only references in the volume', async () => {
   await world.create(secret('maker'));
   await world.create(secret('of-web'));
   await world.create(
@@ -86,17 +86,24 @@ test.each([
     { 'node-publish-secret-name': 's', 'node-publish-secret-namespace': KEY },
     `node-publish-secret-namespace]: Invalid value: "${KEY}": there is no ${KEY}`,
   ],
-])("a class with an invalid Secret reference provisions nothing and records an Event: %j", async (parameters, why) => {
-  await world.create(classWith(parameters));
-  await world.create(web({ key: 'kube-system' }));
-  expect((await world.eventsOf('web')).filter((event) => !event.startsWith('Provisioning:')).join('\n')).toBe(
-    `ProvisioningFailed: failed to provision volume with StorageClass "fast": parameters[csi.storage.k8s.io/${why}`,
-  );
-  expect(agent.storage.requests).toEqual([]);
-});
+])(
+  'a class with an invalid Secret reference provisions nothing and records an Event: %j',
+  async (parameters, why) => {
+    await world.create(classWith(parameters));
+    await world.create(web({ key: 'kube-system' }));
+    expect(
+      (await world.eventsOf('web')).filter((event) => !event.startsWith('Provisioning:')).join('\n'),
+    ).toBe(
+      `ProvisioningFailed: failed to provision volume with StorageClass "fast": parameters[csi.storage.k8s.io/${why}`,
+    );
+    expect(agent.storage.requests).toEqual([]);
+  },
+);
 
-test("provisioning waits for a missing Secret", async () => {
-  await world.create(classWith({ 'provisioner-secret-name': 's', 'provisioner-secret-namespace': 'default' }));
+test('provisioning waits for a missing Secret', async () => {
+  await world.create(
+    classWith({ 'provisioner-secret-name': 's', 'provisioner-secret-namespace': 'default' }),
+  );
   await world.create(web());
   expect((await world.eventsOf('web')).at(-1)).toMatch(/: secret "default\/s" not found$/);
   await world.create(secret('s'));

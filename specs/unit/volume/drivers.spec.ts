@@ -41,7 +41,7 @@ async function startProvisioning(): Promise<{ node: string; selected: FakeAgent;
   return { node, selected, other };
 }
 
-test("provisions on another node when the driver is removed from the selected one", async () => {
+test('provisions on another node when the driver is removed from the selected one', async () => {
   const requests = failWith(first, 'UNSERVED');
   await web();
   await removeDriver();
@@ -51,7 +51,7 @@ test("provisions on another node when the driver is removed from the selected on
   expect([requests(), second.storage.volumes.size]).toEqual([1, 1]);
 });
 
-test("tries every node with back-off while they advertise a driver that they do not serve", async () => {
+test('tries every node with back-off while they advertise a driver that they do not serve', async () => {
   const second = await world.storageNode('n2', DRIVER);
   const none = [first, second].map((agent) => failWith(agent, 'UNSERVED'));
   await web();
@@ -61,7 +61,7 @@ test("tries every node with back-off while they advertise a driver that they do 
   for (const count of none) expect(count()).toBeLessThan(10);
 });
 
-test("deletes a claim immediately if no volume can have been provisioned for it", async () => {
+test('deletes a claim immediately if no volume can have been provisioned for it', async () => {
   failWith(first, 'UNSERVED');
   await web();
   await removeDriver();
@@ -88,7 +88,7 @@ test("deletes a possibly provisioned volume through the driver's new node before
   expect(second.storage.requests).toEqual([`provision ${name}`, `unprovision ${name}`]);
 });
 
-test("deletes a possibly provisioned volume through another node when its Node and claim are deleted", async () => {
+test('deletes a possibly provisioned volume through another node when its Node and claim are deleted', async () => {
   await world.storageNode('n2', DRIVER);
   const { node, selected, other } = await startProvisioning();
   await world.remove('nodes', node);
@@ -99,8 +99,9 @@ test("deletes a possibly provisioned volume through another node when its Node a
   expect(other.storage.requests).toEqual([`provision ${name}`, `unprovision ${name}`]);
 });
 
-describe("a driver with node-local volumes", () => {
-  const provisionedTwice = () => [...selected.storage.volumes.keys()].filter((name) => other.storage.volumes.has(name));
+describe('a driver with node-local volumes', () => {
+  const provisionedTwice = () =>
+    [...selected.storage.volumes.keys()].filter((name) => other.storage.volumes.has(name));
   const local = { 'troupe.dev/topology-keys': JSON.stringify({ [DRIVER]: ['kubernetes.io/hostname'] }) };
   let node: string;
   let selected: FakeAgent;
@@ -111,7 +112,7 @@ describe("a driver with node-local volumes", () => {
     ({ node, selected, other } = await startProvisioning());
   });
 
-  test("provisions only on the original node after the driver is temporarily removed", async () => {
+  test('provisions only on the original node after the driver is temporarily removed', async () => {
     const serving = selected.storage.handle;
     failWith(selected, 'UNSERVED');
     await world.patch('nodes', node, { metadata: { annotations: { 'troupe.dev/provisioners': '' } } });
@@ -123,7 +124,7 @@ describe("a driver with node-local volumes", () => {
     expect([selected.storage.volumes.size, other.storage.volumes.size]).toEqual([1, 0]);
   });
 
-  test("retries on the same node when its Node is recreated", async () => {
+  test('retries on the same node when its Node is recreated', async () => {
     const { metadata } = await world.read('nodes', node);
     await world.remove('nodes', node);
     await world.advanceSeconds(5);
@@ -135,7 +136,7 @@ describe("a driver with node-local volumes", () => {
     expect(other.storage.requests).toEqual([]);
   });
 
-  test("provisions on another node after the Node has been deleted for long enough", async () => {
+  test('provisions on another node after the Node has been deleted for long enough', async () => {
     await world.remove('nodes', node);
     await world.advanceSeconds(300);
     expect(other.storage.volumes.size).toBe(0);
@@ -144,7 +145,7 @@ describe("a driver with node-local volumes", () => {
     expect(other.storage.volumes.size).toBe(1);
   });
 
-  test("restarts the wait each time the Node is deleted again", async () => {
+  test('restarts the wait each time the Node is deleted again', async () => {
     const { metadata } = await world.read('nodes', node);
     const again = async () => {
       await world.remove('nodes', node);
@@ -160,7 +161,7 @@ describe("a driver with node-local volumes", () => {
     expect([selected.storage.volumes.size, other.storage.volumes.size]).toEqual([1, 0]);
   });
 
-  test("provisions no volume twice after a host crashes mid-request", async () => {
+  test('provisions no volume twice after a host crashes mid-request', async () => {
     const { crash } = await world.host('h2');
     await world.advanceSeconds(20);
     other.storage.lostReplies = Number.POSITIVE_INFINITY;
@@ -179,7 +180,7 @@ describe("a driver with node-local volumes", () => {
     expect(provisionedTwice()).toEqual([]);
   });
 
-  test("provisions no volume twice after a machine reboots mid-request", async () => {
+  test('provisions no volume twice after a machine reboots mid-request', async () => {
     selected.storage.lostReplies = 0;
     await world.advanceSeconds(10);
     const all = [...world.agents].map(([name, { storage }]) => ({ name, storage, serving: storage.handle }));
@@ -206,7 +207,7 @@ describe("a driver with node-local volumes", () => {
   });
 });
 
-test("backs off when both nodes have lost the driver", async () => {
+test('backs off when both nodes have lost the driver', async () => {
   await world.storageNode('n2', DRIVER);
   const { selected, other } = await startProvisioning();
   const counts = [selected, other].map((one) => failWith(one, 'UNSERVED'));
@@ -215,16 +216,17 @@ test("backs off when both nodes have lost the driver", async () => {
   for (const count of counts) expect(count()).toBeLessThan(20);
 });
 
-test("skips out-of-service nodes when provisioning", async () => {
+test('skips out-of-service nodes when provisioning', async () => {
   for (const name of ['n2', 'n3']) await world.storageNode(name, DRIVER);
   const taints = [{ key: 'node.kubernetes.io/out-of-service', value: 'nodeshutdown', effect: 'NoExecute' }];
   for (const name of ['n1', 'n2']) await world.patch('nodes', name, { spec: { taints } });
-  for (const name of ['a', 'b', 'c', 'd']) await world.create(claim(name, '1Gi', { storageClassName: 'csi' }));
+  for (const name of ['a', 'b', 'c', 'd'])
+    await world.create(claim(name, '1Gi', { storageClassName: 'csi' }));
   await world.advanceSeconds(5);
   for (const name of ['a', 'b', 'c', 'd']) expect(await world.stateOf(name)).toMatch('Bound pvc-');
 });
 
-test("backs off while a driver is unavailable", async () => {
+test('backs off while a driver is unavailable', async () => {
   const requests = failWith(first, 'UNAVAILABLE');
   await web();
   await world.advanceSeconds(900);

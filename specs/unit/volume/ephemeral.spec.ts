@@ -14,7 +14,7 @@ const { spec } = claim('', '1Gi');
 const ephemeral = { volumeClaimTemplate: { metadata: { labels: { type: 'scratch' } }, spec } };
 const pod = podNamed('web', { volumes: [{ name: 'scratch', ephemeral }] });
 
-test("creates a claim owned by the pod, and deletes it and its volume with the pod", async () => {
+test('creates a claim owned by the pod, and deletes it and its volume with the pod', async () => {
   const { metadata } = await world.create(pod);
   await world.advanceSeconds(1);
   expect((await world.claim('web-scratch')).metadata).toMatchObject({
@@ -30,7 +30,7 @@ test("creates a claim owned by the pod, and deletes it and its volume with the p
   expect(world.agents.get('n1')!.storage.volumes.size).toBe(0);
 });
 
-test("does not use or delete a same-named claim that the pod does not own, and reports the conflict", async () => {
+test('does not use or delete a same-named claim that the pod does not own, and reports the conflict', async () => {
   await world.create(claim('web-scratch', '1Gi'));
   await world.create(pod);
   await world.advanceSeconds(1);

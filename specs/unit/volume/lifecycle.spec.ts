@@ -12,7 +12,7 @@ beforeEach(async () => {
 
 const phaseOf = async (name: string) => (await world.volume(name))?.status?.phase;
 
-test("Retain keeps the volume Released until its claimRef is cleared", async () => {
+test('Retain keeps the volume Released until its claimRef is cleared', async () => {
   await world.create(volume('pv', '5Gi'));
   await world.create(claim('web', '5Gi'));
   await world.remove('persistentvolumeclaims', 'web');
@@ -25,7 +25,7 @@ test("Retain keeps the volume Released until its claimRef is cleared", async () 
   expect(agent.storage.requests).toEqual([]);
 });
 
-test("Delete removes the PersistentVolume and its storage", async () => {
+test('Delete removes the PersistentVolume and its storage', async () => {
   await world.create(storageClass('fast'));
   await world.create(claim('web', '5Gi', { storageClassName: 'fast' }));
   const { volumeName } = (await world.claim('web')).spec!;
@@ -35,7 +35,7 @@ test("Delete removes the PersistentVolume and its storage", async () => {
   expect(agent.storage.volumes.size).toBe(0);
 });
 
-test("a volume whose deletion fails is Failed with an Event, and is deleted on a later retry", async () => {
+test('a volume whose deletion fails is Failed with an Event, and is deleted on a later retry', async () => {
   await world.create(storageClass('fast'));
   await world.create(claim('web', '5Gi', { storageClassName: 'fast' }));
   const { volumeName = '' } = (await world.claim('web')).spec!;
@@ -49,7 +49,7 @@ test("a volume whose deletion fails is Failed with an Event, and is deleted on a
 });
 
 test.each(['before', 'after'])(
-  "a volume without a deleter is removed when it is deleted %s its claim",
+  'a volume without a deleter is removed when it is deleted %s its claim',
   async (when) => {
     const { storage } = agent;
     await world.create(volume('pv', '5Gi', { persistentVolumeReclaimPolicy: 'Delete' }));
@@ -79,7 +79,7 @@ test.each(['before', 'after'])(
   },
 );
 
-test("deletes only dynamically provisioned CSI volumes with their claims", async () => {
+test('deletes only dynamically provisioned CSI volumes with their claims', async () => {
   const driver = 'csi.example.com';
   const { storage } = await world.storageNode('n2', driver);
   storage.driver = driver;
@@ -103,7 +103,7 @@ test("deletes only dynamically provisioned CSI volumes with their claims", async
   expect(await world.eventsOf('brought')).toEqual([`VolumeFailedDelete: ${message}`]);
 });
 
-test("a deleted claim stays while a pod uses it, and a deleted volume while it is bound", async () => {
+test('a deleted claim stays while a pod uses it, and a deleted volume while it is bound', async () => {
   await world.create(volume('pv', '5Gi'));
   await world.create(claim('web', '5Gi'));
   await world.create(podUsing('user', ['web']));
@@ -117,7 +117,7 @@ test("a deleted claim stays while a pod uses it, and a deleted volume while it i
   expect([await world.claim('web'), await world.volume('pv')]).toEqual([undefined, undefined]);
 });
 
-test("removing the finalizer deletes a claim immediately", async () => {
+test('removing the finalizer deletes a claim immediately', async () => {
   await world.create(volume('pv', '5Gi'));
   await world.create(claim('web', '5Gi'));
   await world.create(podUsing('user', ['web']));
@@ -126,7 +126,7 @@ test("removing the finalizer deletes a claim immediately", async () => {
   expect(await world.claim('web')).toBeUndefined();
 });
 
-test("a claim becomes Lost when its volume is force-deleted", async () => {
+test('a claim becomes Lost when its volume is force-deleted', async () => {
   await world.create(volume('pv', '5Gi'));
   await world.create(claim('web', '5Gi'));
   await world.remove('persistentvolumes', 'pv');
@@ -137,7 +137,7 @@ test("a claim becomes Lost when its volume is force-deleted", async () => {
   );
 });
 
-test("restores a cleared claimRef of a bound volume instead of binding another claim", async () => {
+test('restores a cleared claimRef of a bound volume instead of binding another claim', async () => {
   await world.create(volume('pv', '5Gi'));
   await world.create(claim('web', '5Gi'));
   await world.create(podUsing('user', ['web']));
@@ -149,7 +149,7 @@ test("restores a cleared claimRef of a bound volume instead of binding another c
   expect((await world.eventsOf('web')).join()).not.toContain('ClaimLost');
 });
 
-test("a Lost claim rebinds its recreated volume before other claims can", async () => {
+test('a Lost claim rebinds its recreated volume before other claims can', async () => {
   await world.create(volume('pv', '5Gi'));
   await world.create(claim('web', '5Gi'));
   await world.create(claim('other', '5Gi'));

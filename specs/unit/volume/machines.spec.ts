@@ -97,7 +97,7 @@ describe.each([
   ['content', contentMachine, CONTENT, snapshotContent('c', 's')],
   ['claim', claimMachine, CLAIM, claim('c', '1Gi')],
   ['volume', volumeMachine, VOLUME, volume('v', '1Gi')],
-] as const)("%s state machine", (_what, machine, paths, manifest) => {
+] as const)('%s state machine', (_what, machine, paths, manifest) => {
   const stepper = new Stepper(machine);
   /** Applies events as the kernel does: a deletion sets deletionTimestamp on the object. */
   const walk = (from: Step, events: readonly object[]) => {
@@ -115,11 +115,11 @@ describe.each([
     return walk(stepper.start({ object } as never), [created]);
   };
 
-  test("the test paths cover every state", () => {
+  test('the test paths cover every state', () => {
     expect(Object.keys(paths).sort()).toEqual(Object.keys(machine.states).sort());
   });
 
-  test.each(Object.entries(paths))("%s is reachable and can be deleted", (state, { events, end, spec }) => {
+  test.each(Object.entries(paths))('%s is reachable and can be deleted', (state, { events, end, spec }) => {
     const reached = walk(start(spec), events);
     expect(reached.value).toBe(state);
     const ended = state === 'gone' ? reached : walk(reached, [deleted, ...end]);
@@ -127,12 +127,15 @@ describe.each([
     expect((ended.context as { object: KubeObject }).object.metadata.finalizers).toEqual([]);
   });
 
-  test.each(Object.keys(paths))("a deleted object in %s is removed as soon as its finalizers are cleared", (state) => {
-    const { events, spec } = paths[state as keyof typeof paths]!;
-    const reached = walk(start(spec), [...events, deleted]);
-    const { object } = reached.context as { object: KubeObject };
-    const bare = { ...object, metadata: { ...object.metadata, finalizers: [] } };
-    const free = { ...reached, context: { ...reached.context, object: bare } };
-    expect(stepper.step(free, { at: 1, ...changed } as never).value).toBe('gone');
-  });
+  test.each(Object.keys(paths))(
+    'a deleted object in %s is removed as soon as its finalizers are cleared',
+    (state) => {
+      const { events, spec } = paths[state as keyof typeof paths]!;
+      const reached = walk(start(spec), [...events, deleted]);
+      const { object } = reached.context as { object: KubeObject };
+      const bare = { ...object, metadata: { ...object.metadata, finalizers: [] } };
+      const free = { ...reached, context: { ...reached.context, object: bare } };
+      expect(stepper.step(free, { at: 1, ...changed } as never).value).toBe('gone');
+    },
+  );
 });

@@ -23,7 +23,7 @@ const shared = (more: object = {}) =>
 const web = (more: object = {}) =>
   claim('web', '1Gi', { storageClassName: 'shared', accessModes: ['ReadWriteMany'], ...more });
 
-test("a NATS provisioner creates, expands and deletes volumes for pods on any node", async () => {
+test('a NATS provisioner creates, expands and deletes volumes for pods on any node', async () => {
   await serve();
   await world.create(shared({ volumeBindingMode: 'WaitForFirstConsumer' }));
   await world.create(web());
@@ -46,7 +46,7 @@ test("a NATS provisioner creates, expands and deletes volumes for pods on any no
   expect([await world.volume(volumeName), readdirSync(directory)]).toEqual([undefined, []]);
 });
 
-test("while no provisioner responds, a claim waits with an Event and can be deleted", async () => {
+test('while no provisioner responds, a claim waits with an Event and can be deleted', async () => {
   await world.create(shared());
   await world.create(web());
   expect((await world.eventsOf('web')).at(-1)).toMatch(
@@ -69,7 +69,7 @@ test.each([
     'spec: Required value: must specify a volume type',
   ],
   ['a refusal', {}, { 'Nats-Service-Error': 'the disk is full' }, 'the disk is full'],
-])("records an Event when the provisioner replies with %s", async (_what, reply, headers, why) => {
+])('records an Event when the provisioner replies with %s', async (_what, reply, headers, why) => {
   const subject = `troupe.${world.cluster}.storage.shared.provision`;
   world.network.bus('maker').subscribe(subject, (message) => message.respond(encode(reply), headers));
   await world.create(shared());

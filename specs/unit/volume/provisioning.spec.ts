@@ -13,9 +13,11 @@ beforeEach(async () => {
 const FAST = { storageClassName: 'fast' };
 const WAIT_FOR_CONSUMER = { volumeBindingMode: 'WaitForFirstConsumer' };
 
-test("provisions a volume for a claim with the settings of its StorageClass", async () => {
+test('provisions a volume for a claim with the settings of its StorageClass', async () => {
   const parameters = { type: 'ssd' };
-  await world.create(storageClass('fast', { parameters, mountOptions: ['noatime'], reclaimPolicy: 'Retain' }));
+  await world.create(
+    storageClass('fast', { parameters, mountOptions: ['noatime'], reclaimPolicy: 'Retain' }),
+  );
   const { metadata } = await world.create(claim('web', '5Gi', FAST));
   const name = `pvc-${metadata.uid}`;
   expect(await world.stateOf('web')).toBe(`Bound ${name}`);
@@ -43,7 +45,7 @@ test("provisions a volume for a claim with the settings of its StorageClass", as
   ]);
 });
 
-test("a claim without a class gets the default class, even one created later, and \"\" opts out", async () => {
+test('a claim without a class gets the default class, even one created later, and "" opts out', async () => {
   await world.create(claim('early', '1Gi'));
   await world.create(claim('none', '1Gi', { storageClassName: '' }));
   expect(await world.eventsOf('early')).toEqual([
@@ -58,13 +60,14 @@ test("a claim without a class gets the default class, even one created later, an
   expect(await world.stateOf('none')).toBe('Pending ');
 });
 
-test("records Events for an unknown class or provisioner, and provisions once they exist", async () => {
+test('records Events for an unknown class or provisioner, and provisions once they exist', async () => {
   await world.create(claim('web', '1Gi', FAST));
   expect(await world.eventsOf('web')).toEqual([
     'ProvisioningFailed: storageclass.storage.k8s.io "fast" not found',
   ]);
   await world.create(storageClass('fast', { provisioner: 'csi.example.com' }));
-  const waitMessage = "Waiting for a volume to be created either by the external provisioner 'csi.example.com'";
+  const waitMessage =
+    "Waiting for a volume to be created either by the external provisioner 'csi.example.com'";
   expect((await world.eventsOf('web')).join()).toContain(`ExternalProvisioning: ${waitMessage}`);
   await world.storageNode('n2', 'troupe.dev/loop,csi.example.com');
   await world.advanceSeconds(1);
@@ -77,7 +80,7 @@ test.each([
     { dataSource: { kind: 'PersistentVolumeClaim', name: 'other' } },
     'troupe.dev/local-path provisions only empty volumes, but the claim has a dataSource',
   ],
-])("does not provision an unsupported claim: %j", async (extraSpec, why) => {
+])('does not provision an unsupported claim: %j', async (extraSpec, why) => {
   await world.create(storageClass('fast'));
   await world.create(claim('web', '1Gi', { ...FAST, ...extraSpec }));
   expect(await world.eventsOf('web')).toEqual([
@@ -101,7 +104,7 @@ test("WaitForFirstConsumer provisions on the pod's node", async () => {
   });
 });
 
-test("a zonal volume can be used from any node in its zones, and from no other", async () => {
+test('a zonal volume can be used from any node in its zones, and from no other', async () => {
   const zone = 'topology.example.com/zone';
   for (const [name, value] of Object.entries({ n1: 'a', n2: 'a', n3: 'b' })) {
     if (name !== 'n1') await world.storageNode(name, 'troupe.dev/loop');
@@ -128,7 +131,7 @@ test("a zonal volume can be used from any node in its zones, and from no other",
   expect([await nodeOf('far', 'n3'), await nodeOf('near', 'n2')]).toEqual([undefined, 'n2']);
 });
 
-test("pins a zonal volume to its node if the node lacks the zone label", async () => {
+test('pins a zonal volume to its node if the node lacks the zone label', async () => {
   Object.assign(agent.storage, { driver: 'd', isOnNode: false, topology: [{ 'example.k8s.io/zone': 'a' }] });
   await world.create(storageClass('fast'));
   await world.create(claim('web', '1Gi', FAST));
@@ -140,7 +143,7 @@ test("pins a zonal volume to its node if the node lacks the zone label", async (
   });
 });
 
-test("retries failed provisioning with back-off, and records an Event", async () => {
+test('retries failed provisioning with back-off, and records an Event', async () => {
   await world.create(storageClass('fast'));
   agent.storage.refuse = 'no space left on device';
   await world.create(claim('web', '1Gi', FAST));
@@ -156,7 +159,7 @@ test("retries failed provisioning with back-off, and records an Event", async ()
   expect(await world.stateOf('web')).toMatch('Bound pvc-');
 });
 
-test("retries an in-progress request only on the same node, so a claim gets one volume", async () => {
+test('retries an in-progress request only on the same node, so a claim gets one volume', async () => {
   const second = await world.storageNode('n2');
   const asked = () => [...agent.storage.requests, ...second.storage.requests];
   await world.create(storageClass('fast'));
@@ -168,7 +171,7 @@ test("retries an in-progress request only on the same node, so a claim gets one 
   expect(agent.storage.volumes.size + second.storage.volumes.size).toBe(1);
 });
 
-test("deleting a claim during provisioning leaves no volume behind", async () => {
+test('deleting a claim during provisioning leaves no volume behind', async () => {
   await world.create(storageClass('fast'));
   agent.storage.inProgressReplies = 4;
   await world.create(claim('web', '1Gi', FAST));
@@ -177,7 +180,7 @@ test("deleting a claim during provisioning leaves no volume behind", async () =>
   expect([await world.claim('web'), agent.storage.volumes.size]).toEqual([undefined, 0]);
 });
 
-test("expands a volume when its claim requests more and its class allows expansion", async () => {
+test('expands a volume when its claim requests more and its class allows expansion', async () => {
   await world.create(storageClass('fast', { allowVolumeExpansion: true }));
   await world.create(claim('web', '1Gi', FAST));
   const { volumeName = '' } = (await world.claim('web')).spec!;
@@ -198,7 +201,7 @@ test("expands a volume when its claim requests more and its class allows expansi
   );
 });
 
-test("retries with back-off when a driver expands a volume to less than requested", async () => {
+test('retries with back-off when a driver expands a volume to less than requested', async () => {
   await world.create(storageClass('fast', { allowVolumeExpansion: true }));
   await world.create(claim('web', '1Gi', FAST));
   const { volumeName = '' } = (await world.claim('web')).spec!;
@@ -225,7 +228,7 @@ test("retries with back-off when a driver expands a volume to less than requeste
   expect((await world.volume(volumeName)).spec?.capacity).toEqual({ storage: '3Gi' });
 });
 
-test("sets FileSystemResizePending while a file system cannot be expanded in use", async () => {
+test('sets FileSystemResizePending while a file system cannot be expanded in use', async () => {
   await world.create(storageClass('fast', { allowVolumeExpansion: true }));
   await world.create(claim('web', '1Gi', FAST));
   agent.storage.isInUse = true;
@@ -251,7 +254,7 @@ test("sets FileSystemResizePending while a file system cannot be expanded in use
   expect([capacity, conditions]).toEqual([{ storage: '3Gi' }, undefined]);
 });
 
-test("waits for a node that stops responding during provisioning, until its Node is deleted", async () => {
+test('waits for a node that stops responding during provisioning, until its Node is deleted', async () => {
   const second = await world.storageNode('n2');
   await world.create(storageClass('fast'));
   for (const { storage } of [agent, second]) storage.inProgressReplies = Number.POSITIVE_INFINITY;
@@ -270,7 +273,7 @@ test("waits for a node that stops responding during provisioning, until its Node
   expect((other as FakeAgent).storage.volumes.size).toBe(1);
 });
 
-test("after a class is deleted, started provisioning and deletion complete, and new claims wait", async () => {
+test('after a class is deleted, started provisioning and deletion complete, and new claims wait', async () => {
   await world.create(storageClass('fast'));
   agent.storage.inProgressReplies = 4;
   await world.create(claim('web', '1Gi', FAST));

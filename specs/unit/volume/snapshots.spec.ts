@@ -84,7 +84,7 @@ test("Retain keeps the content and the driver's snapshot, and deleting the conte
   expect([await contents(), agent.storage.snapshots.size]).toEqual([[], 1]);
 });
 
-test("a deleted content stays until its VolumeSnapshot is deleted", async () => {
+test('a deleted content stays until its VolumeSnapshot is deleted', async () => {
   await world.create(snapshotClass('usual', USUAL, true));
   await world.create(snapshot('snap', 'data'));
   const [{ metadata }] = await contents();
@@ -95,7 +95,7 @@ test("a deleted content stays until its VolumeSnapshot is deleted", async () => 
   expect([await readSnapshot(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
-test("binds a pre-provisioned content to its VolumeSnapshot, and refuses a second one", async () => {
+test('binds a pre-provisioned content to its VolumeSnapshot, and refuses a second one', async () => {
   const preProvisioned = { source: { volumeSnapshotContentName: 'brought' } };
   agent.storage.snapshots.set('brought', { sizeBytes: 1024 ** 3 });
   await world.create(snapshot('snap', '', preProvisioned));
@@ -148,7 +148,7 @@ test.each<[string, object, object, string]>([
       'parameters[csi.storage.k8s.io/snapshotter-secret-namespace]: Required value: a Secret reference needs both a name and a ' +
       'namespace',
   ],
-])("reports an error and can be deleted immediately with %s", async (_what, spec, more, expected) => {
+])('reports an error and can be deleted immediately with %s', async (_what, spec, more, expected) => {
   await world.create(snapshotClass('usual', { ...USUAL, ...more }));
   await world.create(snapshot('snap', 'data', spec));
   expect(await world.eventsOf('snap')).toEqual([expected]);
@@ -158,7 +158,7 @@ test.each<[string, object, object, string]>([
   expect([await readSnapshot(), await contents()]).toEqual([undefined, []]);
 });
 
-test("retries with back-off while the driver refuses, and then succeeds", async () => {
+test('retries with back-off while the driver refuses, and then succeeds', async () => {
   await world.create(snapshotClass('usual', USUAL, true));
   agent.storage.refuse = `CSI driver ${DRIVER} does not support snapshots`;
   await world.create(snapshot('snap', 'data'));
@@ -174,7 +174,7 @@ test("retries with back-off while the driver refuses, and then succeeds", async 
   expect([readyToUse, error]).toEqual([true, undefined]);
 });
 
-test("lost replies create only one snapshot, and none remains if it is deleted in the meantime", async () => {
+test('lost replies create only one snapshot, and none remains if it is deleted in the meantime', async () => {
   await world.create(snapshotClass('usual', USUAL, true));
   agent.storage.lostReplies = 4;
   await world.create(snapshot('snap', 'data'));
@@ -185,7 +185,7 @@ test("lost replies create only one snapshot, and none remains if it is deleted i
   expect([await readSnapshot(), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
 });
 
-test("host crashes during creation and deletion neither duplicate nor leak snapshots", async () => {
+test('host crashes during creation and deletion neither duplicate nor leak snapshots', async () => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
   await world.create(snapshotClass('usual', USUAL, true));
   const crashDuring = async (host: string, work: (name: string) => Promise<unknown>) => {
@@ -202,7 +202,11 @@ test("host crashes during creation and deletion neither duplicate nor leak snaps
   expect(items.map(({ status }) => status?.readyToUse)).toEqual(names.map(() => true));
   expect(agent.storage.snapshots.size).toBe(names.length);
   await crashDuring('h3', (name) => world.api.delete('volumesnapshots', name));
-  expect([await readSnapshot('a'), await contents(), agent.storage.snapshots.size]).toEqual([undefined, [], 0]);
+  expect([await readSnapshot('a'), await contents(), agent.storage.snapshots.size]).toEqual([
+    undefined,
+    [],
+    0,
+  ]);
 });
 
 test("passes the class's Secret to the driver on create and delete", async () => {
@@ -217,7 +221,7 @@ test("passes the class's Secret to the driver on create and delete", async () =>
   expect(agent.storage.secrets).toMatchObject({ snapshot: stringData, unsnapshot: stringData });
 });
 
-test("reports an invalid reply from a node, and retries", async () => {
+test('reports an invalid reply from a node, and retries', async () => {
   await world.create(snapshotClass('usual', USUAL, true));
   agent.storage.malformedReplies = 4;
   await world.create(snapshot('snap', 'data'));
@@ -228,7 +232,7 @@ test("reports an invalid reply from a node, and retries", async () => {
   expect(agent.storage.snapshots.size).toBe(1);
 });
 
-test("polls a snapshot that is not ready, and a restore waits for it", async () => {
+test('polls a snapshot that is not ready, and a restore waits for it', async () => {
   await world.create(snapshotClass('usual', USUAL, true));
   agent.storage.areReady = false;
   await world.create(snapshot('snap', 'data'));
@@ -247,7 +251,7 @@ test("polls a snapshot that is not ready, and a restore waits for it", async () 
   });
 });
 
-test("a deleted snapshot stays while a volume is being restored from it", async () => {
+test('a deleted snapshot stays while a volume is being restored from it', async () => {
   await world.create(snapshotClass('usual', USUAL, true));
   await world.create(snapshot('snap', 'data'));
   agent.storage.inProgressReplies = 3;
@@ -262,7 +266,7 @@ test("a deleted snapshot stays while a volume is being restored from it", async 
   expect([await readSnapshot(), agent.storage.snapshots.size]).toEqual([undefined, 0]);
 });
 
-test("a deleted claim stays while a snapshot of it is being taken", async () => {
+test('a deleted claim stays while a snapshot of it is being taken', async () => {
   await world.create(snapshotClass('usual', USUAL, true));
   agent.storage.inProgressReplies = 3;
   await world.create(snapshot('snap', 'data'));
@@ -304,7 +308,7 @@ test.each<[string, string, object, string]>([
     { dataSource: { apiGroup: 'example.com', kind: 'Backup', name: 'b' } },
     'claim dataSource Backup is not supported',
   ],
-])("does not provision from an invalid data source: %s", async (_what, size, spec, why) => {
+])('does not provision from an invalid data source: %s', async (_what, size, spec, why) => {
   await world.create(snapshotClass('usual', USUAL, true));
   await world.create(snapshot('snap', 'data'));
   await world.create(claim('copy', size, { ...from('snap'), ...spec }));
@@ -312,7 +316,7 @@ test.each<[string, string, object, string]>([
   expect(agent.storage.volumes.size).toBe(1);
 });
 
-test("reports that non-CSI provisioners support neither clones nor snapshots", async () => {
+test('reports that non-CSI provisioners support neither clones nor snapshots', async () => {
   await world.storageNode('n2', 'troupe.dev/local-path');
   await world.create(storageClass('local'));
   await world.create(
@@ -329,9 +333,11 @@ test("reports that non-CSI provisioners support neither clones nor snapshots", a
   ]);
 });
 
-test("provisions a clone from its source volume, on a node that can reach the source", async () => {
+test('provisions a clone from its source volume, on a node that can reach the source', async () => {
   const second = await world.storageNode('n2', DRIVER);
-  await world.create(storageClass('late', { provisioner: DRIVER, volumeBindingMode: 'WaitForFirstConsumer' }));
+  await world.create(
+    storageClass('late', { provisioner: DRIVER, volumeBindingMode: 'WaitForFirstConsumer' }),
+  );
   const spec = { ...from('data', 'PersistentVolumeClaim'), storageClassName: 'late' };
   await world.create(claim('copy', '2Gi', spec));
   await world.create(podUsing('user', ['copy']));

@@ -1,5 +1,5 @@
 // Every workload backs off when the API refuses what it creates, whatever the cause, and recovers afterwards.
-import { webhookDenial, isWebhookError } from '../../../actors/admission/webhooks/review.ts';
+import { isWebhookError, webhookDenial } from '../../../actors/admission/webhooks/review.ts';
 import { type Cluster, startCluster } from '../../../index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';

@@ -1,13 +1,13 @@
 // Disruption budgets with maxUnavailable or percentages, which take their total from the Deployment's replicas.
 import { hasCode } from '../../../schemas/errors.ts';
 import { HeartbeatWorld } from '../../support/heartbeat-world.ts';
-import { deployment, activePodsOf, replicaSet, template } from '../../support/workloads.ts';
+import { activePodsOf, deployment, replicaSet, template } from '../../support/workloads.ts';
 
 test.each([
   [{ maxUnavailable: 1 }, 4, 3],
   [{ maxUnavailable: '50%' }, 4, 2],
   [{ minAvailable: '75%' }, 4, 3],
-] as const)("%j with %i replicas gives desiredHealthy %i", async (spec, replicas, desiredHealthy) => {
+] as const)('%j with %i replicas gives desiredHealthy %i', async (spec, replicas, desiredHealthy) => {
   const world = await HeartbeatWorld.start(2);
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   const selector = { matchLabels: { app: 'web' } };

@@ -27,7 +27,12 @@ const observation = (at: number, ...pods: ObservedPod[]) => {
   revision += 1;
   return { type: 'pods.seen', uid: 'set', generation: 1, revision, pods, at } as const;
 };
-const creationFailed = (at: number) => ({ type: 'pods.unmade', names: ['web-0', 'web-1'], message: 'no', at });
+const creationFailed = (at: number) => ({
+  type: 'pods.unmade',
+  names: ['web-0', 'web-1'],
+  message: 'no',
+  at,
+});
 
 function walk(...events: object[]): Step<StatefulContext> {
   let state = stepper.start({ object } as never);
@@ -44,12 +49,12 @@ test.each<[string, object[]]>([
   ['progressing', []],
   ['scaling', [observation(1_000)]],
   ['available', [observation(1_000), observation(2_000, pod('web-0'), pod('web-1'))]],
-])("%s is reachable and can be deleted", (value, events) => {
+])('%s is reachable and can be deleted', (value, events) => {
   expect(walk(...events).value).toBe(value);
   expect(walk(...events, { type: 'object.deleted', at: 9_000 })).toMatchObject({ value: 'gone', done: true });
 });
 
-test("repeats a pod request only after it times out", () => {
+test('repeats a pod request only after it times out', () => {
   expect(requestedPods(walk(observation(1_000)))).toEqual(['createPods web-0', 'createPods web-1']);
   expect(requestedPods(walk(observation(1_000), observation(2_000, pod('web-0'))))).toEqual([]);
   const [[again, afterMs]] = walk(observation(1_000)).arm as any;
@@ -60,18 +65,22 @@ test("repeats a pod request only after it times out", () => {
   ]);
 });
 
-test("after a refusal, backs off exponentially and then creates a single pod", () => {
+test('after a refusal, backs off exponentially and then creates a single pod', () => {
   const refused = walk(observation(1_000), creationFailed(1_500));
   expect(requestedPods(refused)).toEqual([]);
-  const plan = (at: number, { context }: Step<StatefulContext>) => planStatefulSet(context, observation(at), at);
+  const plan = (at: number, { context }: Step<StatefulContext>) =>
+    planStatefulSet(context, observation(at), at);
   expect(plan(2_000, refused)).toMatchObject({ dueAt: 2_500, context: { making: {} } });
   expect(Object.keys(plan(2_500, refused).context.making)).toEqual(['web-0']);
   const twice = walk(observation(1_000), creationFailed(1_500), observation(2_500), creationFailed(2_600));
   expect(plan(3_000, twice).dueAt).toBe(4_600);
 });
 
-test("counts a pod as available after minReadySeconds", () => {
-  const withMinReady = { ...object, spec: { ...object.spec, minReadySeconds: 10 } } as StatefulContext['object'];
+test('counts a pod as available after minReadySeconds', () => {
+  const withMinReady = {
+    ...object,
+    spec: { ...object.spec, minReadySeconds: 10 },
+  } as StatefulContext['object'];
   const { context } = walk();
   const all = observation(5_000, pod('web-0'), pod('web-1', { readySince: 3_000 }));
   const { context: next, dueAt } = planStatefulSet({ ...context, object: withMinReady }, all, 11_000);

@@ -2,7 +2,7 @@
 import { HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { statefulSet, template } from '../../support/workloads.ts';
 
-test("stores each template as a numbered revision, renumbers a restored one, and applies the history limit", async () => {
+test('stores each template as a numbered revision, renumbers a restored one, and applies the history limit', async () => {
   const world = await HeartbeatWorld.start(1, { hosts: 2 });
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   const revisions = async () => {

@@ -32,7 +32,7 @@ async function setup(more: object = {}, hosts = 1, schedule = '* * * * *') {
   return { world, until, get, jobs, minutes, patch, succeed };
 }
 
-test("creates one Job per scheduled time, named by the minute, and applies the history limit", async () => {
+test('creates one Job per scheduled time, named by the minute, and applies the history limit', async () => {
   const { world, get, jobs, minutes, succeed } = await setup({ successfulJobsHistoryLimit: 2 });
   await world.advanceSeconds(MINUTE + 3);
   expect(await minutes()).toEqual(['1']);
@@ -68,7 +68,7 @@ test.each([
   ['Allow', ['1', '2', '3']],
   ['Forbid', ['1']],
   ['Replace', ['3']],
-])("applies concurrencyPolicy %s while a Job is running", async (concurrencyPolicy, running) => {
+])('applies concurrencyPolicy %s while a Job is running', async (concurrencyPolicy, running) => {
   const { world, minutes, succeed } = await setup({ concurrencyPolicy });
   await world.advanceSeconds(3 * MINUTE + 5);
   expect(await minutes()).toEqual(running);
@@ -79,7 +79,7 @@ test.each([
   expect(await minutes()).toEqual(caughtUp);
 });
 
-test("runs one Job for the times missed while suspended, unless startingDeadlineSeconds has passed", async () => {
+test('runs one Job for the times missed while suspended, unless startingDeadlineSeconds has passed', async () => {
   const { world, minutes, patch } = await setup({ suspend: true });
   await world.advanceSeconds(3 * MINUTE + 30);
   expect(await minutes()).toEqual([]);
@@ -95,7 +95,7 @@ test("runs one Job for the times missed while suspended, unless startingDeadline
   expect(await minutes()).toEqual(['3', '6']);
 });
 
-test("does not recreate a deleted Job, and applies a new schedule immediately", async () => {
+test('does not recreate a deleted Job, and applies a new schedule immediately', async () => {
   const { world, until, jobs, minutes, patch } = await setup();
   await world.advanceSeconds(MINUTE + 3);
   await until(world.api.delete('jobs', (await jobs())[0].metadata.name));
@@ -108,7 +108,7 @@ test("does not recreate a deleted Job, and applies a new schedule immediately", 
   expect(await minutes()).toEqual(['5']);
 });
 
-test("creates exactly one Job per scheduled time across host partitions", async () => {
+test('creates exactly one Job per scheduled time across host partitions', async () => {
   const { world, minutes } = await setup({}, 3);
   for (const host of ['h1', 'h2', 'h3']) {
     await world.advanceSeconds(MINUTE - 10);
@@ -120,7 +120,7 @@ test("creates exactly one Job per scheduled time across host partitions", async 
   expect(await minutes()).toEqual(['1', '2', '3', '4', '5', '6']);
 });
 
-test("deleting a CronJob deletes its Jobs and their pods", async () => {
+test('deleting a CronJob deletes its Jobs and their pods', async () => {
   const { world, until, jobs } = await setup();
   await world.advanceSeconds(MINUTE + 3);
   await until(world.api.delete('cronjobs', 'tick'));

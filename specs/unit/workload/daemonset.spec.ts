@@ -1,6 +1,6 @@
 // DaemonSets end to end: one pod on each eligible node as nodes are added, changed and removed.
 import { HeartbeatWorld } from '../../support/heartbeat-world.ts';
-import { daemonSet, activePodsOf, template } from '../../support/workloads.ts';
+import { activePodsOf, daemonSet, template } from '../../support/workloads.ts';
 
 async function setup(nodes: number, more: object = {}, labels?: (index: number) => object) {
   const world = await HeartbeatWorld.start(nodes, { labels });
@@ -10,12 +10,14 @@ async function setup(nodes: number, more: object = {}, labels?: (index: number) 
   const status = async () => ((await until(world.api.get('ds', 'web'))) as any).status;
   /** Returns the image of the pod on each node. */
   const images = async () =>
-    Object.fromEntries((await activePodsOf(world)).map(({ spec }) => [spec.nodeName, spec.containers[0].image]));
+    Object.fromEntries(
+      (await activePodsOf(world)).map(({ spec }) => [spec.nodeName, spec.containers[0].image]),
+    );
   const patch = (spec: object) => until(world.api.patch('ds', 'web', { spec }));
   return { world, until, status, images, patch };
 }
 
-test("runs one pod per node, with node affinity and the default DaemonSet tolerations", async () => {
+test('runs one pod per node, with node affinity and the default DaemonSet tolerations', async () => {
   const { world, status } = await setup(3);
   const pods = await activePodsOf(world);
   expect(pods.map(({ spec }) => spec.nodeName).sort()).toEqual(['n1', 'n2', 'n3']);
@@ -48,7 +50,7 @@ test("runs one pod per node, with node affinity and the default DaemonSet tolera
   });
 });
 
-test("adds a pod to a new node, even a cordoned one, and removes the pod of a deleted node", async () => {
+test('adds a pod to a new node, even a cordoned one, and removes the pod of a deleted node', async () => {
   const { world, until, images, status } = await setup(1);
   world.agents.set('n2', await world.agent('n2'));
   await until(world.api.patch('nodes', 'n2', { spec: { unschedulable: true } }));
@@ -80,7 +82,7 @@ test("runs only on nodes that match the template's selector and whose taints it 
   expect(Object.keys(await images())).toEqual(['n3']);
 });
 
-test("keeps the pod on a temporarily unreachable node", async () => {
+test('keeps the pod on a temporarily unreachable node', async () => {
   const { world, images } = await setup(2);
   const before = (await activePodsOf(world)).map(({ metadata }) => metadata.uid);
   world.partition('n2');
@@ -95,7 +97,7 @@ test.each([
   ['one node at a time by default', {}, 1, 0],
   ['up to maxUnavailable nodes at a time', { maxUnavailable: 2 }, 2, 0],
   ['maxSurge starts the new pod first', { maxUnavailable: 0, maxSurge: 1 }, 0, 1],
-])("rolling update: %s", async (_what, rollingUpdate, missing, more) => {
+])('rolling update: %s', async (_what, rollingUpdate, missing, more) => {
   const { world, images, patch, status } = await setup(4, { updateStrategy: { rollingUpdate } });
   const seen = { least: 4, most: 4 };
   world.network.buckets
@@ -121,7 +123,7 @@ test.each([
   });
 });
 
-test("OnDelete applies a new template only to pods that are deleted", async () => {
+test('OnDelete applies a new template only to pods that are deleted', async () => {
   const { world, until, images, patch } = await setup(2, { updateStrategy: { type: 'OnDelete' } });
   await patch({ template: template('nginx:2') });
   await world.advanceSeconds(5);
@@ -132,7 +134,7 @@ test("OnDelete applies a new template only to pods that are deleted", async () =
   expect(await images()).toEqual({ n1: 'nginx:2', n2: 'nginx' });
 });
 
-test("replaces a failed pod with back-off", async () => {
+test('replaces a failed pod with back-off', async () => {
   const { world, until } = await setup(1);
   const uids = new Set<string>();
   const [agent] = world.agents.values();
@@ -150,7 +152,7 @@ test("replaces a failed pod with back-off", async () => {
   expect((await activePodsOf(world)).map(({ status }) => status.phase)).toEqual(['Running']);
 });
 
-test("deleting a DaemonSet deletes its pods", async () => {
+test('deleting a DaemonSet deletes its pods', async () => {
   const { world, until } = await setup(2);
   await until(world.api.delete('ds', 'web'));
   await world.advanceSeconds(3);

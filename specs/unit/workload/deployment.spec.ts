@@ -1,7 +1,7 @@
 // Deployments end to end: one ReplicaSet per template, rolling updates and rollbacks.
-import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
+import { conditionOf, HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { RolloutChecks } from '../../support/rollout-checks.ts';
-import { deployment, activePodsOf, template } from '../../support/workloads.ts';
+import { activePodsOf, deployment, template } from '../../support/workloads.ts';
 
 const rolling = (maxSurge: number | string, maxUnavailable: number | string) => ({
   strategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge, maxUnavailable } },
@@ -25,7 +25,7 @@ async function setup(replicas: number, more: object = {}, hosts = 1) {
   return { world, checks, until, get, sets, patch, roll, images };
 }
 
-test("creates a ReplicaSet with the template hash, and reports its status and conditions", async () => {
+test('creates a ReplicaSet with the template hash, and reports its status and conditions', async () => {
   const { world, get, sets, images } = await setup(3);
   const [set, ...more] = await sets();
   const hash = set.metadata.labels['pod-template-hash'];
@@ -73,7 +73,7 @@ test.each([
   [4, 1, 0],
   [1, 1, 0],
 ] as const)(
-  "a rollout of %i replicas stays within maxSurge %s and maxUnavailable %s at every revision",
+  'a rollout of %i replicas stays within maxSurge %s and maxUnavailable %s at every revision',
   async (replicas, surge, unavailable) => {
     const { world, checks, roll, images, get } = await setup(replicas, rolling(surge, unavailable), 2);
     const most = replicas + (surge === '100%' ? replicas : surge);
@@ -87,7 +87,7 @@ test.each([
   },
 );
 
-test("Recreate terminates all old pods before creating a new one", async () => {
+test('Recreate terminates all old pods before creating a new one', async () => {
   const { world, checks, roll, images } = await setup(3, { strategy: { type: 'Recreate' } });
   checks.expect({ most: 3, least: 0 });
   await roll('nginx:2');
@@ -99,7 +99,7 @@ test("Recreate terminates all old pods before creating a new one", async () => {
   ]);
 });
 
-test("a rollback reuses the old ReplicaSet with a new revision number", async () => {
+test('a rollback reuses the old ReplicaSet with a new revision number', async () => {
   const { world, roll, sets, get, images } = await setup(2);
   for (const image of ['nginx:2', 'nginx']) {
     await roll(image);
@@ -117,7 +117,7 @@ test("a rollback reuses the old ReplicaSet with a new revision number", async ()
   expect(await images()).toEqual(['nginx', 'nginx']);
 });
 
-test("keeps only revisionHistoryLimit old ReplicaSets", async () => {
+test('keeps only revisionHistoryLimit old ReplicaSets', async () => {
   const { world, roll, sets } = await setup(1, { revisionHistoryLimit: 1 });
   for (const image of ['nginx:2', 'nginx:3', 'nginx:4']) {
     await roll(image);
@@ -127,7 +127,7 @@ test("keeps only revisionHistoryLimit old ReplicaSets", async () => {
   expect(images.sort()).toEqual(['nginx:3', 'nginx:4']);
 });
 
-test("a paused Deployment scales but does not roll out a new template", async () => {
+test('a paused Deployment scales but does not roll out a new template', async () => {
   const { world, patch, images, get } = await setup(2);
   await patch({ paused: true, replicas: 3, template: template('nginx:2') });
   await world.advanceSeconds(5);
@@ -141,7 +141,7 @@ test("a paused Deployment scales but does not roll out a new template", async ()
   expect(await images()).toEqual(Array(3).fill('nginx:2'));
 });
 
-test("a template that never becomes ready keeps the old pods, and reports ProgressDeadlineExceeded", async () => {
+test('a template that never becomes ready keeps the old pods, and reports ProgressDeadlineExceeded', async () => {
   const { world, checks, roll, get } = await setup(4, { ...rolling(1, 0), progressDeadlineSeconds: 30 });
   checks.expect({ most: 5, least: 4 });
   for (const agent of world.agents.values()) agent.refuse = 'node(s) have no room';
@@ -159,7 +159,7 @@ test("a template that never becomes ready keeps the old pods, and reports Progre
   expect(conditionOf(await get(), 'Progressing')).toMatchObject({ reason: 'NewReplicaSetAvailable' });
 });
 
-test("increments collisionCount when another ReplicaSet has the name", async () => {
+test('increments collisionCount when another ReplicaSet has the name', async () => {
   const { until, world, sets } = await setup(1);
   const [{ metadata, spec }] = await sets();
   await until(world.api.delete('deploy', 'web'));
@@ -175,7 +175,7 @@ test("increments collisionCount when another ReplicaSet has the name", async () 
   expect(((await until(world.api.get('deploy', 'web'))) as any).status.collisionCount).toBe(1);
 });
 
-test("adopts orphaned ReplicaSets, and deleting it deletes its ReplicaSets and pods", async () => {
+test('adopts orphaned ReplicaSets, and deleting it deletes its ReplicaSets and pods', async () => {
   const { world, until, sets } = await setup(2);
   await until(world.api.delete('deploy', 'web', { propagationPolicy: 'Orphan' }));
   await world.advanceSeconds(3);
@@ -190,7 +190,7 @@ test("adopts orphaned ReplicaSets, and deleting it deletes its ReplicaSets and p
   expect([await sets(), await activePodsOf(world)]).toEqual([[], []]);
 });
 
-test("recreates a ReplicaSet as soon as its foreground deletion completes", async () => {
+test('recreates a ReplicaSet as soon as its foreground deletion completes', async () => {
   const { world, until, sets, images } = await setup(2);
   const [{ metadata }] = await sets();
   await until(world.api.delete('rs', metadata.name, { propagationPolicy: 'Foreground' }));

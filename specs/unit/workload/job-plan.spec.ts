@@ -1,9 +1,9 @@
 // The plan that a Job derives from its observed pods, and the states of its machine.
 import { Stepper } from '../../../actors/kernel/activation/step.ts';
 import type { JobObserved, ObservedJobPod } from '../../../actors/workload/job/events.ts';
-import { freeIndexes, formatIndexes, withIndex } from '../../../actors/workload/job/indexes.ts';
+import { formatIndexes, freeIndexes, withIndex } from '../../../actors/workload/job/indexes.ts';
 import { jobMachine } from '../../../actors/workload/job/machine.ts';
-import { needsJobUpdate, type JobContext, planJob } from '../../../actors/workload/job/plan.ts';
+import { type JobContext, needsJobUpdate, planJob } from '../../../actors/workload/job/plan.ts';
 import { jobPodName } from '../../../actors/workload/job/pod.ts';
 import { job } from '../../support/workloads.ts';
 
@@ -50,14 +50,14 @@ test.each<[string, object, Partial<JobContext>, string, object]>([
     'a+ b',
     { made: 1, succeeded: 1, let: 'a' },
   ],
+  ['only one completion remains', {}, { pods: tracked('b'), succeeded: 2 }, 'b', { made: 0, succeeded: 2 }],
   [
-    'only one completion remains',
+    'a pod has failed and the back-off applies',
     {},
-    { pods: tracked('b'), succeeded: 2 },
-    'b',
-    { made: 0, succeeded: 2 },
+    { pods: tracked('ab') },
+    'a- b',
+    { made: 0, failed: 1, let: 'a' },
   ],
-  ['a pod has failed and the back-off applies', {}, { pods: tracked('ab') }, 'a- b', { made: 0, failed: 1, let: 'a' }],
   ['a pod is terminating', {}, { pods: tracked('ab') }, 'a~ b', { made: 0, failed: 1, let: 'a' }],
   [
     'a pod is terminating with podReplacementPolicy Failed',
@@ -66,10 +66,22 @@ test.each<[string, object, Partial<JobContext>, string, object]>([
     'a~ b',
     { made: 0 },
   ],
-  ['it has more pods than its parallelism', { parallelism: 1 }, { pods: tracked('ab') }, 'a b', { made: 0, ended: 'b' }],
+  [
+    'it has more pods than its parallelism',
+    { parallelism: 1 },
+    { pods: tracked('ab') },
+    'a b',
+    { made: 0, ended: 'b' },
+  ],
   ['a created pod is not in the view yet', {}, { pods: tracked('ab') }, 'a', { made: 0 }],
   ['suspended', { suspend: true }, { pods: tracked('ab') }, 'a b', { made: 0, ended: 'ba' }],
-  ['done', {}, { pods: tracked('a'), succeeded: 2 }, 'a+', { made: 0, succeeded: 3, let: 'a', end: 'Complete' }],
+  [
+    'done',
+    {},
+    { pods: tracked('a'), succeeded: 2 },
+    'a+',
+    { made: 0, succeeded: 3, let: 'a', end: 'Complete' },
+  ],
   [
     'it exceeds its backoffLimit',
     { backoffLimit: 0 },
@@ -77,7 +89,7 @@ test.each<[string, object, Partial<JobContext>, string, object]>([
     'a- b',
     { made: 0, failed: 1, let: 'a', ended: 'b' },
   ],
-])("Job plan: %s", (_what, spec, before, pods, expected) => {
+])('Job plan: %s', (_what, spec, before, pods, expected) => {
   const after = planJob(context(spec, before), observation(pods), AT);
   const names = (of: object) => Object.keys(of).join('');
   expect({
@@ -99,7 +111,7 @@ test("an observation is relevant only if it changes the plan and matches the Job
   expect(needsJobUpdate(now, { ...observation('a+ b', 9), generation: 2 }, AT)).toBe(false);
 });
 
-test("generates unique, valid pod names", () => {
+test('generates unique, valid pod names', () => {
   const { metadata } = job({}, 'x'.repeat(63));
   const names = Array.from({ length: 50_000 }, (_, number) =>
     jobPodName({ ...metadata, uid: 'u' }, number, 99),
@@ -108,14 +120,14 @@ test("generates unique, valid pod names", () => {
   expect(names.every((name) => /^x{54}-99-[0-9a-z]{5}$/.test(name))).toBe(true);
 });
 
-test("formats completed indexes as ranges like Kubernetes, and finds free indexes", () => {
+test('formats completed indexes as ranges like Kubernetes, and finds free indexes', () => {
   const all = [5, 0, 2, 1, 7, 8].reduce(withIndex, [] as ReturnType<typeof withIndex>);
   expect(formatIndexes(all)).toBe('0-2,5,7,8');
   expect(freeIndexes(all, new Set([3]), 12, 3)).toEqual([4, 6, 9]);
   expect(freeIndexes(all, new Set(), 4, 3)).toEqual([3]);
 });
 
-test("every state is reachable and can be deleted", () => {
+test('every state is reachable and can be deleted', () => {
   const at = { at: AT };
   const running = stepper.start({ object: context({}).object });
   const scaling = stepper.step(running, { ...observation(''), ...at });

@@ -1,5 +1,5 @@
 // Jobs end to end: creating and deleting pods, and counting successes and failures.
-import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
+import { conditionOf, HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { job, template } from '../../support/workloads.ts';
 
 const TRACKING = 'batch.kubernetes.io/job-tracking';
@@ -73,7 +73,7 @@ test("runs `parallelism` pods until `completions` have succeeded, with Kubernete
   expect(await world.events('SuccessfulCreate')).toHaveLength(3);
 });
 
-test("without completions, completes after the first success once the other pods have finished", async () => {
+test('without completions, completes after the first success once the other pods have finished', async () => {
   const { get, phases, finishPods } = await setup({ parallelism: 3 });
   await finishPods(1);
   expect([await phases(), summary(await get())]).toEqual([['Running', 'Running', 'Succeeded'], undefined]);
@@ -85,7 +85,7 @@ test("without completions, completes after the first success once the other pods
   });
 });
 
-test("backs off longer after each failure, and fails at the backoffLimit", async () => {
+test('backs off longer after each failure, and fails at the backoffLimit', async () => {
   const { world, get, pods, finishPods } = await setup({ backoffLimit: 2 });
   await finishPods(1, exited(1), 8);
   expect(await pods()).toHaveLength(1);
@@ -105,7 +105,7 @@ test("backs off longer after each failure, and fails at the backoffLimit", async
   expect(await world.events('BackoffLimitExceeded')).toEqual(['Job has reached the specified backoff limit']);
 });
 
-test("counts container restarts towards the backoffLimit", async () => {
+test('counts container restarts towards the backoffLimit', async () => {
   const { spec } = template('busybox');
   const restarting = { spec: { ...spec, restartPolicy: 'OnFailure' } };
   const { world, until, get, pods } = await setup({ backoffLimit: 2, template: restarting });
@@ -124,8 +124,12 @@ test("counts container restarts towards the backoffLimit", async () => {
   expect(await pods()).toEqual([]);
 });
 
-test("an Indexed Job completes each index once, and passes the index to its pods", async () => {
-  const { get, pods, finishPods } = await setup({ completionMode: 'Indexed', completions: 5, parallelism: 3 });
+test('an Indexed Job completes each index once, and passes the index to its pods', async () => {
+  const { get, pods, finishPods } = await setup({
+    completionMode: 'Indexed',
+    completions: 5,
+    parallelism: 3,
+  });
   const [first] = await pods();
   expect(first.metadata.name).toMatch(/^sum-0-[a-z0-9]{5}$/);
   const index = { 'batch.kubernetes.io/job-completion-index': '0' };
@@ -147,7 +151,7 @@ test("an Indexed Job completes each index once, and passes the index to its pods
   ]);
 });
 
-test("suspending deletes active pods without counting failures, and resuming resets startTime", async () => {
+test('suspending deletes active pods without counting failures, and resuming resets startTime', async () => {
   const { world, get, pods, patch, finishPods } = await setup({ completions: 4, parallelism: 2 });
   const { startTime } = (await get()).status;
   await finishPods(1);
@@ -164,7 +168,7 @@ test("suspending deletes active pods without counting failures, and resuming res
   expect(Date.parse(resumed.status.startTime)).toBeGreaterThan(Date.parse(startTime));
 });
 
-test("applies a changed parallelism immediately", async () => {
+test('applies a changed parallelism immediately', async () => {
   const { world, get, patch } = await setup({ completions: 9, parallelism: 4 });
   for (const [parallelism, active] of [
     [1, 1],
@@ -178,7 +182,7 @@ test("applies a changed parallelism immediately", async () => {
   expect((await get()).status.failed).toBeUndefined();
 });
 
-test("fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished", async () => {
+test('fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinished', async () => {
   const { world, until, get, pods } = await setup({ activeDeadlineSeconds: 30, ttlSecondsAfterFinished: 60 });
   await world.advanceSeconds(25);
   expect(summary(await get())).toBeUndefined();
@@ -194,7 +198,7 @@ test("fails at activeDeadlineSeconds, and is deleted after ttlSecondsAfterFinish
   await expect(until(world.api.get('jobs', 'sum'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test("applies the Ignore and FailJob rules of a podFailurePolicy", async () => {
+test('applies the Ignore and FailJob rules of a podFailurePolicy', async () => {
   const rules = [
     { action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget' }] },
     { action: 'FailJob', onExitCodes: { operator: 'In', values: [42] } },
@@ -219,7 +223,7 @@ test("applies the Ignore and FailJob rules of a podFailurePolicy", async () => {
   });
 });
 
-test("replaces a deleted pod, and counts a finished pod before it is removed", async () => {
+test('replaces a deleted pod, and counts a finished pod before it is removed', async () => {
   const { world, until, get, pods, finishPods } = await setup({ completions: 3, parallelism: 1 });
   const [first] = await pods();
   await until(world.api.delete('pods', first.metadata.name));
@@ -243,7 +247,7 @@ test("replaces a deleted pod, and counts a finished pod before it is removed", a
   expect((await get()).status).toMatchObject({ succeeded: 3, conditions: [{}, { type: 'Complete' }] });
 });
 
-test("creates and counts exactly the required pods across host failures", async () => {
+test('creates and counts exactly the required pods across host failures', async () => {
   const { world, get, pods, finishPods } = await setup({ completions: 12, parallelism: 4 }, 3);
   let peakActive = 0;
   for (const lost of ['h1', undefined, 'h2', undefined, undefined, undefined]) {
@@ -260,13 +264,18 @@ test.each([
   ['Background', []],
   ['Foreground', []],
   ['Orphan', ['', '', '']],
-] as const)("deleting a Job with propagationPolicy %s deletes or orphans its pods", async (propagationPolicy, expectedOwners) => {
-  const { world, until, pods, finishPods } = await setup({ completions: 3, parallelism: 2 });
-  await finishPods(1);
-  await until(world.api.delete('jobs', 'sum', { propagationPolicy }));
-  await world.advanceSeconds(5);
-  await expect(until(world.api.get('jobs', 'sum'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
-  const remaining = await pods();
-  expect(remaining.map(({ metadata }) => metadata.ownerReferences?.[0]?.name ?? '')).toEqual(expectedOwners);
-  expect(remaining.flatMap(({ metadata }) => metadata.finalizers ?? [])).toEqual([]);
-});
+] as const)(
+  'deleting a Job with propagationPolicy %s deletes or orphans its pods',
+  async (propagationPolicy, expectedOwners) => {
+    const { world, until, pods, finishPods } = await setup({ completions: 3, parallelism: 2 });
+    await finishPods(1);
+    await until(world.api.delete('jobs', 'sum', { propagationPolicy }));
+    await world.advanceSeconds(5);
+    await expect(until(world.api.get('jobs', 'sum'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    const remaining = await pods();
+    expect(remaining.map(({ metadata }) => metadata.ownerReferences?.[0]?.name ?? '')).toEqual(
+      expectedOwners,
+    );
+    expect(remaining.flatMap(({ metadata }) => metadata.finalizers ?? [])).toEqual([]);
+  },
+);

@@ -1,6 +1,11 @@
 // The plan that a ReplicaSet derives from its counted pods, and the order in which it deletes them.
 import type { Member } from '../../../actors/workload/replicaset/events.ts';
-import { needsReplicaSetUpdate, NOT_COUNTED, planReplicaSet, type SetContext } from '../../../actors/workload/replicaset/plan.ts';
+import {
+  NOT_COUNTED,
+  needsReplicaSetUpdate,
+  planReplicaSet,
+  type SetContext,
+} from '../../../actors/workload/replicaset/plan.ts';
 import { type ReplicaPodSummary, sortForDeletion } from '../../../actors/workload/replicaset/ranking.ts';
 import { replicaSet } from '../../support/workloads.ts';
 
@@ -40,7 +45,14 @@ test.each([
   ['deletes the first two of two surplus pods', 1, 'abc', {}, 0, 'ab'],
   ['does not repeat pending creations', 3, 'a', { making: ['x', 'y'] }, 0, ''],
   ['a pod with a pending deletion counts until it terminates', 3, 'abc', { ending: { a: 'uid-a' } }, 0, ''],
-  ['a pending deletion does not match a new pod with the same name', 1, 'ab', { ending: { a: 'former' } }, 0, 'a'],
+  [
+    'a pending deletion does not match a new pod with the same name',
+    1,
+    'ab',
+    { ending: { a: 'former' } },
+    0,
+    'a',
+  ],
   ['a pending creation does not cause a deletion', 2, 'ab', { making: ['x'] }, 0, ''],
   [
     'creates nothing during the back-off',
@@ -60,9 +72,13 @@ test.each([
     '',
   ],
 ] as [string, number, string, Partial<SetContext>, number, string][])(
-  "ReplicaSet plan: %s",
+  'ReplicaSet plan: %s',
   (_what, replicas, existing, before, created, deleted) => {
-    const { toCreate: make, toDelete: end, context: after } = planReplicaSet(context(replicas, before), count(existing));
+    const {
+      toCreate: make,
+      toDelete: end,
+      context: after,
+    } = planReplicaSet(context(replicas, before), count(existing));
     expect([make.length, Object.keys(end).join('')]).toEqual([created, deleted]);
     expect(existing.length + after.making.length).toBeLessThanOrEqual(
       Math.max(replicas, existing.length + (before.making?.length ?? 0)),
@@ -70,7 +86,7 @@ test.each([
   },
 );
 
-test("generates unique pod names in the generateName format", () => {
+test('generates unique pod names in the generateName format', () => {
   const first = planReplicaSet(context(3), count(''));
   expect(first.toCreate).toEqual([...new Set(first.toCreate)]);
   for (const name of first.toCreate) expect(name).toMatch(/^web-[a-z0-9]{5}$/);
@@ -114,17 +130,20 @@ test.each([
   ['more recently ready first', { readySince: 2_000 }, { restarts: 3 }],
   ['more restarts first', { restarts: 1 }, { createdAt: 2_000 }],
   ['newer before older', { createdAt: 2_000 }, {}],
-] as [string, Partial<ReplicaPodSummary>, Partial<ReplicaPodSummary>][])("scale-down order: %s", (_what, sooner, later) => {
-  expect(sortForDeletion([pod('b', later), pod('c', sooner)]).map(({ uid }) => uid)).toEqual(['c', 'b']);
-});
+] as [string, Partial<ReplicaPodSummary>, Partial<ReplicaPodSummary>][])(
+  'scale-down order: %s',
+  (_what, sooner, later) => {
+    expect(sortForDeletion([pod('b', later), pod('c', sooner)]).map(({ uid }) => uid)).toEqual(['c', 'b']);
+  },
+);
 
-test("deletes a pod that is not yet available first, regardless of its deletion cost", () => {
+test('deletes a pod that is not yet available first, regardless of its deletion cost', () => {
   const pods = [pod('a', { cost: -5 }), pod('b', { readySince: 2_000 })];
   const isAvailable = ({ uid }: ReplicaPodSummary) => uid === 'a';
   expect(sortForDeletion(pods, pods, isAvailable).map(({ uid }) => uid)).toEqual(['b', 'a']);
 });
 
-test("deletes pods that share a node before pods that are alone on theirs", () => {
+test('deletes pods that share a node before pods that are alone on theirs', () => {
   const pods = [pod('a'), pod('b', { node: 'n' }), pod('c', { node: 'n' })];
   expect(sortForDeletion(pods).map(({ uid }) => uid)).toEqual(['b', 'c', 'a']);
   const newer = [pod('d', { node: 'm' }), pod('e', { node: 'm' })];

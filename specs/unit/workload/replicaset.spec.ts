@@ -1,5 +1,5 @@
 // ReplicaSets end to end: creating, adopting, replacing and deleting pods.
-import { HeartbeatWorld, conditionOf } from '../../support/heartbeat-world.ts';
+import { conditionOf, HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { podNamed } from '../../support/kernel-world.ts';
 import { activePodsOf, replicaSet, template } from '../../support/workloads.ts';
 
@@ -12,7 +12,7 @@ async function setup(replicas: number, more: object = {}, hosts = 1) {
   return { world, until, set, pods: () => activePodsOf(world) };
 }
 
-test("creates the requested pods, each with an owner reference, labels and a generated name", async () => {
+test('creates the requested pods, each with an owner reference, labels and a generated name', async () => {
   const { world, set, pods } = await setup(3);
   const all = await pods();
   expect(all).toHaveLength(3);
@@ -42,7 +42,7 @@ test("creates the requested pods, each with an owner reference, labels and a gen
   );
 });
 
-test("scales up and down through `scale`, and rejects negative or stale requests", async () => {
+test('scales up and down through `scale`, and rejects negative or stale requests', async () => {
   const { world, until, set, pods } = await setup(2);
   const scaled = await until(world.api.scale('rs', 'web', 5));
   expect(scaled).toMatchObject({ kind: 'Scale', spec: { replicas: 5 }, status: { selector: 'app=web' } });
@@ -60,7 +60,7 @@ test("scales up and down through `scale`, and rejects negative or stale requests
   await expect(stale).rejects.toMatchObject({ code: 'CONFLICT' });
 });
 
-test("replaces a pod that is deleted or whose node is lost", async () => {
+test('replaces a pod that is deleted or whose node is lost', async () => {
   const { world, until, pods } = await setup(3);
   const [first] = await pods();
   await until(world.api.delete('pods', first.metadata.name));
@@ -73,7 +73,7 @@ test("replaces a pod that is deleted or whose node is lost", async () => {
   expect(all.map(({ spec }) => spec.nodeName)).toEqual(['n2', 'n2', 'n2']);
 });
 
-test("adopts matching orphans, and releases a pod that no longer matches", async () => {
+test('adopts matching orphans, and releases a pod that no longer matches', async () => {
   const world = await HeartbeatWorld.start(1);
   const { clock, api } = world;
   for (const name of ['a', 'b', 'c']) {
@@ -95,7 +95,7 @@ test("adopts matching orphans, and releases a pod that no longer matches", async
   expect([after.a, after.b, Object.keys(after).length]).toEqual([undefined, 'web', 4]);
 });
 
-test("reports ReplicaFailure when pod creation fails, and retries", async () => {
+test('reports ReplicaFailure when pod creation fails, and retries', async () => {
   const refused = { ...template(), spec: { ...template().spec, priorityClassName: 'none' } };
   const { world, until, set, pods } = await setup(3, { template: refused });
   const { status } = await set();
@@ -110,7 +110,7 @@ test("reports ReplicaFailure when pod creation fails, and retries", async () => 
   expect([(await pods()).length, (await set()).status.conditions]).toEqual([3, undefined]);
 });
 
-test("replaces repeatedly failing pods with back-off", async () => {
+test('replaces repeatedly failing pods with back-off', async () => {
   const { world, until, pods } = await setup(1);
   const names = new Set<string>();
   const fail = async () => {
@@ -132,7 +132,7 @@ test("replaces repeatedly failing pods with back-off", async () => {
   expect((await pods()).filter(({ status }) => status.phase === 'Running')).toHaveLength(1);
 });
 
-test("does not count a pod in another namespace that names it as owner", async () => {
+test('does not count a pod in another namespace that names it as owner', async () => {
   const { world, until, set } = await setup(1);
   const { apiVersion, kind, metadata } = await set();
   await until(world.api.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } }));
@@ -145,7 +145,7 @@ test("does not count a pod in another namespace that names it as owner", async (
   expect((await set()).status.terminatingReplicas).toBeUndefined();
 });
 
-test("counts a pod as available after minReadySeconds", async () => {
+test('counts a pod as available after minReadySeconds', async () => {
   const { world, set } = await setup(1, { minReadySeconds: 10 });
   const { readyReplicas, availableReplicas = 0 } = (await set()).status;
   expect([readyReplicas, availableReplicas]).toEqual([1, 0]);
@@ -153,7 +153,7 @@ test("counts a pod as available after minReadySeconds", async () => {
   expect((await set()).status).toMatchObject({ readyReplicas: 1, availableReplicas: 1 });
 });
 
-test("creates exactly the requested pods when a host fails during creation", async () => {
+test('creates exactly the requested pods when a host fails during creation', async () => {
   const { world, until, pods } = await setup(1, {}, 3);
   const created = new Set<string>();
   world.network.buckets.get('troupe_spec')!.observe('pods.>', {
@@ -177,15 +177,20 @@ test.each([
   ['Background', []],
   ['Foreground', []],
   ['Orphan', ['', '']],
-] as const)("deleting a ReplicaSet with propagationPolicy %s deletes or orphans its pods", async (propagationPolicy, expectedOwners) => {
-  const { world, until, pods } = await setup(2);
-  await until(world.api.delete('rs', 'web', { propagationPolicy }));
-  await world.advanceSeconds(4);
-  await expect(until(world.api.get('rs', 'web'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
-  expect((await pods()).map(({ metadata }) => metadata.ownerReferences?.[0]?.name ?? '')).toEqual(expectedOwners);
-});
+] as const)(
+  'deleting a ReplicaSet with propagationPolicy %s deletes or orphans its pods',
+  async (propagationPolicy, expectedOwners) => {
+    const { world, until, pods } = await setup(2);
+    await until(world.api.delete('rs', 'web', { propagationPolicy }));
+    await world.advanceSeconds(4);
+    await expect(until(world.api.get('rs', 'web'))).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect((await pods()).map(({ metadata }) => metadata.ownerReferences?.[0]?.name ?? '')).toEqual(
+      expectedOwners,
+    );
+  },
+);
 
-test("deleting a namespace deletes its ReplicaSets and their pods", async () => {
+test('deleting a namespace deletes its ReplicaSets and their pods', async () => {
   const { world, until } = await setup(0);
   await until(world.api.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } }));
   const shop = replicaSet(3);

@@ -1,5 +1,9 @@
 // The next size of each ReplicaSet of a Deployment, following Kubernetes' rollout rules and bounds.
-import { rolloutBounds, type ReplicaSetSize, nextReplicaSetSizes } from '../../../actors/workload/deployment/sizes.ts';
+import {
+  nextReplicaSetSizes,
+  type ReplicaSetSize,
+  rolloutBounds,
+} from '../../../actors/workload/deployment/sizes.ts';
 
 /**
  * Builds ReplicaSets from oldest to newest. Each tuple has the replicas, the available pods and the maximum pods it may
@@ -20,7 +24,9 @@ const rolling = (replicas: number, maxSurge: number | string, maxUnavailable: nu
   replicas,
   strategy: { type: 'RollingUpdate' as const, rollingUpdate: { maxSurge, maxUnavailable } },
 });
-const sizes = (sets: ReplicaSetSize[], spec: Parameters<typeof nextReplicaSetSizes>[1]) => [...nextReplicaSetSizes(sets, spec).values()];
+const sizes = (sets: ReplicaSetSize[], spec: Parameters<typeof nextReplicaSetSizes>[1]) => [
+  ...nextReplicaSetSizes(sets, spec).values(),
+];
 
 test.each([
   [10, '25%', '25%', 3, 2],
@@ -29,9 +35,12 @@ test.each([
   [1, 0, '1%', 0, 1],
   [0, '25%', '25%', 0, 0],
   [3, 5, 9, 5, 3],
-] as const)("%i replicas with maxSurge %s and maxUnavailable %s allow a surge of %i and %i unavailable", (replicas, up, down, surge, unavailable) => {
-  expect(rolloutBounds(rolling(replicas, up, down))).toEqual({ replicas, surge, unavailable });
-});
+] as const)(
+  '%i replicas with maxSurge %s and maxUnavailable %s allow a surge of %i and %i unavailable',
+  (replicas, up, down, surge, unavailable) => {
+    expect(rolloutBounds(rolling(replicas, up, down))).toEqual({ replicas, surge, unavailable });
+  },
+);
 
 test.each([
   ['the first template scales up fully', [[0, 0]], 10, 3, 2, [10]],
@@ -136,13 +145,13 @@ test.each([
     [2, 4, 5],
   ],
 ] as [string, [number, number, number?][], number, number, number, number[]][])(
-  "rolling update step: %s",
+  'rolling update step: %s',
   (_what, sets, replicas, surge, unavailable, expected) => {
     expect(sizes(setsOf(...sets), rolling(replicas, surge, unavailable))).toEqual(expected);
   },
 );
 
-test("Recreate scales up the new ReplicaSet only after every old pod has terminated", () => {
+test('Recreate scales up the new ReplicaSet only after every old pod has terminated', () => {
   const spec = { replicas: 3, strategy: { type: 'Recreate' as const } };
   expect(sizes(setsOf([3, 3], [0, 0]), spec)).toEqual([0, 0]);
   expect(sizes(setsOf([0, 0, 0, { terminating: 1 }], [0, 0]), spec)).toEqual([0, 0]);
@@ -186,7 +195,7 @@ test.each([
     [0, 0],
   ],
 ] as [string, [number, number][], number, number, number, number[]][])(
-  "proportional scaling during a rollout: %s",
+  'proportional scaling during a rollout: %s',
   (_what, sets, replicas, surge, unavailable, expected) => {
     const marked = setsOf(
       ...sets.map(([wanted, available]) => [wanted, available, wanted, scaledFrom(10, 13)] as never),
@@ -196,13 +205,13 @@ test.each([
   },
 );
 
-test("proportional scaling counts the remaining pods of a ReplicaSet that is scaled to zero", () => {
+test('proportional scaling counts the remaining pods of a ReplicaSet that is scaled to zero', () => {
   const sets = setsOf([0, 0, 3], [8, 8, 8, scaledFrom(10, 13)], [5, 0, 5, scaledFrom(10, 13)]);
   const grown = sizes(sets, rolling(20, 3, 2));
   expect(3 + grown.reduce((sum, size) => sum + size, 0)).toBe(23);
 });
 
-test("a paused Deployment follows scaling but does not continue a rollout", () => {
+test('a paused Deployment follows scaling but does not continue a rollout', () => {
   const paused = { ...rolling(6, 1, 0), paused: true };
   expect(sizes(setsOf([4, 4, 4, scaledFrom(4, 5)]), paused)).toEqual([6]);
   expect(sizes(setsOf([5, 5, 5, scaledFrom(6, 7)], [1, 0, 1, scaledFrom(6, 7)]), paused)).toEqual([5, 1]);

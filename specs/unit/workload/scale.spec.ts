@@ -2,7 +2,7 @@
 import type { Host } from '../../../actors/kernel/host.ts';
 import { scale } from '../../../actors/workload/scale.ts';
 
-test("a host that was disconnected refuses a queued scale request, which may be outdated", async () => {
+test('a host that was disconnected refuses a queued scale request, which may be outdated', async () => {
   const routed: unknown[] = [];
   const router = { ask: async (id: unknown) => void routed.push(id) };
   const host = { name: 'h1', isHeard: false, router, registry: new Map() } as unknown as Host;

@@ -35,7 +35,7 @@ async function setup(replicas: number, policy: object = {}) {
   return { world, names, scale };
 }
 
-test("each pod gets its own claim, which is retained across scaling and deletion by default", async () => {
+test('each pod gets its own claim, which is retained across scaling and deletion by default', async () => {
   const { world, names, scale } = await setup(2);
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
   const before = await world.claim('data-web-1');
@@ -55,7 +55,7 @@ test("each pod gets its own claim, which is retained across scaling and deletion
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
 });
 
-test("whenScaled Delete removes the claim of a scaled-down pod, and scaling up creates a new one", async () => {
+test('whenScaled Delete removes the claim of a scaled-down pod, and scaling up creates a new one', async () => {
   const { world, names, scale } = await setup(2, { whenScaled: 'Delete' });
   const before = await world.claim('data-web-1');
   await scale(1);
@@ -70,7 +70,7 @@ test("whenScaled Delete removes the claim of a scaled-down pod, and scaling up c
   expect(await names()).toEqual(['data-web-0', 'data-web-1']);
 });
 
-test("whenDeleted Delete removes the claims with the StatefulSet, even if it is set later", async () => {
+test('whenDeleted Delete removes the claims with the StatefulSet, even if it is set later', async () => {
   const { world, names, scale } = await setup(2);
   const policy = { whenDeleted: 'Delete' };
   await world.patch('sts', 'web', { spec: { persistentVolumeClaimRetentionPolicy: policy } });

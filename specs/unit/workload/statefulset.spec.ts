@@ -25,7 +25,7 @@ async function setup(replicas: number, more: object = {}, hosts = 1) {
   return { world, facts, until, status, images, names, patch, podFacts };
 }
 
-test("creates pods in ordinal order, each after the previous one is ready, with a stable identity", async () => {
+test('creates pods in ordinal order, each after the previous one is ready, with a stable identity', async () => {
   const { world, status, podFacts } = await setup(3, { serviceName: 'peers', ordinals: { start: 1 } });
   expect(podFacts('created', 'ready')).toEqual(
     ['web-1', 'web-2', 'web-3'].flatMap((name) => [`${name}.created`, `${name}.ready`]),
@@ -50,7 +50,7 @@ test("creates pods in ordinal order, each after the previous one is ready, with 
   });
 });
 
-test("scales down one pod at a time from the highest ordinal, and Parallel creates all at once", async () => {
+test('scales down one pod at a time from the highest ordinal, and Parallel creates all at once', async () => {
   const { world, until, facts, names, podFacts } = await setup(4);
   facts.length = 0;
   await until(world.api.scale('sts', 'web', 1));
@@ -65,7 +65,7 @@ test("scales down one pod at a time from the highest ordinal, and Parallel creat
   );
 });
 
-test("does not recreate a pod on a lost node until its deletion is confirmed", async () => {
+test('does not recreate a pod on a lost node until its deletion is confirmed', async () => {
   const { world, until, names } = await setup(2);
   const [first] = (await activePodsOf(world)).filter(({ metadata }) => metadata.name === 'web-0');
   const { nodeName } = first.spec;
@@ -81,7 +81,7 @@ test("does not recreate a pod on a lost node until its deletion is confirmed", a
   expect((await world.pod('web-0')).metadata.uid).not.toBe(first.metadata.uid);
 });
 
-test("rolls out from the highest ordinal down to the partition, and keeps the old template below it", async () => {
+test('rolls out from the highest ordinal down to the partition, and keeps the old template below it', async () => {
   const { world, until, facts, images, patch, podFacts, status } = await setup(3);
   facts.length = 0;
   const rolling = (partition: number) => ({ updateStrategy: { rollingUpdate: { partition } } });
@@ -106,7 +106,7 @@ test("rolls out from the highest ordinal down to the partition, and keeps the ol
   });
 });
 
-test("a template that never becomes ready blocks at one pod, and a corrected one rolls out", async () => {
+test('a template that never becomes ready blocks at one pod, and a corrected one rolls out', async () => {
   const { world, images, patch } = await setup(3);
   const last = {
     metadata: template().metadata,
@@ -122,7 +122,7 @@ test("a template that never becomes ready blocks at one pod, and a corrected one
   expect(await images()).toEqual({ 'web-0': 'nginx:2', 'web-1': 'nginx:2', 'web-2': 'nginx:2' });
 });
 
-test("OnDelete applies a new template only to pods that are deleted", async () => {
+test('OnDelete applies a new template only to pods that are deleted', async () => {
   const { world, until, images, patch } = await setup(2, { updateStrategy: { type: 'OnDelete' } });
   await patch({ template: template('nginx:2') });
   await world.advanceSeconds(5);
@@ -131,7 +131,7 @@ test("OnDelete applies a new template only to pods that are deleted", async () =
   expect(await images()).toEqual({ 'web-0': 'nginx:2', 'web-1': 'nginx' });
 });
 
-test("records FailedCreate and waits while another pod has the name", async () => {
+test('records FailedCreate and waits while another pod has the name', async () => {
   const world = await HeartbeatWorld.start(1);
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   await until(world.api.create(podNamed('web-0')));
@@ -144,7 +144,7 @@ test("records FailedCreate and waits while another pod has the name", async () =
   expect((await world.pod('web-0')).metadata.ownerReferences[0].name).toBe('web');
 });
 
-test("adopts the pods that a previous StatefulSet orphaned, and no others", async () => {
+test('adopts the pods that a previous StatefulSet orphaned, and no others', async () => {
   const { world, until } = await setup(2);
   const before = (await activePodsOf(world)).map(({ metadata }) => metadata.uid);
   await until(world.api.delete('sts', 'web', { propagationPolicy: 'Orphan' }));
@@ -163,5 +163,7 @@ test("adopts the pods that a previous StatefulSet orphaned, and no others", asyn
     ['web-0', 'web'],
     ['web-1', 'web'],
   ]);
-  expect((await activePodsOf(world)).map(({ metadata }) => metadata.uid)).toEqual(expect.arrayContaining(before));
+  expect((await activePodsOf(world)).map(({ metadata }) => metadata.uid)).toEqual(
+    expect.arrayContaining(before),
+  );
 });

@@ -57,7 +57,7 @@ test('a LoadBalancer Service without an address is pending', async () => {
   expect(fact).toMatchObject({ state: 'pending' });
 });
 
-test("Deployment, ReplicaSet, Pod and Endpoints actors communicate on mailbox subjects", async () => {
+test('Deployment, ReplicaSet, Pod and Endpoints actors communicate on mailbox subjects', async () => {
   await factAfter('endpoints.unavailable', () => cluster.create(service()));
   const pairs = new Set<string>();
   cluster.hosts[0]!.kernel.world.bus.subscribe('troupe.dev.mail.>', ({ subject, headers }) => {

@@ -3,7 +3,7 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { HeartbeatWorld } from '../../support/heartbeat-world.ts';
 import { podNamed } from '../../support/kernel-world.ts';
-import { daemonSet, deployment, activePodsOf, statefulSet, template } from '../../support/workloads.ts';
+import { activePodsOf, daemonSet, deployment, statefulSet, template } from '../../support/workloads.ts';
 
 const ZEROS = { hostNetwork: false, priorityClassName: '', nodeSelector: {}, volumes: [] };
 const withZeros = { template: { ...template(), spec: { ...template().spec, ...ZEROS } } };
@@ -33,15 +33,18 @@ async function setup(object: KubeObject) {
   return { world, api: world.api, until, store, pods };
 }
 
-test.each(WORKLOADS)("%s: zero values are not stored and do not change the generation", async (_plural, make) => {
-  const { api, until } = await setup(make(withZeros));
-  for (const more of [{}, withZeros, { minReadySeconds: 0 }]) {
-    const { metadata, spec } = await until(api.replace(make(more)));
-    expect([metadata.generation, spec.template.spec.hostNetwork]).toEqual([1, undefined]);
-  }
-  const pointer = { template: { ...template(), spec: { ...template().spec, enableServiceLinks: false } } };
-  expect((await until(api.replace(make(pointer)))).metadata.generation).toBe(2);
-});
+test.each(WORKLOADS)(
+  '%s: zero values are not stored and do not change the generation',
+  async (_plural, make) => {
+    const { api, until } = await setup(make(withZeros));
+    for (const more of [{}, withZeros, { minReadySeconds: 0 }]) {
+      const { metadata, spec } = await until(api.replace(make(more)));
+      expect([metadata.generation, spec.template.spec.hostNetwork]).toEqual([1, undefined]);
+    }
+    const pointer = { template: { ...template(), spec: { ...template().spec, enableServiceLinks: false } } };
+    expect((await until(api.replace(make(pointer)))).metadata.generation).toBe(2);
+  },
+);
 
 test.each(WORKLOADS)('%s: stored zero values cause no rollout', async (plural, make) => {
   const { world, api, until, store, pods } = await setup(make());
@@ -58,7 +61,7 @@ test.each(WORKLOADS)('%s: stored zero values cause no rollout', async (plural, m
   expect((await activePodsOf(world)).map(({ spec }) => spec.containers[0].image)).toEqual(['httpd']);
 });
 
-test("keeps the current one of two stored ReplicaSets that differ only in zero values", async () => {
+test('keeps the current one of two stored ReplicaSets that differ only in zero values', async () => {
   const { world, api, until, store, pods } = await setup(deployment(1, { template: template('httpd') }));
   const [old] = (await until(api.list('replicasets'))).items;
   await until(api.replace(deployment(1)));

@@ -9,14 +9,20 @@ import { lastApplied, withLastApplied } from '../merge.ts';
 import {
   afterChange,
   diffFields,
-  METADATA_PATH,
-  ownablePart,
-  ownableFields,
   type FieldScope,
   type FieldWriter,
+  METADATA_PATH,
+  ownableFields,
+  ownablePart,
 } from './changes.ts';
-import { toManagedFields, type FieldOwner, parseManagedFields, formatFieldPath, withManagedFields } from './managed-fields.ts';
-import { PATH_SEPARATOR, flattenFields, mergeApplied, PRESENT, removeReleased } from './parts.ts';
+import {
+  type FieldOwner,
+  formatFieldPath,
+  parseManagedFields,
+  toManagedFields,
+  withManagedFields,
+} from './managed-fields.ts';
+import { flattenFields, mergeApplied, PATH_SEPARATOR, PRESENT, removeReleased } from './parts.ts';
 import { DEFAULT_MANAGER, withImpliedManager } from './update.ts';
 
 export interface ApplyOptions extends FieldWriter {
@@ -61,7 +67,10 @@ export function serverSideApply(
     paths,
   };
   if (!current)
-    return withManagedFields(removeReleased(document, description, () => false, true) as KubeObject, toManagedFields([own]));
+    return withManagedFields(
+      removeReleased(document, description, () => false, true) as KubeObject,
+      toManagedFields([own]),
+    );
 
   const isMigrating =
     manager === KUBECTL && !subresource && current.metadata.annotations?.[LAST_APPLIED] !== undefined;
@@ -123,7 +132,9 @@ function withAncestorPaths(sets: readonly ReadonlySet<string>[]): Set<string> {
   return all;
 }
 
-function applyConflictError(conflicts: readonly { owner: FieldOwner; paths: readonly string[] }[]): TroupeError {
+function applyConflictError(
+  conflicts: readonly { owner: FieldOwner; paths: readonly string[] }[],
+): TroupeError {
   const named = conflicts.map(({ owner, paths }) => {
     const through = owner.subresource ? ` with subresource "${owner.subresource}"` : '';
     const using = owner.operation === 'Update' ? ` using ${owner.apiVersion}` : '';

@@ -4,7 +4,7 @@ import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import type { FieldOwner } from './managed-fields.ts';
-import { PATH_SEPARATOR, type FieldMap, flattenFields } from './parts.ts';
+import { type FieldMap, flattenFields, PATH_SEPARATOR } from './parts.ts';
 
 export interface FieldScope {
   readonly kind: Kind;
@@ -57,5 +57,8 @@ export function diffFields(before: KubeObject, after: KubeObject, scope: FieldSc
 
 /** A manager loses the fields that another one changes or removes. */
 export function afterChange(owner: FieldOwner, { set, removed }: Omit<FieldChanges, 'isEmpty'>): FieldOwner {
-  return { ...owner, paths: new Set([...owner.paths].filter((path) => !set.has(path) && !removed.has(path))) };
+  return {
+    ...owner,
+    paths: new Set([...owner.paths].filter((path) => !set.has(path) && !removed.has(path))),
+  };
 }

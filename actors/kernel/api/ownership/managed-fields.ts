@@ -4,7 +4,7 @@ import type { Untyped } from '../../../../schemas/any.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../../schemas/shape.ts';
-import { PATH_SEPARATOR, type FieldTree } from './parts.ts';
+import { type FieldTree, PATH_SEPARATOR } from './parts.ts';
 
 export interface FieldOwner {
   readonly manager: string;

@@ -83,7 +83,13 @@ function mergeOrder(old: readonly Part[], given: readonly Part[]): Part[] {
       left += 1;
       continue;
     }
-    if (livePart && appliedPart && livePart.name !== appliedPart.name && nextShared < shared.length && livePart.name !== shared[nextShared]) {
+    if (
+      livePart &&
+      appliedPart &&
+      livePart.name !== appliedPart.name &&
+      nextShared < shared.length &&
+      livePart.name !== shared[nextShared]
+    ) {
       left += 1;
       continue;
     }

@@ -5,8 +5,14 @@
 import type { Kind } from '../../../../schemas/kinds.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
-import { afterChange, diffFields, LAST_APPLIED_PATH, ownablePart, type FieldWriter } from './changes.ts';
-import { toManagedFields, type ManagedFields, type FieldOwner, parseManagedFields, withManagedFields } from './managed-fields.ts';
+import { afterChange, diffFields, type FieldWriter, LAST_APPLIED_PATH, ownablePart } from './changes.ts';
+import {
+  type FieldOwner,
+  type ManagedFields,
+  parseManagedFields,
+  toManagedFields,
+  withManagedFields,
+} from './managed-fields.ts';
 import { createdTree } from './parts.ts';
 
 export const DEFAULT_MANAGER = 'troupe';
@@ -38,7 +44,11 @@ function singleManagerFields(object: KubeObject, writer: FieldWriter): ManagedFi
 }
 
 /** `after` can have `managedFields` of its own, which replace the stored ones. `[{}]` clears them. */
-export function managedAfterUpdate(before: KubeObject, after: KubeObject, writer: FieldWriter): ManagedFields {
+export function managedAfterUpdate(
+  before: KubeObject,
+  after: KubeObject,
+  writer: FieldWriter,
+): ManagedFields {
   const { kind, manager, now, subresource } = writer;
   const stored = before.metadata.managedFields;
   const sent = after.metadata.managedFields ?? [];

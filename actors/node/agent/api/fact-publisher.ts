@@ -23,7 +23,13 @@ export interface FactPublisherOptions {
   readonly incarnation: string;
 }
 
-export function createFactPublisher({ wire, clock, cluster, node, incarnation }: FactPublisherOptions): Announce {
+export function createFactPublisher({
+  wire,
+  clock,
+  cluster,
+  node,
+  incarnation,
+}: FactPublisherOptions): Announce {
   const source = `troupe/${cluster}/${node}`;
   let count = 0;
   return (pod, fact, data) => {

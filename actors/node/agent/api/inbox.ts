@@ -60,7 +60,9 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
   switch (verb) {
     case 'offer': {
       const offer = readOffer(body);
-      return isOpen() ? podWorkers.offer(offer) : ({ granted: false, reason: NOT_READY } satisfies OfferAnswer);
+      return isOpen()
+        ? podWorkers.offer(offer)
+        : ({ granted: false, reason: NOT_READY } satisfies OfferAnswer);
     }
     case 'run': {
       const { pod, fence, policyRevision } = readRun(body, options.mountsTokens);

@@ -52,7 +52,10 @@ export function containerConfig(
     stdinOnce: container.stdinOnce,
     tty: container.tty,
     namespaces: run.pidTarget ? { ...namespacesOf(pod), pidTarget: run.pidTarget } : namespacesOf(pod),
-    resources: containerCgroupLimits(container, oomScoreAdjustOf(pod.spec!, container, scope.capacity.memoryBytes)),
+    resources: containerCgroupLimits(
+      container,
+      oomScoreAdjustOf(pod.spec!, container, scope.capacity.memoryBytes),
+    ),
     security: securityOf(scope, pod, container, run.image),
   };
 }

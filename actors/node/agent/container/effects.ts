@@ -22,7 +22,7 @@ import type { CachedReferences } from '../references/cache.ts';
 import type { NodeScope } from '../scope.ts';
 import { readTerminationMessage } from '../volumes/termination.ts';
 import { containerConfig } from './config.ts';
-import { type Environment, buildEnvironment, environmentReferences } from './environment.ts';
+import { buildEnvironment, type Environment, environmentReferences } from './environment.ts';
 import type { HookName } from './hooks.ts';
 import type { containerMachine } from './machine.ts';
 import { CONFIG_RETRY_MS, type ContainerEvent, type Observation } from './run.ts';
@@ -230,7 +230,8 @@ async function startContainer(scope: ContainerScope, id: string): Promise<Contai
     const { observation, at } = await inspectContainer(node, id);
     if (observation.state === 'running') return { type: 'container.started', observation, at };
     note('Warning', 'Failed', `Error: ${message}`);
-    const end = observation.state === 'exited' ? observation : startErrorObservation(observation, at, message);
+    const end =
+      observation.state === 'exited' ? observation : startErrorObservation(observation, at, message);
     return { type: 'container.startFailed', observation: end, message, at };
   }
   note('Normal', 'Started', `Started container ${container.name}`);
@@ -278,7 +279,10 @@ async function stopContainer(
 }
 
 /** Inspects a run. A container that no longer exists is reported as exited with an unknown status. */
-export async function inspectContainer(node: NodeScope, id: string): Promise<{ observation: Observation; at: number }> {
+export async function inspectContainer(
+  node: NodeScope,
+  id: string,
+): Promise<{ observation: Observation; at: number }> {
   try {
     const status = await node.runtime.call((runtime) => runtime.containerStatus(id));
     return { observation: await observeStatus(node, status), at: node.clock.now() };

@@ -8,7 +8,7 @@ import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Container, EnvVar } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ConfigPlural, Reference } from '../../ports/references.ts';
-import { fieldText, type DownwardContext, resourceText } from '../pod/downward.ts';
+import { type DownwardContext, fieldText, resourceText } from '../pod/downward.ts';
 import { ConfigProblem } from './security.ts';
 
 export type Environment = ReadonlyMap<string, string>;

@@ -31,8 +31,10 @@ export const containerGuards = {
     context.current?.state === 'created' &&
     seenIn(event).observation.state === 'running',
   isRunning: ({ event }: GuardArgs) => seenIn(event).observation.state === 'running',
-  isSpuriousExit: ({ context }: GuardArgs) => context.inspections >= MAX_INSPECTIONS && !isTerminating(context),
-  isStillRunning: ({ context }: GuardArgs) => context.inspections >= MAX_INSPECTIONS && isTerminating(context),
+  isSpuriousExit: ({ context }: GuardArgs) =>
+    context.inspections >= MAX_INSPECTIONS && !isTerminating(context),
+  isStillRunning: ({ context }: GuardArgs) =>
+    context.inspections >= MAX_INSPECTIONS && isTerminating(context),
   hasExitEvent: ({ context }: GuardArgs) => context.exitEventReceived,
   isPermanent: ({ event }: GuardArgs) => eventOf(event, 'container.refused').permanent,
   isPullFailure: ({ context }: GuardArgs) =>

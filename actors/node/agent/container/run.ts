@@ -177,7 +177,10 @@ export function crashWaiting(context: ContainerContext): Waiting {
 }
 
 /** Applies an observation to the context. For an exit, also computes the restart delay. */
-export function withObservation(context: ContainerContext, { observation, at }: ObservationEvent): Partial<ContainerContext> {
+export function withObservation(
+  context: ContainerContext,
+  { observation, at }: ObservationEvent,
+): Partial<ContainerContext> {
   if (observation.state !== 'exited') return { current: observation };
   const { startedAt, finishedAt } = observation;
   const ranMs = startedAt > 0 ? finishedAt - startedAt : 0;

@@ -100,5 +100,6 @@ export function checkNotRoot(pod: Pod, container: Container, image: ImageUser | 
     const text = `container has runAsNonRoot and image has non-numeric user (${image.userName})`;
     throw new ConfigProblem(`${text}, cannot verify user is non-root ${location}`);
   }
-  if (!image?.uid) throw new ConfigProblem(`container has runAsNonRoot and image will run as root ${location}`);
+  if (!image?.uid)
+    throw new ConfigProblem(`container has runAsNonRoot and image will run as root ${location}`);
 }

@@ -10,9 +10,9 @@ import {
   type ContainerContext,
   type ContainerEvent,
   crashWaiting,
-  type ProbeResults,
-  MIN_GRACE_SECONDS,
   MAX_BACK_OFF_MS,
+  MIN_GRACE_SECONDS,
+  type ProbeResults,
   PULL_BACK_OFF_MS,
   secondsLeft,
   seenIn,
@@ -21,7 +21,12 @@ import {
 
 /** The initial flags of each run. */
 export const NEW_RUN_FLAGS = { isHooked: false, isStarted: false, isReady: false, isAdopted: false } as const;
-const CLEARED_TERMINATION = { endBy: undefined, graceSeconds: undefined, isUnhealthy: false, isOutdated: undefined } as const;
+const CLEARED_TERMINATION = {
+  endBy: undefined,
+  graceSeconds: undefined,
+  isUnhealthy: false,
+  isOutdated: undefined,
+} as const;
 const stopOf = (event: ContainerEvent) => eventOf(event, 'container.stop');
 
 export interface CreateContainerParams {

@@ -1,10 +1,10 @@
 // One container of a pod in memory: runs the container machine, performs its effects, and tracks the IDs of earlier
 // runs.
 import type { AnyEventObject } from 'xstate';
-import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { BACK_OFF_ANNOTATIONS, backOffSeconds } from '../../../../schemas/pod/lifecycle-rules.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { Cell } from '../../../kernel/activation/cell.ts';
 import type { Effect, State } from '../../../kernel/activation/step.ts';
 import { ephemeralOf, isInit } from '../pod/containers.ts';
@@ -17,9 +17,9 @@ import {
   type ContainerEvent,
   type ContainerSettings,
   CRASH_BACK_OFF_MS,
-  type ProbeResults,
   MAX_BACK_OFF_MS,
   type Observation,
+  type ProbeResults,
   type RestartRule,
 } from './run.ts';
 import { isRunning } from './status.ts';

@@ -12,7 +12,8 @@ const isNonEmpty = (value: object | undefined) => value !== undefined && Object.
 
 /** The first unsupported field that applies to this container, or undefined. */
 export function unsupportedField(pod: Pod, container: Container): string | undefined {
-  for (const [field, isSet] of [...podChecks(pod), ...containerChecks(pod, container)]) if (isSet) return field;
+  for (const [field, isSet] of [...podChecks(pod), ...containerChecks(pod, container)])
+    if (isSet) return field;
   return undefined;
 }
 

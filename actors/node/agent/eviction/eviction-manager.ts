@@ -1,8 +1,9 @@
 // The eviction manager: monitors the machine's resources, reports the node's pressure conditions, and evicts one pod
 // per check while a threshold is met. Under disk pressure, dead containers and unused images are removed first. A
 // condition persists for a transition period, so that evicted pods are not scheduled straight back.
-import { podRequest, requestOf } from '../../../../schemas/pod/resource-amounts.ts';
+
 import { containersOf } from '../../../../schemas/pod/containers.ts';
+import { podRequest, requestOf } from '../../../../schemas/pod/resource-amounts.ts';
 import type { MachineLevels } from '../../ports/machine.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
 import { removeDeadContainers, saveRemovedRuns } from '../pod/dead-containers.ts';
@@ -12,7 +13,7 @@ import { cgroupOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import { containerDiskUsage } from '../resources/ephemeral-storage.ts';
 import { LABEL, type NodeScope, nodeReference } from '../scope.ts';
-import { evictionMessage, rankForEviction, type PodConsumption } from './ranking.ts';
+import { evictionMessage, type PodConsumption, rankForEviction } from './ranking.ts';
 import { type Pressure, type Shortage, shortagesOf, type Threshold } from './thresholds.ts';
 
 const POLL_MS = 1_000;
@@ -56,7 +57,8 @@ export class EvictionManager {
     node.note(nodeReference(node.node), { type: 'Warning', reason: 'EvictionThresholdMet', message });
     let remaining: Shortage | undefined = first;
     for (const reclaim of [() => this.removeDeadContainers(), makeRoom]) {
-      if (remaining?.pressure === 'DiskPressure' && (await reclaim())) remaining = await this.awaitReclaim(remaining);
+      if (remaining?.pressure === 'DiskPressure' && (await reclaim()))
+        remaining = await this.awaitReclaim(remaining);
     }
     if (remaining?.pressure === 'DiskPressure') {
       await this.awaitDiskUsage();
@@ -108,7 +110,8 @@ export class EvictionManager {
   private async waitUntil(condition: () => boolean | Promise<boolean>): Promise<void> {
     const { clock, limits, signal } = this.options.node;
     const end = clock.monotonic() + limits.evictionWaitMs;
-    while (!signal.aborted && !(await condition()) && clock.monotonic() < end) await clock.sleep(POLL_MS, signal);
+    while (!signal.aborted && !(await condition()) && clock.monotonic() < end)
+      await clock.sleep(POLL_MS, signal);
   }
 
   /** Running pods, and deleted pods that hold their resources during a long grace period. */
@@ -130,7 +133,8 @@ export class EvictionManager {
       if (now - at >= node.limits.pressureTransitionMs) this.seenAt.delete(pressure);
     }
     const isSame =
-      this.seenAt.size === this.reported.size && [...this.seenAt.keys()].every((one) => this.reported.has(one));
+      this.seenAt.size === this.reported.size &&
+      [...this.seenAt.keys()].every((one) => this.reported.has(one));
     if (!isSame) {
       this.reported.clear();
       for (const pressure of this.seenAt.keys()) this.reported.add(pressure);

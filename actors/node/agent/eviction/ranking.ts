@@ -34,7 +34,10 @@ export function rankForEviction(pods: readonly PodConsumption[]): PodConsumption
 }
 
 /** kubelet's eviction message. */
-export function evictionMessage({ containers }: PodConsumption, { resource, threshold, available }: Shortage): string {
+export function evictionMessage(
+  { containers }: PodConsumption,
+  { resource, threshold, available }: Shortage,
+): string {
   const amount = (number: number) => quantityOf(resource, number);
   const overRequest = containers
     .filter(({ used, requested }) => used > requested)

@@ -5,7 +5,7 @@ import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { DiskSpace, DiskUsage } from '../../ports/machine.ts';
 import type { Image } from '../../ports/runtime.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
-import { bytesAbove, byLastUse, type ImageThresholds, usedPercent } from './thresholds.ts';
+import { byLastUse, bytesAbove, type ImageThresholds, usedPercent } from './thresholds.ts';
 import type { ImageUsageTracker } from './usage-tracker.ts';
 
 export interface CollectorOptions {

@@ -31,7 +31,8 @@ export function credentialsFor(
   credentials: readonly RegistryCredential[],
 ): RegistryAuth[] {
   const patterns = [...new Set(credentials.map(({ where }) => where))].sort().reverse();
-  const at = (pattern: string) => credentials.filter(({ where }) => where === pattern).map(({ auth }) => auth);
+  const at = (pattern: string) =>
+    credentials.filter(({ where }) => where === pattern).map(({ auth }) => auth);
   const matching = patterns.filter((pattern) => matchesRepository(pattern, repository)).flatMap(at);
   return matching.length === 0 && repository.startsWith('docker.io/') ? at(DOCKER_HUB) : matching;
 }

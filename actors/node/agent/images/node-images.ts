@@ -2,7 +2,7 @@
 import type { DiskUsage } from '../../ports/machine.ts';
 import type { ImageManager, NodeScope } from '../scope.ts';
 import { ImageCollector } from './collector.ts';
-import { ImagePuller, type ImagePullResult, type ImagePullRequest } from './puller.ts';
+import { ImagePuller, type ImagePullRequest, type ImagePullResult } from './puller.ts';
 import { ImageReporter, type ReportedImages } from './report.ts';
 import { IMAGE_THRESHOLDS, type ImageThresholds } from './thresholds.ts';
 import { ImageUsageTracker } from './usage-tracker.ts';

@@ -54,7 +54,8 @@ export class ImageUsageTracker {
       uses.set(image.id, { ...before, usedAt: isUsed(image) ? now : Math.max(before.usedAt, requestedAt) });
     }
     this.uses = uses;
-    for (const [name, at] of this.requestTimes) if (at < now - REQUEST_RETENTION_MS) this.requestTimes.delete(name);
+    for (const [name, at] of this.requestTimes)
+      if (at < now - REQUEST_RETENTION_MS) this.requestTimes.delete(name);
     await this.write();
   }
 

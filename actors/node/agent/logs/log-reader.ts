@@ -136,7 +136,9 @@ export class LogReader {
     for (const part of numbers.toReversed()) {
       const path = partPath(source.path, this.parts, part);
       const sizeBytes = (await files.sizeBytes(path)) ?? 0;
-      const start = await tailStart(sizeBytes, remaining, (offset, maxBytes) => files.readRange(path, offset, maxBytes));
+      const start = await tailStart(sizeBytes, remaining, (offset, maxBytes) =>
+        files.readRange(path, offset, maxBytes),
+      );
       if (start.lines >= remaining) return { part, offset: start.offset };
       remaining -= start.lines;
     }

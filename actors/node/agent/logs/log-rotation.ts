@@ -9,7 +9,7 @@ import type { PodWorkers } from '../pod/pod-workers.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
-import { listLogParts, partPath, attemptOfLogFile } from './log-parts.ts';
+import { attemptOfLogFile, listLogParts, partPath } from './log-parts.ts';
 
 /** The rotation state that a log reader needs. */
 export interface LogRotationState {

@@ -48,7 +48,9 @@ function currentRun(worker: PodWorker, container: string): Observation {
   const hasInit = (worker.pod.spec?.initContainers ?? []).length > 0;
   const reason = context?.waiting?.reason ?? (context || !hasInit ? 'ContainerCreating' : 'PodInitializing');
   const { name } = worker.pod.metadata;
-  throw badRequest(`container "${container}" in pod "${name}" is waiting to start: ${PULL_FAILURE_TEXT[reason] ?? reason}`);
+  throw badRequest(
+    `container "${container}" in pod "${name}" is waiting to start: ${PULL_FAILURE_TEXT[reason] ?? reason}`,
+  );
 }
 
 /** kubelet's descriptions of image pull failures. */

@@ -17,9 +17,9 @@ import { ServiceSubjects } from './nats-proxy/subjects.ts';
 import { Peers } from './peers.ts';
 import { PolicyEnforcer } from './policy/enforcer.ts';
 import { LoadBalancerAnnouncer } from './proxy/announcer.ts';
-import { waitUntilAccepted } from './proxy/pending-connections.ts';
 import { ServiceDrainer } from './proxy/drain.ts';
 import { NodeZone } from './proxy/node-zone.ts';
+import { waitUntilAccepted } from './proxy/pending-connections.ts';
 import { ServiceProxy } from './proxy/proxy.ts';
 
 export interface NodeNetworkingOptions {

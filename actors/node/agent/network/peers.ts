@@ -8,7 +8,7 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { findCondition } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
-import { nodesWithSameAddress, type PodRoutes, desiredPodRoutes } from '../../drivers/network/routes.ts';
+import { desiredPodRoutes, nodesWithSameAddress, type PodRoutes } from '../../drivers/network/routes.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { RecordEvent } from '../scope.ts';
@@ -86,7 +86,9 @@ export class Peers {
 
   /** Returns the other nodes that were not unreachable when last seen. */
   reachableNodes(): string[] {
-    const others = [...this.nodesByName.values()].filter(({ metadata }) => metadata.name !== this.options.node);
+    const others = [...this.nodesByName.values()].filter(
+      ({ metadata }) => metadata.name !== this.options.node,
+    );
     return others.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
   }
 
@@ -142,7 +144,9 @@ export class Peers {
     const id = { plural: 'nodes', namespace: '', name: '' };
     const nodes: Node[] = [];
     for (let continueToken: string | undefined; ; ) {
-      const page = (await this.options.wire.callApi('list', id, undefined, { continue: continueToken })) as NodeList;
+      const page = (await this.options.wire.callApi('list', id, undefined, {
+        continue: continueToken,
+      })) as NodeList;
       if (!Array.isArray(page.items)) throw new Error('the response is not a list');
       nodes.push(...page.items);
       continueToken = page.metadata?.continue;

@@ -1,9 +1,9 @@
 // Translates the CPU and memory of a container or pod to cgroup settings as Kubernetes does: requests become CPU
 // shares, and limits become a CPU quota and a memory limit. Pure.
 
-import { limitOf, podLimit, podRequest, requestOf } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
+import { limitOf, podLimit, podRequest, requestOf } from '../../../../schemas/pod/resource-amounts.ts';
 import type { CgroupLimits } from '../../ports/machine.ts';
 import type { ContainerResources } from '../../ports/runtime.ts';
 

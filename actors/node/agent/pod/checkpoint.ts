@@ -4,7 +4,7 @@ import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Files } from '../../ports/machine.ts';
-import type { ProbeResults, Observation } from '../container/run.ts';
+import type { Observation, ProbeResults } from '../container/run.ts';
 import type { PodFailure } from './events.ts';
 
 export interface PodCheckpoint {

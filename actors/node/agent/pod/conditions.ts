@@ -22,7 +22,8 @@ interface ConditionValue {
 const YES: ConditionValue = { status: 'True' };
 const NO: ConditionValue = { status: 'False' };
 
-export const lastTermination = ({ state, lastState }: ContainerStatus) => state?.terminated ?? lastState?.terminated;
+export const lastTermination = ({ state, lastState }: ContainerStatus) =>
+  state?.terminated ?? lastState?.terminated;
 
 export const hasRun = (status: ContainerStatus) =>
   status.state?.running !== undefined || lastTermination(status)?.startedAt !== undefined;

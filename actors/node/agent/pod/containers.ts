@@ -1,9 +1,9 @@
 // Lists a pod's containers and classifies them as init, sidecar, regular or ephemeral. Pure.
 
-import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container, EphemeralContainer } from '../../../../schemas/pod/container.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { State } from '../../../kernel/activation/step.ts';
 import type { ContainerContext, Observation } from '../container/run.ts';
 import type { PodSettings } from './events.ts';

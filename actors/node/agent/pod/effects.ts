@@ -63,7 +63,10 @@ async function createSandbox(worker: PodWorker, attempt: number): Promise<PodEve
   try {
     if (attempt > 0) await stopOldSandboxes(worker);
     await node.files.makeDirectory(logFolderOf(pod));
-    await node.cgroups.bound(cgroupOf(node, worker.uid), podCgroupLimits(pod.spec!, node.limits.podProcesses));
+    await node.cgroups.bound(
+      cgroupOf(node, worker.uid),
+      podCgroupLimits(pod.spec!, node.limits.podProcesses),
+    );
     const config = worker.sandboxConfig(attempt);
     for (const text of podDnsOf(node.resolver, pod).omitted) worker.note('Warning', 'DNSConfigForming', text);
     const id = await node.runtime.call((runtime) =>

@@ -7,7 +7,7 @@ import { assign, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
 import type { PodContext, PodEvent, PodSettings, SandboxInfo } from './events.ts';
-import { stopDeadlineOf, containersToStopNow, containersToStopLater } from './stop-order.ts';
+import { containersToStopLater, containersToStopNow, stopDeadlineOf } from './stop-order.ts';
 
 const MOUNT_RETRY_MS = 500;
 const MAX_MOUNT_RETRY_MS = 122_000;
@@ -266,7 +266,11 @@ export const podMachine = setup({
     stopping: {
       entry: {
         type: 'stopContainers',
-        params: ({ context }) => ({ names: containersToStopNow(context), by: stopDeadlineOf(context), later: containersToStopLater(context) }),
+        params: ({ context }) => ({
+          names: containersToStopNow(context),
+          by: stopDeadlineOf(context),
+          later: containersToStopLater(context),
+        }),
       },
       always: [
         { guard: 'isStopped', target: 'removing' },

@@ -9,9 +9,9 @@ import { toColocatedPod } from '../../../pod/scheduling/colocation.ts';
 import type { Wire } from '../api/wire.ts';
 import type { Reservations } from '../resources/reservations.ts';
 import type { NodeScope } from '../scope.ts';
-import type { RuntimePodState } from './runtime-state.ts';
 import { type PodCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { PodReporter } from './reports.ts';
+import type { RuntimePodState } from './runtime-state.ts';
 import { PodWorker } from './worker.ts';
 
 interface Entry {
@@ -119,7 +119,8 @@ export class PodWorkers {
     const uid = checkpoint.pod.metadata.uid!;
     if (this.entries.has(uid)) return;
     this.recordFence(uid, { fence: checkpoint.fence, isGone: false });
-    if (!checkpoint.ended) this.reservations.adopt(uid, podRequestsOf(checkpoint.pod), toColocatedPod(checkpoint.pod));
+    if (!checkpoint.ended)
+      this.reservations.adopt(uid, podRequestsOf(checkpoint.pod), toColocatedPod(checkpoint.pod));
     const isRemnant = !found && (checkpoint.graceSeconds !== undefined || checkpoint.ended !== undefined);
     const { worker, reporter } = this.add(checkpoint, isRemnant);
     worker.volumes.isAdopted = true;

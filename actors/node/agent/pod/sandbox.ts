@@ -1,8 +1,8 @@
 // Builds the runtime configuration of a pod's sandbox: names, labels, network, namespaces and cgroup. Pure.
 
-import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { NamespaceModes, PortMapping, SandboxConfig, SeccompProfile } from '../../ports/runtime.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { podDnsOf } from './dns.ts';

@@ -1,17 +1,24 @@
 // Computes a v1 PodStatus from the states of the pod and container machines, as kubelet does. Pure: transition times
 // come from the previous status or from `now`.
 
-import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import type { ContainerStatus, PodStatus } from '../../../../schemas/pod/pod-status.ts';
 import { qosClassOf } from '../../../../schemas/pod/qos.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 import type { State } from '../../../kernel/activation/step.ts';
 import type { ContainerContext } from '../container/run.ts';
 import { containerStatusOf } from '../container/status.ts';
-import { podConditionsOf, disruptionCondition, lastTermination, hasRun, type Phase, type PodContainerStatuses } from './conditions.ts';
+import {
+  disruptionCondition,
+  hasRun,
+  lastTermination,
+  type Phase,
+  type PodContainerStatuses,
+  podConditionsOf,
+} from './conditions.ts';
 import type { PodContext, PodFailure } from './events.ts';
 
 export interface PodView {

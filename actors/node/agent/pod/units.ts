@@ -1,16 +1,16 @@
 // The containers of one pod in memory. Creates a unit for each container that is started or adopted, forwards events to
 // it, and preserves restart counts when the sandbox is replaced.
 
-import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
+import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import type { State } from '../../../kernel/activation/step.ts';
 import { inspectContainer } from '../container/effects.ts';
-import { type ContainerContext, type ProbeResults, type Observation, secondsLeft } from '../container/run.ts';
+import { type ContainerContext, type Observation, type ProbeResults, secondsLeft } from '../container/run.ts';
 import { ContainerUnit, containerSettingsOf, type UnitScope } from '../container/unit.ts';
 import type { NodeScope } from '../scope.ts';
+import type { PodCheckpoint } from './checkpoint.ts';
 import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts';
 import type { RuntimeContainerState } from './runtime-state.ts';
-import type { PodCheckpoint } from './checkpoint.ts';
 
 /** The pod, as its containers see it. */
 export interface ContainerOwner {
@@ -33,7 +33,14 @@ interface RunHistory {
 }
 
 /** Container states that usually last only milliseconds. */
-const TRANSIENT_STATES = new Set<unknown>(['idle', 'pulling', 'creating', 'starting', 'inspecting', 'stopping']);
+const TRANSIENT_STATES = new Set<unknown>([
+  'idle',
+  'pulling',
+  'creating',
+  'starting',
+  'inspecting',
+  'stopping',
+]);
 
 export class PodUnits {
   private readonly owner: ContainerOwner;
@@ -66,14 +73,20 @@ export class PodUnits {
         value: 'terminated',
         context: { restarts: 0, current: before.last, imageRef: '' } as ContainerContext,
       };
-      states.set(name, before.last && ephemeralOf(this.owner.checkpoint.pod, name) ? ended : notStartedYet(before));
+      states.set(
+        name,
+        before.last && ephemeralOf(this.owner.checkpoint.pod, name) ? ended : notStartedYet(before),
+      );
     }
     for (const { name, state } of this.units.values()) states.set(name, state);
     return states;
   }
 
   /** Records the containers found in the runtime. `start` adopts them later. */
-  setAdoptable(found: ReadonlyMap<string, RuntimeContainerState>, earlier: ReadonlyMap<string, Observation>): void {
+  setAdoptable(
+    found: ReadonlyMap<string, RuntimeContainerState>,
+    earlier: ReadonlyMap<string, Observation>,
+  ): void {
     this.found = found;
     for (const [name, last] of earlier) this.recordLastRun(name, last);
   }

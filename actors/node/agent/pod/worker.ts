@@ -15,16 +15,16 @@ import { type NodeScope, podStepper } from '../scope.ts';
 import { runningContainerId } from '../streams/targets.ts';
 import type { PodVolumes } from '../volumes/pod-volumes.ts';
 import { mountedVolumes } from '../volumes/sources.ts';
+import { type PodCheckpoint, PodCheckpointFile } from './checkpoint.ts';
 import { containerOf, ephemeralOf, fieldPathOf, podSettings } from './containers.ts';
 import { downwardContextOf } from './downward.ts';
 import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
 import type { RuntimePodState } from './runtime-state.ts';
-import { PodCheckpointFile, type PodCheckpoint } from './checkpoint.ts';
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import { podStatusOf } from './status.ts';
-import { PodUnits, type ContainerOwner } from './units.ts';
-import { mountsFor, createPodVolumes } from './volumes.ts';
+import { type ContainerOwner, PodUnits } from './units.ts';
+import { createPodVolumes, mountsFor } from './volumes.ts';
 
 export interface WorkerEvents {
   /** `settled` is true if no transition is in progress, so the status can be reported immediately. */
@@ -144,7 +144,8 @@ export class PodWorker implements ContainerOwner {
     if (this.checkpoint.ended?.failure) for (const name of containers.keys()) this.units.start(name);
     const isInitialized = this.pod.spec!.containers.some(({ name }) => containers.has(name));
     this.cell.send({ type: 'pod.adopted', sandbox: found.sandbox, ready, mustReplace, isInitialized });
-    if (this.checkpoint.graceSeconds !== undefined) this.stop(this.checkpoint.graceSeconds, this.checkpoint.stopBy);
+    if (this.checkpoint.graceSeconds !== undefined)
+      this.stop(this.checkpoint.graceSeconds, this.checkpoint.stopBy);
   }
 
   /** `by` is the termination deadline from an earlier stop request, if any. */

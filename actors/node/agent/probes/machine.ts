@@ -41,7 +41,10 @@ interface ThresholdResult {
 }
 
 /** Applies one more result to the thresholds. Pure. */
-export function applyThresholds({ settings, last, row, verdict }: ProbeContext, ok: boolean): ThresholdResult {
+export function applyThresholds(
+  { settings, last, row, verdict }: ProbeContext,
+  ok: boolean,
+): ThresholdResult {
   const next = ok === last ? row + 1 : 1;
   const enough = next >= (ok ? settings.successes : settings.failures);
   return { row: next, verdict: enough ? ok : verdict };
@@ -121,7 +124,10 @@ export const probeMachine = setup({
           { guard: 'isLate', target: 'probing', reenter: true, actions: 'recordUnknown' },
           { actions: ['clearInFlight', 'recordUnknown'] },
         ],
-        'effect.failed': [{ guard: 'isLate', target: 'probing', reenter: true }, { actions: 'clearInFlight' }],
+        'effect.failed': [
+          { guard: 'isLate', target: 'probing', reenter: true },
+          { actions: 'clearInFlight' },
+        ],
       },
     },
     over: { type: 'final' },

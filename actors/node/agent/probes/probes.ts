@@ -7,8 +7,8 @@ import { Cell } from '../../../kernel/activation/cell.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
 import { probeStepper } from '../scope.ts';
 import { timeLeftMs } from '../time-left.ts';
-import { runProbe, type ProbeTarget } from './run-probe.ts';
 import type { ProbeContext, ProbeName } from './machine.ts';
+import { type ProbeTarget, runProbe } from './run-probe.ts';
 
 /** The run of a container to probe. */
 export interface ProbedRun {

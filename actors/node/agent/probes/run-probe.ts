@@ -56,7 +56,11 @@ async function runHttpProbe(target: ProbeTarget, request: HttpProbeRequest): Pro
   return { ...success(body), warning: `Probe terminated redirects, Response body: ${body}` };
 }
 
-async function runExecProbe(target: ProbeTarget, command: readonly string[], seconds: number): Promise<ProbeOutcome> {
+async function runExecProbe(
+  target: ProbeTarget,
+  command: readonly string[],
+  seconds: number,
+): Promise<ProbeOutcome> {
   try {
     const { exitCode, output } = await runCommand(target, command, seconds);
     return exitCode === 0 ? success(output) : unhealthy(output);

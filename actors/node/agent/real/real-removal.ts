@@ -11,7 +11,7 @@ import { containerdPaths } from '../../drivers/runtime/containerd-config.ts';
 import { removeContainerd } from '../../drivers/runtime/containerd-removal.ts';
 import { connectCri } from '../../drivers/runtime/cri.ts';
 import { systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
-import { provisionedVolumes, openStorage } from '../../drivers/storage/real.ts';
+import { openStorage, provisionedVolumes } from '../../drivers/storage/real.ts';
 import { detachLoopDevicesBelow } from '../../drivers/storage/real-images.ts';
 import { openVolumes, removeVolumes } from '../../drivers/volumes/real.ts';
 import type { Container } from '../../ports/runtime-types.ts';
@@ -120,7 +120,9 @@ async function loadCheckpoints(files: string): Promise<PodCheckpoint[]> {
 }
 
 /** The grace period in seconds by pod UID, capped at the pod's own. Exported for its spec. */
-export function gracePeriodLookup(checkpoints: readonly Pick<PodCheckpoint, 'pod'>[]): (uid: string | undefined) => number {
+export function gracePeriodLookup(
+  checkpoints: readonly Pick<PodCheckpoint, 'pod'>[],
+): (uid: string | undefined) => number {
   const requested = new Map(
     checkpoints.map(({ pod }) => [pod.metadata.uid, pod.spec?.terminationGracePeriodSeconds] as const),
   );

@@ -3,8 +3,8 @@
 // adopt, unless `drain` is set. real-removal.ts removes a node from the machine.
 
 import { realpathSync } from 'node:fs';
-import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Clock, World } from '../../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -17,15 +17,15 @@ import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
 import { cniConfDir } from '../../drivers/network/cni.ts';
-import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../../drivers/network/released-addresses.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { type ProxyChoice, selectPacketRules } from '../../drivers/network/packet-rules.ts';
+import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
 import { realArrivals } from '../../drivers/network/real-arrivals.ts';
 import { RealHeldAddresses } from '../../drivers/network/real-held-addresses.ts';
 import { RealPodNetwork } from '../../drivers/network/real-network.ts';
 import { routeMetric } from '../../drivers/network/real-routes.ts';
+import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../../drivers/network/released-addresses.ts';
 import { NO_ROUTES } from '../../drivers/network/routes.ts';
-import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
 import { vxlanDevice } from '../../drivers/network/vxlan.ts';
 import { realLevels } from '../../drivers/pressure/real.ts';
 import { realProber } from '../../drivers/probes/real.ts';
@@ -48,7 +48,7 @@ import type { MachineIdentity } from '../registration/membership.ts';
 import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
-import { ipv4Routes, type MachineInfo, readMachineInfo, machineUse, routedCidrs } from './real-machine.ts';
+import { ipv4Routes, type MachineInfo, machineUse, readMachineInfo, routedCidrs } from './real-machine.ts';
 import { type RealNodeLocation, realNodePaths } from './real-removal.ts';
 import { machineDns } from './real-resolver.ts';
 
@@ -218,8 +218,8 @@ async function openNetworkDrivers(
   const { rules, leader, isAsAsked } = await selectPacketRules({ bridge, directory, podNetwork, ...proxy });
   const { clock, trace } = world;
   trace.log(isAsAsked ? 'info' : 'warn', `Services are proxied by ${leader}`);
-  rejectReleasedAddresses({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch((error) =>
-    trace.log('warn', REJECT_RULES_FAILED, { error: String(error) }),
+  rejectReleasedAddresses({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch(
+    (error) => trace.log('warn', REJECT_RULES_FAILED, { error: String(error) }),
   );
   const parts = {
     routes: network,
@@ -291,7 +291,10 @@ interface SupervisedContainerd {
 }
 
 /** Starts containerd, and restarts it with back-off whenever it exits before `signal` is aborted. */
-async function superviseContainerd(options: RealNodeOptions, signal: AbortSignal): Promise<SupervisedContainerd> {
+async function superviseContainerd(
+  options: RealNodeOptions,
+  signal: AbortSignal,
+): Promise<SupervisedContainerd> {
   const { world, directory, registryMirrors } = options;
   const { clock, trace } = world;
   const paths = realNodePaths(directory);

@@ -5,10 +5,10 @@
 import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
 import { observeStatus } from '../container/effects.ts';
 import type { Observation } from '../container/run.ts';
-import { inspectSandbox } from '../pod/effects.ts';
-import type { RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
 import { isUid, readCheckpoints } from '../pod/checkpoint.ts';
+import { inspectSandbox } from '../pod/effects.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
+import type { RuntimeContainerState, RuntimePodState } from '../pod/runtime-state.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
 
@@ -55,7 +55,11 @@ export async function adoptStoredPods(node: NodeScope, podWorkers: PodWorkers): 
 }
 
 /** The runtime state of one pod, or undefined if the pod has no sandbox. */
-export async function inspectPod(node: NodeScope, all: RuntimeInventory, uid: string): Promise<RuntimePodState | undefined> {
+export async function inspectPod(
+  node: NodeScope,
+  all: RuntimeInventory,
+  uid: string,
+): Promise<RuntimePodState | undefined> {
   const sandboxes = all.sandboxes.get(uid) ?? [];
   const newest = sandboxes.at(-1);
   if (!newest) return undefined;

@@ -107,7 +107,11 @@ export class OrphanCollector {
   }
 
   private orphanedUids(inventory: RuntimeInventory): string[] {
-    const uids = new Set([...inventory.sandboxes.keys(), ...inventory.containers.keys(), ...inventory.volumes]);
+    const uids = new Set([
+      ...inventory.sandboxes.keys(),
+      ...inventory.containers.keys(),
+      ...inventory.volumes,
+    ]);
     return [...uids].filter((uid) => !this.podWorkers.worker(uid));
   }
 
@@ -129,7 +133,10 @@ export class OrphanCollector {
     const id = { plural: 'pods', namespace: '', name: '' };
     const pods = new Map<string, Pod>();
     for (let continueToken: string | undefined; ; ) {
-      const page = (await this.wire.callApi('list', id, undefined, { fieldSelector, continue: continueToken })) as PodList;
+      const page = (await this.wire.callApi('list', id, undefined, {
+        fieldSelector,
+        continue: continueToken,
+      })) as PodList;
       if (!Array.isArray(page.items)) throw new Error('the response is not a list');
       for (const pod of page.items) pods.set(pod.metadata.uid ?? '', pod);
       continueToken = page.metadata?.continue;
@@ -150,7 +157,8 @@ export class OrphanCollector {
     const { runtime, trace, cgroups, cgroupRoot, volumes, storage } = this.node;
     if (this.podWorkers.worker(uid)) return;
     trace.log('info', 'removing a pod that is not bound to this node', { uid });
-    for (const { id } of inventory.containers.get(uid) ?? []) await runtime.call((one) => one.removeContainer(id));
+    for (const { id } of inventory.containers.get(uid) ?? [])
+      await runtime.call((one) => one.removeContainer(id));
     for (const { id } of inventory.sandboxes.get(uid) ?? []) {
       await runtime.call((one) => one.stopPodSandbox(id));
       await runtime.call((one) => one.removePodSandbox(id));

@@ -67,7 +67,8 @@ export class ClusterReferences implements References {
   /** Refreshes all watched objects after a reconnect, with random delays. */
   refreshAll(): void {
     const { random, limits } = this.options;
-    for (const watched of this.watched.values()) this.schedule(watched, random.below(limits.reconnectSpreadMs));
+    for (const watched of this.watched.values())
+      this.schedule(watched, random.below(limits.reconnectSpreadMs));
   }
 
   stop(): void {

@@ -62,7 +62,12 @@ export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | 
     return new Promise<never>(() => {});
   });
   refused.catch(() => {});
-  return { world: { clock, random, trace, bus, store: deferredStore(connecting) }, shards, podNetwork, refused };
+  return {
+    world: { clock, random, trace, bus, store: deferredStore(connecting) },
+    shards,
+    podNetwork,
+    refused,
+  };
 }
 
 /** Resolves to the fetched value, or to the stored one after a timeout. */

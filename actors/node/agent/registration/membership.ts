@@ -12,8 +12,8 @@ import type { NodeClaimAnswer } from '../../../../schemas/protocols/node-holder.
 import type { Wire } from '../api/wire.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { NodeScope } from '../scope.ts';
-import type { Registration } from './registration.ts';
 import { type NodeCheckpoint, readNodeCheckpoint, writeNodeCheckpoint } from './node-checkpoint.ts';
+import type { Registration } from './registration.ts';
 
 /** Identifies the machine. Default: the ID in its stored files, and a boot ID that never changes. */
 export interface MachineIdentity {
@@ -153,7 +153,8 @@ export class Membership {
     const id = { plural: 'nodes', namespace: '', name: scope.node };
     const claim = { type: 'node.claim', machine, boot, address: scope.hostIP };
     try {
-      const { granted, epoch, holder } = ((await wire.sendEvent(id, claim)) ?? {}) as Partial<NodeClaimAnswer>;
+      const { granted, epoch, holder } = ((await wire.sendEvent(id, claim)) ??
+        {}) as Partial<NodeClaimAnswer>;
       if (granted === false) {
         const fields = { node: scope.node, holder };
         scope.trace.log('error', 'another machine is registered under this node name', fields);

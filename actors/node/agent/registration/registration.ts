@@ -270,7 +270,12 @@ const PRESSURES: readonly (readonly [Pressure, ReasonText, ReasonText])[] = [
   ],
 ];
 
-function pressureCondition(type: Pressure, hasPressure: boolean, healthy: ReasonText, pressured: ReasonText): NodeCondition {
+function pressureCondition(
+  type: Pressure,
+  hasPressure: boolean,
+  healthy: ReasonText,
+  pressured: ReasonText,
+): NodeCondition {
   const [reason, text] = hasPressure ? pressured : healthy;
   return {
     type,

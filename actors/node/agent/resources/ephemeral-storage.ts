@@ -1,9 +1,9 @@
 // Enforces ephemeral storage limits, which cover writable layers, logs and emptyDirs. A pod that exceeds its limits is
 // evicted with kubelet's message. Nothing is measured while no pod has such limits.
 
-import { limitOf } from '../../../../schemas/pod/resource-amounts.ts';
 import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
+import { limitOf } from '../../../../schemas/pod/resource-amounts.ts';
 import { addQuantities } from '../../../../schemas/quantity.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';

@@ -3,7 +3,11 @@
 // request follows, which commits it until the pod terminates or is removed.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { type PodRequests, RESERVATION_MS } from '../../../../schemas/protocols/node.ts';
-import { type ColocatedPod, hasAntiAffinityConflict, ANTI_AFFINITY_MISMATCH } from '../../../pod/scheduling/colocation.ts';
+import {
+  ANTI_AFFINITY_MISMATCH,
+  type ColocatedPod,
+  hasAntiAffinityConflict,
+} from '../../../pod/scheduling/colocation.ts';
 import { hostPortsConflict, insufficientResources, NO_PORTS } from '../../../pod/scheduling/resources.ts';
 import type { AllocatableResources } from '../../../pod/scheduling/scheduler-snapshot.ts';
 
@@ -52,7 +56,8 @@ export class Reservations {
     if (this.isCommitted(uid)) return [];
     this.release(uid);
     const reasons = this.refusalReasons(requests, beside);
-    if (reasons.length === 0) this.add(uid, { requests, beside, until: this.clock.monotonic() + RESERVATION_MS });
+    if (reasons.length === 0)
+      this.add(uid, { requests, beside, until: this.clock.monotonic() + RESERVATION_MS });
     return reasons;
   }
 
@@ -99,14 +104,16 @@ export class Reservations {
   private arePortsFree(wanted: PodRequests['hostPorts']): boolean {
     if (wanted.length === 0) return true;
     for (const { requests } of this.reservations.values()) {
-      if (requests.hostPorts.some((taken) => wanted.some((port) => hostPortsConflict(taken, port)))) return false;
+      if (requests.hostPorts.some((taken) => wanted.some((port) => hostPortsConflict(taken, port))))
+        return false;
     }
     return true;
   }
 
   private violatesAntiAffinity(beside: ColocatedPod): boolean {
     if (beside.repels.length === 0 && this.antiAffinityCount === 0) return false;
-    for (const other of this.reservations.values()) if (hasAntiAffinityConflict(beside, other.beside)) return true;
+    for (const other of this.reservations.values())
+      if (hasAntiAffinityConflict(beside, other.beside)) return true;
     return false;
   }
 
@@ -130,7 +137,8 @@ export class Reservations {
   private dropExpired(): boolean {
     const now = this.clock.monotonic();
     const before = this.reservations.size;
-    for (const [uid, { until }] of this.reservations) if (until !== undefined && until <= now) this.release(uid);
+    for (const [uid, { until }] of this.reservations)
+      if (until !== undefined && until <= now) this.release(uid);
     return this.reservations.size < before;
   }
 }

@@ -4,7 +4,7 @@
 import type { Timer } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
-import { type RuntimeInventory, listRuntimeInventory } from '../recovery/adoption.ts';
+import { listRuntimeInventory, type RuntimeInventory } from '../recovery/adoption.ts';
 import type { NodeScope } from '../scope.ts';
 
 export interface RuntimeWatchOptions {

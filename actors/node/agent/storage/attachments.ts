@@ -14,7 +14,12 @@ import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import type { Wire } from '../api/wire.ts';
 import type { NodeScope } from '../scope.ts';
-import { type VolumeUseRecord, type VolumeCheckpoint, readVolumeCheckpoints, writeVolumeCheckpoint } from './checkpoint.ts';
+import {
+  readVolumeCheckpoints,
+  type VolumeCheckpoint,
+  type VolumeUseRecord,
+  writeVolumeCheckpoint,
+} from './checkpoint.ts';
 import { VolumeOperations } from './operations.ts';
 
 export interface Attachment {
@@ -154,7 +159,10 @@ export class Attachments {
   }
 
   /** Returns the reason for a refusal, or undefined. An earlier grant stays valid while the cluster is unreachable. */
-  private async requestAttach(volume: MachineVolume, { uid, namespace, name, isReadOnly, isGranted }: VolumeUseRecord) {
+  private async requestAttach(
+    volume: MachineVolume,
+    { uid, namespace, name, isReadOnly, isGranted }: VolumeUseRecord,
+  ) {
     const { node, wire, machine } = this.options;
     const own = machine.nameFor(volume);
     const pod = { uid, namespace, name };
@@ -208,7 +216,11 @@ export class Attachments {
   }
 
   /** Replaces the use at `path`. */
-  private async saveUse(volume: MachineVolume, path: string, use: VolumeUseRecord | undefined): Promise<void> {
+  private async saveUse(
+    volume: MachineVolume,
+    path: string,
+    use: VolumeUseRecord | undefined,
+  ): Promise<void> {
     const others = (this.volumes.get(volume.name)?.uses ?? []).filter((one) => one.path !== path);
     await this.store({ volume, uses: use ? [...others, use] : others });
   }

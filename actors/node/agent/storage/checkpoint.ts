@@ -32,7 +32,9 @@ export async function writeVolumeCheckpoint(files: Files, kept: VolumeCheckpoint
 }
 
 /** Reads all checkpoints. Files that cannot be parsed are listed in `broken` and left in place. */
-export async function readVolumeCheckpoints(files: Files): Promise<{ kept: VolumeCheckpoint[]; broken: string[] }> {
+export async function readVolumeCheckpoints(
+  files: Files,
+): Promise<{ kept: VolumeCheckpoint[]; broken: string[] }> {
   const kept: VolumeCheckpoint[] = [];
   const broken: string[] = [];
   for (const name of await files.list(FOLDER)) {

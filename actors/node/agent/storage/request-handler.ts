@@ -55,7 +55,9 @@ export class StorageRequestHandler {
       }
       case 'expand': {
         const request = readExpand(body);
-        return this.runOperation(`expand ${request.name} ${request.sizeBytes}`, () => storage.expand(request));
+        return this.runOperation(`expand ${request.name} ${request.sizeBytes}`, () =>
+          storage.expand(request),
+        );
       }
       case 'snapshot': {
         const request = readSnapshot(body);

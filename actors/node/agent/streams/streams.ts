@@ -11,10 +11,10 @@ import type { LogStreams } from '../logs/logs.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
-import { pumpConnection } from './connection.ts';
 import type { StreamAcceptor } from './acceptor.ts';
+import { pumpConnection } from './connection.ts';
 import { pumpProcess } from './process.ts';
-import { containerEndReason, sandboxEndReason, findPod, requireContainerId, sandboxId } from './targets.ts';
+import { containerEndReason, findPod, requireContainerId, sandboxEndReason, sandboxId } from './targets.ts';
 
 /** After a container exits, the time that the runtime gets to end the stream with its own result. */
 const EXIT_WAIT_MS = 2_000;
@@ -119,7 +119,11 @@ export class NodeStreams {
    * Fails the stream once `why` returns a reason, unless the stream ends by itself shortly after. Returns a function
    * that stops watching.
    */
-  private failWhenGone(worker: PodWorker, stream: ByteStream, endReason: () => string | undefined): () => void {
+  private failWhenGone(
+    worker: PodWorker,
+    stream: ByteStream,
+    endReason: () => string | undefined,
+  ): () => void {
     const { clock } = this.options.node;
     const done = new AbortController();
     const check = () => {

@@ -50,7 +50,9 @@ function isActive(worker: PodWorker): boolean {
 /** Why the container is no longer running, or undefined if it still is. */
 export function containerEndReason(worker: PodWorker, container: string, id: string): string | undefined {
   if (runningContainerId(worker, container) === id) return undefined;
-  return podEndReason(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has terminated`;
+  return (
+    podEndReason(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has terminated`
+  );
 }
 
 /** Why the sandbox is gone, or undefined if it still exists. */

@@ -11,7 +11,7 @@ import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { expandVariables } from '../container/environment.ts';
 import { ConfigProblem } from '../container/security.ts';
 import { volumeUseOf } from '../storage/claims.ts';
-import { volumeFolderOf, isProjectedVolume, podFolder } from './sources.ts';
+import { isProjectedVolume, podFolder, volumeFolderOf } from './sources.ts';
 
 const PROPAGATION = {
   None: 'private',
@@ -44,7 +44,9 @@ export async function volumeMounts(volumes: Volumes, context: MountContext): Pro
 
 /** Projected volumes are read-only, so runc cannot create the mount points of nested volumes in them. */
 async function createMountPoints(volumes: Volumes, pod: Pod, mounts: readonly Mount[]): Promise<void> {
-  const folders = (pod.spec?.volumes ?? []).filter(isProjectedVolume).map((one) => volumeFolderOf(pod.metadata.uid!, one));
+  const folders = (pod.spec?.volumes ?? [])
+    .filter(isProjectedVolume)
+    .map((one) => volumeFolderOf(pod.metadata.uid!, one));
   for (const inner of mounts) {
     const [nearest] = mounts
       .map((outer) => ({ outer, path: posix.relative(outer.containerPath, inner.containerPath) }))
@@ -97,7 +99,11 @@ interface MountSource {
   readonly index: number;
 }
 
-async function resolveHostPath(volumes: Volumes, context: MountContext, mountSource: MountSource): Promise<string> {
+async function resolveHostPath(
+  volumes: Volumes,
+  context: MountContext,
+  mountSource: MountSource,
+): Promise<string> {
   const { mount, source, index } = mountSource;
   const { pod, container } = context;
   const subPath = subPathOf(mount, context.env);

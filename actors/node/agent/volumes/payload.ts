@@ -5,7 +5,7 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import type { ReferencedPlural } from '../../ports/references.ts';
 import { type Payload, type VolumeFile, VolumeProblem } from '../../ports/volumes.ts';
-import { fieldText, type DownwardContext, resourceText } from '../pod/downward.ts';
+import { type DownwardContext, fieldText, resourceText } from '../pod/downward.ts';
 import { projectionsOf } from './sources.ts';
 
 const DEFAULT_MODE = 0o644;
@@ -35,7 +35,11 @@ function filesOf(projection: VolumeProjection, defaultMode: number, view: Payloa
   const { configMap, secret, downwardAPI, serviceAccountToken } = projection;
   if (configMap) {
     const object = view.object('configmaps', configMap.name ?? '');
-    return projectKeys(configMap, { object, kind: 'configmap', keys: 'configmap', key: 'config key' }, defaultMode);
+    return projectKeys(
+      configMap,
+      { object, kind: 'configmap', keys: 'configmap', key: 'config key' },
+      defaultMode,
+    );
   }
   if (secret) {
     const object = view.object('secrets', secret.name ?? '');
@@ -88,7 +92,11 @@ interface KeySource {
   readonly key: string;
 }
 
-function projectKeys({ name, items, optional }: KeySelection, keySource: KeySource, defaultMode: number): Payload {
+function projectKeys(
+  { name, items, optional }: KeySelection,
+  keySource: KeySource,
+  defaultMode: number,
+): Payload {
   const files = new Map<string, VolumeFile>();
   if (!keySource.object) {
     if (optional) return files;
@@ -103,7 +111,9 @@ function projectKeys({ name, items, optional }: KeySelection, keySource: KeySour
     const content = contents.get(key);
     if (content) files.set(path, { content, mode: mode ?? defaultMode });
     else if (!optional) {
-      throw new VolumeProblem(`${keySource.keys} references non-existent ${keySource.key}: ${key}`.trimStart());
+      throw new VolumeProblem(
+        `${keySource.keys} references non-existent ${keySource.key}: ${key}`.trimStart(),
+      );
     }
   }
   return files;

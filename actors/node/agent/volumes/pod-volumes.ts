@@ -13,22 +13,29 @@ import { VolumeProblem } from '../../ports/volumes.ts';
 import { downwardContextOf } from '../pod/downward.ts';
 import type { NodeScope } from '../scope.ts';
 import { AttachRefused } from '../storage/attachments.ts';
-import { boundVolume, checkVolumeMode, claimPath, machineVolumeOf, inlineVolumeOf, volumeUseOf } from '../storage/claims.ts';
-import { VolumeSourceWatcher } from './source-watcher.ts';
+import {
+  boundVolume,
+  checkVolumeMode,
+  claimPath,
+  inlineVolumeOf,
+  machineVolumeOf,
+  volumeUseOf,
+} from '../storage/claims.ts';
 import { hostsText } from './hosts.ts';
 import { memorySizeBytes } from './memory-size.ts';
 import { nestedMountPoints, volumeMounts } from './mounts.ts';
 import { payloadOf } from './payload.ts';
 import { type VolumeUsage, watchSizes } from './size-watch.ts';
+import { VolumeSourceWatcher } from './source-watcher.ts';
 import {
-  volumeFolderOf,
   isAttached,
   isProjectedVolume,
   memoryFolder,
   mountedVolumes,
   podFolder,
-  volumeReferences,
   unsupportedVolumeField,
+  volumeFolderOf,
+  volumeReferences,
 } from './sources.ts';
 import { mountTerminationLog } from './termination.ts';
 import { PodTokens, withSimulatedRootCa } from './tokens.ts';
@@ -256,7 +263,12 @@ export class PodVolumes {
     });
     checkVolumeMode(pod, volume, found);
     if (this.isStopped) return;
-    await storage.attach({ pod: { uid, namespace, name }, volume: found, path, use: volumeUseOf(pod, volume) });
+    await storage.attach({
+      pod: { uid, namespace, name },
+      volume: found,
+      path,
+      use: volumeUseOf(pod, volume),
+    });
   }
 
   private async publish(volume: Volume): Promise<void> {
@@ -266,7 +278,12 @@ export class PodVolumes {
       this.tokens.read(volume),
     ]);
     const object = node.requestToken ? stored : withSimulatedRootCa(stored);
-    const payload = payloadOf(volume, { pod: this.pod, place: downwardContextOf(node, this.pod, []), object, tokens });
+    const payload = payloadOf(volume, {
+      pod: this.pod,
+      place: downwardContextOf(node, this.pod, []),
+      object,
+      tokens,
+    });
     if (this.isStopped) return;
     await node.volumes.publish(
       volumeFolderOf(this.uid, volume),

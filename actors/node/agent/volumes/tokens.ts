@@ -5,7 +5,7 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import { DEFAULT_ACCOUNT, ROOT_CA, type TokenRequest } from '../../../../schemas/service-account.ts';
-import { serviceAccountNameOf, PROVISIONAL_VOLUME } from '../../../access/service-account/automount.ts';
+import { PROVISIONAL_VOLUME, serviceAccountNameOf } from '../../../access/service-account/automount.ts';
 import type { PayloadView } from './payload.ts';
 import type { PodVolumesOptions } from './pod-volumes.ts';
 

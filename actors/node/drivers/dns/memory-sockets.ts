@@ -1,7 +1,13 @@
 // In-memory adapter for the DNS sockets port. It does not limit the size of datagrams.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { DnsResponder, DnsExchange, DnsListener, DnsSockets, DnsEndpoint } from '../../ports/dns-sockets.ts';
+import type {
+  DnsEndpoint,
+  DnsExchange,
+  DnsListener,
+  DnsResponder,
+  DnsSockets,
+} from '../../ports/dns-sockets.ts';
 
 /** One instance is one network, shared by its servers and clients. */
 export class MemoryDnsSockets implements DnsSockets {

@@ -3,8 +3,16 @@
 
 import { decode, encode, type Packet, type Answer as PacketRecord } from 'dns-packet';
 import type { Way } from '../../ports/dns-sockets.ts';
-import { FLAG, truncateMessage, HEADER_BYTES, OPT, questionEnd, dataViewOf, withQuestion } from './wire-format.ts';
 import { type Answer, type Question, RCODE, type Record, TTL_SECONDS } from './records.ts';
+import {
+  dataViewOf,
+  FLAG,
+  HEADER_BYTES,
+  OPT,
+  questionEnd,
+  truncateMessage,
+  withQuestion,
+} from './wire-format.ts';
 
 /** Maximum message sizes: over UDP without EDNS, over UDP with EDNS, and over TCP with its two-byte length prefix. */
 export const PLAIN_UDP_BYTES = 512;
@@ -80,7 +88,12 @@ export function writeAnswer(query: Query, answer: Answer, transport: Way): Uint8
  * Adapts a response to the client's query: sets its ID, flags and EDNS record, and truncates it to the client's size
  * limit.
  */
-export function finalizeResponse(query: Query, message: Uint8Array, transport: Way, upperCode = 0): Uint8Array {
+export function finalizeResponse(
+  query: Query,
+  message: Uint8Array,
+  transport: Way,
+  upperCode = 0,
+): Uint8Array {
   const { id, flags, rawQuestion, edns } = query;
   const size = transport === 'tcp' ? MAX_TCP_BYTES : (edns?.bytes ?? PLAIN_UDP_BYTES);
   const body = truncateMessage(message, size - (edns ? OPT_BYTES : 0));
@@ -125,7 +138,9 @@ export function withQueryName(query: Query, name: string): Query {
 export function cnameTargetRecords(message: Uint8Array): Record[] {
   const { answers = [] } = decode(Buffer.from(message));
   return answers.flatMap((one) =>
-    CNAME_TARGET_TYPES.has(one.type) ? [{ name: one.name, type: one.type, data: (one as Record).data } as Record] : [],
+    CNAME_TARGET_TYPES.has(one.type)
+      ? [{ name: one.name, type: one.type, data: (one as Record).data } as Record]
+      : [],
   );
 }
 

@@ -3,9 +3,15 @@ import { createSocket } from 'node:dgram';
 import { createConnection, isIPv6 } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { DnsResponder, DnsExchange, DnsListener, DnsSockets, DnsEndpoint } from '../../ports/dns-sockets.ts';
+import type {
+  DnsEndpoint,
+  DnsExchange,
+  DnsListener,
+  DnsResponder,
+  DnsSockets,
+} from '../../ports/dns-sockets.ts';
 import type { DnsLimits } from './limits.ts';
-import { frameMessage, FrameDecoder } from './real-framing.ts';
+import { FrameDecoder, frameMessage } from './real-framing.ts';
 import { listenTcp } from './real-tcp.ts';
 import { listenUdp } from './real-udp.ts';
 
@@ -18,7 +24,11 @@ export class RealDnsSockets implements DnsSockets {
     this.limits = limits;
   }
 
-  async listen(place: DnsEndpoint, answer: DnsResponder, onEnd: (reason: string) => void): Promise<DnsListener> {
+  async listen(
+    place: DnsEndpoint,
+    answer: DnsResponder,
+    onEnd: (reason: string) => void,
+  ): Promise<DnsListener> {
     const { limits } = this;
     let isOpen = true;
     const closers: (() => Promise<void>)[] = [];

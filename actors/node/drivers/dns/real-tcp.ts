@@ -1,7 +1,7 @@
 // Serves DNS over TCP. Queries can be pipelined, and responses are sent as they complete. Limits apply to the number of
 // connections and to each connection's queries in flight, unread bytes and idle time.
 import { createServer, type Socket } from 'node:net';
-import { frameMessage, FrameDecoder } from './real-framing.ts';
+import { FrameDecoder, frameMessage } from './real-framing.ts';
 import type { ListenOptions } from './real-udp.ts';
 
 export async function listenTcp(options: ListenOptions): Promise<{ port: number; close(): Promise<void> }> {

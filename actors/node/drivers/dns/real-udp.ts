@@ -1,7 +1,7 @@
 // Serves DNS over UDP. Drops datagrams while too many queries are in flight; the client retries.
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
-import type { DnsResponder, DnsEndpoint } from '../../ports/dns-sockets.ts';
+import type { DnsEndpoint, DnsResponder } from '../../ports/dns-sockets.ts';
 import type { DnsLimits } from './limits.ts';
 
 export interface ListenOptions {

@@ -29,7 +29,8 @@ export interface RecordOffsets {
   readonly end: number;
 }
 
-export const dataViewOf = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+export const dataViewOf = (bytes: Uint8Array) =>
+  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
 /** Whether the TC flag is set, which means that the client must use TCP to get the full response. */
 export const isTruncated = (message: Uint8Array) => (dataViewOf(message).getUint16(2) & FLAG.truncated) !== 0;
@@ -128,7 +129,8 @@ export function cacheLifetimeOf(message: Uint8Array): { seconds: number; isDenia
   const answers = allRecords.filter(({ section }) => section === 0);
   const ttl = ({ ttlAt }: RecordOffsets) => view.getUint32(ttlAt);
   const rcode = view.getUint16(2) & 0xf;
-  if (rcode === 0 && answers.length > 0) return { seconds: Math.min(...allRecords.map(ttl)), isDenial: false };
+  if (rcode === 0 && answers.length > 0)
+    return { seconds: Math.min(...allRecords.map(ttl)), isDenial: false };
   const authority = allRecords.find(({ section, type }) => section === 1 && type === SOA);
   if ((rcode !== 0 && rcode !== 3) || !authority) return undefined;
   const minimum = view.getUint32(authority.end - 4);

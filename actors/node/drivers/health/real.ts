@@ -9,10 +9,13 @@ const MAX_CONNECTIONS = 64;
 
 export const realHealthServers: HealthServers = {
   async open(port, answer) {
-    const server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS }, (_, response) => {
-      const { status, headers, body } = answer();
-      response.writeHead(status, { ...headers, connection: 'close' }).end(body);
-    });
+    const server = createServer(
+      { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS },
+      (_, response) => {
+        const { status, headers, body } = answer();
+        response.writeHead(status, { ...headers, connection: 'close' }).end(body);
+      },
+    );
     server.maxConnections = MAX_CONNECTIONS;
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);

@@ -1,8 +1,12 @@
 // In-memory PodRequests adapter, in which a function plays the pods. A NATS request reaches it with the method `NATS`
 // and the subject as its path.
 import type { Clock } from '../../../../messaging/ports.ts';
-import { podTimeoutError, responseTooLargeError, podUnreachableError } from '../../ports/pod-request-errors.ts';
-import type { PodResponse, PodRequest, PodRequests } from '../../ports/pod-requests.ts';
+import {
+  podTimeoutError,
+  podUnreachableError,
+  responseTooLargeError,
+} from '../../ports/pod-request-errors.ts';
+import type { PodRequest, PodRequests, PodResponse } from '../../ports/pod-requests.ts';
 
 type ScriptedResponse = (PodResponse & { readonly takesMs?: number }) | undefined;
 

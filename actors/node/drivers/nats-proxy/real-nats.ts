@@ -5,15 +5,24 @@ import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { connectNats } from '../../../../messaging/nats/index.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../../../messaging/system/index.ts';
-import { podTimeoutError, responseTooLargeError, podUnreachableError } from '../../ports/pod-request-errors.ts';
-import type { PodResponse, PodMessage } from '../../ports/pod-requests.ts';
+import {
+  podTimeoutError,
+  podUnreachableError,
+  responseTooLargeError,
+} from '../../ports/pod-request-errors.ts';
+import type { PodMessage, PodResponse } from '../../ports/pod-requests.ts';
 
-export async function requestOverNats(clock: Clock, podMessage: PodMessage): Promise<Omit<PodResponse, 'status'>> {
+export async function requestOverNats(
+  clock: Clock,
+  podMessage: PodMessage,
+): Promise<Omit<PodResponse, 'status'>> {
   const { host, port, subject, headers, body, timeoutMs, mostBytes } = podMessage;
   const deadline = clock.monotonic() + timeoutMs;
   const failed = (error: unknown): never => {
     const { code, message } = asTroupeError(error);
-    throw code === 'TIMEOUT' || clock.monotonic() >= deadline ? podTimeoutError(podMessage) : podUnreachableError(podMessage, message);
+    throw code === 'TIMEOUT' || clock.monotonic() >= deadline
+      ? podTimeoutError(podMessage)
+      : podUnreachableError(podMessage, message);
   };
   const options = { servers: `nats://${host}:${port}`, name: 'troupe', connectTimeoutMs: timeoutMs };
   const world = { clock, random: systemRandom(), trace: silentTrace };

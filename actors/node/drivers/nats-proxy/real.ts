@@ -1,12 +1,19 @@
 // The real PodRequests adapter. As with probes, each request opens its own connection and closes it after the response.
 import { type IncomingMessage, request } from 'node:http';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { podTimeoutError, responseTooLargeError, podUnreachableError } from '../../ports/pod-request-errors.ts';
-import type { PodResponse, PodRequest, PodRequests } from '../../ports/pod-requests.ts';
+import {
+  podTimeoutError,
+  podUnreachableError,
+  responseTooLargeError,
+} from '../../ports/pod-request-errors.ts';
+import type { PodRequest, PodRequests, PodResponse } from '../../ports/pod-requests.ts';
 import { requestOverNats } from './real-nats.ts';
 
 export function realRequests(clock: Clock): PodRequests {
-  return { request: (podRequest) => requestOverHttp(clock, podRequest), ask: (podRequest) => requestOverNats(clock, podRequest) };
+  return {
+    request: (podRequest) => requestOverHttp(clock, podRequest),
+    ask: (podRequest) => requestOverNats(clock, podRequest),
+  };
 }
 
 function requestOverHttp(clock: Clock, podRequest: PodRequest): Promise<PodResponse> {

@@ -6,7 +6,7 @@ import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { releaseForwarding, acquireForwarding } from './forwarding.ts';
+import { acquireForwarding, releaseForwarding } from './forwarding.ts';
 import { removePortRules } from './port-rules.ts';
 
 /** The maximum length of a network interface name. */

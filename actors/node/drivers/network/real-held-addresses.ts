@@ -74,7 +74,11 @@ export class RealHeldAddresses implements HeldAddresses {
   }
 
   private async writeRejectRules(held: readonly string[], ...flags: string[]): Promise<void> {
-    const { exitCode, stderr } = await this.run('nft', [...flags, '-f', '-'], heldAddressScript(this.bridge, held));
+    const { exitCode, stderr } = await this.run(
+      'nft',
+      [...flags, '-f', '-'],
+      heldAddressScript(this.bridge, held),
+    );
     // Without nft there is no table to delete.
     if (exitCode === 0 || (exitCode === 127 && held.length === 0)) return;
     const reason = nftErrorMessage(stderr, exitCode);

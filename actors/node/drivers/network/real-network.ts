@@ -6,12 +6,12 @@ import { runProgram } from '../runtime/programs.ts';
 import { ensureBridge } from './bridge.ts';
 import { removeCni, writeCni } from './cni.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
-import { releasedAddressTable } from './released-addresses.ts';
 import { Masquerade } from './masquerade.ts';
 import { removePacketRules } from './nftables/real-rules.ts';
 import { removeTable } from './nftables/remove-table.ts';
 import { RealHeldAddresses } from './real-held-addresses.ts';
 import { RealPodRoutes } from './real-routes.ts';
+import { releasedAddressTable } from './released-addresses.ts';
 import type { PodRoute, PodRoutes } from './routes.ts';
 import { VXLAN_OVERHEAD_BYTES } from './vxlan.ts';
 

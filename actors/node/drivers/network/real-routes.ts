@@ -8,7 +8,14 @@ import { networkOf } from '../../../../schemas/ipv4-range.ts';
 import { type ProgramResult, runProgram } from '../runtime/programs.ts';
 import { foreignRoutes, type KernelRoute } from './foreign-routes.ts';
 import { type PodRoute, type PodRoutes, sameRoute } from './routes.ts';
-import { VXLAN_OVERHEAD_BYTES, VXLAN_PORT, vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from './vxlan.ts';
+import {
+  VXLAN_OVERHEAD_BYTES,
+  VXLAN_PORT,
+  vxlanDevice,
+  vxlanGateway,
+  vxlanIdentifier,
+  vxlanMac,
+} from './vxlan.ts';
 
 /** `ip route show proto 84` lists the routes of all Troupe nodes on a machine. */
 export const ROUTE_PROTOCOL = 84;
@@ -127,7 +134,8 @@ export class RealPodRoutes implements PodRoutes {
     // The node uses this source address for pods behind VXLAN, so that their replies return through the tunnel.
     const tunnelAddress = `${vxlanGateway(own)}/32`;
     const installed = isOurs ? ipv4Of(existing!) : [];
-    for (const other of installed) if (other !== tunnelAddress) lines.push(`address delete ${other} dev ${device}`);
+    for (const other of installed)
+      if (other !== tunnelAddress) lines.push(`address delete ${other} dev ${device}`);
     if (!installed.includes(tunnelAddress)) lines.push(`address replace ${tunnelAddress} dev ${device}`);
     if (!existing?.flags?.includes('UP') || !isOurs) lines.push(`link set dev ${device} up`);
     await this.batch('ip', lines);
@@ -145,8 +153,19 @@ export class RealPodRoutes implements PodRoutes {
     const ours = routes.filter((route) => route.metric === metric);
     if (!(await this.vxlan())) return { routes: ours, neighbours: [], frames: [] };
     const permanent = ['show', 'dev', device, 'nud', 'permanent'];
-    const neighbours = await this.read<KernelRouteState['neighbours'][number]>('ip', '-4', 'neigh', ...permanent);
-    const frames = await this.read<KernelRouteState['frames'][number]>('bridge', 'fdb', 'show', 'dev', device);
+    const neighbours = await this.read<KernelRouteState['neighbours'][number]>(
+      'ip',
+      '-4',
+      'neigh',
+      ...permanent,
+    );
+    const frames = await this.read<KernelRouteState['frames'][number]>(
+      'bridge',
+      'fdb',
+      'show',
+      'dev',
+      device,
+    );
     return { routes: ours, neighbours, frames };
   }
 

@@ -68,7 +68,8 @@ export function desiredPodRoutes(nodes: readonly Node[], self: LocalNodeNetwork)
     const podCIDR = node.spec?.podCIDR ?? '';
     const via = internalIpOf(node);
     if (node.metadata.name === self.node || via === undefined || via === self.address) continue;
-    if (!isValidPodCidr(podCIDR, self.podNetwork) || taken.some((other) => overlaps(other, podCIDR))) continue;
+    if (!isValidPodCidr(podCIDR, self.podNetwork) || taken.some((other) => overlaps(other, podCIDR)))
+      continue;
     taken.push(podCIDR);
     const isOnSubnet = self.segments.some((segment) => contains(segment, `${via}/32`));
     routes.push({ podCIDR, via, how: isOnSubnet ? 'direct' : 'vxlan' });
@@ -80,7 +81,10 @@ export function desiredPodRoutes(nodes: readonly Node[], self: LocalNodeNetwork)
  * Returns the nodes on other machines that report this node's address, as virtual machines behind separate NAT networks
  * do. The boot ID identifies nodes on the same machine.
  */
-export function nodesWithSameAddress(nodes: readonly Node[], self: Pick<LocalNodeNetwork, 'node' | 'address'>): string[] {
+export function nodesWithSameAddress(
+  nodes: readonly Node[],
+  self: Pick<LocalNodeNetwork, 'node' | 'address'>,
+): string[] {
   const bootIdOf = (node?: Node) => node?.status?.nodeInfo?.bootID || undefined;
   const own = bootIdOf(nodes.find(({ metadata }) => metadata.name === self.node));
   const isDuplicate = (node: Node) =>

@@ -2,8 +2,8 @@
 // use a gRPC client, whose channels stay open to a server that accepts the connection but never responds.
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { formatHostPort, dialFailure, GRPC_FAILURES } from '../../ports/probe-errors.ts';
-import type { GrpcProbeResponse, GrpcProbeRequest, ProbeFailure } from '../../ports/prober.ts';
+import { dialFailure, formatHostPort, GRPC_FAILURES } from '../../ports/probe-errors.ts';
+import type { GrpcProbeRequest, GrpcProbeResponse, ProbeFailure } from '../../ports/prober.ts';
 
 const METHOD = '/grpc.health.v1.Health/Check';
 const SERVING = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
@@ -12,7 +12,10 @@ const UNIMPLEMENTED = 12;
 const PREFIX_BYTES = 5;
 const MAX_RESPONSE_BYTES = 64 * 1024;
 
-export function checkGrpcHealth(clock: Clock, probe: GrpcProbeRequest): Promise<GrpcProbeResponse | ProbeFailure> {
+export function checkGrpcHealth(
+  clock: Clock,
+  probe: GrpcProbeRequest,
+): Promise<GrpcProbeResponse | ProbeFailure> {
   return new Promise((resolve) => {
     let session: ClientHttp2Session | undefined;
     const finish = (result: GrpcProbeResponse | ProbeFailure) => {

@@ -6,12 +6,12 @@ import { connect } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { dialFailure, HTTP_TIMEOUT, httpFailure, probeUrlOf } from '../../ports/probe-errors.ts';
 import {
-  type HttpProbeResponse,
   type HttpProbeRequest,
+  type HttpProbeResponse,
   MAX_PROBE_BODY_BYTES,
   MAX_PROBE_REDIRECTS,
-  type ProbeFailure,
   type ProbeDestination,
+  type ProbeFailure,
   type Prober,
 } from '../../ports/prober.ts';
 import { checkGrpcHealth } from './real-grpc.ts';
@@ -37,7 +37,9 @@ function probeTcp(clock: Clock, target: ProbeDestination): Promise<ProbeFailure 
       socket.destroy();
       resolve(result);
     };
-    const timer = clock.after(target.timeoutMs, () => finish({ failure: dialFailure(target, 'ETIMEDOUT', '') }));
+    const timer = clock.after(target.timeoutMs, () =>
+      finish({ failure: dialFailure(target, 'ETIMEDOUT', '') }),
+    );
     socket.once('connect', () => finish(undefined));
     socket.on('error', ({ code, message }: NodeJS.ErrnoException) =>
       finish({ failure: dialFailure(target, code, message) }),
@@ -50,7 +52,10 @@ async function probeHttp(clock: Clock, probe: HttpProbeRequest): Promise<HttpPro
   const deadline = clock.monotonic() + probe.timeoutMs;
   let current = probe;
   for (let hops = 0; ; hops += 1) {
-    const result = await requestOnce(clock, { ...current, timeoutMs: Math.max(0, deadline - clock.monotonic()) });
+    const result = await requestOnce(clock, {
+      ...current,
+      timeoutMs: Math.max(0, deadline - clock.monotonic()),
+    });
     if ('failure' in result) return result;
     const next = result.location === undefined ? undefined : sameHostRedirect(current, result.location);
     if (!next) return { status: result.status, body: result.body };

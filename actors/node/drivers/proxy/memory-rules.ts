@@ -1,7 +1,7 @@
 // In-memory PacketRules adapter: stores the routes and computes the verdict for a packet.
 import type { Clock, Random } from '../../../../messaging/ports.ts';
 import type { PacketRules, PortRoute, PortRoutes, Target } from '../../ports/proxy.ts';
-import { type Packet, type NodeNetwork, type PacketVerdict, packetVerdictOf } from './verdict.ts';
+import { type NodeNetwork, type Packet, type PacketVerdict, packetVerdictOf } from './verdict.ts';
 
 export interface MemoryRulesOptions extends NodeNetwork {
   readonly clock: Clock;

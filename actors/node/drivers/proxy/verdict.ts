@@ -19,11 +19,20 @@ export interface NodeNetwork {
 }
 
 /** `kept` is true if the source address is preserved. Undefined means that no Service matches the packet. */
-export type PacketVerdict = { readonly target: Target; readonly kept: boolean } | 'refused' | 'dropped' | undefined;
+export type PacketVerdict =
+  | { readonly target: Target; readonly kept: boolean }
+  | 'refused'
+  | 'dropped'
+  | undefined;
 
 export type ChooseTarget = (route: PortRoute, from: string, targets: readonly Target[]) => Target;
 
-export function packetVerdictOf(routes: PortRoutes, packet: Packet, network: NodeNetwork, choose: ChooseTarget): PacketVerdict {
+export function packetVerdictOf(
+  routes: PortRoutes,
+  packet: Packet,
+  network: NodeNetwork,
+  choose: ChooseTarget,
+): PacketVerdict {
   const isPod = contains(network.podNetwork, `${packet.from}/32`);
   const forward = (route: PortRoute, isLocal: boolean, preservesSource: boolean): PacketVerdict => {
     const targets = isLocal ? route.local : route.targets;
@@ -35,7 +44,9 @@ export function packetVerdictOf(routes: PortRoutes, packet: Packet, network: Nod
   const fromOutside = (route: PortRoute): PacketVerdict => {
     if (!route.isOutsideLocal) return forward(route, false, false);
     if (isPod) return forward(route, false, true);
-    return network.addresses.includes(packet.from) ? forward(route, false, false) : forward(route, true, true);
+    return network.addresses.includes(packet.from)
+      ? forward(route, false, false)
+      : forward(route, true, true);
   };
   let isKnown = false;
   for (const route of routes.values()) {

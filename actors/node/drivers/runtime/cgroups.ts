@@ -14,7 +14,8 @@ export async function removeCgroup(group: string): Promise<void> {
 /** Returns the existing directories of the cgroup, or none if it was removed. */
 export async function cgroupFolders(group: string): Promise<string[]> {
   const found: string[] = [];
-  for (const folder of await candidateFolders(group)) if ((await foldersIn(folder)) !== undefined) found.push(folder);
+  for (const folder of await candidateFolders(group))
+    if ((await foldersIn(folder)) !== undefined) found.push(folder);
   return found;
 }
 

@@ -5,11 +5,11 @@ import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { cgroupFolders, removeCgroup } from './cgroups.ts';
-import { terminateContainerd, launchContainerd, runningContainerd } from './containerd.ts';
+import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
 import { unmountAll } from './mounts.ts';
-import { pollUntilTrue, killAndWait, shimsOf, withDescendants } from './processes.ts';
+import { killAndWait, pollUntilTrue, shimsOf, withDescendants } from './processes.ts';
 
 /** Pods removed concurrently. More parallelism only adds contention. */
 const CONCURRENT_REMOVALS = 4;

@@ -23,8 +23,8 @@ import { selectOciRuntimes } from './oci-runtimes.ts';
 import {
   findContainerd,
   findProgram,
-  pollUntilTrue,
   isContainerd,
+  pollUntilTrue,
   shimsOf,
   signalProcess,
   systemPath,
@@ -225,7 +225,8 @@ function handleOf(
 }
 
 function checkMachine(paths: ContainerdPaths): void {
-  if (process.getuid?.() !== 0) throw setupError('running containers needs root', 'Run as root, or with sudo.');
+  if (process.getuid?.() !== 0)
+    throw setupError('running containers needs root', 'Run as root, or with sudo.');
   const longest = Buffer.byteLength(`${paths.socket}.ttrpc`) + 1;
   if (longest > SOCKET_PATH_BYTES) {
     throw setupError(
@@ -278,7 +279,11 @@ async function cniBinDir(): Promise<string> {
   throw missingProgramError('the CNI plugins', 'containernetworking-plugins');
 }
 
-async function waitUntilReady(paths: ContainerdPaths, clock: Clock, isAlive: () => boolean): Promise<boolean> {
+async function waitUntilReady(
+  paths: ContainerdPaths,
+  clock: Clock,
+  isAlive: () => boolean,
+): Promise<boolean> {
   const runtime = connectCri({ socket: paths.socket, clock });
   let isReady = false;
   try {

@@ -4,8 +4,8 @@
 import { promisify } from 'node:util';
 import { type Client, credentials, loadPackageDefinition, type Metadata } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@grpc/proto-loader';
-import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { packageFile } from '../../../../messaging/system/index.ts';
 import type { Untyped } from '../../../../schemas/any.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -155,7 +155,9 @@ function containerCalls(call: Call): Pick<Runtime, ContainerCalls> {
     },
     stopContainer(id, graceSeconds) {
       const deadlineMs = DEADLINE_MS.work + graceSeconds * 1_000;
-      return ignoreRuntimeNotFound(call('StopContainer', { containerId: id, timeout: graceSeconds }, { deadlineMs }));
+      return ignoreRuntimeNotFound(
+        call('StopContainer', { containerId: id, timeout: graceSeconds }, { deadlineMs }),
+      );
     },
     removeContainer: (id) => ignoreRuntimeNotFound(call('RemoveContainer', { containerId: id })),
     async listContainers(filter = {}) {

@@ -5,8 +5,8 @@
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
-import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { statOf } from '../../../../messaging/system/process-state.ts';
 import type { Process } from '../../ports/runtime.ts';
 import { CGROUP_ROOT } from './cgroups.ts';
@@ -80,7 +80,9 @@ export class ExecProcesses {
     let candidate: ProcessIdentity | undefined;
     let candidateSince = 0;
     await pollUntilTrue(this.clock, FIND_TIMEOUT_MS, () => {
-      const fresh = shimChildren(initPid).filter(({ pid }) => !known.has(pid) && !isRuntime(commandLine(pid)));
+      const fresh = shimChildren(initPid).filter(
+        ({ pid }) => !known.has(pid) && !isRuntime(commandLine(pid)),
+      );
       found = fresh.find(({ pid }) => matchesCommand(commandLine(pid), command));
       const others = fresh.filter(({ pid }) => !this.isUntracked(id, commandLine(pid)));
       // A shell may already have replaced itself with another program.
@@ -101,7 +103,8 @@ export class ExecProcesses {
       return await work();
     } finally {
       commands.delete(command);
-      if (commands.size === 0 && this.untrackedCommands.get(id) === commands) this.untrackedCommands.delete(id);
+      if (commands.size === 0 && this.untrackedCommands.get(id) === commands)
+        this.untrackedCommands.delete(id);
     }
   }
 

@@ -62,7 +62,8 @@ async function writeV2Limits(root: string, groupName: string, bounds: CgroupLimi
   const { cpuShares, cpuQuotaMicros, memoryBytes, processes } = bounds;
   const available = (await readFile(path.join(root, 'cgroup.controllers'), 'utf8')).trim().split(' ');
   const usable = CONTROLLERS.filter((controller) => available.includes(controller));
-  for (const controller of CONTROLLERS) if (!usable.includes(controller)) assertNotRequired(controller, bounds);
+  for (const controller of CONTROLLERS)
+    if (!usable.includes(controller)) assertNotRequired(controller, bounds);
   const folder = path.join(root, groupName);
   await mkdir(folder, { recursive: true });
   // A controller is available in a cgroup only if every ancestor enables it for its subtree.

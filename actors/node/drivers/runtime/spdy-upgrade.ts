@@ -24,7 +24,8 @@ export function upgradeToSpdy(url: string, protocol: string, signal?: AbortSigna
       signal,
       agent: false,
     });
-    const fail = (reason: string) => reject(new Error(`the container runtime did not open the stream: ${reason}`));
+    const fail = (reason: string) =>
+      reject(new Error(`the container runtime did not open the stream: ${reason}`));
     upgradeRequest.on('upgrade', (_response, socket, head) => {
       upgradeRequest.setTimeout(0);
       socket.setNoDelay?.(true);
@@ -40,7 +41,9 @@ export function upgradeToSpdy(url: string, protocol: string, signal?: AbortSigna
       response.on('error', (error) => fail(error.message));
       response.on('end', () => fail(`${response.statusCode} ${text.trim().slice(0, MAX_ERROR_BODY_LENGTH)}`));
     });
-    upgradeRequest.on('timeout', () => upgradeRequest.destroy(new Error(`no response within ${UPGRADE_TIMEOUT_MS} ms`)));
+    upgradeRequest.on('timeout', () =>
+      upgradeRequest.destroy(new Error(`no response within ${UPGRADE_TIMEOUT_MS} ms`)),
+    );
     upgradeRequest.on('error', (error) => fail(error.message));
     upgradeRequest.end();
   });

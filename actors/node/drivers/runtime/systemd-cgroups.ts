@@ -7,7 +7,7 @@ import type { Runtime } from '../../ports/runtime.ts';
 import type { SandboxConfig } from '../../ports/runtime-types.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 import { cgroupFolders } from './cgroups.ts';
-import { PERIOD_MICROS, podCgroups, cpuWeightOf } from './pod-cgroups.ts';
+import { cpuWeightOf, PERIOD_MICROS, podCgroups } from './pod-cgroups.ts';
 import { type ProgramResult, runProgram } from './programs.ts';
 
 const MANAGER = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1', 'org.freedesktop.systemd1.Manager'];

@@ -12,7 +12,7 @@ import {
   type Prober,
 } from '../../ports/prober.ts';
 import type { SimulatedContainer } from './runtime-container.ts';
-import type { SimulatedProbeResponse, SimulatedProbeRequest } from './runtime-images.ts';
+import type { SimulatedProbeRequest, SimulatedProbeResponse } from './runtime-images.ts';
 
 /** Returns the running containers at an address. */
 export type Listeners = (host: string) => readonly SimulatedContainer[];
@@ -21,7 +21,10 @@ export type Listeners = (host: string) => readonly SimulatedContainer[];
 type ProbeOutcome = SimulatedProbeResponse | 'late' | undefined;
 
 export function simulatedProber(clock: Clock, listeners: Listeners): Prober {
-  const send = async ({ host, timeoutMs }: ProbeDestination, probe: SimulatedProbeRequest): Promise<ProbeOutcome> => {
+  const send = async (
+    { host, timeoutMs }: ProbeDestination,
+    probe: SimulatedProbeRequest,
+  ): Promise<ProbeOutcome> => {
     const response = firstResponse(listeners(host), probe);
     const takesMs = response?.takesMs ?? 0;
     if (takesMs > 0) await clock.sleep(Math.min(takesMs, timeoutMs));
@@ -37,7 +40,8 @@ export function simulatedProber(clock: Clock, listeners: Listeners): Prober {
         if (!response) return { failure: httpFailure(current, dialFailure(current, 'ECONNREFUSED', '')) };
         const { status = 200, body = '', location } = response;
         if (location === undefined) return { status, body: body.slice(0, MAX_PROBE_BODY_BYTES) };
-        if (hops >= MAX_PROBE_REDIRECTS) return { failure: httpFailure(current, 'stopped after 10 redirects') };
+        if (hops >= MAX_PROBE_REDIRECTS)
+          return { failure: httpFailure(current, 'stopped after 10 redirects') };
         current = { ...current, path: location } satisfies HttpProbeRequest;
       }
     },

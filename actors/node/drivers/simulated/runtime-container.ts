@@ -117,7 +117,9 @@ export class SimulatedContainer {
     const waitMs = exitsInTime ? termMs : graceMs;
     if (waitMs <= 0) return this.terminate(termExitCode);
     const exited = new Promise<void>((resolve) => this.#exitWaiters.push(resolve));
-    const timer = this.#clock.after(waitMs, () => this.terminate(exitsInTime ? termExitCode : SIGKILL_EXIT_CODE));
+    const timer = this.#clock.after(waitMs, () =>
+      this.terminate(exitsInTime ? termExitCode : SIGKILL_EXIT_CODE),
+    );
     await exited;
     timer.cancel();
   }

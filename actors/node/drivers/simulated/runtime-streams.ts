@@ -31,7 +31,11 @@ export function execIn(container: SimulatedContainer, { command, tty }: ExecRequ
 }
 
 export function attachTo(container: SimulatedContainer, tty: boolean): Process {
-  return runProgram(container.definition.run.attached ?? runUntilKilled, { tty, container, isAttached: true });
+  return runProgram(container.definition.run.attached ?? runUntilKilled, {
+    tty,
+    container,
+    isAttached: true,
+  });
 }
 
 /** Builds a program with the same output and exit code as an `execSync` of the script. */

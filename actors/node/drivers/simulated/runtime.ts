@@ -134,7 +134,9 @@ export class SimulatedRuntime implements Runtime {
   }
 
   podSandboxStatus(id: string): Promise<SandboxStatus> {
-    return this.#call('podSandboxStatus', id, () => sandboxStatusOf(this.#state.sandbox(id, 'PodSandboxStatus')));
+    return this.#call('podSandboxStatus', id, () =>
+      sandboxStatusOf(this.#state.sandbox(id, 'PodSandboxStatus')),
+    );
   }
 
   listPodSandbox(filter: SandboxFilter = {}): Promise<Sandbox[]> {

@@ -2,8 +2,13 @@
 // volumes and, like a disk, outlive the agent and its pods. It requires the same order of steps as the real adapter.
 
 import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
-import { LOCAL_PATH, LOOP, BUILT_IN_TOPOLOGY_KEYS } from '../../ports/storage.ts';
-import { checkProvisionRequest, missingPath, unknownDriver, unknownProvisioner } from '../../ports/storage-rules.ts';
+import { BUILT_IN_TOPOLOGY_KEYS, LOCAL_PATH, LOOP } from '../../ports/storage.ts';
+import {
+  checkProvisionRequest,
+  missingPath,
+  unknownDriver,
+  unknownProvisioner,
+} from '../../ports/storage-rules.ts';
 import { directoryMode } from '../../ports/volume-ownership.ts';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';

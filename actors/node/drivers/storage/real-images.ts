@@ -4,11 +4,15 @@
 import { rename, rm, stat, writeFile } from 'node:fs/promises';
 import { isMountedFrom } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
+import { allocateDiskSpace, reserveDiskSpace } from './disk-space.ts';
 import { checkFileSystem, formatFileSystem, growFileSystem, runOrThrow } from './real-file-systems.ts';
-import { reserveDiskSpace, allocateDiskSpace } from './disk-space.ts';
 
 /** Creates an image atomically, unless it exists. Without `fsType`, it has no file system. */
-export async function createDiskImage(path: string, sizeBytes: number, fsType: string | undefined): Promise<void> {
+export async function createDiskImage(
+  path: string,
+  sizeBytes: number,
+  fsType: string | undefined,
+): Promise<void> {
   if (await stat(path).catch(() => undefined)) return;
   const tempFile = `${path}.new`;
   await rm(tempFile, { force: true });

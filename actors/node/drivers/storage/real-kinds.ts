@@ -66,7 +66,8 @@ export const pathKind: VolumeKind = {
   async unstage(volume, { staged }) {
     await unbind(staged);
     const { path } = pathOf(volume);
-    if (volume.isBlock && (await backingTypeOf(volume).catch(() => undefined)) === 'image') await detachImage(path);
+    if (volume.isBlock && (await backingTypeOf(volume).catch(() => undefined)) === 'image')
+      await detachImage(path);
   },
 };
 

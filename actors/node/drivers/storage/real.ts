@@ -14,7 +14,13 @@ import type {
   Unprovision,
 } from '../../../../schemas/protocols/volume.ts';
 import type { References } from '../../ports/references.ts';
-import { LOOP, type MachineVolume, BUILT_IN_TOPOLOGY_KEYS, type Storage, type VolumeUse } from '../../ports/storage.ts';
+import {
+  BUILT_IN_TOPOLOGY_KEYS,
+  LOOP,
+  type MachineVolume,
+  type Storage,
+  type VolumeUse,
+} from '../../ports/storage.ts';
 import { checkProvisionRequest, fileSystemOf, unknownProvisioner } from '../../ports/storage-rules.ts';
 import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
@@ -24,11 +30,11 @@ import { CsiDrivers } from './csi/drivers.ts';
 import { DriverSecrets } from './csi/secrets.ts';
 import { removeSnapshot, takeSnapshot } from './csi/snapshots.ts';
 import { CsiVolumes } from './csi/volumes.ts';
-import { applyFsGroup } from './real-group.ts';
-import { releaseImage, growImage, createDiskImage } from './real-images.ts';
-import { nfsKind, pathKind, type VolumeKind } from './real-kinds.ts';
-import { projectQuotaMount, limitDirectory } from './real-quota.ts';
 import { reallocateDiskSpace } from './disk-space.ts';
+import { applyFsGroup } from './real-group.ts';
+import { createDiskImage, growImage, releaseImage } from './real-images.ts';
+import { nfsKind, pathKind, type VolumeKind } from './real-kinds.ts';
+import { limitDirectory, projectQuotaMount } from './real-quota.ts';
 
 const STAGED = 'staged';
 const PRIVATE_MODE = 0o700;

@@ -23,7 +23,8 @@ export async function ensureHostPath(path: string, type: HostPathType): Promise<
   if (!found && type === 'DirectoryOrCreate') return makeDirectory(path);
   if (!found && type === 'FileOrCreate') return makeFile(path);
   const [label, matches] = KINDS[type.replace('OrCreate', '') as Kind];
-  if (!found || !matches(found)) throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${label}`);
+  if (!found || !matches(found))
+    throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${label}`);
 }
 
 async function statIfExists(path: string): Promise<Stats | undefined> {

@@ -31,7 +31,7 @@ import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts'
 import { listenerOf } from '../runtime/processes.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { ensureHostPath } from './real-host-path.ts';
-import { procFdPath, openSubPath } from './real-subpath.ts';
+import { openSubPath, procFdPath } from './real-subpath.ts';
 import { publishTree } from './real-tree.ts';
 
 const PRIVATE_MODE = 0o700;
@@ -139,7 +139,8 @@ class RealVolumes implements Volumes {
   private async makeParents(path: string): Promise<void> {
     const parent = dirname(this.absolute(path));
     const first = await mkdir(parent, { recursive: true });
-    for (let created = parent; first && created.startsWith(first); created = dirname(created)) await chmod(created, 0o755);
+    for (let created = parent; first && created.startsWith(first); created = dirname(created))
+      await chmod(created, 0o755);
   }
 
   async bind(source: string, subPath: string, target: string): Promise<string> {

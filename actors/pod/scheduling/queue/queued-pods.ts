@@ -4,10 +4,10 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { isParked } from '../../binding.ts';
 import type { PodContext } from '../../machine.ts';
+import { type PodInfo, podInfoOf } from '../pod-info.ts';
 import { QUEUEING_HINTS } from '../queueing-hints.ts';
 import { podPriorityOf } from '../refusals.ts';
-import { type PodInfo, podInfoOf } from '../pod-info.ts';
-import type { TriggerKind, RequeueTriggers, NodesToCheck } from './requeue-triggers.ts';
+import type { NodesToCheck, RequeueTriggers, TriggerKind } from './requeue-triggers.ts';
 
 const ALL_TRIGGERS: ReadonlySet<TriggerKind> = new Set(QUEUEING_HINTS);
 
@@ -48,7 +48,9 @@ export class QueuedPod {
     this.mayPreempt = preemptionPolicy !== 'Never';
     this.createdAt = object.metadata.creationTimestamp ?? '';
     this.wasRefused = Object.keys(asked).length > 0;
-    this.helpedBy = this.isPlacing ? ALL_TRIGGERS : triggersFor(helpedBy as TriggerKind[] | undefined, this.wasRefused);
+    this.helpedBy = this.isPlacing
+      ? ALL_TRIGGERS
+      : triggersFor(helpedBy as TriggerKind[] | undefined, this.wasRefused);
     // The attempt may have missed concurrent changes, so evaluate all nodes. After a refusal by a node, only recorded
     // changes count.
     this.nodesToCheck = this.wasRefused || this.isPlacing ? before?.nodesToCheck : 'everywhere';
@@ -65,7 +67,10 @@ export class QueuedPod {
  * A refused offer does not requeue pods that were themselves refused. They would otherwise trigger each other's retries
  * forever.
  */
-function triggersFor(helpedBy: readonly TriggerKind[] = QUEUEING_HINTS, wasRefused: boolean): ReadonlySet<TriggerKind> {
+function triggersFor(
+  helpedBy: readonly TriggerKind[] = QUEUEING_HINTS,
+  wasRefused: boolean,
+): ReadonlySet<TriggerKind> {
   return new Set(!wasRefused && helpedBy.includes('room') ? [...helpedBy, 'promise'] : helpedBy);
 }
 
@@ -108,7 +113,9 @@ export class QueuedPods {
   queue(): QueuedPod[] {
     const all = [...this.pods.values()];
     if (!all.some(({ isPlacing, nodesToCheck }) => !isPlacing && nodesToCheck !== undefined)) return [];
-    return all.filter(({ isPlacing, nodesToCheck }) => isPlacing || nodesToCheck !== undefined).sort(byQueueOrder);
+    return all
+      .filter(({ isPlacing, nodesToCheck }) => isPlacing || nodesToCheck !== undefined)
+      .sort(byQueueOrder);
   }
 }
 

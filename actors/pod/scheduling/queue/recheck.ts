@@ -3,9 +3,9 @@ import type { View } from '../../../kernel/store/view.ts';
 import type { PodContext } from '../../context.ts';
 import { nodeTableOf } from '../../node-table.ts';
 import { planPreemption } from '../../preemption.ts';
-import { rankNodes } from '../ranking.ts';
-import { unschedulableMessage, podPriorityOf } from '../refusals.ts';
 import { podInfoOf } from '../pod-info.ts';
+import { rankNodes } from '../ranking.ts';
+import { podPriorityOf, unschedulableMessage } from '../refusals.ts';
 
 export function recheck(
   { object, unplaced }: PodContext,
@@ -16,5 +16,8 @@ export function recheck(
   const { ranked, refused } = rankNodes(podInfo, table, 1);
   if (ranked.length > 0) return { type: 'pod.place' };
   const plan = planPreemption(podInfo, podPriorityOf(object), refused, table, view);
-  return { type: !plan.nominated && unschedulableMessage(refused, plan) === unplaced ? 'pod.stillUnplaced' : 'pod.place' };
+  return {
+    type:
+      !plan.nominated && unschedulableMessage(refused, plan) === unplaced ? 'pod.stillUnplaced' : 'pod.place',
+  };
 }

@@ -2,7 +2,12 @@
 // now fit, and treats that pod's resources as taken for the pods behind it. It is read-only and sends nothing to nodes.
 import type { NodeTable } from '../../node-table.ts';
 import { feasibilityCheck } from '../ranking.ts';
-import { type Candidate, type NominatedPod, type SchedulerSnapshot, deriveSnapshot } from '../scheduler-snapshot.ts';
+import {
+  type Candidate,
+  deriveSnapshot,
+  type NominatedPod,
+  type SchedulerSnapshot,
+} from '../scheduler-snapshot.ts';
 import { isNominationValid, victimsOn } from '../victims.ts';
 import type { QueuedPod } from './queued-pods.ts';
 
@@ -52,7 +57,10 @@ export class RequeuePass {
     const nodes = [...(where ?? [])]
       .map((name) => this.table.node(name))
       .filter((node) => node !== undefined);
-    return this.firstFeasibleNode(pod, nodes) ?? (nominated === undefined ? this.findPreemptionNode(pod, nodes) : undefined);
+    return (
+      this.firstFeasibleNode(pod, nodes) ??
+      (nominated === undefined ? this.findPreemptionNode(pod, nodes) : undefined)
+    );
   }
 
   private firstFeasibleNode({ podInfo }: QueuedPod, nodes: Iterable<Candidate>): string | undefined {

@@ -13,9 +13,9 @@ import type { Notify, SourceHost } from '../../../kernel/dispatch/watch.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { schedulingBackOffMs } from '../../binding.ts';
 import { type NodeTable, nodeTableOf } from '../../node-table.ts';
+import { type QueuedPod, QueuedPods } from './queued-pods.ts';
 import { RequeuePass } from './requeue-pass.ts';
 import { RequeueTriggers } from './requeue-triggers.ts';
-import { type QueuedPod, QueuedPods } from './queued-pods.ts';
 
 export interface SchedulingQueueLimits {
   /** Limit on requeued pods whose attempt is still in flight. Further pods wait. */

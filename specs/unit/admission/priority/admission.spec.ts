@@ -26,14 +26,17 @@ beforeEach(async () => {
   client = world.client();
 });
 
-test("the system priority classes exist", async () => {
+test('the system priority classes exist', async () => {
   const { items } = await until(client.list('priorityclasses'));
   expect(items.map(({ metadata, value }) => [metadata.name, value]).sort()).toEqual([
     ['system-cluster-critical', 2_000_000_000],
     ['system-node-critical', 2_000_001_000],
   ]);
   const pod = await until(client.create(podNamed('dns', { priorityClassName: 'system-node-critical' })));
-  expect(priorityFieldsOf(pod)).toMatchObject({ priority: 2_000_001_000, preemptionPolicy: 'PreemptLowerPriority' });
+  expect(priorityFieldsOf(pod)).toMatchObject({
+    priority: 2_000_001_000,
+    preemptionPolicy: 'PreemptLowerPriority',
+  });
 });
 
 test("a pod gets priority 0 without a class, and otherwise the class's value and policy", async () => {
@@ -44,14 +47,16 @@ test("a pod gets priority 0 without a class, and otherwise the class's value and
   });
   await until(client.create(classOf('high', 1_000, { preemptionPolicy: 'Never' })));
   // A class can be used immediately after it is created.
-  expect(priorityFieldsOf(await until(client.create(podNamed('web', { priorityClassName: 'high' }))))).toEqual({
+  expect(
+    priorityFieldsOf(await until(client.create(podNamed('web', { priorityClassName: 'high' })))),
+  ).toEqual({
     priorityClassName: 'high',
     priority: 1_000,
     preemptionPolicy: 'Never',
   });
 });
 
-test("the lowest of several globalDefault classes applies to pods created afterwards", async () => {
+test('the lowest of several globalDefault classes applies to pods created afterwards', async () => {
   await until(client.create(podNamed('before')));
   await until(client.create(classOf('a', 500, { globalDefault: true })));
   await until(client.create(classOf('b', 50, { globalDefault: true })));
@@ -81,7 +86,7 @@ test.each([
     'pods "web" is forbidden: the string value of PreemptionPolicy (Never) must not be provided in pod spec; ' +
       'priority admission controller computed PreemptLowerPriority from the given PriorityClass name',
   ],
-])("rejects a pod with %s", async (_what, spec, message) => {
+])('rejects a pod with %s', async (_what, spec, message) => {
   await expect(until(client.create(podNamed('web', spec)))).rejects.toMatchObject({
     code: 'FORBIDDEN',
     message,
@@ -91,7 +96,7 @@ test.each([
   expect(priorityFieldsOf(await until(client.create(podNamed('web'))))).toMatchObject({ priority: 0 });
 });
 
-test("apply and replace keep the priority if the manifest omits it", async () => {
+test('apply and replace keep the priority if the manifest omits it', async () => {
   await until(client.create(classOf('high', 1_000)));
   const [created] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
   const [again] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
@@ -101,11 +106,18 @@ test("apply and replace keep the priority if the manifest omits it", async () =>
     metadata: { name: 'web', labels: { a: 'b' } },
   };
   const replaced = await until(client.replace(labelled));
-  expect(priorityFieldsOf(replaced)).toMatchObject({ priority: 1_000, preemptionPolicy: 'PreemptLowerPriority' });
+  expect(priorityFieldsOf(replaced)).toMatchObject({
+    priority: 1_000,
+    preemptionPolicy: 'PreemptLowerPriority',
+  });
 });
 
 test.each([
-  ['a value above the user maximum', classOf('huge', 1_000_000_001), 'value: Forbidden: maximum allowed value'],
+  [
+    'a value above the user maximum',
+    classOf('huge', 1_000_000_001),
+    'value: Forbidden: maximum allowed value',
+  ],
   [
     'a system- name',
     classOf('system-mine', 1),
@@ -116,14 +128,14 @@ test.each([
     classOf('odd', 1, { preemptionPolicy: 'Always' }),
     'preemptionPolicy: Unsupported value: "Always"',
   ],
-])("rejects a class with %s", async (_what, object, message) => {
+])('rejects a class with %s', async (_what, object, message) => {
   await expect(until(client.create(object))).rejects.toMatchObject({
     code: 'INVALID',
     message: expect.stringContaining(message),
   });
 });
 
-test("the value of a class is immutable", async () => {
+test('the value of a class is immutable', async () => {
   await until(client.create(classOf('high', 1_000)));
   await expect(until(client.patch('priorityclass', 'high', { value: 1 }))).rejects.toMatchObject({
     code: 'INVALID',

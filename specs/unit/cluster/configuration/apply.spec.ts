@@ -4,7 +4,7 @@ import { KernelWorld } from '../../../support/kernel-world.ts';
 test.each([
   ['ConfigMap', { data: { a: '1' } }, { data: { a: '2' } }],
   ['Secret', { stringData: { a: '1' } }, { stringData: { a: '2' } }],
-])("reapplies a %s with strict validation", async (kind, first, second) => {
+])('reapplies a %s with strict validation', async (kind, first, second) => {
   const world = new KernelWorld();
   await world.host('h1');
   const client = world.client();

@@ -52,13 +52,17 @@ async function started(definitions: ActorDefinition[] = []) {
     return JSON.stringify(items);
   };
   /** Returns everything that is observable without reading the Secret. */
-  const observable = async () => [...published, ...world.lines.map((line) => JSON.stringify(line)), await events()];
+  const observable = async () => [
+    ...published,
+    ...world.lines.map((line) => JSON.stringify(line)),
+    await events(),
+  ];
   return { world, ask, sendToActor, stored, observable, published, client: world.client() };
 }
 
 const leaksCanary = (text: string) => text.includes(CANARY) || text.includes(CANARY64);
 
-test("valid writes to a Secret publish facts without its values", async () => {
+test('valid writes to a Secret publish facts without its values', async () => {
   const { world, client, stored, observable, published } = await started();
   const { clock } = world;
   await clock.until(client.create(secret({ stringData: { first: CANARY } })));
@@ -84,7 +88,9 @@ test("valid writes to a Secret publish facts without its values", async () => {
   expect(again[0]).toMatchObject({ result: 'unchanged' });
   await clock.until(client.delete('secrets', 's'));
   await clock.advance(1_000);
-  const facts = published.filter((line) => line.includes('.fact.secrets.')).map((line) => JSON.parse(line)[0]);
+  const facts = published
+    .filter((line) => line.includes('.fact.secrets.'))
+    .map((line) => JSON.parse(line)[0]);
   expect(facts.map((subject) => subject.split('.').at(-1))).toEqual([
     'created',
     'changed',
@@ -148,7 +154,7 @@ test("does not echo an invalid message sent to a Secret's mailbox", async () => 
   expect(leaksCanary(JSON.stringify([...replies, ...(await observable())]))).toBe(false);
 });
 
-test("quarantines an actor of a sensitive kind without quoting its values in the error", async () => {
+test('quarantines an actor of a sensitive kind without quoting its values in the error', async () => {
   const vault = { plural: 'vaults', namespace: 'default', name: 'v' };
   const machine = setup({
     types: { context: {} as { object: any } },

@@ -84,7 +84,7 @@ test.each([
   expect(fits(4_000, () => program.run({ self }))).toBe(false);
 });
 
-test("an expression that does not read a large value is not charged for it", () => {
+test('an expression that does not read a large value is not charged for it', () => {
   const rule = "size(self.list) > 0 && 'k1' in self.map && self.text.startsWith('a') && self.names != []";
   const [program, self] = [compile(rule, {}), celValue(LARGE)];
   expect(fits(4_000, () => expect(program.run({ self })).toBe(true))).toBe(true);
@@ -103,7 +103,7 @@ test('lists that are built by +, map and filter keep their order', () => {
   );
 });
 
-test("the minimum budget that an object needs does not change once caches are filled", () => {
+test('the minimum budget that an object needs does not change once caches are filled', () => {
   const schema = listOf({
     type: 'string',
     pattern: 'a[ab]{3}$',
@@ -124,7 +124,7 @@ test("the minimum budget that an object needs does not change once caches are fi
   expect([cold > 0 && cold < 100_000, minimumBudget(() => warm)]).toEqual([true, cold]);
 });
 
-test("a validation that stalls for seconds still passes, because work is counted and not timed", () => {
+test('a validation that stalls for seconds still passes, because work is counted and not timed', () => {
   const stall = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_100);
   expect(fits(1, stall)).toBe(true);
 });
@@ -138,7 +138,7 @@ test.each<[string, JsonSchema, unknown]>([
   ],
   ['an enum', listOf({ type: 'integer', enum: times(20_000, (at) => at) }), times(5_000, () => 0)],
   ['branches', listOf({ type: 'integer', anyOf: times(200, () => ({ minimum: 0 })) }), times(9_999, () => 0)],
-])("an object is rejected for the cost of %s", (_name, schema, spec) => {
+])('an object is rejected for the cost of %s', (_name, schema, spec) => {
   expect(verdict(schema, spec)).toBe(
     'Thing.a.dev "a" is invalid: <nil>: Forbidden: validation exceeded its cost budget',
   );
@@ -158,7 +158,7 @@ test.each<[string, JsonSchema]>([
   ['blanks', ruled(`(true${' '.repeat(60_000)})`)],
   ['brackets', ruled('('.repeat(5_000))],
   ['branches', { type: 'integer', anyOf: times(5_000, (minimum) => ({ minimum })) }],
-])("a definition is rejected for the cost of %s", (_name, schema) => {
+])('a definition is rejected for the cost of %s', (_name, schema) => {
   expect(() => define(schema)).toThrow(/spec\.versions.*: Forbidden: validation exceeded its cost budget/);
 });
 

@@ -91,7 +91,7 @@ test('two replicas share the actors; when one crashes, each due timer fires once
   );
 });
 
-test("without a service, objects are readable, writes fail with NO_HOST, and the kind can be removed", async () => {
+test('without a service, objects are readable, writes fail with NO_HOST, and the kind can be removed', async () => {
   const { run, api, service } = await startFixture(Order);
   await run(api.actor(Order, 'a').apply({ cents: 1, payWithinSeconds: 60 }));
   await run(service.stop());
@@ -125,7 +125,7 @@ test('a Database creates, repairs, scales and deletes its children', async () =>
   }
 });
 
-test("a watched object is delivered once per change", async () => {
+test('a watched object is delivered once per change', async () => {
   const read = assign(({ context, event }: any) => ({
     seen: [...context.seen, event.watched[0]?.data.v ?? 'none'],
   }));
@@ -179,7 +179,7 @@ test('a new release renames a state, and the pending timer still fires', async (
 test.each([
   [assign({ when: () => new Date() }), 'context.when is a Date'],
   [enqueueActions(({ enqueue }) => enqueue('nothing')), 'the action nothing would never run'],
-])("an error that appears only at run time quarantines only that actor", async (actions, text) => {
+])('an error that appears only at run time quarantines only that actor', async (actions, text) => {
   const Lamp = lamp({ states: { off: { on: { bad: { actions }, good: 'on' } }, on: {} } });
   const { run, api } = await startFixture(Lamp);
   for (const name of 'ab') await run(api.actor(Lamp, name).apply({}));
@@ -200,7 +200,7 @@ test.each<[object, RegExp]>([
   [{ after: { later: 'off' } }, /the delay later is missing/],
   [{ initial: 'a', states: { a: {}, past: { type: 'history' } } }, /history states are not stored/],
   [{ entry: { type: 'light', params: ({ event }: any) => event.watts } }, /assign the values to the context/],
-])("defineKind rejects an unsupported machine feature: %j", (off, text) => {
+])('defineKind rejects an unsupported machine feature: %j', (off, text) => {
   expect(() => lamp({ states: { off } }, { effects: { light: async () => {} } })).toThrow(text);
 });
 
@@ -209,6 +209,6 @@ test.each<[object, string]>([
   [{ owns: ['Nothing'] }, '"Nothing" is no built-in kind'],
   [{ group: 'nodots' }, 'should be a domain with at least one dot'],
   [{ spec: {} }, 'must be io-ts codecs'],
-])("defineKind rejects an invalid option: %j", (options, text) => {
+])('defineKind rejects an invalid option: %j', (options, text) => {
   expect(() => lamp({ states: { off: {} } }, options)).toThrow(text);
 });

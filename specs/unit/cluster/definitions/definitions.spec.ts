@@ -57,9 +57,11 @@ test.each([
   [{ colour: 'red', count: -1 }, 'spec.count in body must be >= 0'],
   [{ colour: 'red', count: 11 }, 'spec: Invalid value: "object": count must not exceed limit'],
   [{ colour: 'red', parts: [{ name: 'x' }, { name: 'x' }] }, 'spec.parts[1]: Duplicate value'],
-])("a custom resource with the spec %j is rejected", (spec, text) => expect(cluster.create(widget(spec))).rejects.toThrow(text));
+])('a custom resource with the spec %j is rejected', (spec, text) =>
+  expect(cluster.create(widget(spec))).rejects.toThrow(text),
+);
 
-test("enforces transition rules, and serves the status and scale subresources", async () => {
+test('enforces transition rules, and serves the status and scale subresources', async () => {
   await cluster.create(widget({ colour: 'red' }));
   await expect(cluster.patch('wd', 'a', { spec: { colour: 'blue' } })).rejects.toThrow('colour is immutable');
   const patched = await cluster.patch(
@@ -137,7 +139,7 @@ test.each<[object, string]>([
     ruled('self.b', { type: 'object', properties: { a: NUMBERS } }),
     '.x-kubernetes-validations[0].rule: Invalid value: "self.b"',
   ],
-])("the schema %j is rejected with its field path", async (schema, text) => {
+])('the schema %j is rejected with its field path', async (schema, text) => {
   await expect(cluster.create(things(schema))).rejects.toThrow(
     `spec.versions[0].schema.openAPIV3Schema.properties[spec]${text}`,
   );
@@ -161,7 +163,7 @@ test.each<[string, object, unknown, unknown]>([
     { 'a-b': 1 },
     { 'a-b': 0 },
   ],
-])("evaluates the CEL rule %s", async (rule, schema, good, bad) => {
+])('evaluates the CEL rule %s', async (rule, schema, good, bad) => {
   await cluster.create(things(ruled(rule, schema, { messageExpression: "'computed ' + 'message'" })));
   await expect(cluster.create(thing(bad))).rejects.toThrow('computed message');
   expect((await cluster.create(thing(good))).spec).toEqual(good);
@@ -195,7 +197,7 @@ test('printer columns read filters and escaped names', () => {
   expect(paths.map((path) => valueAt(object, path))).toEqual(['x', 'x', 'True', 'Ready']);
 });
 
-test("pruning is idempotent and does not modify its input", () => {
+test('pruning is idempotent and does not modify its input', () => {
   const schema = CRD.spec.versions[1].schema.openAPIV3Schema.properties.spec;
   const spec = fc.dictionary(
     fc.constantFrom('colour', 'count', 'parts', 'other', '__proto__'),

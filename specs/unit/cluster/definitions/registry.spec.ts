@@ -19,7 +19,7 @@ const Gauge = passiveActor({
   printerColumns: [{ name: 'Level', type: 'integer', jsonPath: '.spec.level' }],
 });
 
-test("a kind registered on the host works in the client, discovery, OpenAPI, tables and garbage collection", async () => {
+test('a kind registered on the host works in the client, discovery, OpenAPI, tables and garbage collection', async () => {
   const gateway = await startSpecGateway({ definitions: [Gauge] });
   try {
     const { cluster } = gateway;

@@ -28,7 +28,7 @@ test.each([
   ['standard input', { token: '-' }, { input: `${text}\n` }],
   ['standard input as a file', { tokenFile: '-' }, { input: text }],
   ['the environment', {}, { env: { TROUPE_TOKEN: text } }],
-] as const)("reads a token from %s", async (_where, flags, io) => {
+] as const)('reads a token from %s', async (_where, flags, io) => {
   expect(await readJoinToken(flags, ioOf(io), 'node')).toEqual(token);
 });
 
@@ -37,6 +37,6 @@ test.each([
   [{}, {}, 'a token is needed: --token-file FILE, --token - or TROUPE_TOKEN'],
   [{ token: '-' }, { input: 'x'.repeat(70_000) }, 'standard input is not a token: it is too long'],
   [{ token: 'x' }, {}, 'this is not a token: expected the single line that troupe token create prints'],
-] as const)("rejects the flags %j", async (flags, io, message) => {
+] as const)('rejects the flags %j', async (flags, io, message) => {
   await expect(readJoinToken(flags, ioOf(io), 'node')).rejects.toThrow(message);
 });

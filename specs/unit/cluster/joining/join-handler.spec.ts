@@ -83,7 +83,7 @@ test("issues a credential for the joiner's own key, with the lifetime from the t
   expect([signed, await used()]).toEqual([['node/n1'], 1]);
 });
 
-test("a retried join with the same key uses the token once", async () => {
+test('a retried join with the same key uses the token once', async () => {
   const { join, used } = await setup();
   const key = newKey();
   await join('n1', key);
@@ -92,7 +92,7 @@ test("a retried join with the same key uses the token once", async () => {
   expect((await join('n2', key)).message).toBe('the token was used: ask for a new one');
 });
 
-test("a key that joined with one token cannot rejoin with another, exhausted token", async () => {
+test('a key that joined with one token cannot rejoin with another, exhausted token', async () => {
   const { bucket, clock, join } = await setup();
   const key = newKey();
   await join('n1', key);
@@ -102,7 +102,7 @@ test("a key that joined with one token cannot rejoin with another, exhausted tok
   expect((await join('n1', key, 'node', 't2')).message).toBe('the token was used 0 times: ask for a new one');
 });
 
-test("admits only as many concurrent joins as the token has uses", async () => {
+test('admits only as many concurrent joins as the token has uses', async () => {
   const { join, used, signed } = await setup({ uses: 3 });
   const replies = await Promise.all(Array.from({ length: 8 }, (_, index) => join(`n${index}`)));
   const refused = replies.filter(({ jwt }) => jwt === undefined).map(({ message }) => message);
@@ -114,7 +114,7 @@ test.each([
   [{ expiresAt: 0 }, 'node', 't1', /^the token expired at 1970-01-01T00:00:00Z: ask for a new one$/],
   [{}, 'host', 't1', /^the token is for a node and not for a host: ask for a new one$/],
   [{}, 'node', 't2', /^the token was revoked: ask for a new one$/],
-] as const)("rejects a token with %j for a %s using the ID %s", async (spec, role, id, message) => {
+] as const)('rejects a token with %j for a %s using the ID %s', async (spec, role, id, message) => {
   const { join, signed } = await setup(spec);
   expect(await join('n1', newKey(), role, id)).toMatchObject({
     code: 401,
@@ -129,7 +129,7 @@ test.each([
   [{ role: 'node', name: 'N 1', publicKey: newKey() }, /metadata.name: Invalid value: "N 1"/],
   [{ role: 'node', name: 'a.>', publicKey: newKey() }, /metadata.name: Invalid value/],
   [{ role: 'node', name: 'n1', publicKey: 'SUAsecret' }, /publicKey: must be the public key of a NATS user/],
-])("rejects the invalid join request %j", async (body, message) => {
+])('rejects the invalid join request %j', async (body, message) => {
   const { send, used } = await setup();
   expect((await send(subjects.join('t1'), body)).message).toMatch(message);
   expect(await used()).toBe(0);
@@ -160,7 +160,7 @@ test("reserves a host's name while its credential is valid", async () => {
   expect((await join('h1', newKey(), 'host')).jwt).toBeDefined();
 });
 
-test("reserves the name of the first host, which never joined, while it responds", async () => {
+test('reserves the name of the first host, which never joined, while it responds', async () => {
   const { join, host, used } = await setup({ role: 'host' });
   const presence = host.subscribe(subjects.hostHere('h1'), (message) => message.respond(new Uint8Array(0)));
   expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
@@ -181,7 +181,7 @@ test("sends the cluster's keys, encrypted, only to a host with a signing token",
   expect(joined.keys).toEqual({ text: `keys for ${sealTo}`, by: 'desk' });
 });
 
-test("a host gets a system account credential with the same expiry, and a node does not", async () => {
+test('a host gets a system account credential with the same expiry, and a node does not', async () => {
   const { send, join } = await setup({ role: 'host' });
   const key = newKey();
   const joined = await join('h1', key, 'host');
@@ -191,7 +191,7 @@ test("a host gets a system account credential with the same expiry, and a node d
   expect((await (await setup()).join('n1')).system).toBeUndefined();
 });
 
-test("renews only for the key that joined, and refuses unknown or deleted members", async () => {
+test('renews only for the key that joined, and refuses unknown or deleted members', async () => {
   const { clock, send, bucket, join } = await setup();
   const key = newKey();
   const { expiresAt } = await join('n1', key);
@@ -205,7 +205,7 @@ test("renews only for the key that joined, and refuses unknown or deleted member
   expect((await send(subjects.renewal('node', 'n1'))).message).toBe('no node "n1" has joined');
 });
 
-test("frees the name of a node whose credential was revoked, even if the node is still Ready", async () => {
+test('frees the name of a node whose credential was revoked, even if the node is still Ready', async () => {
   const { bucket, clock, join, putNode } = await setup({ uses: 2 });
   await putNode('n2', 'True');
   expect(await join('n2')).toMatchObject({ message: 'node "n2" already exists' });

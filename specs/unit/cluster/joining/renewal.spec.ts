@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { JoinReply } from '../../../../actors/cluster/joining/join-handler.ts';
 import { loadContext } from '../../../../daemon/context.ts';
 import { keepCredentialRenewed } from '../../../../daemon/join/renewal.ts';
-import { parseJoinToken, encodeJoinToken } from '../../../../daemon/join/token-text.ts';
+import { encodeJoinToken, parseJoinToken } from '../../../../daemon/join/token-text.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
 import { credsText, newSeeds, newUser, readCreds, userJwt } from '../../../../messaging/nats/trust.ts';
@@ -61,10 +61,22 @@ async function setup(file: string, member: Member = { role: 'node', name: 'n1' }
       await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  return { clock, creds, publicKey, jwtFor, first, replies, controller, renewing, now, settle, requestCount: () => requestCount };
+  return {
+    clock,
+    creds,
+    publicKey,
+    jwtFor,
+    first,
+    replies,
+    controller,
+    renewing,
+    now,
+    settle,
+    requestCount: () => requestCount,
+  };
 }
 
-test("renews at half of the lifetime with the same key, into a private file", async () => {
+test('renews at half of the lifetime with the same key, into a private file', async () => {
   const { replies, requestCount, clock, creds, controller, first, jwtFor, renewing, now, publicKey, settle } =
     await setup('a.creds');
   replies.push(await jwtFor(publicKey, first + LIFE_MS));
@@ -81,7 +93,7 @@ test("renews at half of the lifetime with the same key, into a private file", as
   expect((await loadContext(`${creds}.json`))!.server).toBe('tls://a:1,tls://b:1');
 });
 
-test("keeps the old credential and retries if a renewal is refused or is for another key", async () => {
+test('keeps the old credential and retries if a renewal is refused or is for another key', async () => {
   const { replies, requestCount, clock, controller, first, jwtFor, renewing, now, publicKey, settle } =
     await setup('b.creds');
   replies.push(
@@ -96,14 +108,12 @@ test("keeps the old credential and retries if a renewal is refused or is for ano
   await renewing;
 });
 
-test("a host without a system account credential renews until it gets one", async () => {
+test('a host without a system account credential renews until it gets one', async () => {
   const hostDirectory = join(directory, 'host');
   mkdirSync(hostDirectory);
   const member = { role: 'host', name: 'h1' } as const;
-  const { replies, requestCount, clock, controller, first, jwtFor, renewing, publicKey, settle } = await setup(
-    'host/host.creds',
-    member,
-  );
+  const { replies, requestCount, clock, controller, first, jwtFor, renewing, publicKey, settle } =
+    await setup('host/host.creds', member);
   const [jwt, system] = [await jwtFor(publicKey, first), await jwtFor(publicKey, first)];
   replies.push({ jwt, system });
   const path = join(hostDirectory, 'system.creds');
@@ -117,7 +127,7 @@ test("a host without a system account credential renews until it gets one", asyn
   await renewing;
 });
 
-test("does not renew a credential without an expiry", async () => {
+test('does not renew a credential without an expiry', async () => {
   const seeds = newSeeds();
   const { publicKey, seed } = newUser();
   const creds = join(directory, 'c.creds');
@@ -135,7 +145,7 @@ test("does not renew a credential without an expiry", async () => {
   expect(readCreds(readFileSync(creds, 'utf8'), creds)).toMatchObject({ publicKey, expiresAt: undefined });
 });
 
-test("a token round-trips as one line, and invalid text is rejected without being quoted", () => {
+test('a token round-trips as one line, and invalid text is rejected without being quoted', () => {
   const token = { cluster: 'dev', servers: ['tls://a:1', 'tls://b:1'], ca: 'PEM', id: 'x', creds: 'secret' };
   const text = encodeJoinToken(token);
   expect(text).toMatch(/^troupe1\.[\w-]+$/);

@@ -87,14 +87,14 @@ test.each([
   [{ spec: { ...TOKEN, role: 'admin' } }, 'spec.role: must be "node" or "host"'],
   [{ spec: { ...TOKEN, uses: 0 } }, 'spec.uses: must be a number greater than zero'],
   [{ spec: { ...TOKEN, signs: true } }, 'spec.signs: only hosts can sign'],
-])("rejects a token request with %j", async (wrong, message) => {
+])('rejects a token request with %j', async (wrong, message) => {
   const { send, stored } = await setup();
   const request = { id: '0123456789abcdef', publicKey: newKey(), spec: TOKEN, ...wrong };
   expect(await send('token', request)).toMatchObject({ code: 400, message });
   expect(await stored(tokenKey('0123456789abcdef'))).toBeUndefined();
 });
 
-test("sends the servers the cumulative revocation list, and a revoked credential cannot be renewed", async () => {
+test('sends the servers the cumulative revocation list, and a revoked credential cannot be renewed', async () => {
   const { send, clock, join, stored, revocationLists } = await setup();
   const first = await join();
   const second = await join({ role: 'host', name: 'h1' });
@@ -110,7 +110,7 @@ test("sends the servers the cumulative revocation list, and a revoked credential
   });
 });
 
-test("a revocation covers credentials signed by a host whose clock is ahead", async () => {
+test('a revocation covers credentials signed by a host whose clock is ahead', async () => {
   const { send, clock, join, revocationLists } = await setup();
   const aheadMs = 600_000;
   const key = await join({ expiresAt: clock.now() + aheadMs + HOUR_MS });
@@ -118,7 +118,7 @@ test("a revocation covers credentials signed by a host whose clock is ahead", as
   expect(revocationLists[0]![key]).toBeGreaterThanOrEqual((clock.now() + aheadMs) / 1_000 - 1);
 });
 
-test("a revocation can be retried if the servers are unreachable, and expired entries are pruned", async () => {
+test('a revocation can be retried if the servers are unreachable, and expired entries are pruned', async () => {
   const { send, clock, failures, join, stored, revocationLists } = await setup();
   const first = await join();
   failures.push(new TroupeError('UNAVAILABLE', 'no server answers'));
@@ -129,10 +129,12 @@ test("a revocation can be retried if the servers are unreachable, and expired en
   await clock.advance(2 * HOUR_MS);
   const second = await join();
   await send('revoke', { role: 'node', name: 'n1' });
-  expect(revocationsOf((await stored(revokedKey))!.record).map(({ publicKey }) => publicKey)).toEqual([second]);
+  expect(revocationsOf((await stored(revokedKey))!.record).map(({ publicKey }) => publicKey)).toEqual([
+    second,
+  ]);
 });
 
-test("only the recipient can decrypt sealed data", () => {
+test('only the recipient can decrypt sealed data', () => {
   const mine = newSealKey();
   const { text, by } = sealText('the keys', mine.publicKey);
   expect(text).not.toContain('keys');

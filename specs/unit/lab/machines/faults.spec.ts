@@ -20,7 +20,7 @@ test.each([
   [undefined, ['/usr/sbin/nats-server', '--config', '/var/lib/troupe/lab/n2/nats/nats-server.conf']],
   [undefined, ['/usr/bin/containerd-shim-runc-v2', '-address', `${DIRECTORY}/node/containerd/config.toml`]],
   [undefined, []],
-])("identifies a command line as %s", (name, args) => {
+])('identifies a command line as %s', (name, args) => {
   expect(processName(args, DIRECTORY)).toBe(name);
 });
 
@@ -29,7 +29,7 @@ test("lists the processes of a machine's parts", () => {
   expect(processNames({ parts: ['host', 'node'] })).toEqual(['agent', 'containerd', 'host']);
 });
 
-test("heals every kind of fault on the given machines, or on all machines", () => {
+test('heals every kind of fault on the given machines, or on all machines', () => {
   const faults = {
     cuts: [
       { from: 'n1', to: 'n2' },
@@ -48,13 +48,14 @@ test("heals every kind of fault on the given machines, or on all machines", () =
   expect(faultsAfterHealing(faults, [])).toEqual({ cuts: [], slow: {}, clocks: {}, full: [] });
 });
 
-test("a clock offset shifts every wall clock read in a Node.js process, but not explicit times", () => {
+test('a clock offset shifts every wall clock read in a Node.js process, but not explicit times', () => {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-clock-'));
   try {
     const args = installClock(directory);
     const expression = `JSON.stringify([Date.now(), new Date().getTime(), Date.parse(Date()),
       new Date(5).getTime(), new Date() instanceof Date, Date.UTC(1970, 0, 1), performance.now() < 60_000])`;
-    const readClocks = () => JSON.parse(execFileSync(process.execPath, [...args, '-p', expression]).toString());
+    const readClocks = () =>
+      JSON.parse(execFileSync(process.execPath, [...args, '-p', expression]).toString());
     const [now, constructed, parsed, ...rest] = readClocks();
     expect(Math.abs(now - Date.now())).toBeLessThan(60_000);
     setClock(directory, -600_000);

@@ -1,13 +1,13 @@
 import { formatFaults, labTable } from '../../../../cli/lab/print.ts';
-import { partitionCuts, cutTable, cutsAfterHealing, mergeCuts } from '../../../../lab/machines/partitions.ts';
+import { cutsAfterHealing, cutTable, mergeCuts, partitionCuts } from '../../../../lab/machines/partitions.ts';
 import {
-  uplinkAddress,
-  uplinkName,
   isNamespaceOf,
   labPlan,
   macOf,
   namespaceOf,
   registryUrl,
+  uplinkAddress,
+  uplinkName,
 } from '../../../../lab/machines/plan.ts';
 
 const OPTIONS = {
@@ -23,7 +23,7 @@ const OPTIONS = {
   box: { cpuMillis: 8_000, memoryBytes: 10 * 2 ** 30 + 5 },
 };
 
-test("gives each part its own machine and address", () => {
+test('gives each part its own machine and address', () => {
   const plan = labPlan(OPTIONS);
   expect(plan.machines.map(({ name, parts, address }) => [name, parts, address])).toEqual([
     ['n1', ['node'], '192.168.77.11'],
@@ -36,7 +36,7 @@ test("gives each part its own machine and address", () => {
   expect([uplinkAddress(plan), registryUrl(plan)]).toEqual(['192.168.77.2', 'http://192.168.77.1:5000']);
 });
 
-test("with shared machines, places hosts and nats-servers on nodes while there are enough", () => {
+test('with shared machines, places hosts and nats-servers on nodes while there are enough', () => {
   const plan = labPlan({ ...OPTIONS, nodes: 2, hosts: 3, isShared: true });
   expect(plan.machines.map(({ name, parts }) => [name, parts])).toEqual([
     ['n1', ['nats', 'host', 'node']],
@@ -45,7 +45,7 @@ test("with shared machines, places hosts and nats-servers on nodes while there a
   ]);
 });
 
-test("spreads nodes over the segments, and skips CIDRs that the computer already routes", () => {
+test('spreads nodes over the segments, and skips CIDRs that the computer already routes', () => {
   const plan = labPlan({ ...OPTIONS, segments: 2, taken: (cidr) => cidr === '192.168.78.0/24' });
   expect(plan.segments).toEqual(['192.168.77.0/24', '192.168.79.0/24']);
   const nodes = plan.machines.map(({ name, segment, address }) => [name, segment, address]);
@@ -64,7 +64,7 @@ test("gives each node an equal share of the computer's resources, rounded down, 
   expect(labPlan({ ...OPTIONS, claims }).capacity).toEqual({ cpuMillis: 500, memoryBytes: 3_413 * 2 ** 20 });
 });
 
-test("link and namespace names are short and unique to the lab", () => {
+test('link and namespace names are short and unique to the lab', () => {
   expect(uplinkName('a')).toMatch(/^tlab[0-9a-f]{9}$/);
   expect(uplinkName('b')).not.toBe(uplinkName('a'));
   expect(isNamespaceOf('a', namespaceOf('a', 'n12'))).toBe(true);
@@ -73,8 +73,8 @@ test("link and namespace names are short and unique to the lab", () => {
   expect(isNamespaceOf('a-b', namespaceOf('a', 'n1'))).toBe(false);
 });
 
-describe("network partitions", () => {
-  test("cuts a machine off from all others, from some, or in one direction", () => {
+describe('network partitions', () => {
+  test('cuts a machine off from all others, from some, or in one direction', () => {
     expect(partitionCuts({ machines: ['n1'], others: [] })).toEqual([
       { from: 'n1', to: '*' },
       { from: '*', to: 'n1' },
@@ -88,7 +88,7 @@ describe("network partitions", () => {
     ]);
   });
 
-  test("stores each cut once, and heals it by either end or all at once", () => {
+  test('stores each cut once, and heals it by either end or all at once', () => {
     const cuts = mergeCuts(partitionCuts({ machines: ['n1'], others: ['n2'] }), [
       { from: 'n2', to: 'n1' },
       { from: 'n3', to: '*' },
@@ -98,7 +98,7 @@ describe("network partitions", () => {
     expect(cutsAfterHealing(cuts, [])).toEqual([]);
   });
 
-  test("generates nftables rules for the connected switch ports", () => {
+  test('generates nftables rules for the connected switch ports', () => {
     const plan = labPlan(OPTIONS);
     const cuts = mergeCuts(partitionCuts({ machines: ['n1'], others: [] }), [
       { from: 'n3', to: 'n2' },
@@ -152,7 +152,7 @@ describe("network partitions", () => {
   });
 });
 
-test("prints a lab as a table", () => {
+test('prints a lab as a table', () => {
   const [machine] = labPlan(OPTIONS).machines;
   expect(labTable([{ ...machine!, power: 'paused', cuts: [] }]).split('\n')).toEqual([
     'MACHINE   RUNS   ADDRESS         POWER    FAULTS',

@@ -15,7 +15,13 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { buildImage, digestOf, imageOf, hasValidLayer, writeOciArchive } from '../../../../lab/registry/image.ts';
+import {
+  buildImage,
+  digestOf,
+  hasValidLayer,
+  imageOf,
+  writeOciArchive,
+} from '../../../../lab/registry/image.ts';
 import { storedImage, storeImage } from '../../../../lab/registry/store.ts';
 
 const LONG = `${'d'.repeat(90)}/${'f'.repeat(90)}`;
@@ -54,7 +60,7 @@ test('the same files give the same digest, whatever their order, owner and time'
   expect((await buildImage(two, { Cmd: ['a'] }, 'amd64')).digest).not.toBe(first.digest);
 });
 
-test("the layer unpacks to the contents of the root directory", async () => {
+test('the layer unpacks to the contents of the root directory', async () => {
   const image = await buildImage(await rootDirectory('one', ['bin/a', LONG]), {}, 'amd64');
   const out = join(directory, 'out');
   await mkdir(out);
@@ -94,7 +100,7 @@ test('an OCI archive carries the reference and every blob under its digest', asy
   );
 });
 
-test("loads a stored image, and ignores a corrupted one", async () => {
+test('loads a stored image, and ignores a corrupted one', async () => {
   const image = await buildImage(await rootDirectory('one', ['bin/a']), {}, 'amd64');
   const store = join(directory, 'store');
   expect(await storedImage(store, 'key')).toBeUndefined();

@@ -1,6 +1,6 @@
 import { librariesOf } from '../../../../lab/registry/libraries.ts';
 
-test("resolves library dependencies through renames and cycles, and omits tools and suggestions", async () => {
+test('resolves library dependencies through renames and cycles, and omits tools and suggestions', async () => {
   const relations: Record<string, string[]> = {
     nginx: ['Depends: libc6', 'Depends: libssl3t64', 'Depends: iproute2', 'Breaks: libnginx-old'],
     iproute2: ['Depends: libbpf1'],

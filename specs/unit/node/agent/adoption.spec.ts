@@ -1,6 +1,6 @@
 import type { SimulatedRuntime } from '../../../../actors/node/drivers/simulated/runtime.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function pids(runtime: SimulatedRuntime): Promise<Record<string, number | undefined>> {
   const found: Record<string, number | undefined> = {};
@@ -10,7 +10,7 @@ async function pids(runtime: SimulatedRuntime): Promise<Record<string, number | 
   return found;
 }
 
-test("a restarted agent adopts running containers with their PIDs and restart counts, and starts nothing", async () => {
+test('a restarted agent adopts running containers with their PIDs and restart counts, and starts nothing', async () => {
   const fixture = agentFixture({
     runtime: {
       images: { flaky: { run: ({ attempt }) => (attempt < 3 ? { exitAfterMs: 0, exitCode: 1 } : {}) } },
@@ -23,7 +23,10 @@ test("a restarted agent adopts running containers with their PIDs and restart co
   await clock.until(host.run(aPod('flaky', { image: 'flaky' })));
   await clock.advance(60_000);
   const before = await pids(runtime);
-  expect(host.lastReportOf('flaky').status.containerStatuses![0]).toMatchObject({ restartCount: 3, ready: true });
+  expect(host.lastReportOf('flaky').status.containerStatuses![0]).toMatchObject({
+    restartCount: 3,
+    ready: true,
+  });
   const statusBefore = host.lastReportOf('flaky').status;
   const reported = host.reports.length;
   fixture.network.crash('agent-1');
@@ -49,7 +52,7 @@ test("a restarted agent adopts running containers with their PIDs and restart co
   await second.stop({ leavePods: true });
 });
 
-test("applies the restart policy to containers that exited while the agent was down", async () => {
+test('applies the restart policy to containers that exited while the agent was down', async () => {
   const fixture = agentFixture();
   const { clock, host, runtime } = fixture;
   const first = await fixture.start();
@@ -74,7 +77,7 @@ test("applies the restart policy to containers that exited while the agent was d
   await second.stop({ leavePods: true });
 });
 
-test("a Succeeded pod stays Succeeded after an agent restart, although its sandbox is stopped", async () => {
+test('a Succeeded pod stays Succeeded after an agent restart, although its sandbox is stopped', async () => {
   const fixture = agentFixture({ runtime: { images: { nginx: { run: { exitAfterMs: 10 } } } } });
   const { clock, host, runtime } = fixture;
   const first = await fixture.start();
@@ -91,7 +94,7 @@ test("a Succeeded pod stays Succeeded after an agent restart, although its sandb
   await second.stop({ leavePods: true });
 });
 
-test("resumes terminating a pod after an agent restart", async () => {
+test('resumes terminating a pod after an agent restart', async () => {
   const fixture = agentFixture({ runtime: { images: { nginx: { run: { ignoresTerm: true } } } } });
   const { clock, host, runtime } = fixture;
   const first = await fixture.start();
@@ -108,7 +111,7 @@ test("resumes terminating a pod after an agent restart", async () => {
   await second.stop({ leavePods: true });
 });
 
-test("starts a pod that the previous agent accepted but did not start", async () => {
+test('starts a pod that the previous agent accepted but did not start', async () => {
   let isBroken = true;
   const fixture = agentFixture({
     runtime: { fault: (call) => (isBroken && call === 'runPodSandbox' ? { delayMs: 1e9 } : undefined) },
@@ -126,7 +129,7 @@ test("starts a pod that the previous agent accepted but did not start", async ()
   await second.stop({ leavePods: true });
 });
 
-test("removes a pod without a checkpoint only after the API confirms that it is not on this node", async () => {
+test('removes a pod without a checkpoint only after the API confirms that it is not on this node', async () => {
   const fixture = agentFixture();
   const { clock, host, runtime, files, disconnect: cut, reconnect: mend } = fixture;
   const first = await fixture.start();
@@ -153,8 +156,10 @@ test("removes a pod without a checkpoint only after the API confirms that it is 
   await second.stop({ leavePods: true });
 });
 
-test("keeps restarting containers while NATS is unreachable, and reports after reconnecting", async () => {
-  const fixture = agentFixture({ runtime: { images: { flaky: { run: { exitAfterMs: 60_000, exitCode: 1 } } } } });
+test('keeps restarting containers while NATS is unreachable, and reports after reconnecting', async () => {
+  const fixture = agentFixture({
+    runtime: { images: { flaky: { run: { exitAfterMs: 60_000, exitCode: 1 } } } },
+  });
   const { clock, host, disconnect: cut, reconnect: mend } = fixture;
   const agent = await fixture.start();
   await clock.until(agent.ready);
@@ -171,7 +176,7 @@ test("keeps restarting containers while NATS is unreachable, and reports after r
   await agent.stop({ leavePods: true });
 });
 
-test("an agent that starts without NATS restarts exited containers using its saved pod CIDR", async () => {
+test('an agent that starts without NATS restarts exited containers using its saved pod CIDR', async () => {
   const fixture = agentFixture();
   const { clock, host, disconnect: cut, reconnect: mend, runtime } = fixture;
   const first = await fixture.start();
@@ -193,7 +198,7 @@ test("an agent that starts without NATS restarts exited containers using its sav
   await second.stop({ leavePods: true });
 });
 
-test("while the runtime is down, keeps pod statuses, reports NotReady and holds new pods", async () => {
+test('while the runtime is down, keeps pod statuses, reports NotReady and holds new pods', async () => {
   const fixture = agentFixture();
   const { clock, host, runtime } = fixture;
   const agent = await fixture.start();
@@ -222,7 +227,7 @@ test("while the runtime is down, keeps pod statuses, reports NotReady and holds 
   await agent.stop({ leavePods: true });
 });
 
-test("detects a missed container exit when the runtime recovers", async () => {
+test('detects a missed container exit when the runtime recovers', async () => {
   const fixture = agentFixture();
   const { clock, host, runtime } = fixture;
   const agent = await fixture.start();
@@ -243,7 +248,7 @@ test("detects a missed container exit when the runtime recovers", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("stopping without leavePods terminates pods gracefully and removes their checkpoints", async () => {
+test('stopping without leavePods terminates pods gracefully and removes their checkpoints', async () => {
   const fixture = agentFixture({ runtime: { images: { nginx: { run: { termMs: 2_000 } } } } });
   const { clock, host, runtime, files } = fixture;
   const agent = await fixture.start();
@@ -256,7 +261,7 @@ test("stopping without leavePods terminates pods gracefully and removes their ch
   expect(clock.armed).toBe(0);
 });
 
-test("keeps the restart count when the agent crashes while a sandbox is recreated", async () => {
+test('keeps the restart count when the agent crashes while a sandbox is recreated', async () => {
   let isStuck = false;
   const fixture = agentFixture({
     runtime: { fault: (call) => (isStuck && call === 'createContainer' ? { delayMs: 1e9 } : undefined) },
@@ -282,7 +287,7 @@ test("keeps the restart count when the agent crashes while a sandbox is recreate
   await second.stop({ leavePods: true });
 });
 
-test("creates nothing twice when runtime responses are lost", async () => {
+test('creates nothing twice when runtime responses are lost', async () => {
   const lost = new Set<string>();
   const once = (call: string) => {
     if (lost.has(call) || !['runPodSandbox', 'createContainer', 'startContainer'].includes(call))
@@ -305,7 +310,7 @@ test("creates nothing twice when runtime responses are lost", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("inspects and starts a container after StartContainer times out", async () => {
+test('inspects and starts a container after StartContainer times out', async () => {
   const failing = new TroupeError('RUNTIME', 'deadline exceeded', { details: { kind: 'timeout' } });
   const failed: string[] = [];
   const fault = (call: string) => {

@@ -63,7 +63,7 @@ const attach = (uid: string, isReadOnly = false) =>
     use: { isReadOnly },
   });
 
-test("a pod that waits for a volume leaves no mount or checkpoint after the other pod releases it", async () => {
+test('a pod that waits for a volume leaves no mount or checkpoint after the other pod releases it', async () => {
   await attach('a');
   reply = undefined;
   await expect(attach('b')).rejects.toThrow('nobody answers');
@@ -74,7 +74,7 @@ test("a pod that waits for a volume leaves no mount or checkpoint after the othe
   expect([volumes.tree.mountPoints(), await files.list('storage')]).toEqual([[], []]);
 });
 
-test("passes a writable mount path, if there is one, to a volume expansion", async () => {
+test('passes a writable mount path, if there is one, to a volume expansion', async () => {
   const expand = jest.spyOn(machine, 'expand').mockResolvedValue({ done: true, capacityBytes: 2 });
   const request = { name: 'pv', provisioner: 'd', source: volume.source, sizeBytes: 2 };
   await storage.expand(request);
@@ -87,7 +87,7 @@ test("passes a writable mount path, if there is one, to a volume expansion", asy
   );
 });
 
-test("detaches a volume from lost machines before staging it, and reports that to the PersistentVolume", async () => {
+test('detaches a volume from lost machines before staging it, and reports that to the PersistentVolume', async () => {
   reply = { granted: true, lostMachines: ['i-9'] };
   jest.spyOn(machine, 'nameFor').mockReturnValue('i-1');
   const takeFrom = jest.spyOn(machine, 'takeFrom').mockRejectedValueOnce(new Error('not now'));

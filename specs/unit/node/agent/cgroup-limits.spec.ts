@@ -27,12 +27,12 @@ test.each([
     'Burstable',
     875,
   ],
-])("QoS class and OOM score: %s", (_, containers, qos, adjust) => {
+])('QoS class and OOM score: %s', (_, containers, qos, adjust) => {
   expect(qosClassOf(spec(...containers))).toBe(qos);
   expect(oomScoreAdjustOf(spec(...containers), containers[0]!, MEMORY)).toBe(adjust);
 });
 
-test("gives a sidecar the OOM score of the main containers, and node-critical pods the lowest", () => {
+test('gives a sidecar the OOM score of the main containers, and node-critical pods the lowest', () => {
   const pod = {
     ...spec(container({ memory: '4Gi' })),
     initContainers: [container({ memory: '1Gi' }, undefined, { restartPolicy: 'Always' })],
@@ -41,7 +41,7 @@ test("gives a sidecar the OOM score of the main containers, and node-critical po
   expect(oomScoreAdjustOf({ ...pod, priority: 2_000_001_000 }, pod.containers[0]!, MEMORY)).toBe(-997);
 });
 
-test("converts container resources to cgroup limits", () => {
+test('converts container resources to cgroup limits', () => {
   expect(
     containerCgroupLimits(container({ cpu: '250m', memory: '16Mi' }, { cpu: '500m', memory: '32Mi' }), 7),
   ).toEqual({
@@ -52,10 +52,12 @@ test("converts container resources to cgroup limits", () => {
     oomScoreAdj: 7,
   });
   expect(containerCgroupLimits(container(undefined), 1_000)).toEqual({ cpuShares: 2, oomScoreAdj: 1_000 });
-  expect(containerCgroupLimits(container(undefined, { cpu: '1m' }), 0)).toMatchObject({ cpuQuotaMicros: 1_000 });
+  expect(containerCgroupLimits(container(undefined, { cpu: '1m' }), 0)).toMatchObject({
+    cpuQuotaMicros: 1_000,
+  });
 });
 
-test("converts pod resources to cgroup limits", () => {
+test('converts pod resources to cgroup limits', () => {
   const limited = container({ cpu: '100m' }, { cpu: '500m', memory: '32Mi' });
   expect(podCgroupLimits(spec(limited, limited), 100)).toEqual({
     cpuShares: 204,

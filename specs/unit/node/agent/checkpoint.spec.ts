@@ -4,7 +4,7 @@ import { PodCheckpointFile, readCheckpoints } from '../../../../actors/node/agen
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { aPod } from '../../../support/fake-host.ts';
 
-test("does not write updates after the checkpoint is removed", async () => {
+test('does not write updates after the checkpoint is removed', async () => {
   const files = new MemoryFiles();
   const file = new PodCheckpointFile(files, { pod: aPod('web'), fence: 1, startedAt: 1 });
   await file.change(() => ({ fence: 2 }));

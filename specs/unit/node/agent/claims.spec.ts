@@ -34,10 +34,12 @@ const claimVolume = (claim: object = {}) => ({
 const podWithClaim = (name: string, mount: object = {}, claim: object = {}, spec: object = {}) =>
   aPod(name, mounted('d', '/data', mount), { ...claimVolume(claim), ...spec });
 
-const stateOf = ({ stateOf: containerState }: Fixture, name: string) => Object.keys(containerState(name) ?? {})[0];
-const volumeMessages = ({ host }: Fixture) => host.volumes.map(({ type, pod, uid }) => `${type} ${pod?.uid ?? uid}`);
+const stateOf = ({ stateOf: containerState }: Fixture, name: string) =>
+  Object.keys(containerState(name) ?? {})[0];
+const volumeMessages = ({ host }: Fixture) =>
+  host.volumes.map(({ type, pod, uid }) => `${type} ${pod?.uid ?? uid}`);
 
-test("a pod waits for its claim to be bound, and a later pod reads the data that it wrote", async () => {
+test('a pod waits for its claim to be bound, and a later pod reads the data that it wrote', async () => {
   const fixture = await volumeFixture();
   const { run, host, clock, volumes, noted, write, read, agent } = fixture;
   const first = podWithClaim('first');
@@ -65,7 +67,7 @@ test("a pod waits for its claim to be bound, and a later pod reads the data that
   await agent.stop({ leavePods: true });
 });
 
-test("detaches a volume that a pod mounts twice only once, after both mounts are removed", async () => {
+test('detaches a volume that a pod mounts twice only once, after both mounts are removed', async () => {
   const fixture = await volumeFixture();
   const { run, host, clock, volumes, read, write } = fixture;
   await provisionAndBind(fixture);
@@ -77,7 +79,11 @@ test("detaches a volume that a pod mounts twice only once, after both mounts are
   expect(read('main', '/two/file')).toBe('kept');
   await clock.until(host.stop(pod, 0));
   await clock.advance(5_000);
-  expect(volumeMessages(fixture)).toEqual(['volume.attach uid-web', 'volume.attach uid-web', 'volume.detach uid-web']);
+  expect(volumeMessages(fixture)).toEqual([
+    'volume.attach uid-web',
+    'volume.attach uid-web',
+    'volume.detach uid-web',
+  ]);
   expect([volumes.tree.mountPoints(), await fixture.files.list('storage')]).toEqual([[], []]);
   await fixture.agent.stop({ leavePods: true });
 });
@@ -96,7 +102,7 @@ test('a volume that was unmounted is mounted again before a container restarts',
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("a pod waits with a FailedAttachVolume Event while the attachment is refused", async () => {
+test('a pod waits with a FailedAttachVolume Event while the attachment is refused', async () => {
   const fixture = await volumeFixture();
   const { run, host, clock, noted, volumes } = fixture;
   await provisionAndBind(fixture);
@@ -114,7 +120,7 @@ test("a pod waits with a FailedAttachVolume Event while the attachment is refuse
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("a pod waits and retries when the attach request is forbidden", async () => {
+test('a pod waits and retries when the attach request is forbidden', async () => {
   const fixture = await volumeFixture();
   const { run, host, clock } = fixture;
   await provisionAndBind(fixture);
@@ -129,7 +135,7 @@ test("a pod waits and retries when the attach request is forbidden", async () =>
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("a Block volume works in volumeDevices and is rejected in volumeMounts", async () => {
+test('a Block volume works in volumeDevices and is rejected in volumeMounts', async () => {
   const fixture = await volumeFixture();
   const { run, noted } = fixture;
   await provisionAndBind(fixture, { volumeMode: 'Block' });
@@ -142,7 +148,7 @@ test("a Block volume works in volumeDevices and is rejected in volumeMounts", as
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("mounts an inline NFS volume without contacting a PersistentVolume", async () => {
+test('mounts an inline NFS volume without contacting a PersistentVolume', async () => {
   const fixture = await volumeFixture();
   const { run, host, clock, agent, start, volumes } = fixture;
   await agent.stop({ leavePods: true });
@@ -170,7 +176,11 @@ test("mounts an inline NFS volume without contacting a PersistentVolume", async 
 });
 
 /** Wraps a storage so that it hangs at the given call, before or after executing it, to simulate an agent crash. */
-function crashingStorage(storage: Storage, at: number, isDone: boolean): { storage: Storage; died: Promise<void> } {
+function crashingStorage(
+  storage: Storage,
+  at: number,
+  isDone: boolean,
+): { storage: Storage; died: Promise<void> } {
   let calls = 0;
   let crash: () => void;
   const crashed = new Promise<void>((resolve) => {
@@ -198,7 +208,7 @@ describe.each([
   [2, 'published'],
   [3, 'unpublished'],
   [4, 'unstaged'],
-])("an agent crash at volume step %i", (step, what) => {
+])('an agent crash at volume step %i', (step, what) => {
   test.each([
     ['before', false],
     ['after', true],
@@ -238,7 +248,7 @@ describe.each([
   });
 });
 
-test("a restarted agent keeps a volume mounted while the hosts are unreachable", async () => {
+test('a restarted agent keeps a volume mounted while the hosts are unreachable', async () => {
   const fixture = await volumeFixture();
   const { host, clock, start, agent, run, write, read } = fixture;
   await provisionAndBind(fixture);
@@ -260,7 +270,7 @@ test("a restarted agent keeps a volume mounted while the hosts are unreachable",
   await second.stop({ leavePods: true });
 });
 
-test("reports a hanging unmount, and removes the pod after it completes", async () => {
+test('reports a hanging unmount, and removes the pod after it completes', async () => {
   const fixture = await volumeFixture();
   const { host, clock, start, agent, run, volumes, noted } = fixture;
   await provisionAndBind(fixture);
@@ -289,7 +299,7 @@ test("reports a hanging unmount, and removes the pod after it completes", async 
   await second.stop({ leavePods: true });
 });
 
-test("expands a volume that is in use, and refuses to delete it", async () => {
+test('expands a volume that is in use, and refuses to delete it', async () => {
   const fixture = await volumeFixture();
   const { host, clock, run, write, agent } = fixture;
   const source = await provisionAndBind(fixture);
@@ -313,7 +323,7 @@ test("expands a volume that is in use, and refuses to delete it", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("replies to a slow provisioning request as in progress, and returns the result on a retry", async () => {
+test('replies to a slow provisioning request as in progress, and returns the result on a retry', async () => {
   const fixture = await volumeFixture();
   const { host, clock, start, agent, volumes } = fixture;
   await agent.stop({ leavePods: true });
@@ -329,11 +339,16 @@ test("replies to a slow provisioning request as in progress, and returns the res
   await clock.until(second.ready);
   expect(await clock.until(host.request('provision', provisionRequest()))).toEqual({ done: false });
   expect(await clock.until(host.request('provision', provisionRequest()))).toEqual({ done: false });
-  expect(await clock.until(host.request('provision', provisionRequest()))).toMatchObject({ done: true, isOnNode: true });
+  expect(await clock.until(host.request('provision', provisionRequest()))).toMatchObject({
+    done: true,
+    isOnNode: true,
+  });
   expect(provisionCalls).toBe(1);
   const wrong = host.request('provision', provisionRequest({ parameters: { colour: 'red' } }));
   await clock.advance(6_000);
   await expect(wrong).resolves.toEqual({ done: false });
-  await expect(clock.until(host.request('provision', provisionRequest()))).rejects.toThrow(/no such parameter/);
+  await expect(clock.until(host.request('provision', provisionRequest()))).rejects.toThrow(
+    /no such parameter/,
+  );
   await second.stop({ leavePods: true });
 });

@@ -3,7 +3,7 @@
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { seededRandom } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 import { SkewedClock } from '../../../support/skewed-clock.ts';
 
 const TEN_MINUTES_MS = 600_000;
@@ -42,7 +42,7 @@ async function runWithSkew(run: SimulatedRun, container: object) {
   return { ...fixture, starts, end: () => agent.stop({ leavePods: true }) };
 }
 
-test("runs a probe after its initial delay despite clock skew", async () => {
+test('runs a probe after its initial delay despite clock skew', async () => {
   const probeTimes: number[] = [];
   const readinessProbe = { httpGet: { port: 80 }, initialDelaySeconds: 5, periodSeconds: 60 };
   const serve = () => {
@@ -57,7 +57,7 @@ test("runs a probe after its initial delay despite clock skew", async () => {
   await fixture.end();
 });
 
-test("restarts a crashed container after its back-off despite clock skew", async () => {
+test('restarts a crashed container after its back-off despite clock skew', async () => {
   const fixture = await runWithSkew({ exitAfterMs: 0, exitCode: 1 }, {});
   await fixture.clock.advance(35_000);
   expect(fixture.starts).toEqual([0, 0, 10, 30]);

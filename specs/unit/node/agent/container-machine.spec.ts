@@ -69,17 +69,17 @@ function walk(events: object[]): Step<ContainerContext> {
 
 const typesOf = ({ effects }: Step) => effects.map(({ type }) => type);
 
-test("the test paths cover every state of the machine", () => {
+test('the test paths cover every state of the machine', () => {
   // `up` and `deciding` are transient.
   const stable = Object.keys(containerMachine.states).filter((state) => !['up', 'deciding'].includes(state));
   expect(Object.keys(PATHS).sort()).toEqual(stable.sort());
 });
 
-test.each(Object.entries(PATHS))("%s is reachable", (state, events) => {
+test.each(Object.entries(PATHS))('%s is reachable', (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(PATHS))("%s is settled or has a pending effect or timer", (state) => {
+test.each(Object.keys(PATHS))('%s is settled or has a pending effect or timer', (state) => {
   const step = stepper.resume(walk(PATHS[state]!));
   const waits = step.settled || step.arm.size > 0 || step.effects.length > 0 || state === 'idle';
   expect([state, waits]).toEqual([state, true]);
@@ -95,7 +95,7 @@ const EFFECT_RESULTS: Record<string, object> = {
   inspect: { type: 'container.observed', ...run('exited') },
 };
 
-test.each(Object.keys(PATHS))("a stop request in %s terminates the container", (state) => {
+test.each(Object.keys(PATHS))('a stop request in %s terminates the container', (state) => {
   let now = stepper.step(walk(PATHS[state]!), STOP as never);
   for (
     let pending = stepper.resume(now).effects;
@@ -109,7 +109,7 @@ test.each(Object.keys(PATHS))("a stop request in %s terminates the container", (
   expect([state, now.value]).toEqual([state, 'terminated']);
 });
 
-test("runs probes only while the container is running", () => {
+test('runs probes only while the container is running', () => {
   const probeEffects = (state: string) => typesOf(walk(PATHS[state]!)).filter((type) => /watch$/.test(type));
   expect(probeEffects('running')).toEqual(['watch']);
   expect(probeEffects('postStarting')).toEqual([]);
@@ -119,7 +119,7 @@ test("runs probes only while the container is running", () => {
   expect(typesOf(ended)).toContain('unwatch');
 });
 
-test("keeps probe results that arrive while a reported exit is being inspected", () => {
+test('keeps probe results that arrive while a reported exit is being inspected', () => {
   const inspecting = walk([
     ...PATHS.inspecting!,
     { type: 'probe.turned', probe: 'startup', ok: true, graceSeconds: 30, at: 3 },
@@ -139,11 +139,18 @@ test("keeps probe results that arrive while a reported exit is being inspected",
     graceSeconds: 4,
     at: 9,
   } as never);
-  expect([unhealthy.value, unhealthy.context.graceSeconds, unhealthy.context.endBy]).toEqual(['preStopping', 4, 4_009]);
+  expect([unhealthy.value, unhealthy.context.graceSeconds, unhealthy.context.endBy]).toEqual([
+    'preStopping',
+    4,
+    4_009,
+  ]);
 });
 
-test("does not restart a container that is stopped while a liveness failure is terminating it", () => {
-  const unhealthy = [...RUNNING, { type: 'probe.turned', probe: 'liveness', ok: false, graceSeconds: 30, at: 3 }];
+test('does not restart a container that is stopped while a liveness failure is terminating it', () => {
+  const unhealthy = [
+    ...RUNNING,
+    { type: 'probe.turned', probe: 'liveness', ok: false, graceSeconds: 30, at: 3 },
+  ];
   let now = stepper.step(walk(unhealthy), { ...STOP, by: 90_000 } as never);
   expect([now.value, now.context.endBy]).toEqual(['preStopping', 30_003]);
   for (const type of ['runPreStop', 'stopContainer', 'inspect'])

@@ -19,12 +19,12 @@ const ready = (value: string, more: object = {}) => {
     .ready;
 };
 
-test("a running container stays ready while a reported exit is being inspected", () => {
+test('a running container stays ready while a reported exit is being inspected', () => {
   expect(ready('running')).toBe(true);
   expect(ready('inspecting')).toBe(true);
 });
 
-test("a stopping container is not ready, even while its exit is being inspected", () => {
+test('a stopping container is not ready, even while its exit is being inspected', () => {
   expect(ready('stopping', { endBy: 1 })).toBe(false);
   expect(ready('inspecting', { endBy: 1 })).toBe(false);
 });

@@ -8,7 +8,7 @@ import { CsiDrivers } from '../../../../actors/node/drivers/storage/csi/drivers.
 import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
 import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
-import { type RpcHandlers, type Message, serve } from '../../../../examples/csi-loop/server.ts';
+import { type Message, type RpcHandlers, serve } from '../../../../examples/csi-loop/server.ts';
 import { silentTrace, systemClock } from '../../../../messaging/system/index.ts';
 
 const NAME = 'disks.example.com';
@@ -78,7 +78,7 @@ afterEach(async () => {
   await rm(root, { recursive: true });
 });
 
-test("a node plugin alone only mounts volumes, and can provision and attach once its controller registers", async () => {
+test('a node plugin alone only mounts volumes, and can provision and attach once its controller registers', async () => {
   expect(statuses).toEqual([{ pluginRegistered: true, error: '' }]);
   const volumes = new CsiVolumes((name) => drivers.named(name), new DriverSecrets());
   const volume = {

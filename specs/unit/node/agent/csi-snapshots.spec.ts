@@ -54,10 +54,13 @@ const PROVISION = {
   volumeMode: 'Filesystem' as const,
 };
 
-test("does not call a driver for a capability that it lacks", async () => {
+test('does not call a driver for a capability that it lacks', async () => {
   const driver = await driverWith([], {});
-  const unsupported = (what: string) => `CSI driver odd.example.com does not support ${what}: it does not offer`;
-  await expect(takeSnapshot(driver, TAKE)).rejects.toThrow(`${unsupported('snapshots')} CREATE_DELETE_SNAPSHOT`);
+  const unsupported = (what: string) =>
+    `CSI driver odd.example.com does not support ${what}: it does not offer`;
+  await expect(takeSnapshot(driver, TAKE)).rejects.toThrow(
+    `${unsupported('snapshots')} CREATE_DELETE_SNAPSHOT`,
+  );
   const removal = removeSnapshot(driver, { name: 's', driver: driver.name, handle: 'h' });
   await expect(removal).rejects.toThrow(unsupported('snapshots'));
   const volumes = new CsiVolumes(() => driver, new DriverSecrets());
@@ -75,7 +78,7 @@ test("does not call a driver for a capability that it lacks", async () => {
   });
 });
 
-test("deletes the volume if the driver ignores the content source", async () => {
+test('deletes the volume if the driver ignores the content source', async () => {
   const deleted: string[] = [];
   const driver = await driverWith(['CREATE_DELETE_SNAPSHOT'], {
     createVolume: ({ name }) => ({ volume: { volumeId: name, capacityBytes: 1 } }),
@@ -91,7 +94,7 @@ test("deletes the volume if the driver ignores the content source", async () => 
   expect(deleted).toEqual(['pvc']);
 });
 
-test("omits reserved parameters from CreateSnapshot, and rejects a response without a snapshot", async () => {
+test('omits reserved parameters from CreateSnapshot, and rejects a response without a snapshot', async () => {
   const requests: object[] = [];
   const driver = await driverWith(['CREATE_DELETE_SNAPSHOT'], {
     createSnapshot: ({ name, sourceVolumeId, parameters, secrets }) => {

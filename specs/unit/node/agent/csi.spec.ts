@@ -13,7 +13,7 @@ import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secre
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
 import type { MachineVolume } from '../../../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
-import { type RpcHandlers, type Message, serve } from '../../../../examples/csi-loop/server.ts';
+import { type Message, type RpcHandlers, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 import { aPod } from '../../../support/fake-host.ts';
 
@@ -149,7 +149,7 @@ const volume: MachineVolume = {
   accessModes: ['ReadWriteOnce'],
 };
 
-test("passes each call the Secret that the volume references for it", async () => {
+test('passes each call the Secret that the volume references for it', async () => {
   for (const name of ['attacher', 'stager', 'publisher', 'grower']) secrets[name] = `word-of-${name}`;
   await volumes.stage(volume, paths());
   await volumes.publish(volume, paths(), { isReadOnly: false });
@@ -168,7 +168,7 @@ test("passes each call the Secret that the volume references for it", async () =
   ]);
 });
 
-test("expands the file system at the staging path, or at the target path if the driver does not stage", async () => {
+test('expands the file system at the staging path, or at the target path if the driver does not stage', async () => {
   const plain = { ...volume, source: { csi: { driver: 'd', volumeHandle: 'v' } } };
   const { source } = plain;
   const at = paths();
@@ -204,7 +204,7 @@ test("expands the file system at the staging path, or at the target path if the 
   expect(expansions()).toEqual([]);
 });
 
-test("detaches a volume only from the machines that are reported as lost", async () => {
+test('detaches a volume only from the machines that are reported as lost', async () => {
   const { source } = { source: { csi: { driver: 'd', volumeHandle: 'v' } } };
   holder = 'other';
   await expect(volumes.stage({ ...volume, source }, paths())).rejects.toThrow(
@@ -231,11 +231,11 @@ test("detaches a volume only from the machines that are reported as lost", async
   ]);
 });
 
-test("reads volume usage from NodeGetVolumeStats", async () => {
+test('reads volume usage from NodeGetVolumeStats', async () => {
   expect(await volumes.usedBytes(volume, paths().target)).toBe(4_096);
 });
 
-test("reports a missing Secret without calling the driver", async () => {
+test('reports a missing Secret without calling the driver', async () => {
   await expect(volumes.publish(volume, paths(), { isReadOnly: false })).rejects.toThrow(
     'fetching NodePublishSecretRef default/publisher failed: secrets "publisher" not found',
   );
@@ -252,7 +252,7 @@ const provisionRequest = {
   secrets: { word: 'correct-horse' },
 };
 
-test("deletes a volume that is too small, and fails with a retryable error if it has no ID", async () => {
+test('deletes a volume that is too small, and fails with a retryable error if it has no ID', async () => {
   created = { volumeId: 'v', capacityBytes: 99 };
   await expect(volumes.provision(provisionRequest)).rejects.toThrow(
     'created volume capacity 99 less than requested capacity 100',
@@ -263,16 +263,18 @@ test("deletes a volume that is too small, and fails with a retryable error if it
   await expect(volumes.provision(provisionRequest)).rejects.toMatchObject(nameless);
 });
 
-test("uses the topology that the driver reports, or none", async () => {
+test('uses the topology that the driver reports, or none', async () => {
   expect(await volumes.provision(provisionRequest)).toMatchObject({ done: true, isOnNode: false });
   const zones = ['a', 'b'].map((zone) => ({ 'example.com/zone': zone }));
   created = { volumeId: 'v', accessibleTopology: [...zones, {}].map((segments) => ({ segments })) };
   expect(await volumes.provision(provisionRequest)).toMatchObject({ isOnNode: false, topology: zones });
 });
 
-test("redacts secrets from driver errors", async () => {
+test('redacts secrets from driver errors', async () => {
   refusal = 'login with correct-horse failed';
-  await expect(volumes.provision(provisionRequest)).rejects.toThrow(/^createVolume: login with \[hidden\] failed$/);
+  await expect(volumes.provision(provisionRequest)).rejects.toThrow(
+    /^createVolume: login with \[hidden\] failed$/,
+  );
   expect(requests[0]![1]).toMatchObject({ parameters: { type: 'ssd' }, secrets: { word: 'correct-horse' } });
 });
 
@@ -287,7 +289,7 @@ test('CreateVolume gets the names of the claim and the volume, and no other rese
   });
 });
 
-test("publishes an inline ephemeral volume with pod info, without staging or attaching it", async () => {
+test('publishes an inline ephemeral volume with pod info, without staging or attaching it', async () => {
   secrets.login = 'word';
   const csi = { driver: 'd', volumeAttributes: { size: '1Mi' }, nodePublishSecretRef: { name: 'login' } };
   const inline = inlineVolumeOf(aPod('web'), { name: 'scratch', csi })!;

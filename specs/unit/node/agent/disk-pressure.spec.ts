@@ -1,6 +1,6 @@
 // Reclaiming disk space, on the manual clock: free space follows the writable layers that the runtime holds.
 import type { Levels } from '../../../../actors/node/ports/machine.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MIB = 2 ** 20;
 const BIG = 950 * MIB;

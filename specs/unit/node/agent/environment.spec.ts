@@ -74,11 +74,12 @@ afterEach(() => fixture.close());
 
 const from = (valueFrom: object) => ({ valueFrom });
 const field = (fieldPath: string) => from({ fieldRef: { fieldPath } });
-const resourceRef = (resource: string, more: object = {}) => from({ resourceFieldRef: { resource, ...more } });
+const resourceRef = (resource: string, more: object = {}) =>
+  from({ resourceFieldRef: { resource, ...more } });
 const named = (variables: Record<string, object>) =>
   Object.entries(variables).map(([name, source]) => ({ name, ...source }));
 
-test("expands $(VAR) references in env values, command and args", async () => {
+test('expands $(VAR) references in env values, command and args', async () => {
   const env = [
     { name: 'A', value: 'a' },
     { name: 'B', value: '$(A)b $(LATER) $$(A) $A $( $(A' },
@@ -111,7 +112,7 @@ test("uses the image's command and args if the container sets none", async () =>
   expect(fixture.configs[0]!.args).toBeUndefined();
 });
 
-test("resolves fieldRef to pod fields", async () => {
+test('resolves fieldRef to pod fields', async () => {
   const env = named({
     NAME: field('metadata.name'),
     NAMESPACE: field('metadata.namespace'),
@@ -186,7 +187,7 @@ test("resolves resourceFieldRef, rounding up to the divisor and defaulting limit
   });
 });
 
-test("reports a resourceFieldRef to an unknown container", async () => {
+test('reports a resourceFieldRef to an unknown container', async () => {
   await fixture.pod({ env: named({ X: resourceRef('limits.cpu', { containerName: 'nobody' }) }) });
   expect(await fixture.waiting()).toEqual({
     reason: 'CreateContainerConfigError',
@@ -194,7 +195,7 @@ test("reports a resourceFieldRef to an unknown container", async () => {
   });
 });
 
-test("envFrom applies prefixes, later sources override earlier ones, and env overrides all", async () => {
+test('envFrom applies prefixes, later sources override earlier ones, and env overrides all', async () => {
   await fixture.put('ConfigMap', 'one', { data: { A: 'one', B: 'one', 'with.dot': '1', '2nd': '2' } });
   await fixture.put('Secret', 'two', { stringData: { A: 'two', C: `ü${CANARY}` } });
   const envFrom = [
@@ -218,7 +219,7 @@ test("envFrom applies prefixes, later sources override earlier ones, and env ove
   expect(fixture.configs[0]!.args).toEqual(['one']);
 });
 
-test("resolves key references, and skips optional ones whose object or key is missing", async () => {
+test('resolves key references, and skips optional ones whose object or key is missing', async () => {
   await fixture.put('ConfigMap', 'one', { data: { key: '$(A)' }, binaryData: { bytes: 'AQ==' } });
   await fixture.put('Secret', 'two', { stringData: { key: CANARY } });
   const env = named({
@@ -260,7 +261,7 @@ test.each([
     { env: named({ A: from({ secretKeyRef: { name: 'here', key: 'null' } }) }) },
     'key null in Secret default/here cannot be an environment variable: it contains a null byte',
   ],
-])("a missing or invalid reference keeps the container waiting (%#)", async (container, message) => {
+])('a missing or invalid reference keeps the container waiting (%#)', async (container, message) => {
   await fixture.put('ConfigMap', 'here', {});
   await fixture.put('Secret', 'here', {
     data: { bytes: '//8=', null: Buffer.from(`${CANARY}\0`).toString('base64') },
@@ -272,7 +273,7 @@ test.each([
   expect(fixture.configs).toEqual([]);
 });
 
-test("starts the container as soon as the missing key exists", async () => {
+test('starts the container as soon as the missing key exists', async () => {
   await fixture.pod({ env: named({ A: from({ configMapKeyRef: { name: 'late', key: 'k' } }) }) });
   await fixture.clock.advance(12_000);
   expect(await fixture.waiting()).toMatchObject({ message: 'configmap "late" not found' });
@@ -286,9 +287,12 @@ test("starts the container as soon as the missing key exists", async () => {
   expect((await fixture.status()).phase).toBe('Running');
 });
 
-test("a restarted container gets the current values", async () => {
+test('a restarted container gets the current values', async () => {
   await fixture.put('ConfigMap', 'c', { data: { k: 'old' } });
-  await fixture.pod({ env: named({ A: from({ configMapKeyRef: { name: 'c', key: 'k' } }) }), args: ['crash'] });
+  await fixture.pod({
+    env: named({ A: from({ configMapKeyRef: { name: 'c', key: 'k' } }) }),
+    args: ['crash'],
+  });
   await fixture.put('ConfigMap', 'c', { data: { k: 'new' } });
   await fixture.clock.advance(15_000);
   const values = fixture.configs.map(({ env }) => env![0]!.value);
@@ -347,7 +351,7 @@ describe('Services', () => {
     expect(fixture.configs[0]!.args).toEqual(['10.96.1.2', 'mine']);
   });
 
-  test("with enableServiceLinks false, sets only the variables for `kubernetes`", async () => {
+  test('with enableServiceLinks false, sets only the variables for `kubernetes`', async () => {
     await service('web', {});
     await fixture.pod({}, { enableServiceLinks: false });
     expect(fixture.env).toEqual({});

@@ -1,7 +1,7 @@
 // Ephemeral storage limits on the manual clock: which usage counts, and the eviction of pods that exceed them.
 import { storageLimitViolation } from '../../../../actors/node/agent/resources/ephemeral-storage.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MEBIBYTE = 2 ** 20;
 const container = (name: string, limit?: string) => ({
@@ -31,11 +31,11 @@ test.each([
     'Pod ephemeral local storage usage exceeds the total limit of containers 4Mi.',
   ],
   [[container('a')], { a: 99 * MEBIBYTE }, 0, undefined],
-])("checks containers %j with usage %j and %d bytes in volumes", (containers, used, volumeBytes, problem) => {
+])('checks containers %j with usage %j and %d bytes in volumes', (containers, used, volumeBytes, problem) => {
   expect(storageLimitViolation(spec(containers), new Map(Object.entries(used)), volumeBytes)).toBe(problem);
 });
 
-test("a failure to measure one pod does not prevent the eviction of another", async () => {
+test('a failure to measure one pod does not prevent the eviction of another', async () => {
   const fixture = agentFixture({ runtime: { images: { nginx: { run: { writableBytes: 2 * MEBIBYTE } } } } });
   const agent = await fixture.start();
   await fixture.clock.until(agent.ready);
@@ -50,7 +50,7 @@ test("a failure to measure one pod does not prevent the eviction of another", as
   await agent.stop({ leavePods: true });
 });
 
-test("evicts a pod whose writable layer and logs exceed its limit, and does not measure pods without limits", async () => {
+test('evicts a pod whose writable layer and logs exceed its limit, and does not measure pods without limits', async () => {
   const fixture = agentFixture({
     runtime: { images: { nginx: { run: { writableBytes: MEBIBYTE - 1_000, ignoresTerm: true } } } },
   });
@@ -61,7 +61,9 @@ test("evicts a pod whose writable layer and logs exceed its limit, and does not 
   await fixture.clock.advance(30_000);
   expect(listStats).not.toHaveBeenCalled();
 
-  await fixture.clock.until(fixture.host.run(aPod('web', { resources: { limits: { 'ephemeral-storage': '1Mi' } } })));
+  await fixture.clock.until(
+    fixture.host.run(aPod('web', { resources: { limits: { 'ephemeral-storage': '1Mi' } } })),
+  );
   await fixture.clock.advance(30_000);
   expect(fixture.host.lastReportOf('web').status.phase).toBe('Running');
   const log = fixture.files.absolute('logs/default_web_uid-web/main/0.log');

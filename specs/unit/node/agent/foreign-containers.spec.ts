@@ -1,5 +1,5 @@
 import type { Runtime, RuntimeEvent } from '../../../../actors/node/ports/runtime.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running() {
   const fixture = agentFixture();
@@ -22,11 +22,13 @@ test("removes a foreign container from a pod's sandbox after two relists, and ke
   expect(await fixture.ids()).toEqual([fixture.own, fixture.intruder].sort());
   await fixture.clock.advance(60_000);
   expect(await fixture.ids()).toEqual([fixture.own]);
-  expect(fixture.host.lastReportOf('web').status.containerStatuses).toMatchObject([{ name: 'main', ready: true }]);
+  expect(fixture.host.lastReportOf('web').status.containerStatuses).toMatchObject([
+    { name: 'main', ready: true },
+  ]);
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("does not remove a foreign container after relists in quick succession, since it may be starting", async () => {
+test('does not remove a foreign container after relists in quick succession, since it may be starting', async () => {
   const fixture = await running();
   await fixture.clock.advance(50_000);
   for (let attempt = 0; attempt < 3; attempt += 1) {
@@ -60,7 +62,7 @@ function withoutExitEvents(runtime: Runtime): Runtime {
   });
 }
 
-test("detects an exit without an event at the next relist", async () => {
+test('detects an exit without an event at the next relist', async () => {
   const fixture = agentFixture();
   const agent = await fixture.start({ runtime: withoutExitEvents(fixture.runtime) });
   await fixture.clock.until(agent.ready);

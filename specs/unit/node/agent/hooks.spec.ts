@@ -3,7 +3,7 @@ import type {
   SimulatedProbeResponse,
   SimulatedRun,
 } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 /** Runs a pod with these hooks, and records each exec and HTTP call with the second at which it happened. */
 async function runWithHooks(
@@ -35,13 +35,25 @@ async function runWithHooks(
   const eventMessages = (reason: string) =>
     fixture.notes.filter((event) => event.reason === reason).map(({ message }) => message);
   const running = async () => (await fixture.runtime.listContainers({ state: 'running' })).length;
-  return { ...fixture, agent, calls, main, eventMessages, pod, running, end: () => agent.stop({ leavePods: true }) };
+  return {
+    ...fixture,
+    agent,
+    calls,
+    main,
+    eventMessages,
+    pod,
+    running,
+    end: () => agent.stop({ leavePods: true }),
+  };
 }
 
 const exec = (...command: string[]) => ({ exec: { command } });
 
-test("a container is not started until its postStart hook completes", async () => {
-  const fixture = await runWithHooks({ postStart: exec('warm', 'up') }, () => ({ exitCode: 0, takesMs: 5_000 }));
+test('a container is not started until its postStart hook completes', async () => {
+  const fixture = await runWithHooks({ postStart: exec('warm', 'up') }, () => ({
+    exitCode: 0,
+    takesMs: 5_000,
+  }));
   await fixture.clock.advance(4_000);
   expect(fixture.main()).toMatchObject({
     ready: false,
@@ -54,11 +66,17 @@ test("a container is not started until its postStart hook completes", async () =
   await fixture.end();
 });
 
-test("a failed postStart hook records an Event, and the container is killed and restarted with back-off", async () => {
-  const fixture = await runWithHooks({ postStart: exec('warm') }, () => ({ exitCode: 3, stderr: 'too cold' }));
+test('a failed postStart hook records an Event, and the container is killed and restarted with back-off', async () => {
+  const fixture = await runWithHooks({ postStart: exec('warm') }, () => ({
+    exitCode: 3,
+    stderr: 'too cold',
+  }));
   await fixture.clock.advance(2_000);
   // Hook output can contain secrets, so it is not put in Events.
-  expect(fixture.eventMessages('FailedPostStartHook')).toEqual(['PostStartHook failed', 'PostStartHook failed']);
+  expect(fixture.eventMessages('FailedPostStartHook')).toEqual([
+    'PostStartHook failed',
+    'PostStartHook failed',
+  ]);
   expect(
     fixture.host.reportsOf('web').map(({ status }) => status.containerStatuses?.[0]?.state?.waiting),
   ).toContainEqual({
@@ -76,17 +94,23 @@ test("a failed postStart hook records an Event, and the container is killed and 
 test.each([
   ['httpGet', { httpGet: { path: 'bye', port: 80 } }, ['GET /bye@10']],
   ['sleep', { sleep: { seconds: 0 } }, []],
-])("runs a preStop hook of type %s", async (_kind, preStop, calls) => {
+])('runs a preStop hook of type %s', async (_kind, preStop, calls) => {
   const fixture = await runWithHooks({ preStop });
   await fixture.clock.advance(10_000);
   await fixture.clock.until(fixture.host.stop(fixture.pod));
   await fixture.clock.advance(1_000);
-  expect([fixture.calls, fixture.host.lastReportOf('web').gone, fixture.eventMessages('FailedPreStopHook')]).toEqual([calls, true, []]);
+  expect([
+    fixture.calls,
+    fixture.host.lastReportOf('web').gone,
+    fixture.eventMessages('FailedPreStopHook'),
+  ]).toEqual([calls, true, []]);
   await fixture.end();
 });
 
-test("runs preStop before SIGTERM, within the same grace period", async () => {
-  const fixture = await runWithHooks({ preStop: { sleep: { seconds: 6 } } }, undefined, { ignoresTerm: true });
+test('runs preStop before SIGTERM, within the same grace period', async () => {
+  const fixture = await runWithHooks({ preStop: { sleep: { seconds: 6 } } }, undefined, {
+    ignoresTerm: true,
+  });
   await fixture.clock.advance(1_000);
   await fixture.clock.until(fixture.host.stop(fixture.pod, 10));
   await fixture.clock.advance(9_900);
@@ -97,7 +121,7 @@ test("runs preStop before SIGTERM, within the same grace period", async () => {
   await fixture.end();
 });
 
-test("abandons a preStop hook that exceeds the grace period, and allows two seconds after SIGTERM", async () => {
+test('abandons a preStop hook that exceeds the grace period, and allows two seconds after SIGTERM', async () => {
   const fixture = await runWithHooks({ preStop: exec('drain') }, () => ({ exitCode: 0, takesMs: 60_000 }), {
     ignoresTerm: true,
   });
@@ -110,7 +134,7 @@ test("abandons a preStop hook that exceeds the grace period, and allows two seco
   await fixture.end();
 });
 
-test("applies a shorter grace period immediately, and skips preStop if it is zero", async () => {
+test('applies a shorter grace period immediately, and skips preStop if it is zero', async () => {
   const fixture = await runWithHooks({ preStop: exec('drain') }, () => ({ exitCode: 0, takesMs: 600_000 }));
   await fixture.clock.advance(1_000);
   await fixture.clock.until(fixture.host.stop(fixture.pod, 600));
@@ -129,7 +153,7 @@ test("applies a shorter grace period immediately, and skips preStop if it is zer
   await fixture.end();
 });
 
-test("a failed preStop hook records an Event, and the container still terminates", async () => {
+test('a failed preStop hook records an Event, and the container still terminates', async () => {
   const fixture = await runWithHooks({ preStop: exec('drain') }, () => ({ exitCode: 1 }));
   await fixture.clock.advance(1_000);
   await fixture.clock.until(fixture.host.stop(fixture.pod));
@@ -139,18 +163,21 @@ test("a failed preStop hook records an Event, and the container still terminates
   await fixture.end();
 });
 
-test("runs preStop before killing a container that fails its liveness probe", async () => {
+test('runs preStop before killing a container that fails its liveness probe', async () => {
   const livenessProbe = { exec: { command: ['well'] }, initialDelaySeconds: 5, failureThreshold: 1 };
   const fixture = await runWithHooks({}, ([name]) => ({ exitCode: name === 'well' ? 1 : 0 }));
   const pod = aPod('ill', { livenessProbe, lifecycle: { preStop: exec('drain') } });
   await fixture.clock.until(fixture.host.run(pod));
   await fixture.clock.advance(6_000);
   expect(fixture.calls).toEqual(['well@5', 'drain@5']);
-  expect(fixture.host.lastReportOf('ill').status.containerStatuses![0]).toMatchObject({ restartCount: 1, ready: true });
+  expect(fixture.host.lastReportOf('ill').status.containerStatuses![0]).toMatchObject({
+    restartCount: 1,
+    ready: true,
+  });
   await fixture.end();
 });
 
-test("a restarted agent reruns postStart only if it had not completed", async () => {
+test('a restarted agent reruns postStart only if it had not completed', async () => {
   let takesMs = 1e9;
   const fixture = await runWithHooks({ postStart: exec('warm') }, () => ({ exitCode: 0, takesMs }));
   await fixture.clock.advance(1_000);
@@ -168,7 +195,7 @@ test("a restarted agent reruns postStart only if it had not completed", async ()
   await third.stop({ leavePods: true });
 });
 
-test("ignores the result of a hook from a previous run of the container", async () => {
+test('ignores the result of a hook from a previous run of the container', async () => {
   const takes = [30_000, 60_000];
   const fixture = await runWithHooks(
     { postStart: exec('warm') },

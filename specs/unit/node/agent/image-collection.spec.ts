@@ -1,14 +1,16 @@
 import type { ImageThresholds } from '../../../../actors/node/agent/images/thresholds.ts';
 import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
 import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MB = 1_000_000;
 const COLLECTION_MS = 300_000;
 
 /** A node with a 1,000 MB disk that holds the given images and `otherBytes` of other files. */
 async function node(images: Readonly<Record<string, SimulatedImage>>, thresholds?: ImageThresholds) {
-  const fixture = agentFixture({ runtime: { images: { 'registry.k8s.io/pause:3.6': { sizeBytes: MB }, ...images } } });
+  const fixture = agentFixture({
+    runtime: { images: { 'registry.k8s.io/pause:3.6': { sizeBytes: MB }, ...images } },
+  });
   const files = { otherBytes: 0 };
   const usedBytes = async () => (await fixture.runtime.imageFsInfo())[0]!.usedBytes + files.otherBytes;
   const disk = memoryDisk({ capacityBytes: 1_000 * MB, usedBytes });
@@ -41,7 +43,7 @@ async function node(images: Readonly<Record<string, SimulatedImage>>, thresholds
 const sized = (...names: string[]) =>
   Object.fromEntries(names.map((name) => [name, { sizeBytes: 100 * MB }]));
 
-test("above the high threshold, removes the least recently used images down to the low threshold", async () => {
+test('above the high threshold, removes the least recently used images down to the low threshold', async () => {
   const fixture = await node(sized('old', 'newer', 'used', 'newest'));
   const agent = await fixture.start();
   for (const image of ['newer', 'old', 'newest']) {
@@ -65,7 +67,7 @@ test("above the high threshold, removes the least recently used images down to t
   await agent.stop({ leavePods: true });
 });
 
-test("remembers when images were last used across an agent restart", async () => {
+test('remembers when images were last used across an agent restart', async () => {
   const fixture = await node(sized('first', 'second'));
   const agent = await fixture.start();
   for (const image of ['first', 'second', 'first']) {
@@ -83,13 +85,15 @@ test("remembers when images were last used across an agent restart", async () =>
   await next.stop({ leavePods: true });
 });
 
-test("keeps images that are in use, recent, being pulled or pinned, and warns if too little was freed", async () => {
+test('keeps images that are in use, recent, being pulled or pinned, and warns if too little was freed', async () => {
   const fixture = await node(sized('used', 'stopped', 'young', 'slow'));
   const agent = await fixture.start();
   await fixture.use('slow');
   await fixture.clock.until(fixture.host.run(aPod('web', { image: 'used' })));
   await fixture.clock.until(
-    fixture.host.run(aPod('job', { image: 'stopped' }, { restartPolicy: 'Never', activeDeadlineSeconds: 10 })),
+    fixture.host.run(
+      aPod('job', { image: 'stopped' }, { restartPolicy: 'Never', activeDeadlineSeconds: 10 }),
+    ),
   );
   await fixture.clock.advance(COLLECTION_MS - 60_000);
   await fixture.use('young');
@@ -114,7 +118,7 @@ test("keeps images that are in use, recent, being pulled or pinned, and warns if
   await agent.stop({ leavePods: true });
 });
 
-test("removes unused images and retries once when a pull fails on a full disk", async () => {
+test('removes unused images and retries once when a pull fails on a full disk', async () => {
   let attempts = 0;
   const pullError = () => {
     attempts += 1;
@@ -127,11 +131,14 @@ test("removes unused images and retries once when a pull fails on a full disk", 
   await fixture.clock.until(fixture.host.run(aPod('web', { image: 'big' })));
   await fixture.clock.advance(1_000);
   expect(fixture.host.lastReportOf('web').status.phase).toBe('Running');
-  expect({ attempts, imageNames: await fixture.imageNames() }).toEqual({ attempts: 2, imageNames: ['big', 'pause'] });
+  expect({ attempts, imageNames: await fixture.imageNames() }).toEqual({
+    attempts: 2,
+    imageNames: ['big', 'pause'],
+  });
   await agent.stop({ leavePods: true });
 });
 
-test("a high threshold of 100 disables image garbage collection", async () => {
+test('a high threshold of 100 disables image garbage collection', async () => {
   const fixture = await node(sized('unused'), { highPercent: 100, lowPercent: 80 });
   const agent = await fixture.start();
   await fixture.use('unused');

@@ -2,7 +2,7 @@
 import { imagesToReport } from '../../../../actors/node/agent/images/report.ts';
 import type { Image } from '../../../../actors/node/ports/runtime.ts';
 import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const MB = 1_000_000;
@@ -18,7 +18,7 @@ const image = (name: string, sizeBytes: number, more: Partial<Image> = {}): Imag
   ...more,
 });
 
-test("lists images by descending size with digests and tags, and omits unnamed images", () => {
+test('lists images by descending size with digests and tags, and omits unnamed images', () => {
   const nameless = image('c', 9, { tags: [], digests: [] });
   const many = image('d', 1, { tags: Array.from({ length: 9 }, (_, n) => `docker.io/library/d:${n}`) });
   expect(imagesToReport([image('a', 2), nameless, image('b', 3), many])).toEqual([
@@ -28,7 +28,7 @@ test("lists images by descending size with digests and tags, and omits unnamed i
   ]);
 });
 
-test("lists at most 50 images", () => {
+test('lists at most 50 images', () => {
   const all = Array.from({ length: 80 }, (_, n) => image(`i${n}`, n));
   const sizes = imagesToReport(all).map(({ sizeBytes }) => sizeBytes);
   expect(sizes).toEqual(Array.from({ length: 50 }, (_, n) => 79 - n));
@@ -36,7 +36,9 @@ test("lists at most 50 images", () => {
 
 /** Starts an agent and exposes the image lists that it reported, in order. */
 async function node() {
-  const all = agentFixture({ runtime: { images: { web: { sizeBytes: 300 * MB }, db: { sizeBytes: 500 * MB } } } });
+  const all = agentFixture({
+    runtime: { images: { web: { sizeBytes: 300 * MB }, db: { sizeBytes: 500 * MB } } },
+  });
   const agent = await all.start();
   await all.clock.until(agent.ready);
   const reportedImages = () =>
@@ -51,7 +53,7 @@ async function node() {
 
 const PAUSE = ['registry.k8s.io/pause:3.6', expect.any(Number)];
 
-test("reports newly pulled images promptly, in one batch and only once", async () => {
+test('reports newly pulled images promptly, in one batch and only once', async () => {
   const { clock, host, agent, reportedImages } = await node();
   await clock.until(host.run(aPod('a', { image: 'web' })));
   await clock.until(host.run(aPod('b', { image: 'db' })));
@@ -65,7 +67,7 @@ test("reports newly pulled images promptly, in one batch and only once", async (
   await clock.until(agent.stop({ leavePods: true }));
 });
 
-test("eventually reports an image that another program removed", async () => {
+test('eventually reports an image that another program removed', async () => {
   const { clock, host, runtime, agent, reportedImages } = await node();
   await clock.until(host.run(aPod('a', { image: 'web' })));
   await clock.advance(5_000);
@@ -75,7 +77,7 @@ test("eventually reports an image that another program removed", async () => {
   await clock.until(agent.stop({ leavePods: true }));
 });
 
-test("the scheduler prefers the node that reported the image, by short name, tag or digest", async () => {
+test('the scheduler prefers the node that reported the image, by short name, tag or digest', async () => {
   const { clock, host, agent } = await node();
   await clock.until(host.run(aPod('a', { image: 'db' })));
   await clock.advance(5_000);

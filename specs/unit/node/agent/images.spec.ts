@@ -1,6 +1,6 @@
 import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { Pulling } from '../../../../schemas/protocols/node.ts';
-import { aPod, type AgentFixtureOptions, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixtureOptions, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const PASSWORD = 'correct-horse';
 
@@ -39,7 +39,7 @@ test("records kubelet's Events for a pulled image and for one that is already pr
   await fixture.end();
 });
 
-test("publishes pull progress as facts for each waiting pod: at the start, at the end and at most once a second", async () => {
+test('publishes pull progress as facts for each waiting pod: at the start, at the end and at most once a second', async () => {
   const fixture = await running({ nginx: { pullMs: 8_000, sizeBytes: 800 } });
   await fixture.clock.until(fixture.host.run(aPod('web')));
   await fixture.clock.advance(3_000);
@@ -66,7 +66,7 @@ test("publishes pull progress as facts for each waiting pod: at the start, at th
 test.each([
   ['dockerconfigjson', { 'r.example': { auth: btoa(`u:${PASSWORD}`) } }],
   ['dockercfg', { 'https://r.example/v2/': { username: 'u', password: PASSWORD } }],
-] as const)("authenticates to the registry with a pull secret of type %s", async (type, entries) => {
+] as const)('authenticates to the registry with a pull secret of type %s', async (type, entries) => {
   const image = 'r.example/team/web:1';
   const fixture = await running({ [image]: { password: PASSWORD } });
   fixture.host.put('secrets', 's', secret(type, entries));
@@ -77,7 +77,7 @@ test.each([
   await fixture.end();
 });
 
-test("fails to pull while the pull secret is missing or wrong, and succeeds once it is fixed", async () => {
+test('fails to pull while the pull secret is missing or wrong, and succeeds once it is fixed', async () => {
   const image = 'r.example/team/web:1';
   const fixture = await running({ [image]: { password: PASSWORD } });
   await fixture.clock.until(
@@ -108,7 +108,7 @@ test("fails to pull while the pull secret is missing or wrong, and succeeds once
   await fixture.end();
 });
 
-test("reports an invalid docker config by Secret name and key, without its content", async () => {
+test('reports an invalid docker config by Secret name and key, without its content', async () => {
   const fixture = await running({});
   const broken = { ...secret('dockerconfigjson', {}), data: { '.dockerconfigjson': btoa(`{"${PASSWORD}`) } };
   fixture.host.put('secrets', 's', broken);
@@ -134,7 +134,7 @@ test.each([
     'ErrImageNeverPull',
     'ErrImageNeverPull: Container image "nginx" is not present with pull policy of Never',
   ],
-])("a container with %j waits with %s", async (container, reason, event) => {
+])('a container with %j waits with %s', async (container, reason, event) => {
   const fixture = await running({});
   await fixture.clock.until(fixture.host.run(aPod('web', container)));
   await fixture.clock.advance(500);
@@ -143,7 +143,7 @@ test.each([
   await fixture.end();
 });
 
-test("reports ImageInspectError and RegistryUnavailable as distinct reasons", async () => {
+test('reports ImageInspectError and RegistryUnavailable as distinct reasons', async () => {
   const { simulatedError } = await import('../../../../actors/node/drivers/simulated/runtime-errors.ts');
   const fixture = await running(
     {},
@@ -164,7 +164,8 @@ test("reports ImageInspectError and RegistryUnavailable as distinct reasons", as
   ];
   await fixture.clock.until(fixture.host.run(aPod('web', {}, { containers })));
   await fixture.clock.advance(500);
-  const waiting = () => fixture.host.lastReportOf('web').status.containerStatuses!.map(({ state }) => state?.waiting);
+  const waiting = () =>
+    fixture.host.lastReportOf('web').status.containerStatuses!.map(({ state }) => state?.waiting);
   expect(waiting()).toEqual([
     { reason: 'ImageInspectError', message: 'Failed to inspect image "odd:1": odd' },
     {
@@ -186,7 +187,7 @@ test("reports ImageInspectError and RegistryUnavailable as distinct reasons", as
   await fixture.end();
 });
 
-test("deletes a pod without waiting for its image pull", async () => {
+test('deletes a pod without waiting for its image pull', async () => {
   const fixture = await running({ nginx: { pullMs: 600_000 } });
   const pod = aPod('web');
   await fixture.clock.until(fixture.host.run(pod));

@@ -41,7 +41,7 @@ function join(connecting?: Promise<void>): Promise<JoinedWorld | undefined> {
   return joinWorld({ ...ports, connecting: connection, cluster: 'dev', node: 'n1', files });
 }
 
-test("the first start waits for a host, and later starts proceed without NATS and connect when it is reachable", async () => {
+test('the first start waits for a host, and later starts proceed without NATS and connect when it is reachable', async () => {
   let isResolved = false;
   const first = join(Promise.resolve());
   void first.then(() => {
@@ -64,7 +64,7 @@ test("the first start waits for a host, and later starts proceed without NATS an
   expect(again.world.bus.status).toBe('connected');
 });
 
-test("reports a changed shard count, and uses the new one on the next start", async () => {
+test('reports a changed shard count, and uses the new one on the next start', async () => {
   const former = host(16);
   await clock.until(join(Promise.resolve()));
   former.unsubscribe();

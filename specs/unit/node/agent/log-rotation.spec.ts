@@ -1,6 +1,11 @@
 // Log rotation on the manual clock: which files are rotated, kept and removed, and that readers get each line once.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { aPod, type AgentFixture, type AgentFixtureOptions, agentFixture } from '../../../support/fake-host.ts';
+import {
+  type AgentFixture,
+  type AgentFixtureOptions,
+  agentFixture,
+  aPod,
+} from '../../../support/fake-host.ts';
 
 const FOLDER = 'logs/default_web_uid-web/main';
 const REQUEST = { uid: 'uid-web', namespace: 'default', name: 'web', container: 'main' };
@@ -32,12 +37,14 @@ async function startLoggingPod(options: AgentFixtureOptions = {}, more: object =
   };
 }
 
-async function stopAgent(fixture: AgentFixture & { agent: { stop(options: { leavePods: boolean }): Promise<void> } }) {
+async function stopAgent(
+  fixture: AgentFixture & { agent: { stop(options: { leavePods: boolean }): Promise<void> } },
+) {
   await fixture.agent.stop({ leavePods: true });
   expect(fixture.clock.armed).toBe(0);
 }
 
-test("rotates a large log and keeps only the configured number of files", async () => {
+test('rotates a large log and keeps only the configured number of files', async () => {
   const fixture = await startLoggingPod();
   fixture.write(10);
   await fixture.clock.advance(10_000);
@@ -56,7 +63,7 @@ test("rotates a large log and keeps only the configured number of files", async 
   await stopAgent(fixture);
 });
 
-test("a follower gets each line once across rotations, including lines written during one", async () => {
+test('a follower gets each line once across rotations, including lines written during one', async () => {
   const fixture = await startLoggingPod({}, { logSettleMs: 2_000 });
   const following = fixture.host.logs({ ...REQUEST, follow: true });
   for (let round = 1; round <= 6; round += 1) {
@@ -73,7 +80,7 @@ test("a follower gets each line once across rotations, including lines written d
   await stopAgent(fixture);
 });
 
-test("joins a line that a rotation split", async () => {
+test('joins a line that a rotation split', async () => {
   const fixture = await startLoggingPod();
   fixture.write(30);
   fixture.files.append(fixture.files.absolute(`${FOLDER}/0.log`), '2026-01-01T00:00:01Z stdout P first half');
@@ -84,7 +91,7 @@ test("joins a line that a rotation split", async () => {
   await stopAgent(fixture);
 });
 
-test("completes a half-finished rotation at the next check without losing lines", async () => {
+test('completes a half-finished rotation at the next check without losing lines', async () => {
   let isRefusing = true;
   const fixture = await startLoggingPod({
     runtime: {
@@ -105,7 +112,7 @@ test("completes a half-finished rotation at the next check without losing lines"
   await stopAgent(fixture);
 });
 
-test("a restarted agent completes an interrupted rotation", async () => {
+test('a restarted agent completes an interrupted rotation', async () => {
   const fixture = await startLoggingPod();
   fixture.write(30);
   await fixture.files.rename(`${FOLDER}/0.log`, `${FOLDER}/0.log.1`);
@@ -117,7 +124,7 @@ test("a restarted agent completes an interrupted rotation", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("keeps the logs of the current and the previous run", async () => {
+test('keeps the logs of the current and the previous run', async () => {
   const run = () => ({ log: ['here'], exitAfterMs: 1_000, exitCode: 1 });
   const fixture = await startLoggingPod({ runtime: { images: { nginx: { run } } } });
   await fixture.clock.advance(200_000);
@@ -128,7 +135,7 @@ test("keeps the logs of the current and the previous run", async () => {
   await stopAgent(fixture);
 });
 
-test("keeps the rotated files of an exited container", async () => {
+test('keeps the rotated files of an exited container', async () => {
   const fixture = await startLoggingPod();
   fixture.write(30);
   await fixture.clock.advance(10_300);

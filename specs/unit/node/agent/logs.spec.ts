@@ -1,5 +1,5 @@
-import { LogLines, LogFormatter, tailStart } from '../../../../actors/node/agent/logs/log-lines.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { LogFormatter, LogLines, tailStart } from '../../../../actors/node/agent/logs/log-lines.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (content: Uint8Array) => new TextDecoder().decode(content);
@@ -14,7 +14,7 @@ const LOG = [
   '',
 ].join('\n');
 
-test("parses log lines regardless of chunk boundaries", () => {
+test('parses log lines regardless of chunk boundaries', () => {
   const whole = bytes(LOG);
   for (let cut = 0; cut <= whole.length; cut += 1) {
     const lines = new LogLines();
@@ -29,7 +29,7 @@ test("parses log lines regardless of chunk boundaries", () => {
   }
 });
 
-test("skips malformed lines", () => {
+test('skips malformed lines', () => {
   expect(
     new LogLines().take(bytes('\n\nfoo\nfoo bar\n2026 stdout X y\n2026 stdout F:Z good\n')),
   ).toHaveLength(1);
@@ -40,7 +40,7 @@ test.each([
   [{ timestamps: true }, `${AT(1)} one\n${AT(2)} two and a half\n${AT(3)} \n${AT(4)} four ü\n`],
   [{ timestamps: false, sinceMs: Date.parse(AT(3)) }, '\nfour ü\n'],
   [{ timestamps: false, limitBytes: 6 }, 'one\ntw'],
-])("formats a log with %j", (format, expected) => {
+])('formats a log with %j', (format, expected) => {
   expect(text(new LogFormatter(format).render(bytes(LOG)))).toBe(expected);
 });
 
@@ -50,7 +50,7 @@ test.each([
   [2, 'c\nd\n'],
   [4, 'a\nb\nc\nd\n'],
   [9, 'a\nb\nc\nd\n'],
-])("finds the last %d lines", async (count, rest) => {
+])('finds the last %d lines', async (count, rest) => {
   const file = bytes('a\nb\nc\nd\n');
   const read = async (offset: number, maxBytes: number) => file.slice(offset, offset + maxBytes);
   const { offset, lines } = await tailStart(file.length, count, read);
@@ -58,14 +58,18 @@ test.each([
   expect(lines).toBe(Math.min(count, 4));
 });
 
-test("finds the last lines of a file larger than one block", async () => {
+test('finds the last lines of a file larger than one block', async () => {
   const file = bytes(Array.from({ length: 50_000 }, (_, line) => `line ${line}\n`).join(''));
   const read = async (offset: number, maxBytes: number) => file.slice(offset, offset + maxBytes);
   expect(text(file.slice((await tailStart(file.length, 20_000, read)).offset))).toMatch(/^line 30000\n/);
 });
 
 /** Reads a log stream to its end, or until `enough` characters have been read. */
-async function logs(fixture: AgentFixture, request: object, enough = Number.POSITIVE_INFINITY): Promise<string> {
+async function logs(
+  fixture: AgentFixture,
+  request: object,
+  enough = Number.POSITIVE_INFINITY,
+): Promise<string> {
   let read = '';
   for await (const data of fixture.host.logChunks({ ...WEB, ...request })) {
     read += text(data);
@@ -89,7 +93,7 @@ async function startLoggingPod(log: readonly string[], run: object = {}, contain
   };
 }
 
-test("supports tailLines, limitBytes, timestamps, sinceTime and sinceSeconds", async () => {
+test('supports tailLines, limitBytes, timestamps, sinceTime and sinceSeconds', async () => {
   const fixture = await startLoggingPod(['one', 'two', 'three']);
   expect(await fixture.logs({})).toBe('one\ntwo\nthree\n');
   expect(await fixture.logs({ tailLines: 2 })).toBe('two\nthree\n');
@@ -103,7 +107,7 @@ test("supports tailLines, limitBytes, timestamps, sinceTime and sinceSeconds", a
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("streams a large log completely, in bounded chunks", async () => {
+test('streams a large log completely, in bounded chunks', async () => {
   const lines = Array.from({ length: 30_000 }, (_, line) => `line number ${line} of many`);
   const fixture = await startLoggingPod(lines);
   let read = '';
@@ -118,7 +122,7 @@ test("streams a large log completely, in bounded chunks", async () => {
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("follow streams new lines until the container exits", async () => {
+test('follow streams new lines until the container exits', async () => {
   const fixture = await startLoggingPod(['one']);
   const reading = logs(fixture, { follow: true });
   await fixture.clock.advance(10);
@@ -135,7 +139,7 @@ test("follow streams new lines until the container exits", async () => {
   expect(fixture.clock.armed).toBe(0);
 });
 
-test("stops reading the file when the client disconnects", async () => {
+test('stops reading the file when the client disconnects', async () => {
   const fixture = await startLoggingPod(['one']);
   expect(await fixture.logs({ follow: true }, 4)).toBe('one\n');
   await fixture.clock.advance(10);
@@ -148,7 +152,7 @@ test("stops reading the file when the client disconnects", async () => {
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("a slow client buffers only one window and does not block other clients", async () => {
+test('a slow client buffers only one window and does not block other clients', async () => {
   const lines = Array.from({ length: 60_000 }, (_, line) => `line number ${line} of many, many lines`);
   const fixture = await startLoggingPod(lines);
   const read = jest.spyOn(fixture.files, 'readRange');
@@ -173,7 +177,7 @@ test("a slow client buffers only one window and does not block other clients", a
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("refuses a log stream over the limit, and accepts one after another closes", async () => {
+test('refuses a log stream over the limit, and accepts one after another closes', async () => {
   const fixture = agentFixture({ runtime: { images: { nginx: { run: { log: ['one'] } } } } });
   const agent = await fixture.start({ limits: { logStreams: 1 } });
   await fixture.clock.until(agent.ready);
@@ -219,14 +223,17 @@ test.each([
   [{}, 'BAD_REQUEST', 'container "main" in pod "web" is waiting to start: trying and failing to pull image'],
   [{ uid: 'other' }, 'NOT_FOUND', 'pods "web" not found'],
   [{ sinceTime: 'yesterday' }, 'BAD_REQUEST', /container "main"|sinceTime/],
-])("rejects a log request with %j: %s", async (request, code, message) => {
+])('rejects a log request with %j: %s', async (request, code, message) => {
   const fixture = await startLoggingPod([], {}, { image: 'nosuch' });
   await fixture.clock.advance(2_000);
-  await expect(fixture.logs(request)).rejects.toMatchObject({ code, message: expect.stringMatching(message) });
+  await expect(fixture.logs(request)).rejects.toMatchObject({
+    code,
+    message: expect.stringMatching(message),
+  });
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("reports the actual waiting reason of a container that is not pulling an image", async () => {
+test('reports the actual waiting reason of a container that is not pulling an image', async () => {
   const fixture = await startLoggingPod(
     [],
     {},

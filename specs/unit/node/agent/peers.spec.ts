@@ -22,7 +22,11 @@ function setup(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   const clock = new ManualClock();
   const random = seededRandom('peers');
   const disconnected = new Set<string>();
-  const network = memoryNetwork({ clock, random, faults: { connected: (client) => !disconnected.has(client) } });
+  const network = memoryNetwork({
+    clock,
+    random,
+    faults: { connected: (client) => !disconnected.has(client) },
+  });
   const subjects = subjectsOf('dev');
   const host = network.bus('host');
   const nodes = new Map<string, object>();
@@ -85,7 +89,7 @@ function setup(more: { routes?: PodRoutes; pageSize?: number } = {}) {
   };
 }
 
-test("lists the existing nodes page by page at startup", async () => {
+test('lists the existing nodes page by page at startup', async () => {
   const { peers, put, clock, routeList, requestCounts } = setup({ pageSize: 2 });
   for (const [index, name] of ['n1', 'n2', 'n3', 'n4'].entries()) put(name, index, `192.0.2.${index + 1}`);
   peers.start('10.244.0.0/24');
@@ -99,7 +103,7 @@ test("lists the existing nodes page by page at startup", async () => {
   peers.stop();
 });
 
-test("updates a route on a node fact, with one get request for that node", async () => {
+test('updates a route on a node fact, with one get request for that node', async () => {
   const { peers, put, drop, clock, routeList, requestCounts, announce } = setup();
   put('n1', 0, ADDRESS);
   peers.start('10.244.0.0/24');
@@ -135,7 +139,7 @@ test("tracks the node's own zone, including changes", async () => {
   peers.stop();
 });
 
-test("a continuous stream of facts does not delay the sync", async () => {
+test('a continuous stream of facts does not delay the sync', async () => {
   const { peers, put, clock, routeList, announce } = setup();
   peers.start('10.244.0.0/24');
   await clock.advance(100);
@@ -148,7 +152,7 @@ test("a continuous stream of facts does not delay the sync", async () => {
   peers.stop();
 });
 
-test("sends one list request instead of many gets when many nodes change", async () => {
+test('sends one list request instead of many gets when many nodes change', async () => {
   const { peers, put, clock, routeList, requestCounts, announce } = setup();
   peers.start('10.244.0.0/24');
   await clock.advance(100);
@@ -162,7 +166,7 @@ test("sends one list request instead of many gets when many nodes change", async
   peers.stop();
 });
 
-test("detects a change whose fact was lost within 45 s, or within seconds after a reconnect", async () => {
+test('detects a change whose fact was lost within 45 s, or within seconds after a reconnect', async () => {
   const { peers, put, drop, clock, routeList, reachable } = setup();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
@@ -180,7 +184,7 @@ test("detects a change whose fact was lost within 45 s, or within seconds after 
   peers.stop();
 });
 
-test("keeps the routes while the cluster is unreachable", async () => {
+test('keeps the routes while the cluster is unreachable', async () => {
   const { peers, put, clock, routeList, reachable } = setup();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
@@ -191,7 +195,7 @@ test("keeps the routes while the cluster is unreachable", async () => {
   peers.stop();
 });
 
-test("records one Event when routes cannot be created, and retries with back-off", async () => {
+test('records one Event when routes cannot be created, and retries with back-off', async () => {
   const memory = new MemoryPodRoutes();
   let isBroken = true;
   const tries: number[] = [];
@@ -223,7 +227,7 @@ test("records one Event when routes cannot be created, and retries with back-off
   peers.stop();
 });
 
-test("warns about a conflicting route once, and again only if it reappears", async () => {
+test('warns about a conflicting route once, and again only if it reappears', async () => {
   const routes = new MemoryPodRoutes();
   const { peers, put, clock, notes } = setup({ routes });
   put('n2', 1, '192.0.2.2');
@@ -245,7 +249,7 @@ test("warns about a conflicting route once, and again only if it reappears", asy
   peers.stop();
 });
 
-test("warns about a duplicate node address once, and again only if it reappears", async () => {
+test('warns about a duplicate node address once, and again only if it reappears', async () => {
   const { peers, put, clock, notes, routeList } = setup();
   put('n1', 0, ADDRESS);
   put('n2', 1, ADDRESS);
@@ -266,7 +270,7 @@ test("warns about a duplicate node address once, and again only if it reappears"
   peers.stop();
 });
 
-test("sends no requests and changes no routes after it is stopped", async () => {
+test('sends no requests and changes no routes after it is stopped', async () => {
   const { peers, put, clock, routeList, requestCounts, announce } = setup();
   put('n2', 1, '192.0.2.2');
   peers.start('10.244.0.0/24');
@@ -279,7 +283,7 @@ test("sends no requests and changes no routes after it is stopped", async () => 
   expect(await routeList()).toEqual(['10.244.1.0/24 via 192.0.2.2']);
 });
 
-test("an agent creates routes once it has a pod CIDR, and keeps them when it restarts without NATS", async () => {
+test('an agent creates routes once it has a pod CIDR, and keeps them when it restarts without NATS', async () => {
   const fixture = agentFixture();
   const routes = new MemoryPodRoutes(['192.168.0.0/24']);
   const addresses = [{ type: 'InternalIP', address: '192.168.0.2' }];

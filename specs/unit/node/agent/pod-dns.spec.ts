@@ -1,8 +1,13 @@
 // A pod's hostname, /etc/hosts and DNS settings.
-import { podDnsOf, NO_RESOLVER, parseResolvConf, type Resolver } from '../../../../actors/node/agent/pod/dns.ts';
+import {
+  NO_RESOLVER,
+  parseResolvConf,
+  podDnsOf,
+  type Resolver,
+} from '../../../../actors/node/agent/pod/dns.ts';
 import { hostnameOf, kernelHostname, qualifiedNameOf } from '../../../../actors/node/agent/pod/hostname.ts';
 import { hostsText } from '../../../../actors/node/agent/volumes/hosts.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const named = (name: string, spec: object) => aPod(name, {}, spec);
 const long = 'a'.repeat(61);
@@ -21,14 +26,14 @@ test.each([
   expect(kernelHostname(named(name, spec), 'cluster.local')).toBe(hostname);
 });
 
-test("builds the FQDN from hostname, subdomain and namespace", () => {
+test('builds the FQDN from hostname, subdomain and namespace', () => {
   const pod = named('web', { hostname: 'front', subdomain: 'shop' });
   expect(hostnameOf(pod)).toBe('front');
   expect(qualifiedNameOf(pod, 'k8s.example')).toBe('front.shop.default.svc.k8s.example');
   expect(qualifiedNameOf(named('web', {}), 'k8s.example')).toBeUndefined();
 });
 
-test("an FQDN that is too long for the kernel keeps the pod Pending, with an Event", async () => {
+test('an FQDN that is too long for the kernel keeps the pod Pending, with an Event', async () => {
   const { clock, host, notes, start } = agentFixture();
   const agent = await start();
   await clock.until(agent.ready);
@@ -57,7 +62,12 @@ test.each<[string, Resolver, object, object]>([
   ['without cluster DNS', none, {}, machine],
   ['dnsPolicy Default', cluster, { dnsPolicy: 'Default' }, machine],
   ['hostNetwork', cluster, { hostNetwork: true }, machine],
-  ['hostNetwork with ClusterFirstWithHostNet', cluster, { hostNetwork: true, dnsPolicy: 'ClusterFirstWithHostNet' }, CLUSTER],
+  [
+    'hostNetwork with ClusterFirstWithHostNet',
+    cluster,
+    { hostNetwork: true, dnsPolicy: 'ClusterFirstWithHostNet' },
+    CLUSTER,
+  ],
   [
     'dnsPolicy None',
     cluster,
@@ -80,11 +90,11 @@ test.each<[string, Resolver, object, object]>([
       options: ['timeout:9', 'rotate', 'edns0'],
     },
   ],
-])("pod DNS settings: %s", (_what, resolver, spec, expected) => {
+])('pod DNS settings: %s', (_what, resolver, spec, expected) => {
   expect(podDnsOf(resolver, named('web', spec))).toEqual({ dns: expected, omitted: [] });
 });
 
-test("omits nameservers and search domains over the resolver limits, with an Event", async () => {
+test('omits nameservers and search domains over the resolver limits, with an Event', async () => {
   const { clock, host, notes, start } = agentFixture();
   const searches = Array.from({ length: 31 }, (_, i) => `s${i}`);
   const agent = await start({
@@ -104,7 +114,7 @@ test("omits nameservers and search domains over the resolver limits, with an Eve
   await agent.stop({ leavePods: true });
 });
 
-test("parses resolv.conf like libc", () => {
+test('parses resolv.conf like libc', () => {
   const text =
     '# no\nnameserver 1.1.1.1 ; first\nsearch a b\nnameserver ::1\nsearch c\noptions ndots:2 rotate\nx\n';
   expect(parseResolvConf(text)).toEqual({
@@ -114,7 +124,7 @@ test("parses resolv.conf like libc", () => {
   });
 });
 
-test("/etc/hosts lists the pod under the configured cluster domain", () => {
+test('/etc/hosts lists the pod under the configured cluster domain', () => {
   const pod = named('web', { hostname: 'front', subdomain: 'shop' });
   const text = hostsText(pod, { clusterDomain: 'k8s.example', ips: ['10.0.0.1'], machine: '' });
   expect(text).toMatch(/\n10\.0\.0\.1\tfront\.shop\.default\.svc\.k8s\.example\tfront\n$/);

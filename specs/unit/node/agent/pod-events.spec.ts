@@ -1,7 +1,7 @@
 // Kubelet's Event messages for failing pods. Events for images, probes, hooks and volumes have their own specs.
 import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { aPod, type AgentFixtureOptions, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixtureOptions, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running(runtime: AgentFixtureOptions['runtime'] = {}, options: object = {}) {
   const fixture = agentFixture({ runtime });
@@ -26,7 +26,7 @@ const STARTUP_EVENTS = [
 ];
 const STOPPING = `Normal | Killing | ${MAIN} | Stopping container main`;
 
-test("records Events when a pod exceeds its deadline and its container is stopped", async () => {
+test('records Events when a pod exceeds its deadline and its container is stopped', async () => {
   const fixture = await running();
   await fixture.clock.until(fixture.host.run(aPod('web', {}, { activeDeadlineSeconds: 60 })));
   await fixture.clock.advance(70_000);
@@ -38,7 +38,7 @@ test("records Events when a pod exceeds its deadline and its container is stoppe
   await fixture.end();
 });
 
-test("records Events when a sandbox cannot be created and when it is recreated", async () => {
+test('records Events when a sandbox cannot be created and when it is recreated', async () => {
   let isFull = true;
   const message = 'failed to setup network for sandbox: no IP addresses available in range set';
   const fixture = await running({
@@ -60,7 +60,7 @@ test("records Events when a sandbox cannot be created and when it is recreated",
   await fixture.end();
 });
 
-test("records a BackOff Event for a crash-looping container", async () => {
+test('records a BackOff Event for a crash-looping container', async () => {
   const fixture = await running({ images: { nginx: { run: () => ({ exitAfterMs: 0, exitCode: 1 }) } } });
   await fixture.clock.until(fixture.host.run(aPod('web', { imagePullPolicy: 'IfNotPresent' })));
   await fixture.clock.advance(5_000);
@@ -72,11 +72,13 @@ test("records a BackOff Event for a crash-looping container", async () => {
   await fixture.end();
 });
 
-test("records Events for an image file system with zero capacity", async () => {
+test('records Events for an image file system with zero capacity', async () => {
   const disk = memoryDisk({ capacityBytes: 0, usedBytes: () => 0 });
   const fixture = await running({}, { disk });
   await fixture.clock.advance(310_000);
-  expect(fixture.eventLines).toEqual(['Warning | InvalidDiskCapacity | invalid capacity 0 on image filesystem']);
+  expect(fixture.eventLines).toEqual([
+    'Warning | InvalidDiskCapacity | invalid capacity 0 on image filesystem',
+  ]);
   await fixture.clock.advance(300_000);
   expect(fixture.eventLines[2]).toBe('Warning | ImageGCFailed | invalid capacity 0 on image filesystem');
   await fixture.end();

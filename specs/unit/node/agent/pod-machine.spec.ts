@@ -45,17 +45,17 @@ function walk(events: object[]): Step<PodContext> {
   return state;
 }
 
-test("the test paths cover every state of the machine", () => {
+test('the test paths cover every state of the machine', () => {
   // `next` is transient.
   const stable = Object.keys(podMachine.states).filter((state) => state !== 'next');
   expect(Object.keys(PATHS).sort()).toEqual(stable.sort());
 });
 
-test.each(Object.entries(PATHS))("%s is reachable", (state, events) => {
+test.each(Object.entries(PATHS))('%s is reachable', (state, events) => {
   expect(walk(events).value).toBe(state);
 });
 
-test.each(Object.keys(PATHS))("a stop request in %s removes the pod", (state) => {
+test.each(Object.keys(PATHS))('a stop request in %s removes the pod', (state) => {
   let now = stepper.step(walk(PATHS[state]!), STOP as never);
   const results = [
     { type: 'volumes.ready' },
@@ -69,13 +69,13 @@ test.each(Object.keys(PATHS))("a stop request in %s removes the pod", (state) =>
   expect([state, now.value]).toEqual([state, 'gone']);
 });
 
-test("starts the main containers once a sidecar has started, and ignores its restarts", () => {
+test('starts the main containers once a sidecar has started, and ignores its restarts', () => {
   const now = walk(RUNNING);
   expect(now.effects.map(({ params }) => params)).toEqual([{ names: ['first', 'proxy', 'main'] }]);
   expect(stepper.step(now, { type: 'container.started', name: 'proxy' } as never).changed).toBe(false);
 });
 
-test("stops main containers first, then sidecars in reverse order, and all at once after the deadline", () => {
+test('stops main containers first, then sidecars in reverse order, and all at once after the deadline', () => {
   const context = {
     ...walk(RUNNING).context,
     settings: { ...settings, sidecars: ['a', 'b', 'c'] },
@@ -89,7 +89,7 @@ test("stops main containers first, then sidecars in reverse order, and all at on
   expect(containersToStopNow({ ...context, live: [] })).toEqual([]);
 });
 
-test("deleting a pod that is already finishing does not extend its deadline", () => {
+test('deleting a pod that is already finishing does not extend its deadline', () => {
   const now = stepper.step(walk([...RUNNING, ended('main', true, 1_000)]), {
     ...STOP,
     by: 99_000,

@@ -1,4 +1,4 @@
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running() {
   const fixture = agentFixture();
@@ -15,7 +15,7 @@ const offer = (name: string, fence: number, cpuMillis = 100) => ({
   fence,
 });
 
-test("grants a repeated offer for the same pod, and refuses an offer that does not fit", async () => {
+test('grants a repeated offer for the same pod, and refuses an offer that does not fit', async () => {
   const { host, until, agent } = await running();
   expect(await until(host.request('offer', offer('a', 1, 3_000)))).toEqual({ granted: true });
   expect(await until(host.request('offer', offer('a', 2, 3_000)))).toEqual({ granted: true });
@@ -27,7 +27,7 @@ test("grants a repeated offer for the same pod, and refuses an offer that does n
   await agent.stop({ leavePods: true });
 });
 
-test("rejects a stale fence for every verb, even after the pod is removed", async () => {
+test('rejects a stale fence for every verb, even after the pod is removed', async () => {
   const { host, until, clock, agent } = await running();
   const pod = aPod('a');
   await until(host.request('offer', offer('a', 10)));
@@ -44,7 +44,7 @@ test("rejects a stale fence for every verb, even after the pod is removed", asyn
   await agent.stop({ leavePods: true });
 });
 
-test("a duplicate run request starts one pod and triggers another report", async () => {
+test('a duplicate run request starts one pod and triggers another report', async () => {
   const { host, until, clock, runtime, agent } = await running();
   const pod = aPod('a');
   await until(Promise.all([host.run(pod, 5), host.run(pod, 5)]));
@@ -57,7 +57,7 @@ test("a duplicate run request starts one pod and triggers another report", async
   await agent.stop({ leavePods: true });
 });
 
-test("refuses a run request for a pod that no longer fits", async () => {
+test('refuses a run request for a pod that no longer fits', async () => {
   const { host, until, agent } = await running();
   const big = (name: string) => aPod(name, { resources: { requests: { cpu: '3' } } });
   await until(host.run(big('a')));
@@ -69,7 +69,7 @@ test("refuses a run request for a pod that no longer fits", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("releases the resources of a finished pod", async () => {
+test('releases the resources of a finished pod', async () => {
   const fixture = agentFixture({ runtime: { images: { nginx: { run: { exitAfterMs: 1_000 } } } } });
   const agent = await fixture.start();
   await fixture.clock.until(agent.ready);
@@ -81,7 +81,7 @@ test("releases the resources of a finished pod", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("retries an unacknowledged report with a back-off from 200 ms to 10 s and a higher counter", async () => {
+test('retries an unacknowledged report with a back-off from 200 ms to 10 s and a higher counter', async () => {
   const { host, until, clock, agent } = await running();
   host.acknowledge = () => undefined;
   const startedAt = clock.now();
@@ -100,8 +100,10 @@ test("retries an unacknowledged report with a back-off from 200 ms to 10 s and a
   await agent.stop({ leavePods: true });
 });
 
-test("coalesces changes during an in-flight report into one report of the latest status", async () => {
-  const fixture = agentFixture({ runtime: { images: { nginx: { run: { exitAfterMs: 100, exitCode: 1 } } } } });
+test('coalesces changes during an in-flight report into one report of the latest status', async () => {
+  const fixture = agentFixture({
+    runtime: { images: { nginx: { run: { exitAfterMs: 100, exitCode: 1 } } } },
+  });
   const agent = await fixture.start();
   await fixture.clock.until(agent.ready);
   let calls = 0;
@@ -118,7 +120,7 @@ test("coalesces changes during an in-flight report into one report of the latest
   await agent.stop({ leavePods: true });
 });
 
-test("removes a pod that is unknown to its actor", async () => {
+test('removes a pod that is unknown to its actor', async () => {
   const { host, until, clock, runtime, agent } = await running();
   host.acknowledge = () => ({ accepted: false, unknown: true });
   await until(host.run(aPod('a')));
@@ -134,13 +136,13 @@ test.each([
   ['run', { pod: { metadata: { name: '../x', uid: 'u' }, spec: { containers: [{ name: 'a' }] } }, fence: 1 }],
   ['run', { pod: { metadata: { name: 'x', uid: 'u' }, spec: { containers: [{ name: '../a' }] } }, fence: 1 }],
   ['stop', { uid: 7 }],
-])("rejects a malformed %s request: %j", async (verb, body) => {
+])('rejects a malformed %s request: %j', async (verb, body) => {
   const { host, until, agent } = await running();
   await expect(until(host.request(verb, body))).rejects.toMatchObject({ code: 'BAD_REQUEST' });
   await agent.stop({ leavePods: true });
 });
 
-test("accepts no pods until it has a pod CIDR, then reports Ready", async () => {
+test('accepts no pods until it has a pod CIDR, then reports Ready', async () => {
   const { host, clock, start } = agentFixture();
   host.podCIDR = undefined;
   const cidrs: string[] = [];
@@ -168,7 +170,7 @@ test("accepts no pods until it has a pod CIDR, then reports Ready", async () => 
   await agent.stop({ leavePods: true });
 });
 
-test("sends a heartbeat every second", async () => {
+test('sends a heartbeat every second', async () => {
   const { host, clock, agent } = await running();
   const before = host.beats.length;
   await clock.advance(10_000);
@@ -182,7 +184,7 @@ test.each([
   ['that was stopped', 'stop'],
   ['that its actor did not know', 'unknown'],
 ] as const)(
-  "does not rerun a pod %s if the agent crashed before its removal was acknowledged",
+  'does not rerun a pod %s if the agent crashed before its removal was acknowledged',
   async (_how, why) => {
     const { host, until, clock, runtime, agent, start } = await running();
     await until(host.run(aPod('a'), 5));

@@ -1,4 +1,4 @@
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 test("runs a simple pod and sends one report with kubelet's status", async () => {
   const { clock, host, start } = agentFixture();
@@ -38,7 +38,7 @@ test("runs a simple pod and sends one report with kubelet's status", async () =>
   await agent.stop({ leavePods: true });
 });
 
-test("terminates and removes a stopped pod, reports it as gone, and leaves nothing behind", async () => {
+test('terminates and removes a stopped pod, reports it as gone, and leaves nothing behind', async () => {
   const { clock, host, start, runtime, files } = agentFixture();
   const agent = await start();
   await clock.until(agent.ready);

@@ -3,7 +3,7 @@
 import { parseEvictionThresholds } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { MemoryLevels } from '../../../../actors/node/drivers/pressure/memory.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MEBIBYTE = 2 ** 20;
 const GIBIBYTE = 2 ** 30;
@@ -25,7 +25,7 @@ async function setup(images: object = {}, options: object = {}) {
   return { fixture, levels, setAvailable, agent, condition };
 }
 
-test("reports MemoryPressure, and keeps it for five minutes after memory recovers", async () => {
+test('reports MemoryPressure, and keeps it for five minutes after memory recovers', async () => {
   const { fixture, setAvailable, agent, condition } = await setup();
   expect(condition('MemoryPressure')).toMatchObject({
     status: 'False',
@@ -47,20 +47,20 @@ test("reports MemoryPressure, and keeps it for five minutes after memory recover
   expect(condition('MemoryPressure')).toEqual(underPressure);
   await fixture.clock.advance(20_000);
   expect(condition('MemoryPressure')).toMatchObject({ status: 'False' });
-  expect(fixture.host.descriptions.filter(({ status }) => status.conditions[0].status === 'True')).toHaveLength(
-    1,
-  );
+  expect(
+    fixture.host.descriptions.filter(({ status }) => status.conditions[0].status === 'True'),
+  ).toHaveLength(1);
   await agent.stop({ leavePods: true });
 });
 
-test("subtracts the eviction threshold from allocatable", async () => {
+test('subtracts the eviction threshold from allocatable', async () => {
   const { fixture, agent } = await setup();
   const { capacity, allocatable } = fixture.host.descriptions.at(-1).status;
   expect([capacity.memory, allocatable.memory]).toEqual(['8Gi', '8092Mi']);
   await agent.stop({ leavePods: true });
 });
 
-test("under memory pressure, evicts pods that exceed their requests one at a time", async () => {
+test('under memory pressure, evicts pods that exceed their requests one at a time', async () => {
   const { fixture, setAvailable, agent } = await setup({
     nginx: { run: { memoryBytes: 300 * MEBIBYTE, ignoresTerm: false } },
     other: { run: { memoryBytes: 200 * MEBIBYTE } },
@@ -72,7 +72,9 @@ test("under memory pressure, evicts pods that exceed their requests one at a tim
   await fixture.clock.advance(2_000);
   setAvailable(40 * MEBIBYTE);
   const failed = () =>
-    ['modest', 'greedy', 'besteffort'].filter((name) => fixture.host.lastReportOf(name).status.phase === 'Failed');
+    ['modest', 'greedy', 'besteffort'].filter(
+      (name) => fixture.host.lastReportOf(name).status.phase === 'Failed',
+    );
   await fixture.clock.advance(12_000);
   expect(failed()).toHaveLength(1);
   await fixture.clock.advance(10_000);
@@ -99,7 +101,7 @@ test("under memory pressure, evicts pods that exceed their requests one at a tim
   await agent.stop({ leavePods: true });
 });
 
-test("under disk pressure, evicts the pod that exceeds its storage request the most", async () => {
+test('under disk pressure, evicts the pod that exceeds its storage request the most', async () => {
   const { fixture, levels, agent, condition } = await setup({
     nginx: { run: { writableBytes: 300 * MEBIBYTE } },
     other: { run: { writableBytes: 200 * MEBIBYTE } },
@@ -122,7 +124,7 @@ test("under disk pressure, evicts the pod that exceeds its storage request the m
   await agent.stop({ leavePods: true });
 });
 
-test("under PID pressure, evicts the lowest-priority pod with the most processes", async () => {
+test('under PID pressure, evicts the lowest-priority pod with the most processes', async () => {
   const cgroups = new MemoryCgroups();
   const { fixture, levels, agent, condition } = await setup({}, { cgroups, evictionHard: PID_THRESHOLD });
   for (const [name, processes, priority] of [

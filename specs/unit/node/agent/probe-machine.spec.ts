@@ -30,7 +30,7 @@ function runProbes(name: ProbeName, list: readonly boolean[], more: object = {},
   return { verdicts, value: now.value };
 }
 
-test("runs the first probe after the initial delay, and the next ones every period", () => {
+test('runs the first probe after the initial delay, and the next ones every period', () => {
   const first = probe('readiness', { delayMs: 5_000 });
   expect([first.value, [...first.arm.values()]]).toEqual(['waiting', [5_000]]);
   const probing = stepper.step(first, { type: delay });
@@ -49,27 +49,30 @@ test.each([
   ['readiness', [false, false, false, false], {}, false, []],
   ['readiness', [true, true], {}, true, []],
   ['liveness', [true, false, false, true], {}, true, []],
-] as const)("%s probe with results %j, settings %j and prior verdict %s emits %j", (name, list, more, verdict, verdicts) => {
-  expect(runProbes(name, list, more, verdict)).toEqual({ verdicts, value: 'probing' });
-});
+] as const)(
+  '%s probe with results %j, settings %j and prior verdict %s emits %j',
+  (name, list, more, verdict, verdicts) => {
+    expect(runProbes(name, list, more, verdict)).toEqual({ verdicts, value: 'probing' });
+  },
+);
 
 test.each([
   ['liveness', [true, false, false, false], {}, true, [false]],
   ['liveness', [false], { failures: 1 }, true, [false]],
   ['startup', [false, false, true], {}, undefined, [true]],
   ['startup', [false, false, false], {}, undefined, [false]],
-] as const)("%s probe with results %j and settings %j finishes", (name, list, more, verdict, verdicts) => {
+] as const)('%s probe with results %j and settings %j finishes', (name, list, more, verdict, verdicts) => {
   expect(runProbes(name, list, more, verdict)).toEqual({ verdicts, value: 'over' });
 });
 
-test("does not overlap probes that take longer than the period", () => {
+test('does not overlap probes that take longer than the period', () => {
   const probing = stepper.step(probe('readiness'), { type: delay });
   const late = stepper.step(probing, { type: period });
   expect(late.effects).toEqual([]);
   expect(stepper.step(late, ok).effects.map(({ type }) => type)).toEqual(['turn', 'ask']);
 });
 
-test("a probe error counts as neither success nor failure", () => {
+test('a probe error counts as neither success nor failure', () => {
   const probing = stepper.step(probe('readiness', { failures: 1 }, true), { type: delay });
   const unknown = stepper.step(probing, { type: 'probe.failed', output: 'the runtime is away' });
   expect(unknown.effects).toEqual([

@@ -3,7 +3,7 @@ import type {
   SimulatedProbeResponse,
   SimulatedRun,
 } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 interface ProbeCall {
   readonly second: number;
@@ -31,7 +31,8 @@ async function runWithProbes(
   startedAt = fixture.clock.now();
   await fixture.clock.until(fixture.host.run(aPod('web', container)));
   const main = () => fixture.host.lastReportOf('web').status.containerStatuses![0]!;
-  const ready = () => fixture.host.lastReportOf('web').status.conditions!.find(({ type }) => type === 'Ready')!.status;
+  const ready = () =>
+    fixture.host.lastReportOf('web').status.conditions!.find(({ type }) => type === 'Ready')!.status;
   const eventMessages = (reason: string) =>
     fixture.notes.filter((event) => event.reason === reason).map(({ message }) => message);
   return { ...fixture, agent, probeCalls, main, ready, eventMessages };
@@ -40,7 +41,7 @@ async function runWithProbes(
 const seconds = (probeCalls: readonly ProbeCall[]) => probeCalls.map(({ second }) => second);
 const httpGet = { path: '/ready', port: 80 };
 
-test("a readiness probe controls the Ready condition and never restarts the container", async () => {
+test('a readiness probe controls the Ready condition and never restarts the container', async () => {
   let status = 503;
   const readinessProbe = { httpGet, initialDelaySeconds: 2, periodSeconds: 5, failureThreshold: 2 };
   const fixture = await runWithProbes({ readinessProbe }, () => ({ status }));
@@ -48,7 +49,9 @@ test("a readiness probe controls the Ready condition and never restarts the cont
   expect(seconds(fixture.probeCalls)).toEqual([2, 7, 12]);
   expect(fixture.main()).toMatchObject({ ready: false, started: true, state: { running: {} } });
   expect([fixture.ready(), fixture.host.lastReportOf('web').status.phase]).toEqual(['False', 'Running']);
-  expect(fixture.eventMessages('Unhealthy')[0]).toBe('Readiness probe failed: HTTP probe failed with statuscode: 503');
+  expect(fixture.eventMessages('Unhealthy')[0]).toBe(
+    'Readiness probe failed: HTTP probe failed with statuscode: 503',
+  );
   status = 204;
   await fixture.clock.advance(5_000);
   expect([fixture.main().ready, fixture.ready()]).toEqual([true, 'True']);
@@ -61,7 +64,7 @@ test("a readiness probe controls the Ready condition and never restarts the cont
   expect(fixture.clock.armed).toBe(0);
 });
 
-test("repeated probe successes send no further status reports", async () => {
+test('repeated probe successes send no further status reports', async () => {
   const probe = { httpGet, periodSeconds: 1 };
   const fixture = await runWithProbes({ readinessProbe: probe, livenessProbe: probe }, () => ({}));
   await fixture.clock.advance(100_000);
@@ -70,7 +73,7 @@ test("repeated probe successes send no further status reports", async () => {
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("runs no other probe until the startup probe has succeeded", async () => {
+test('runs no other probe until the startup probe has succeeded', async () => {
   const fixture = await runWithProbes(
     {
       startupProbe: { httpGet: { path: '/startup', port: 80 }, periodSeconds: 3, failureThreshold: 30 },
@@ -101,7 +104,9 @@ test("a failed liveness probe restarts the container with the probe's grace peri
   const livenessProbe = { httpGet, periodSeconds: 10, failureThreshold: 3, terminationGracePeriodSeconds: 4 };
   const fixture = await runWithProbes({ livenessProbe }, () => ({ status: 500 }), { ignoresTerm: true });
   await fixture.clock.advance(21_000);
-  expect(fixture.eventMessages('Killing')).toEqual(['Container main failed liveness probe, will be restarted']);
+  expect(fixture.eventMessages('Killing')).toEqual([
+    'Container main failed liveness probe, will be restarted',
+  ]);
   expect(fixture.main()).toMatchObject({ restartCount: 0, ready: false });
   await fixture.clock.advance(4_000);
   expect(fixture.main()).toMatchObject({
@@ -111,12 +116,15 @@ test("a failed liveness probe restarts the container with the probe's grace peri
     lastState: { terminated: { exitCode: 137 } },
   });
   await fixture.clock.advance(25_000);
-  expect(fixture.main()).toMatchObject({ restartCount: 1, state: { waiting: { reason: 'CrashLoopBackOff' } } });
+  expect(fixture.main()).toMatchObject({
+    restartCount: 1,
+    state: { waiting: { reason: 'CrashLoopBackOff' } },
+  });
   expect(fixture.eventMessages('Unhealthy')).toHaveLength(6);
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("with restartPolicy Never, an unhealthy container is killed and not restarted", async () => {
+test('with restartPolicy Never, an unhealthy container is killed and not restarted', async () => {
   const fixture = await runWithProbes({}, () => ({}));
   const livenessProbe = { httpGet, periodSeconds: 1, failureThreshold: 1 };
   fixture.runtime.setImage('ill', { run: { serve: () => ({ status: 500 }) } });
@@ -132,11 +140,13 @@ test("with restartPolicy Never, an unhealthy container is killed and not restart
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("with restartPolicy OnFailure, an unhealthy container is restarted even if it exits with 0", async () => {
+test('with restartPolicy OnFailure, an unhealthy container is restarted even if it exits with 0', async () => {
   const fixture = await runWithProbes({}, () => ({}));
   const livenessProbe = { httpGet, initialDelaySeconds: 2, periodSeconds: 5, failureThreshold: 1 };
   let isUnhealthy = true;
-  fixture.runtime.setImage('ill', { run: { termExitCode: 0, serve: () => ({ status: isUnhealthy ? 500 : 200 }) } });
+  fixture.runtime.setImage('ill', {
+    run: { termExitCode: 0, serve: () => ({ status: isUnhealthy ? 500 : 200 }) },
+  });
   const pod = aPod('job', { image: 'ill', livenessProbe }, { restartPolicy: 'OnFailure' });
   await fixture.clock.until(fixture.host.run(pod));
   await fixture.clock.advance(2_100);
@@ -149,7 +159,7 @@ test("with restartPolicy OnFailure, an unhealthy container is restarted even if 
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("runs an exec probe, and fails it on a timeout", async () => {
+test('runs an exec probe, and fails it on a timeout', async () => {
   let takesMs = 0;
   let exitCode = 1;
   const exec = () => ({ exitCode, stdout: 'not yet', takesMs });
@@ -169,7 +179,7 @@ test("runs an exec probe, and fails it on a timeout", async () => {
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("resolves named ports and the host field, and reports an unknown port name", async () => {
+test('resolves named ports and the host field, and reports an unknown port name', async () => {
   const fixture = await runWithProbes(
     {
       ports: [{ name: 'web', containerPort: 8080 }],
@@ -186,7 +196,7 @@ test("resolves named ports and the host field, and reports an unknown port name"
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("restores readiness after an agent restart without waiting for a probe", async () => {
+test('restores readiness after an agent restart without waiting for a probe', async () => {
   const readinessProbe = { httpGet, periodSeconds: 10, failureThreshold: 2 };
   const startupProbe = { httpGet: { path: '/startup', port: 80 } };
   let status = 200;
@@ -199,9 +209,9 @@ test("restores readiness after an agent restart without waiting for a probe", as
   const second = await fixture.start();
   await fixture.clock.until(second.ready);
   await fixture.clock.advance(9_000);
-  expect(fixture.host.reports.slice(before).map(({ status: now }) => now.containerStatuses![0]!.ready)).toEqual([
-    true,
-  ]);
+  expect(
+    fixture.host.reports.slice(before).map(({ status: now }) => now.containerStatuses![0]!.ready),
+  ).toEqual([true]);
   expect(fixture.probeCalls.at(-1)!.path).toBe('/ready');
   await fixture.clock.advance(12_000);
   expect(fixture.main().ready).toBe(false);
@@ -213,7 +223,7 @@ test("restores readiness after an agent restart without waiting for a probe", as
   await third.stop({ leavePods: true });
 });
 
-test("exec probes do not count as failed while the runtime is down", async () => {
+test('exec probes do not count as failed while the runtime is down', async () => {
   const probe = { exec: { command: ['true'] }, periodSeconds: 1, failureThreshold: 1 };
   const fixture = await runWithProbes({ readinessProbe: probe, livenessProbe: probe }, () => ({}));
   await fixture.clock.advance(2_000);

@@ -20,12 +20,12 @@ test("lists routed CIDRs, except the default route and the node's own bridge", (
   ]);
 });
 
-test("gives the bridge the first address of the pod CIDR", () => {
+test('gives the bridge the first address of the pod CIDR', () => {
   expect(gatewayOf('10.244.3.0/24')).toBe('10.244.3.1/24');
   expect(() => gatewayOf('fd00::/64')).toThrow('"fd00::/64" is not a valid pod CIDR');
 });
 
-test("masquerades only traffic that leaves the pod network", () => {
+test('masquerades only traffic that leaves the pod network', () => {
   const table = masqueradeTable({ bridge: 'troupe0', podCIDR: '10.244.3.0/24', podNetwork: '10.244.0.0/16' });
   expect(table.split('\n').map((line) => line.trim())).toContain(
     'ip saddr 10.244.3.0/24 ip daddr != 10.244.0.0/16 oifname != "troupe0" masquerade',

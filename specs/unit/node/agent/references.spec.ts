@@ -1,7 +1,7 @@
 import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { ClusterReferences } from '../../../../actors/node/agent/references/cluster.ts';
 import { CachedReferences } from '../../../../actors/node/agent/references/cache.ts';
+import { ClusterReferences } from '../../../../actors/node/agent/references/cluster.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { memoryNetwork } from '../../../../messaging/memory/network.ts';
@@ -17,7 +17,11 @@ function setup() {
   const clock = new ManualClock();
   const random = seededRandom('references');
   const disconnected = new Set<string>();
-  const network = memoryNetwork({ clock, random, faults: { connected: (client) => !disconnected.has(client) } });
+  const network = memoryNetwork({
+    clock,
+    random,
+    faults: { connected: (client) => !disconnected.has(client) },
+  });
   const subjects = subjectsOf('dev');
   const host = network.bus('host');
   const stored: { version: number; immutable?: boolean } = { version: 0 };
@@ -52,7 +56,7 @@ function setup() {
   };
 }
 
-test("get returns the object, undefined if it is missing, and UNAVAILABLE if the cluster is unreachable", async () => {
+test('get returns the object, undefined if it is missing, and UNAVAILABLE if the cluster is unreachable', async () => {
   const { stored, get, reachable } = setup();
   expect(await get()).toBeUndefined();
   stored.version = 3;
@@ -61,10 +65,12 @@ test("get returns the object, undefined if it is missing, and UNAVAILABLE if the
   await expect(get()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
-test("notifies each subscriber of every fact until it unsubscribes", async () => {
+test('notifies each subscriber of every fact until it unsubscribes', async () => {
   const { references, clock, announce } = setup();
   const notified: string[] = [];
-  const unsubscribers = ['a', 'b'].map((subscriber) => references.follow(settings, () => notified.push(subscriber)));
+  const unsubscribers = ['a', 'b'].map((subscriber) =>
+    references.follow(settings, () => notified.push(subscriber)),
+  );
   announce('created');
   await clock.advance(10);
   expect(notified).toEqual(['a', 'b']);
@@ -78,7 +84,7 @@ test("notifies each subscriber of every fact until it unsubscribes", async () =>
   expect(notified).toEqual(['a', 'b', 'b']);
 });
 
-test("detects a change whose fact was lost within 45 s, with one request for all subscribers", async () => {
+test('detects a change whose fact was lost within 45 s, with one request for all subscribers', async () => {
   const { references, stored, clock, get, requestCount } = setup();
   let notified = 0;
   const unsubscribers = [1, 2, 3].map(() => references.follow(settings, () => (notified += 1)));
@@ -114,7 +120,7 @@ test("notifies all subscribers when a new subscriber's get sees a change", async
   references.stop();
 });
 
-test("polls within seconds after a reconnect", async () => {
+test('polls within seconds after a reconnect', async () => {
   const { references, stored, clock, get, reachable } = setup();
   let notified = 0;
   references.follow(settings, () => (notified += 1));
@@ -130,7 +136,7 @@ test("polls within seconds after a reconnect", async () => {
   references.stop();
 });
 
-test("fetches an immutable object once, until a fact shows that it was recreated", async () => {
+test('fetches an immutable object once, until a fact shows that it was recreated', async () => {
   const { references, stored, clock, get, requestCount, announce } = setup();
   Object.assign(stored, { version: 1, immutable: true });
   let notified = 0;
@@ -147,7 +153,7 @@ test("fetches an immutable object once, until a fact shows that it was recreated
   references.stop();
 });
 
-test("while the cluster is unreachable, serves cached objects and fails for uncached ones", async () => {
+test('while the cluster is unreachable, serves cached objects and fails for uncached ones', async () => {
   const { references, stored, clock, reachable } = setup();
   const [cached, fresh] = [new CachedReferences(references), new CachedReferences(references)];
   stored.version = 5;
@@ -160,7 +166,7 @@ test("while the cluster is unreachable, serves cached objects and fails for unca
   expect(await clock.until(cached.get(settings))).toBeUndefined();
 });
 
-test("`changed` detects a change that preceded the call, and can be aborted", async () => {
+test('`changed` detects a change that preceded the call, and can be aborted', async () => {
   const { references, stored, clock, announce } = setup();
   const cached = new CachedReferences(references);
   await clock.until(cached.get(settings));

@@ -1,7 +1,7 @@
 // A node that rejoins the cluster: after a partition, after a pause, with an empty disk, or as another machine.
 import { encode, HEADER } from '../../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
-import { aPod, CLUSTER, NODE, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod, CLUSTER, NODE } from '../../../support/fake-host.ts';
 
 async function setup() {
   const fixture = agentFixture();
@@ -13,7 +13,7 @@ async function setup() {
   return { fixture, agent };
 }
 
-test("stops a pod that was deleted during a partition soon after reconnecting", async () => {
+test('stops a pod that was deleted during a partition soon after reconnecting', async () => {
   const { fixture, agent } = await setup();
   fixture.disconnect('agent-1');
   await fixture.clock.advance(60_000);
@@ -25,7 +25,7 @@ test("stops a pod that was deleted during a partition soon after reconnecting", 
   await agent.stop({ leavePods: true });
 });
 
-test("sets `ending` in reports once it has received the stop request", async () => {
+test('sets `ending` in reports once it has received the stop request', async () => {
   const { fixture, agent } = await setup();
   expect(fixture.host.lastReportOf('web')).toMatchObject({ ending: false, gone: false });
   await fixture.clock.until(fixture.host.stop(aPod('web'), 30));
@@ -34,7 +34,7 @@ test("sets `ending` in reports once it has received the stop request", async () 
   await agent.stop({ leavePods: true });
 });
 
-test("does not resend its pod reports after a brief disconnection", async () => {
+test('does not resend its pod reports after a brief disconnection', async () => {
   const { fixture, agent } = await setup();
   const before = fixture.host.reportsOf('web').length;
   fixture.disconnect('agent-1');
@@ -56,7 +56,7 @@ test("resends its pod reports when the Node's `ready` fact is published", async 
   await agent.stop({ leavePods: true });
 });
 
-test("with an empty disk, reports its running pods as gone and skips finished ones", async () => {
+test('with an empty disk, reports its running pods as gone and skips finished ones', async () => {
   const fixture = agentFixture();
   const { metadata, spec } = aPod('web');
   const finished = aPod('over');
@@ -77,7 +77,7 @@ test("with an empty disk, reports its running pods as gone and skips finished on
   await agent.stop({ leavePods: true });
 });
 
-test("does not report existing pods as gone after an agent restart", async () => {
+test('does not report existing pods as gone after an agent restart', async () => {
   const { fixture, agent } = await setup();
   await agent.stop({ leavePods: true });
   const { metadata, spec } = aPod('web');
@@ -89,7 +89,7 @@ test("does not report existing pods as gone after an agent restart", async () =>
   await next.stop({ leavePods: true });
 });
 
-test("ignores a request for a newer epoch, and rejects one for an older epoch", async () => {
+test('ignores a request for a newer epoch, and rejects one for an older epoch', async () => {
   const { fixture, agent } = await setup();
   const { bus } = fixture.host;
   const stop = (epoch: number) => {

@@ -1,7 +1,7 @@
 // The agent relists the runtime periodically. A slow list omits sandboxes that were created while it ran.
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
-test("does not treat a sandbox that was created during a relist as lost", async () => {
+test('does not treat a sandbox that was created during a relist as lost', async () => {
   const fixture = agentFixture();
   const listed = fixture.runtime.listPodSandbox.bind(fixture.runtime);
   let takesMs = 0;
@@ -22,6 +22,8 @@ test("does not treat a sandbox that was created during a relist as lost", async 
   await fixture.clock.advance(10_000);
   expect(fixture.notes.map(({ reason }) => reason)).not.toContain('SandboxChanged');
   expect(await listed()).toMatchObject([{ attempt: 0, state: 'ready' }]);
-  expect(fixture.host.lastReportOf('web').status.containerStatuses).toMatchObject([{ ready: true, restartCount: 0 }]);
+  expect(fixture.host.lastReportOf('web').status.containerStatuses).toMatchObject([
+    { ready: true, restartCount: 0 },
+  ]);
   await agent.stop({ leavePods: true });
 });

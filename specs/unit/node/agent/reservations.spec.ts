@@ -31,18 +31,21 @@ test("reserves resources once, and refuses with Kubernetes' messages", () => {
   expect(node.offer('b', requesting(600))).toBe('Insufficient cpu');
   expect(node.offer('c', requesting(400, 1_001))).toBe('Insufficient memory');
   expect(node.offer('d', requesting(0, 0, 80))).toBeUndefined();
-  expect(node.offer('e', requesting(0, 0, 80))).toBe("node(s) didn't have free ports for the requested pod ports");
+  expect(node.offer('e', requesting(0, 0, 80))).toBe(
+    "node(s) didn't have free ports for the requested pod ports",
+  );
   expect(node.offer('f', requesting(400, 1_000))).toBeUndefined();
   expect(node.offer('g', requesting(0))).toBe('Too many pods');
 });
 
-test("a repeated offer for the same pod is idempotent", () => {
+test('a repeated offer for the same pod is idempotent', () => {
   const { node } = setup();
-  for (let time = 0; time < 5; time += 1) expect(node.offer('a', requesting(1_000, 1_000, 80))).toBeUndefined();
+  for (let time = 0; time < 5; time += 1)
+    expect(node.offer('a', requesting(1_000, 1_000, 80))).toBeUndefined();
   expect(node.used).toEqual({ cpuMillis: 1_000, memoryBytes: 1_000, pods: 1 });
 });
 
-test("a reservation expires, but a committed one does not", async () => {
+test('a reservation expires, but a committed one does not', async () => {
   const { clock, node } = setup();
   node.offer('a', requesting(1_000));
   await clock.advance(RESERVATION_MS - 1);
@@ -57,7 +60,7 @@ test("a reservation expires, but a committed one does not", async () => {
   expect(node.offer('c', requesting(1))).toBeUndefined();
 });
 
-test("a refusal lists every insufficient resource", () => {
+test('a refusal lists every insufficient resource', () => {
   const { reservations } = setup({ cpuMillis: 1_000, memoryBytes: 1_000, pods: 1 });
   reservations.commit('a', requesting(600, 600, 80));
   const gpu = { ...requesting(600, 600, 80), extended: { 'example.com/gpu': 1 } };
@@ -70,9 +73,15 @@ test("a refusal lists every insufficient resource", () => {
   ]);
 });
 
-test("reserves ephemeral storage and extended resources if the node has them", () => {
+test('reserves ephemeral storage and extended resources if the node has them', () => {
   const clock = new ManualClock();
-  const allocatable = { cpuMillis: 1_000, memoryBytes: 1_000, pods: 9, storageBytes: 10, extended: { gpu: 2 } };
+  const allocatable = {
+    cpuMillis: 1_000,
+    memoryBytes: 1_000,
+    pods: 9,
+    storageBytes: 10,
+    extended: { gpu: 2 },
+  };
   const node = new Reservations(allocatable, clock);
   const more = (storageBytes: number, gpu: number) => ({ ...requesting(0), storageBytes, extended: { gpu } });
   expect(node.offer('a', more(6, 1))).toEqual([]);
@@ -108,7 +117,7 @@ test("refuses a pod that conflicts with a reserved pod's anti-affinity, in eithe
   expect(reservations.commit('a', requesting(0), pod('web'))).toEqual([]);
 });
 
-test("a commit without a reservation must still fit", () => {
+test('a commit without a reservation must still fit', () => {
   const { node } = setup();
   node.commit('a', requesting(900));
   expect(node.commit('b', requesting(200))).toBe('Insufficient cpu');
@@ -129,14 +138,18 @@ test.each([
   expect(node.offer('c', udp)).toBeUndefined();
 });
 
-test("never reserves more than the capacity, for any sequence of requests", async () => {
+test('never reserves more than the capacity, for any sequence of requests', async () => {
   for (let seed = 0; seed < 50; seed += 1) {
     const random = seededRandom(seed);
     const capacity = { cpuMillis: 1_000, memoryBytes: 500, pods: 6 };
     const { clock, node } = setup(capacity);
     for (let step = 0; step < 200; step += 1) {
       const uid = `u${random.below(12)}`;
-      const request = requesting(random.below(500), random.below(300), ...(random.below(3) === 0 ? [80] : []));
+      const request = requesting(
+        random.below(500),
+        random.below(300),
+        ...(random.below(3) === 0 ? [80] : []),
+      );
       const act = random.below(10);
       if (act < 5) node.offer(uid, request);
       else if (act < 8) node.commit(uid, request);

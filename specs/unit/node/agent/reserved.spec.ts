@@ -3,10 +3,10 @@
 import { parseEvictionThresholds } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
 import {
-  sumReserved,
   limitPodsCgroup,
   parseReserved,
   reservedProblem,
+  sumReserved,
 } from '../../../../actors/node/agent/resources/reserved.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { parseReservedFlags } from '../../../../cli/up/node-flags.ts';
@@ -15,7 +15,7 @@ const MEBIBYTE = 2 ** 20;
 const GIBIBYTE = 2 ** 30;
 const CAPACITY = { cpuMillis: 4_000, memoryBytes: 8 * GIBIBYTE, pods: 110, storageBytes: 100 * GIBIBYTE };
 
-test("subtracts both reservations and the hard eviction thresholds from allocatable", () => {
+test('subtracts both reservations and the hard eviction thresholds from allocatable', () => {
   const flags = {
     systemReserved: 'cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000',
     kubeReserved: 'cpu=0.3, memory=524Mi',
@@ -49,7 +49,7 @@ test.each([
   );
 });
 
-test("rejects a reservation above capacity, naming the resource and amounts", () => {
+test('rejects a reservation above capacity, naming the resource and amounts', () => {
   const capacity = { ...CAPACITY, processes: 32_768 };
   expect(reservedProblem(capacity, parseReserved('cpu=4,memory=8Gi,pid=32768'))).toBeUndefined();
   expect(reservedProblem(capacity, parseReserved('cpu=5,pid=40k'))).toBe(
@@ -59,7 +59,7 @@ test("rejects a reservation above capacity, naming the resource and amounts", ()
   );
 });
 
-test("sums the two reservations, and omits resources that neither reserves", () => {
+test('sums the two reservations, and omits resources that neither reserves', () => {
   expect(sumReserved(parseReserved('pid=100'), parseReserved('pid=50,cpu=0'))).toEqual({ processes: 150 });
 });
 

@@ -1,6 +1,6 @@
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 /** Runs a pod whose `nginx` image behaves as given, and records the second at which each container was created. */
 async function runPod(
@@ -29,9 +29,10 @@ async function runPod(
   return { ...fixture, starts, agent, end: () => agent.stop({ leavePods: true }) };
 }
 
-const mainOf = ({ host }: AgentFixture, name = 'web') => host.lastReportOf(name).status.containerStatuses![0]!;
+const mainOf = ({ host }: AgentFixture, name = 'web') =>
+  host.lastReportOf(name).status.containerStatuses![0]!;
 
-test("restarts a container that exits immediately after 0, 10, 20, 40 … 300 s, like kubelet", async () => {
+test('restarts a container that exits immediately after 0, 10, 20, 40 … 300 s, like kubelet', async () => {
   const fixture = await runPod({ exitAfterMs: 0, exitCode: 1 }, aPod('web'));
   await fixture.clock.advance(920_000);
   expect(fixture.starts).toEqual([0, 0, 10, 30, 70, 150, 310, 610, 910]);
@@ -63,7 +64,7 @@ test('annotations tune the back-off of one pod', async () => {
   await fixture.end();
 });
 
-test("resets the back-off after a run of ten minutes", async () => {
+test('resets the back-off after a run of ten minutes', async () => {
   const run = (attempt: number) => ({ exitAfterMs: attempt === 3 ? 600_000 : 0, exitCode: 1 });
   const fixture = await runPod(run, aPod('web'));
   await fixture.clock.advance(700_000);
@@ -75,17 +76,20 @@ test.each([
   ['Never', 1, 'Failed', { reason: 'Error', exitCode: 1 }],
   ['Never', 0, 'Succeeded', { reason: 'Completed', exitCode: 0 }],
   ['OnFailure', 0, 'Succeeded', { reason: 'Completed', exitCode: 0 }],
-] as const)("restartPolicy %s with exit code %d ends in phase %s", async (restartPolicy, exitCode, phase, terminated) => {
-  const fixture = await runPod({ exitAfterMs: 5, exitCode }, aPod('web', {}, { restartPolicy }));
-  await fixture.clock.advance(60_000);
-  expect(fixture.starts).toEqual([0]);
-  expect(fixture.host.lastReportOf('web').status.phase).toBe(phase);
-  expect(mainOf(fixture)).toMatchObject({ ready: false, restartCount: 0, state: { terminated } });
-  expect((await fixture.runtime.listPodSandbox()).map(({ state }) => state)).toEqual(['notReady']);
-  await fixture.end();
-});
+] as const)(
+  'restartPolicy %s with exit code %d ends in phase %s',
+  async (restartPolicy, exitCode, phase, terminated) => {
+    const fixture = await runPod({ exitAfterMs: 5, exitCode }, aPod('web', {}, { restartPolicy }));
+    await fixture.clock.advance(60_000);
+    expect(fixture.starts).toEqual([0]);
+    expect(fixture.host.lastReportOf('web').status.phase).toBe(phase);
+    expect(mainOf(fixture)).toMatchObject({ ready: false, restartCount: 0, state: { terminated } });
+    expect((await fixture.runtime.listPodSandbox()).map(({ state }) => state)).toEqual(['notReady']);
+    await fixture.end();
+  },
+);
 
-test("a missing image causes ErrImagePull, then ImagePullBackOff with retries after 10, 20 and 40 s", async () => {
+test('a missing image causes ErrImagePull, then ImagePullBackOff with retries after 10, 20 and 40 s', async () => {
   const fixture = await runPod({}, aPod('web', { image: 'nosuch' }));
   await fixture.clock.advance(200);
   expect(mainOf(fixture).state?.waiting).toMatchObject({ reason: 'ErrImagePull' });
@@ -113,7 +117,7 @@ test("a missing image causes ErrImagePull, then ImagePullBackOff with retries af
   await fixture.end();
 });
 
-test("reports a full disk during a pull as ErrImagePull", async () => {
+test('reports a full disk during a pull as ErrImagePull', async () => {
   const fixture = agentFixture({ runtime: { images: { big: { pullError: 'diskFull' } } } });
   const agent = await fixture.start();
   await fixture.clock.until(agent.ready);
@@ -141,8 +145,13 @@ test.each([
     'CreateContainerConfigError',
     /lifecycle.stopSignal: not supp/,
   ],
-  ['runAsNonRoot with a root image', { securityContext: { runAsNonRoot: true } }, 'CreateContainerConfigError', /runAsNonRoot/],
-])("%s: the container waits with a reason and a message", async (_what, container, reason, message) => {
+  [
+    'runAsNonRoot with a root image',
+    { securityContext: { runAsNonRoot: true } },
+    'CreateContainerConfigError',
+    /runAsNonRoot/,
+  ],
+])('%s: the container waits with a reason and a message', async (_what, container, reason, message) => {
   const fixture = await runPod({}, aPod('web', container), { uid: 0 });
   await fixture.clock.advance(30_000);
   expect(mainOf(fixture).state?.waiting).toEqual({ reason, message: expect.stringMatching(message) });
@@ -153,8 +162,11 @@ test.each([
   await fixture.end();
 });
 
-test("an unrunnable command causes RunContainerError, then CrashLoopBackOff with StartError as the last state", async () => {
-  const fixture = await runPod({ startError: 'exec: "nope": executable file not found in $PATH' }, aPod('web'));
+test('an unrunnable command causes RunContainerError, then CrashLoopBackOff with StartError as the last state', async () => {
+  const fixture = await runPod(
+    { startError: 'exec: "nope": executable file not found in $PATH' },
+    aPod('web'),
+  );
   await fixture.clock.advance(500);
   expect(mainOf(fixture)).toMatchObject({
     state: { waiting: { reason: 'RunContainerError', message: expect.stringContaining('"nope"') } },
@@ -166,7 +178,7 @@ test("an unrunnable command causes RunContainerError, then CrashLoopBackOff with
   await fixture.end();
 });
 
-test("runs init containers to completion in order, before the main containers", async () => {
+test('runs init containers to completion in order, before the main containers', async () => {
   const order: string[] = [];
   const fixture = agentFixture({
     runtime: {
@@ -194,7 +206,9 @@ test("runs init containers to completion in order, before the main containers", 
     ],
     containerStatuses: [{ state: { waiting: { reason: 'PodInitializing' } } }],
   });
-  const initialized = fixture.host.lastReportOf('web').status.conditions?.find(({ type }) => type === 'Initialized');
+  const initialized = fixture.host
+    .lastReportOf('web')
+    .status.conditions?.find(({ type }) => type === 'Initialized');
   expect(initialized).toMatchObject({
     status: 'False',
     reason: 'ContainersNotInitialized',
@@ -206,7 +220,7 @@ test("runs init containers to completion in order, before the main containers", 
   await agent.stop({ leavePods: true });
 });
 
-test("with restartPolicy Never, a failed init container fails the pod and no main container starts", async () => {
+test('with restartPolicy Never, a failed init container fails the pod and no main container starts', async () => {
   const pod = aPod(
     'web',
     {},
@@ -222,16 +236,19 @@ test("with restartPolicy Never, a failed init container fails the pod and no mai
   await fixture.end();
 });
 
-test("fails a pod that exceeds activeDeadlineSeconds", async () => {
+test('fails a pod that exceeds activeDeadlineSeconds', async () => {
   const fixture = await runPod({}, aPod('web', {}, { activeDeadlineSeconds: 60 }));
   await fixture.clock.advance(59_000);
   expect(fixture.host.lastReportOf('web').status.phase).toBe('Running');
   await fixture.clock.advance(2_000);
-  expect(fixture.host.lastReportOf('web').status).toMatchObject({ phase: 'Failed', reason: 'DeadlineExceeded' });
+  expect(fixture.host.lastReportOf('web').status).toMatchObject({
+    phase: 'Failed',
+    reason: 'DeadlineExceeded',
+  });
   await fixture.end();
 });
 
-test("kills a container that ignores SIGTERM after its grace period, which a later request can shorten", async () => {
+test('kills a container that ignores SIGTERM after its grace period, which a later request can shorten', async () => {
   const fixture = await runPod({ ignoresTerm: true }, aPod('web'));
   await fixture.clock.advance(1_000);
   await fixture.clock.until(fixture.host.stop(aPod('web'), 600));
@@ -246,7 +263,7 @@ test("kills a container that ignores SIGTERM after its grace period, which a lat
   await fixture.end();
 });
 
-test("recreates a lost sandbox and counts the container restart", async () => {
+test('recreates a lost sandbox and counts the container restart', async () => {
   const fixture = await runPod({}, aPod('web'));
   await fixture.clock.advance(1_000);
   fixture.runtime.losePower();
@@ -257,7 +274,7 @@ test("recreates a lost sandbox and counts the container restart", async () => {
   await fixture.end();
 });
 
-test("recreates a sandbox that is lost before any container starts, even with restartPolicy Never", async () => {
+test('recreates a sandbox that is lost before any container starts, even with restartPolicy Never', async () => {
   const fixture = await runPod({}, aPod('web', {}, { restartPolicy: 'Never' }), { pullMs: 5_000 });
   await fixture.clock.advance(1_000);
   fixture.runtime.losePower();

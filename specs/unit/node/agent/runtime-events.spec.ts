@@ -31,11 +31,13 @@ function setup() {
   };
   const podWorkers = { workers: () => [worker] };
   const onListed = () => listed.push(clock.monotonic());
-  const options = { node, runtime, podWorkers, onListed } as unknown as Parameters<typeof watchRuntimeEvents>[0];
+  const options = { node, runtime, podWorkers, onListed } as unknown as Parameters<
+    typeof watchRuntimeEvents
+  >[0];
   return { clock, container, exited, listed, stopping, listening: watchRuntimeEvents(options) };
 }
 
-test("quickly detects an exit whose event was missed and that a later relist shows", async () => {
+test('quickly detects an exit whose event was missed and that a later relist shows', async () => {
   const { clock, container, exited, listed } = setup();
   await clock.advance(50);
   expect([listed, exited]).toEqual([[0], []]);
@@ -44,7 +46,7 @@ test("quickly detects an exit whose event was missed and that a later relist sho
   expect([listed, exited]).toEqual([[0, 100], ['c1']]);
 });
 
-test("relists at growing intervals, and stops when the agent stops", async () => {
+test('relists at growing intervals, and stops when the agent stops', async () => {
   const { clock, listed, stopping, listening } = setup();
   await clock.advance(300_000);
   expect(listed.slice(0, 4)).toEqual([0, 100, 300, 700]);

@@ -1,7 +1,7 @@
 // The configuration of a pod's sandbox.
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
-test("maps the host ports of main containers and sidecars, but not of plain init containers", async () => {
+test('maps the host ports of main containers and sidecars, but not of plain init containers', async () => {
   const fixture = agentFixture();
   const runSandbox = jest.spyOn(fixture.runtime, 'runPodSandbox');
   const agent = await fixture.start();
@@ -10,7 +10,10 @@ test("maps the host ports of main containers and sidecars, but not of plain init
     ...{ name, image: 'nginx', ports: [{ containerPort: 80, hostPort }] },
     ...more,
   });
-  const initContainers = [withHostPort('first', 8081), withHostPort('proxy', 8082, { restartPolicy: 'Always' })];
+  const initContainers = [
+    withHostPort('first', 8081),
+    withHostPort('proxy', 8082, { restartPolicy: 'Always' }),
+  ];
   const pod = aPod('web', { ports: [{ containerPort: 80, hostPort: 8083 }] }, { initContainers });
   await fixture.clock.until(fixture.host.run(pod));
   await fixture.clock.advance(1_000);

@@ -3,7 +3,7 @@ import type { NodeScope } from '../../../../actors/node/agent/scope.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
 import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/ports/runtime.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const scope = { files: new MemoryFiles() } as unknown as NodeScope;
 
@@ -37,7 +37,7 @@ test("runAsGroup without runAsUser uses the image's user", () => {
   });
 });
 
-test("accepts capabilities with and without the CAP_ prefix", () => {
+test('accepts capabilities with and without the CAP_ prefix', () => {
   const { addCapabilities, dropCapabilities } = settingsFor({
     capabilities: { add: ['CAP_NET_ADMIN', 'sys_time'], drop: ['ALL'] },
   });
@@ -45,7 +45,7 @@ test("accepts capabilities with and without the CAP_ prefix", () => {
   expect(dropCapabilities).toEqual(['ALL']);
 });
 
-test("masks sensitive /proc paths unless the container is privileged", () => {
+test('masks sensitive /proc paths unless the container is privileged', () => {
   expect(settingsFor({}).maskedPaths).toContain('/proc/kcore');
   expect(settingsFor({}).readonlyPaths).toContain('/proc/sys');
   expect(settingsFor({ privileged: true }).maskedPaths).toBeUndefined();
@@ -78,7 +78,8 @@ async function running(spec: object, container: object = {}) {
   };
 }
 
-const waiting = (fixture: AgentFixture) => fixture.host.lastReportOf('web').status.containerStatuses![0]!.state!.waiting;
+const waiting = (fixture: AgentFixture) =>
+  fixture.host.lastReportOf('web').status.containerStatuses![0]!.state!.waiting;
 
 test.each([
   [{}, [{ name: 'kernel.msgmax', value: '1' }], 'forbidden sysctl: "kernel.msgmax" not allowlisted'],
@@ -93,7 +94,7 @@ test.each([
     [{ name: 'kernel.shm_rmid_forced', value: '1' }],
     'forbidden sysctl: "kernel.shm_rmid_forced" not allowed with host ipc enabled',
   ],
-])("fails a pod with unsafe sysctls: %j %j", async (more, sysctls, text) => {
+])('fails a pod with unsafe sysctls: %j %j', async (more, sysctls, text) => {
   const fixture = await running({ ...more, securityContext: { sysctls } });
   await fixture.run();
   const message = `Pod was rejected: ${text}`;
@@ -110,7 +111,7 @@ test.each([
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("passes safe sysctls and the privileged flag to the sandbox", async () => {
+test('passes safe sysctls and the privileged flag to the sandbox', async () => {
   const sysctls = [{ name: 'net.ipv4.ip_local_port_range', value: '1024 65535' }];
   const fixture = await running(
     { securityContext: { sysctls, runAsGroup: 7 } },
@@ -134,28 +135,31 @@ test.each([
   ['deny.json', 'no JSON', 'it is not a JSON object with a defaultAction'],
   ['absent.json', '{}', expect.stringContaining('no such file in ')],
   ['../node.json', '{}', "the path is outside the node's seccomp profile directory"],
-])("loads or rejects the Localhost seccomp profile %s with content %j", async (localhostProfile, content, problem) => {
-  const fixture = await running(
-    {},
-    { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile } } },
-  );
-  await fixture.files.write('seccomp/deny.json', new TextEncoder().encode(content));
-  await fixture.run();
-  if (problem === undefined) {
-    expect(fixture.created[0]!.security!.seccomp).toEqual({
-      type: 'Localhost',
-      path: fixture.files.absolute('seccomp/deny.json'),
-    });
-  } else {
-    const text = typeof problem === 'string' ? problem : 'no such file in ';
-    expect(fixture.created).toEqual([]);
-    expect(waiting(fixture)).toMatchObject({
-      reason: 'CreateContainerError',
-      message: expect.stringContaining(`cannot load seccomp profile "${localhostProfile}": ${text}`),
-    });
-  }
-  await fixture.agent.stop({ leavePods: true });
-});
+])(
+  'loads or rejects the Localhost seccomp profile %s with content %j',
+  async (localhostProfile, content, problem) => {
+    const fixture = await running(
+      {},
+      { securityContext: { seccompProfile: { type: 'Localhost', localhostProfile } } },
+    );
+    await fixture.files.write('seccomp/deny.json', new TextEncoder().encode(content));
+    await fixture.run();
+    if (problem === undefined) {
+      expect(fixture.created[0]!.security!.seccomp).toEqual({
+        type: 'Localhost',
+        path: fixture.files.absolute('seccomp/deny.json'),
+      });
+    } else {
+      const text = typeof problem === 'string' ? problem : 'no such file in ';
+      expect(fixture.created).toEqual([]);
+      expect(waiting(fixture)).toMatchObject({
+        reason: 'CreateContainerError',
+        message: expect.stringContaining(`cannot load seccomp profile "${localhostProfile}": ${text}`),
+      });
+    }
+    await fixture.agent.stop({ leavePods: true });
+  },
+);
 
 test("sets the pod's cgroup limits, and removes the cgroup with the pod", async () => {
   const fixture = await running({}, { resources: { limits: { cpu: '500m', memory: '32Mi' } } });

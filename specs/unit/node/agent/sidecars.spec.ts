@@ -1,6 +1,6 @@
 // Sidecar containers: they start in order with the init containers, always restart, and stop last.
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 
 interface Script {
   readonly log: string[];
@@ -45,7 +45,7 @@ async function runPod(runs: Script['runs'], spec: object, container: object = {}
 const init = (name: string) => ({ name, image: 'nginx' });
 const sidecar = (name: string, more: object = {}) => ({ ...init(name), restartPolicy: 'Always', ...more });
 
-test("sidecars start in init order, each blocks the next until started, and they run alongside main containers", async () => {
+test('sidecars start in init order, each blocks the next until started, and they run alongside main containers', async () => {
   let isUp = false;
   const serve = () => ({ status: isUp ? 200 : 500 });
   const startupProbe = { httpGet: { port: 80 }, periodSeconds: 1, failureThreshold: 100 };
@@ -67,11 +67,14 @@ test("sidecars start in init order, each blocks the next until started, and they
   await fixture.clock.advance(4_000);
   expect(fixture.log.slice(3)).toEqual(['+second@8', '-second@10', '+main@10']);
   expect(fixture.status().phase).toBe('Running');
-  expect([fixture.condition('Initialized').status, fixture.condition('Ready').status]).toEqual(['True', 'True']);
+  expect([fixture.condition('Initialized').status, fixture.condition('Ready').status]).toEqual([
+    'True',
+    'True',
+  ]);
   await fixture.end();
 });
 
-test("sidecars stop after the main containers, in reverse order, within the same grace period", async () => {
+test('sidecars stop after the main containers, in reverse order, within the same grace period', async () => {
   const initContainers = [sidecar('a'), sidecar('b')];
   const slow = { termMs: 3_000 };
   const fixture = await runPod({ a: slow, b: slow, main: slow }, { initContainers });
@@ -102,7 +105,7 @@ test("a sidecar's preStop hook runs immediately and only once, although the side
   await fixture.end();
 });
 
-test("when the main containers use up the grace period, all sidecars share two more seconds", async () => {
+test('when the main containers use up the grace period, all sidecars share two more seconds', async () => {
   const initContainers = [sidecar('a'), sidecar('b')];
   const ignoring = { ignoresTerm: true };
   const fixture = await runPod({ a: ignoring, b: ignoring, main: ignoring }, { initContainers });
@@ -113,7 +116,7 @@ test("when the main containers use up the grace period, all sidecars share two m
   await fixture.end();
 });
 
-test("with a grace period of zero, all containers are killed at once", async () => {
+test('with a grace period of zero, all containers are killed at once', async () => {
   const ignoring = { ignoresTerm: true };
   const fixture = await runPod({ a: ignoring, main: ignoring }, { initContainers: [sidecar('a')] });
   await fixture.clock.advance(1_000);
@@ -123,7 +126,7 @@ test("with a grace period of zero, all containers are killed at once", async () 
   await fixture.end();
 });
 
-test("a pod succeeds when its main container exits, and its sidecar is then stopped", async () => {
+test('a pod succeeds when its main container exits, and its sidecar is then stopped', async () => {
   const spec = { restartPolicy: 'Never', initContainers: [sidecar('a')] };
   const fixture = await runPod({ main: { exitAfterMs: 5_000 }, a: { termMs: 2_000, termExitCode: 1 } }, spec);
   await fixture.clock.advance(6_000);
@@ -168,7 +171,7 @@ test("a sidecar's readiness counts towards the pod's", async () => {
   await fixture.end();
 });
 
-test("a failed init container stops the sidecars that started before it", async () => {
+test('a failed init container stops the sidecars that started before it', async () => {
   const spec = { restartPolicy: 'Never', initContainers: [sidecar('a'), init('check')] };
   const fixture = await runPod({ check: { exitAfterMs: 1_000, exitCode: 3 } }, spec);
   await fixture.clock.advance(5_000);
@@ -177,7 +180,7 @@ test("a failed init container stops the sidecars that started before it", async 
   await fixture.end();
 });
 
-test("a restarted agent adopts the main container while a sidecar is in back-off", async () => {
+test('a restarted agent adopts the main container while a sidecar is in back-off', async () => {
   const a = { exitAfterMs: 1_000, exitCode: 1 };
   const fixture = await runPod({ a }, { initContainers: [init('first'), sidecar('a')] });
   fixture.runtime.setImage('nginx', {
@@ -186,7 +189,9 @@ test("a restarted agent adopts the main container while a sidecar is in back-off
   const second = aPod('two', {}, { initContainers: [init('first'), sidecar('a')] });
   await fixture.clock.until(fixture.host.run(second));
   await fixture.clock.advance(30_000);
-  const main = (await fixture.runtime.listContainers({ state: 'running' })).find(({ name }) => name === 'main')!;
+  const main = (await fixture.runtime.listContainers({ state: 'running' })).find(
+    ({ name }) => name === 'main',
+  )!;
   await fixture.end();
   const agent = await fixture.start();
   await fixture.clock.until(agent.ready);
@@ -198,6 +203,9 @@ test("a restarted agent adopts the main container while a sidecar is in back-off
   });
   fixture.runtime.exitContainer(main.id, 9);
   await fixture.clock.advance(1_000);
-  expect(fixture.host.lastReportOf('two').status.containerStatuses![0]).toMatchObject({ restartCount: 1, ready: true });
+  expect(fixture.host.lastReportOf('two').status.containerStatuses![0]).toMatchObject({
+    restartCount: 1,
+    ready: true,
+  });
   await agent.stop({ leavePods: true });
 });

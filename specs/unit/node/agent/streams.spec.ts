@@ -1,7 +1,7 @@
 // A node's exec, attach and port-forward streams on the manual clock, and how they end.
 import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import type { ByteStream, StreamVerb } from '../../../../messaging/stream/index.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 import { EXEC_PROGRAMS } from '../../../support/simulated-programs.ts';
 
 const WEB = { uid: 'uid-web', namespace: 'default', name: 'web', container: 'main' };
@@ -12,7 +12,8 @@ let killed = false;
 const RUN: SimulatedRun = {
   exec: (command) => {
     const line = command.join(' ');
-    if (line in EXEC_PROGRAMS) return { exitCode: 0, program: EXEC_PROGRAMS[line as keyof typeof EXEC_PROGRAMS] };
+    if (line in EXEC_PROGRAMS)
+      return { exitCode: 0, program: EXEC_PROGRAMS[line as keyof typeof EXEC_PROGRAMS] };
     const program = async ({ signal }: { signal: AbortSignal }) => {
       killed = false;
       await new Promise((resolve) => signal.addEventListener('abort', resolve));
@@ -57,19 +58,22 @@ function outcome(fixture: Pick<AgentFixture, 'clock'>, stream: ByteStream) {
   );
 }
 
-test("exec passes stdin until EOF, and returns the output and exit code", async () => {
+test('exec passes stdin until EOF, and returns the output and exit code', async () => {
   const fixture = await running();
   const counting = await fixture.open('exec', EXEC);
   await counting.write('stdin', Buffer.from('abc\n'));
   await counting.closeChannel('stdin');
   expect(await outcome(fixture, counting)).toEqual(['4\n', '', { exitCode: 0 }]);
-  const failing = await fixture.open('exec', { ...WEB, command: ['sh', '-c', 'echo out; echo err >&2; exit 7'] });
+  const failing = await fixture.open('exec', {
+    ...WEB,
+    command: ['sh', '-c', 'echo out; echo err >&2; exit 7'],
+  });
   expect(await outcome(fixture, failing)).toEqual(['out\n', 'err\n', { exitCode: 7 }]);
   await fixture.agent.stop({ leavePods: true });
   expect(fixture.clock.armed).toBe(0);
 });
 
-test("exec with a TTY receives the terminal size", async () => {
+test('exec with a TTY receives the terminal size', async () => {
   const fixture = await running();
   const command = ['sh', '-c', 'read x; stty size; echo got $x >&2'];
   const stream = await fixture.open('exec', { ...WEB, command, stdin: true, tty: true });
@@ -81,7 +85,7 @@ test("exec with a TTY receives the terminal size", async () => {
 });
 
 test.each(['nonsense', '{"columns":0,"rows":1}', 'null', '{"columns":1e9,"rows":1}'])(
-  "rejects the invalid terminal size %s",
+  'rejects the invalid terminal size %s',
   async (size) => {
     const fixture = await running();
     const stream = await fixture.open('exec', { ...EXEC, tty: true });
@@ -92,7 +96,7 @@ test.each(['nonsense', '{"columns":0,"rows":1}', 'null', '{"columns":1e9,"rows":
   },
 );
 
-test("applies backpressure to stdin while the command does not read it", async () => {
+test('applies backpressure to stdin while the command does not read it', async () => {
   const fixture = await running();
   const stream = await fixture.open('exec', { ...WEB, command: ['lasting'], stdin: true });
   let written = 0;
@@ -109,7 +113,7 @@ test("applies backpressure to stdin while the command does not read it", async (
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("kills a command when its client crashes", async () => {
+test('kills a command when its client crashes', async () => {
   const fixture = await running();
   await fixture.open('exec', { ...WEB, command: ['lasting'] });
   await fixture.clock.advance(1);
@@ -131,7 +135,7 @@ test("attach streams the container's output until it exits", async () => {
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("port-forward carries data both ways, and reports a refused connection", async () => {
+test('port-forward carries data both ways, and reports a refused connection', async () => {
   const fixture = await running();
   const target = { uid: 'uid-web', namespace: 'default', name: 'web' };
   const stream = await fixture.open('portforward', { ...target, port: 80 });
@@ -147,7 +151,7 @@ test("port-forward carries data both ways, and reports a refused connection", as
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("deleting a pod ends its streams, with NOT_FOUND if the runtime leaves one open", async () => {
+test('deleting a pod ends its streams, with NOT_FOUND if the runtime leaves one open', async () => {
   const fixture = await running({}, { terminationGracePeriodSeconds: 1 });
   const target = { uid: 'uid-web', namespace: 'default', name: 'web' };
   const connection = await fixture.open('portforward', { ...target, port: 80 });
@@ -176,7 +180,7 @@ async function* neverEnding(until: Promise<never>): AsyncGenerator<Uint8Array> {
   yield await until;
 }
 
-test("stopping the agent ends its streams with UNAVAILABLE", async () => {
+test('stopping the agent ends its streams with UNAVAILABLE', async () => {
   const fixture = await running();
   const stream = await fixture.open('attach', WEB);
   await fixture.agent.stop({ leavePods: true });
@@ -184,7 +188,7 @@ test("stopping the agent ends its streams with UNAVAILABLE", async () => {
   await expect(stream.done).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });
 
-test("serves a duplicated open request only once", async () => {
+test('serves a duplicated open request only once', async () => {
   const fixture = await running();
   const runs = jest.spyOn(fixture.runtime, 'exec');
   fixture.network.faults = {
@@ -198,7 +202,7 @@ test("serves a duplicated open request only once", async () => {
   await fixture.agent.stop({ leavePods: true });
 });
 
-test("refuses an exec stream over the limit", async () => {
+test('refuses an exec stream over the limit', async () => {
   const fixture = await running({ execStreams: 1 });
   const first = await fixture.open('exec', EXEC);
   await expect(fixture.open('exec', EXEC)).rejects.toMatchObject({
@@ -224,7 +228,7 @@ test.each([
   ['attach', { ...WEB, container: 'other' }, 'NOT_FOUND', 'container not found ("other")'],
   ['portforward', { ...WEB, port: 70_000 }, 'BAD_REQUEST', /^port: Invalid value: 70000/],
   ['portforward', { ...WEB, port: 0.5 }, 'BAD_REQUEST', /^port: Invalid value/],
-] as const)("rejects %s of %j with %s", async (verb, request, code, message) => {
+] as const)('rejects %s of %j with %s', async (verb, request, code, message) => {
   const fixture = await running();
   await expect(fixture.open(verb, request)).rejects.toMatchObject({
     code,

@@ -1,7 +1,15 @@
 // Eviction thresholds, pod ranking and eviction messages, following kubelet.
 
-import { evictionMessage, rankForEviction, type PodConsumption } from '../../../../actors/node/agent/eviction/ranking.ts';
-import { shortagesOf, DEFAULT_EVICTION_HARD, parseEvictionThresholds } from '../../../../actors/node/agent/eviction/thresholds.ts';
+import {
+  evictionMessage,
+  type PodConsumption,
+  rankForEviction,
+} from '../../../../actors/node/agent/eviction/ranking.ts';
+import {
+  DEFAULT_EVICTION_HARD,
+  parseEvictionThresholds,
+  shortagesOf,
+} from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
 import { memoryLevel } from '../../../../actors/node/drivers/pressure/real.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
@@ -14,14 +22,17 @@ test.each([
   ['nodefs.inodesFree', 1_000, 50, 'DiskPressure', 'inodes'],
   ['imagefs.available', 1_000, 150, 'DiskPressure', 'ephemeral-storage'],
   ['imagefs.inodesFree', 1_000, 50, 'DiskPressure', 'inodes'],
-] as const)("%s with capacity %i is under pressure below %i", (signal, capacity, minimum, pressure, resource) => {
-  expect(shortagesOf({ [signal]: { capacity, available: minimum } }, DEFAULT_EVICTION_HARD)).toEqual([]);
-  expect(shortagesOf({ [signal]: { capacity, available: minimum - 1 } }, DEFAULT_EVICTION_HARD)).toEqual([
-    { signal, pressure, resource, threshold: minimum, available: minimum - 1 },
-  ]);
-});
+] as const)(
+  '%s with capacity %i is under pressure below %i',
+  (signal, capacity, minimum, pressure, resource) => {
+    expect(shortagesOf({ [signal]: { capacity, available: minimum } }, DEFAULT_EVICTION_HARD)).toEqual([]);
+    expect(shortagesOf({ [signal]: { capacity, available: minimum - 1 } }, DEFAULT_EVICTION_HARD)).toEqual([
+      { signal, pressure, resource, threshold: minimum, available: minimum - 1 },
+    ]);
+  },
+);
 
-test("orders memory before disk signals, and checks PIDs only if a threshold is set", () => {
+test('orders memory before disk signals, and checks PIDs only if a threshold is set', () => {
   const none = { capacity: 1_000, available: 0 };
   const levels = { 'imagefs.available': none, 'memory.available': none, 'pid.available': none };
   expect(shortagesOf(levels, DEFAULT_EVICTION_HARD).map(({ signal }) => signal)).toEqual([
@@ -48,10 +59,12 @@ test("parses thresholds in kubelet's syntax, and keeps the defaults for other si
   expect(() => parseEvictionThresholds('memory.available<lots')).toThrow(
     '"lots" is neither a quantity nor a percentage',
   );
-  expect(() => parseEvictionThresholds('pid.available<1,pid.available<2')).toThrow('lists an eviction signal twice');
+  expect(() => parseEvictionThresholds('pid.available<1,pid.available<2')).toThrow(
+    'lists an eviction signal twice',
+  );
 });
 
-test("subtracts eviction thresholds from allocatable", () => {
+test('subtracts eviction thresholds from allocatable', () => {
   const capacity = { cpuMillis: 4_000, memoryBytes: 1_000 * MEBIBYTE, pods: 110, storageBytes: 1_000 };
   expect(allocatableOf(capacity, DEFAULT_EVICTION_HARD)).toEqual({
     cpuMillis: 4_000,
@@ -69,7 +82,7 @@ const share = (uid: string, used: number, requested: number, priority = 0): PodC
   containers: [{ name: 'main', used, requested }],
 });
 
-test("ranks pods by exceeding their requests, then by lower priority, then by excess usage", () => {
+test('ranks pods by exceeding their requests, then by lower priority, then by excess usage', () => {
   const order = rankForEviction([
     share('modest', 50, 100),
     share('important', 900, 0, 1_000),
@@ -81,7 +94,7 @@ test("ranks pods by exceeding their requests, then by lower priority, then by ex
   expect(order).toEqual(['lowest', 'best-effort', 'greedy', 'important', 'modest']);
 });
 
-test("formats the eviction message like kubelet", () => {
+test('formats the eviction message like kubelet', () => {
   const shortage = {
     signal: 'memory.available',
     pressure: 'MemoryPressure',
@@ -98,7 +111,7 @@ test("formats the eviction message like kubelet", () => {
   );
 });
 
-test("reads available memory from /proc/meminfo", () => {
+test('reads available memory from /proc/meminfo', () => {
   expect(memoryLevel('MemTotal:  100 kB\nMemFree:  5 kB\nMemAvailable:  40 kB\n')).toEqual({
     capacity: 102_400,
     available: 40_960,

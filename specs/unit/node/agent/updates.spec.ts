@@ -1,5 +1,5 @@
 // Changes to the spec of a running pod: ephemeral containers, images and the deadline.
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const debug = (image: string) => ({ ephemeralContainers: [{ name: 'debug', image }] });
 

@@ -1,6 +1,6 @@
 // Resource usage reported by an agent. It is measured only on request, and concurrent requests share a measurement.
 import { parseMachineUse } from '../../../../actors/node/agent/real/real-machine.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running(more: object = {}) {
   const all = agentFixture();
@@ -12,7 +12,7 @@ async function running(more: object = {}) {
   return { ...all, agent, listStats, usage: () => all.clock.until(all.host.request('usage', {})) };
 }
 
-test("measures only on request, and shares one measurement among concurrent or recent requests", async () => {
+test('measures only on request, and shares one measurement among concurrent or recent requests', async () => {
   const all = await running();
   expect(all.listStats).toHaveBeenCalledTimes(0);
   const [one, other] = await Promise.all([all.usage(), all.host.request('usage', {})]);
@@ -51,7 +51,7 @@ test("reports node usage from the machine's own counters", async () => {
   await all.agent.stop({ leavePods: true });
 });
 
-test("parses /proc/stat and /proc/meminfo", () => {
+test('parses /proc/stat and /proc/meminfo', () => {
   const stat = 'cpu  100 10 50 9000 20 1 2 3 0 0\ncpu0 1 2 3\n';
   const memory = 'MemTotal:        1000 kB\nMemFree:          100 kB\nMemAvailable:     400 kB\n';
   expect(parseMachineUse(stat, memory)).toEqual({ cpuNanos: 1.66e9, memoryBytes: 600 * 1_024 });

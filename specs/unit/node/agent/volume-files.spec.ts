@@ -6,7 +6,7 @@ import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { base64, checkpointContents, mounted, volumeFixture } from '../../../support/volume-fixture.ts';
 
-test("a pod waits with FailedMount Events until its ConfigMap and key exist", async () => {
+test('a pod waits with FailedMount Events until its ConfigMap and key exist', async () => {
   const { run, read, host, clock, stateOf, noted, agent, runtime } = await volumeFixture();
   const volumes = [{ name: 'cfg', configMap: { name: 'settings', items: [{ key: 'a', path: 'deep/a' }] } }];
   await run(aPod('web', mounted('cfg', '/etc/cfg'), { volumes }));
@@ -40,7 +40,7 @@ test('a pod that waits for a volume can be deleted', async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("updates files when their source changes, even if the fact is lost, except in subPath mounts", async () => {
+test('updates files when their source changes, even if the fact is lost, except in subPath mounts', async () => {
   const { run, read, host, clock, agent, noted } = await volumeFixture();
   host.put('configmaps', 'settings', { data: { a: '1' }, binaryData: { b: base64('\u0000') } });
   host.put('secrets', 'key', { data: { token: base64('s3cr3t') } });
@@ -87,7 +87,7 @@ test("updates files when their source changes, even if the fact is lost, except 
   await agent.stop({ leavePods: true });
 });
 
-test("keeps a Secret only in memory, applies its modes, and leaks its value to no Event, report or file", async () => {
+test('keeps a Secret only in memory, applies its modes, and leaks its value to no Event, report or file', async () => {
   const { run, host, clock, agent, volumes, notes, files, mount } = await volumeFixture();
   host.put('secrets', 'key', { data: { token: base64('s3cr3t'), more: base64('x') } });
   const pod = aPod('web', mounted('key', '/key'), {
@@ -129,7 +129,7 @@ test("keeps a Secret only in memory, applies its modes, and leaks its value to n
   await agent.stop({ leavePods: true });
 });
 
-test("a projected volume merges its sources, and optional ones can be missing", async () => {
+test('a projected volume merges its sources, and optional ones can be missing', async () => {
   const { run, read, host, clock, agent, stateOf } = await volumeFixture();
   host.put('configmaps', 'here', { data: { a: '1' } });
   const sources = [
@@ -186,7 +186,7 @@ test("a projected volume merges its sources, and optional ones can be missing", 
   await agent.stop({ leavePods: true });
 });
 
-test("a restarted agent keeps the volumes and continues to update them", async () => {
+test('a restarted agent keeps the volumes and continues to update them', async () => {
   const { run, read, write, host, clock, agent, start, runtime, volumes } = await volumeFixture();
   host.put('configmaps', 'settings', { data: { a: '1' } });
   const pod = aPod(
@@ -218,7 +218,10 @@ test("a restarted agent keeps the volumes and continues to update them", async (
   const [container] = await runtime.listContainers();
   runtime.exitContainer(container!.id, 1);
   await clock.advance(1_000);
-  expect(host.lastReportOf('web').status.containerStatuses?.[0]).toMatchObject({ restartCount: 1, ready: true });
+  expect(host.lastReportOf('web').status.containerStatuses?.[0]).toMatchObject({
+    restartCount: 1,
+    ready: true,
+  });
   expect([read('main', '/d/f'), read('main', '/cfg/a')]).toEqual(['kept', '3']);
   await clock.until(host.stop(pod));
   await clock.advance(1_000);
@@ -226,7 +229,7 @@ test("a restarted agent keeps the volumes and continues to update them", async (
   await second.stop({ leavePods: true });
 });
 
-test("updates downward API labels and annotations, even if the fact is lost", async () => {
+test('updates downward API labels and annotations, even if the fact is lost', async () => {
   const { run, read, host, clock, agent } = await volumeFixture();
   const items = [
     { path: 'labels', fieldRef: { fieldPath: 'metadata.labels' } },
@@ -251,7 +254,7 @@ test("updates downward API labels and annotations, even if the fact is lost", as
   await agent.stop({ leavePods: true });
 });
 
-test("does not miss a source change while another volume is being set up", async () => {
+test('does not miss a source change while another volume is being set up', async () => {
   const { run, read, host, clock, agent, volumes } = await volumeFixture();
   host.put('configmaps', 'settings', { data: { a: '1' } });
   const publish = volumes.publish.bind(volumes);
@@ -273,7 +276,7 @@ test("does not miss a source change while another volume is being set up", async
   await agent.stop({ leavePods: true });
 });
 
-test("prepares volumes once for concurrent callers", async () => {
+test('prepares volumes once for concurrent callers', async () => {
   const volumes = new MemoryVolumes();
   const publish = jest.spyOn(volumes, 'publish');
   const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'settings' }, data: { a: '1' } };

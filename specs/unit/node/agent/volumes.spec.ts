@@ -2,7 +2,7 @@ import { encode } from '../../../../messaging/envelope.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { mounted, volumeFixture } from '../../../support/volume-fixture.ts';
 
-test("containers share an emptyDir, which is deleted with the pod", async () => {
+test('containers share an emptyDir, which is deleted with the pod', async () => {
   const { run, read, write, volumes, host, clock, agent } = await volumeFixture();
   const pod = aPod('web', mounted('data', '/a'), {
     volumes: [{ name: 'data', emptyDir: {} }],
@@ -47,7 +47,7 @@ test("a memory emptyDir is capped by the smallest of sizeLimit, the pod's limit 
 test.each([
   [{ type: 'Directory', path: '/no' }, 'hostPath type check failed: /no is not a directory'],
   [{ type: 'Socket', path: '/etc/hosts' }, 'hostPath type check failed: /etc/hosts is not a socket file'],
-])("hostPath %j fails the type check", async (hostPath, why) => {
+])('hostPath %j fails the type check', async (hostPath, why) => {
   const { run, noted, agent, stateOf } = await volumeFixture();
   await run(aPod('web', mounted('h', '/h'), { volumes: [{ name: 'h', hostPath }] }));
   expect(noted('FailedMount')[0]).toBe(`MountVolume.SetUp failed for volume "h" : ${why}`);
@@ -55,7 +55,7 @@ test.each([
   await agent.stop({ leavePods: true });
 });
 
-test("mounts a hostPath directly, with its mount propagation", async () => {
+test('mounts a hostPath directly, with its mount propagation', async () => {
   const { run, mount, agent } = await volumeFixture();
   const container = { ...mounted('h', 'h', { mountPropagation: 'HostToContainer' }) };
   await run(
@@ -72,7 +72,7 @@ test("mounts a hostPath directly, with its mount propagation", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("subPath and subPathExpr mount a subdirectory, and one that escapes the volume is rejected", async () => {
+test('subPath and subPathExpr mount a subdirectory, and one that escapes the volume is rejected', async () => {
   const { run, read, write, volumes, agent, stateOf, mount } = await volumeFixture();
   const pod = aPod(
     'web',
@@ -111,7 +111,7 @@ test("subPath and subPathExpr mount a subdirectory, and one that escapes the vol
   await agent.stop({ leavePods: true });
 });
 
-test("evicts a pod that exceeds its emptyDir sizeLimit", async () => {
+test('evicts a pod that exceeds its emptyDir sizeLimit', async () => {
   const { run, write, clock, host, noted, agent } = await volumeFixture();
   const volumes = [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }];
   await run(aPod('web', mounted('d', '/d'), { volumes }));
@@ -126,7 +126,7 @@ test("evicts a pod that exceeds its emptyDir sizeLimit", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("/etc/hosts lists the pod and its hostAliases, unless a volume is mounted there", async () => {
+test('/etc/hosts lists the pod and its hostAliases, unless a volume is mounted there', async () => {
   const { run, read, host, agent, mount } = await volumeFixture();
   const hostAliases = [{ ip: '10.1.2.3', hostnames: ['foo.local', 'foo'] }];
   await run(aPod('web', {}, { hostAliases, hostname: 'h1', subdomain: 'sub' }));
@@ -157,11 +157,12 @@ test("/etc/hosts lists the pod and its hostAliases, unless a volume is mounted t
   await agent.stop({ leavePods: true });
 });
 
-test("reads the termination message from its file, or from the log with FallbackToLogsOnError", async () => {
+test('reads the termination message from its file, or from the log with FallbackToLogsOnError', async () => {
   const { run, runs, host, agent } = await volumeFixture();
   const log = Array.from({ length: 100 }, (_, line) => `line ${line}`);
   runs.main = { exitAfterMs: 10, exitCode: 3, log, writes: { '/dev/termination-log': 'x'.repeat(5_000) } };
-  const terminationMessage = (name: string) => host.lastReportOf(name).status.containerStatuses?.[0]?.state?.terminated?.message;
+  const terminationMessage = (name: string) =>
+    host.lastReportOf(name).status.containerStatuses?.[0]?.state?.terminated?.message;
   const never = { restartPolicy: 'Never' };
   await run(aPod('file', { terminationMessagePolicy: 'FallbackToLogsOnError' }, never));
   expect(terminationMessage('file')).toBe('x'.repeat(4_096));
@@ -221,14 +222,14 @@ test.each([
     'spec.volumes{v}.projected.sources[0].clusterTrustBundle: not supported',
   ],
   [{ emptyDir: { medium: 'HugePages' } }, 'spec.volumes{v}.emptyDir.medium: HugePages: not supported'],
-])("rejects the unsupported volume %j", async (source, message) => {
+])('rejects the unsupported volume %j', async (source, message) => {
   const { run, stateOf, agent } = await volumeFixture();
   await run(aPod('web', mounted('v', '/v'), { volumes: [{ name: 'v', ...source }] }));
   expect(stateOf('web')).toEqual({ waiting: { reason: 'CreateContainerConfigError', message } });
   await agent.stop({ leavePods: true });
 });
 
-test("does not evict a pod that is already being deleted", async () => {
+test('does not evict a pod that is already being deleted', async () => {
   const { run, write, clock, host, noted, agent, runs } = await volumeFixture();
   runs.main = { ignoresTerm: true };
   const pod = aPod('web', mounted('d', '/d'), { volumes: [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }] });
@@ -242,7 +243,7 @@ test("does not evict a pod that is already being deleted", async () => {
   await agent.stop({ leavePods: true });
 });
 
-test("measures a volume again after a failed measurement", async () => {
+test('measures a volume again after a failed measurement', async () => {
   const { run, write, volumes, clock, host, agent } = await volumeFixture();
   await run(aPod('web', mounted('d', '/d'), { volumes: [{ name: 'd', emptyDir: { sizeLimit: '1Ki' } }] }));
   write('main', '/d/f', 'x'.repeat(2_048));

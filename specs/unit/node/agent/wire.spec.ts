@@ -26,7 +26,7 @@ test.each([
     () => fetchClusterShape({ bus, clock }, 'dev', 'n1', new AbortController().signal),
     600,
   ],
-])("retries %s promptly on another host with the same request ID", async (_, subject, send, withinMs) => {
+])('retries %s promptly on another host with the same request ID', async (_, subject, send, withinMs) => {
   const ids: (string | undefined)[] = [];
   const paused = network.bus('still').subscribe(subject, ({ headers }) => {
     ids.push(headers[HEADER.id]);

@@ -2,7 +2,7 @@
 import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { resolveService } from '../../../support/dns.ts';
-import { aPod, type AgentFixture, agentFixture } from '../../../support/fake-host.ts';
+import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 import { sliceOf } from '../../../support/fake-service-view.ts';
 
 const AT = { address: '10.244.1.1', port: 53 };
@@ -49,7 +49,7 @@ test("pods get the node's bridge address as their nameserver, and it follows end
   expect(clock.armed).toBe(0);
 });
 
-test("keeps resolving names while the cluster is unreachable, even after an agent restart", async () => {
+test('keeps resolving names while the cluster is unreachable, even after an agent restart', async () => {
   const { clock, host } = fixture;
   host.setServiceObject(service('web', { clusterIP: '10.96.0.7' }));
   const agent = await started();
@@ -65,7 +65,7 @@ test("keeps resolving names while the cluster is unreachable, even after an agen
   await next.stop({ leavePods: true });
 });
 
-test("records one Event if the port is in use, and serves DNS once it is free", async () => {
+test('records one Event if the port is in use, and serves DNS once it is free', async () => {
   const { clock, host, notes } = fixture;
   host.setServiceObject(service('web', { clusterIP: '10.96.0.7' }));
   const other = await sockets.listen(AT, async () => undefined);

@@ -2,8 +2,8 @@
 // responses.
 import { type DecodedPacket, decode, encode, type Packet } from 'dns-packet';
 import fc from 'fast-check';
-import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query-handler.ts';
 import { Forwarder } from '../../../../actors/node/agent/network/dns/forwarder.ts';
+import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query-handler.ts';
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
 import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
@@ -73,20 +73,23 @@ test.each([
   ['an EDNS size is capped at 1232', edns(65_000), 'udp', 1_232, true],
   ['an EDNS size is at least 512', edns(100), 'udp', 512, true],
   ['TCP has no truncation', {}, 'tcp', 65_535, false],
-] as const)("truncates a long response to the size limit: %s", async (_what, more, transport, maxBytes, isTruncated) => {
-  const { services, ask } = handler();
-  services.service('db', { clusterIP: 'None' });
-  services.slice(sliceOf('db', many(200)));
-  const answer = await ask({ ...question(at('db')), ...(more as Packet) }, transport);
-  expect(answer.bytes.length).toBeLessThanOrEqual(maxBytes);
-  expect(truncated(answer)).toBe(isTruncated);
-  // The response is as full as possible. With name compression, each record takes 16 bytes.
-  const spaceBytes = maxBytes - 12 - at('db').length - 6 - ('additionals' in more ? 11 : 0);
-  expect(answer.answers).toHaveLength(isTruncated ? Math.floor(spaceBytes / 16) : 200);
-  expect(answer.additionals).toHaveLength('additionals' in more ? 1 : 0);
-});
+] as const)(
+  'truncates a long response to the size limit: %s',
+  async (_what, more, transport, maxBytes, isTruncated) => {
+    const { services, ask } = handler();
+    services.service('db', { clusterIP: 'None' });
+    services.slice(sliceOf('db', many(200)));
+    const answer = await ask({ ...question(at('db')), ...(more as Packet) }, transport);
+    expect(answer.bytes.length).toBeLessThanOrEqual(maxBytes);
+    expect(truncated(answer)).toBe(isTruncated);
+    // The response is as full as possible. With name compression, each record takes 16 bytes.
+    const spaceBytes = maxBytes - 12 - at('db').length - 6 - ('additionals' in more ? 11 : 0);
+    expect(answer.answers).toHaveLength(isTruncated ? Math.floor(spaceBytes / 16) : 200);
+    expect(answer.additionals).toHaveLength('additionals' in more ? 1 : 0);
+  },
+);
 
-test("drops additional records that do not fit without setting TC", async () => {
+test('drops additional records that do not fit without setting TC', async () => {
   const { services, ask } = handler();
   services.service('db', { clusterIP: 'None' });
   const ports = [{ name: 'p', port: 1, protocol: 'TCP' }];
@@ -103,22 +106,22 @@ test.each([
   ['two questions', { questions: [question('a').questions![0]!, question('b').questions![0]!] }, 'FORMERR'],
   ['a class other than IN', { questions: [{ name: 'version.bind', type: 'TXT', class: 'CH' }] }, 'REFUSED'],
   ['a zone transfer', question('cluster.local', 'AXFR'), 'REFUSED'],
-] as const)("rejects a query with %s", async (_what, packet, code) => {
+] as const)('rejects a query with %s', async (_what, packet, code) => {
   expect((await handler().ask(packet as unknown as Packet)).code).toBe(code);
 });
 
-test("answers an ANY query with the RFC 8482 HINFO record", async () => {
+test('answers an ANY query with the RFC 8482 HINFO record', async () => {
   const answer = await handler().ask(question('example.com', 'ANY'));
   expect(answer.answers).toMatchObject([{ type: 'HINFO', data: { cpu: 'RFC8482', os: '' } }]);
 });
 
-test("answers a newer EDNS version with BADVERS", async () => {
+test('answers a newer EDNS version with BADVERS', async () => {
   const option = { type: 'OPT', name: '.', udpPayloadSize: 1232, ednsVersion: 1, flags: 0, options: [] };
   const answer = await handler().ask({ ...question('a'), additionals: [option] } as unknown as Packet);
   expect(answer.additionals).toMatchObject([{ type: 'OPT', extendedRcode: 1, ednsVersion: 0 }]);
 });
 
-test("returns a well-formed response or none for arbitrary bytes", async () => {
+test('returns a well-formed response or none for arbitrary bytes', async () => {
   const { handler: one } = handler([]);
   const valid = [...encode({ type: 'query', id: 1, ...question(at('web')), ...edns(1_232) })];
   const broken = fc
@@ -152,7 +155,7 @@ test("forwards other names to the machine's resolvers and caches them for their 
   expect(queries).toHaveLength(2);
 });
 
-test("caches NXDOMAIN for the SOA minimum", async () => {
+test('caches NXDOMAIN for the SOA minimum', async () => {
   const { clock, ask, serve } = handler();
   const times = { serial: 1, refresh: 1, retry: 1, expire: 1, minimum: 30 };
   const data = { mname: 'ns.com', rname: 'x.com', ...times };
@@ -167,7 +170,7 @@ test("caches NXDOMAIN for the SOA minimum", async () => {
   expect(queries).toHaveLength(2);
 });
 
-test("skips upstream servers that are silent, down or failing, and returns SERVFAIL in time if none answers", async () => {
+test('skips upstream servers that are silent, down or failing, and returns SERVFAIL in time if none answers', async () => {
   const silent = handler();
   await silent.serve('192.0.2.1', () => undefined);
   await silent.serve('192.0.2.2', () => ({
@@ -186,7 +189,7 @@ test("skips upstream servers that are silent, down or failing, and returns SERVF
   expect(none.clock.monotonic() - since).toBeLessThanOrEqual(DNS_LIMITS.forwardMs);
 });
 
-test("ignores an upstream response with a different question or ID", async () => {
+test('ignores an upstream response with a different question or ID', async () => {
   const wrong = handler(['192.0.2.1']);
   const answers = [{ type: 'A' as const, name: 'b.com', ttl: 9, data: '203.0.113.66' }];
   await wrong.serve('192.0.2.1', ({ id }) => ({ questions: question('b.com').questions, id, answers }));
@@ -196,7 +199,7 @@ test("ignores an upstream response with a different question or ID", async () =>
   expect((await forged.ask(question('b.com'))).code).toBe('SERVFAIL');
 });
 
-test("never forwards to itself, and breaks forwarding loops", async () => {
+test('never forwards to itself, and breaks forwarding loops', async () => {
   const own = handler(['10.244.1.1']);
   const queries = await own.serve('10.244.1.1', () => ({}));
   expect((await own.ask(question('a.com'))).code).toBe('SERVFAIL');
@@ -213,7 +216,7 @@ test("never forwards to itself, and breaks forwarding loops", async () => {
   expect(loops).toEqual(['a.com']);
 });
 
-test("returns a truncated upstream response uncached, and forwards TCP queries over TCP", async () => {
+test('returns a truncated upstream response uncached, and forwards TCP queries over TCP', async () => {
   const { ask, serve } = handler(['192.0.2.1']);
   const queries = await serve('192.0.2.1', (_question, transport) =>
     transport === 'udp'
@@ -225,7 +228,7 @@ test("returns a truncated upstream response uncached, and forwards TCP queries o
   expect(queries).toEqual(['udp a.com', 'tcp a.com']);
 });
 
-test("resolves the target of an ExternalName upstream", async () => {
+test('resolves the target of an ExternalName upstream', async () => {
   const { services, ask, serve } = handler();
   services.service('outer', { type: 'ExternalName', externalName: 'example.com' });
   expect((await ask(question(at('outer')))).answers).toMatchObject([{ type: 'CNAME', data: 'example.com' }]);

@@ -82,7 +82,12 @@ test.each([
     'A',
     [`${at('inner')} CNAME ${at('web')}`, `${at('web')} A 10.96.0.10`],
   ],
-  ['the specification version', 'dns-version.cluster.local', 'TXT', ['dns-version.cluster.local TXT ["1.1.0"]']],
+  [
+    'the specification version',
+    'dns-version.cluster.local',
+    'TXT',
+    ['dns-version.cluster.local TXT ["1.1.0"]'],
+  ],
   ['the name server', 'cluster.local', 'NS', ['cluster.local NS ns.dns.cluster.local']],
   ['the name server address', 'ns.dns.cluster.local', 'A', ['ns.dns.cluster.local A 10.244.1.1']],
   [
@@ -113,11 +118,11 @@ test.each([
   ['a name outside svc and pod', 'web.default.cluster.local', 'A', ['NXDOMAIN']],
   ['an external name', 'example.com', 'A', ['not ours']],
   ['a name with a similar suffix', 'notcluster.local', 'A', ['not ours']],
-] as const)("lookup of %s", (_what, name, type, expected) => {
+] as const)('lookup of %s', (_what, name, type, expected) => {
   expect(lookup(name, type)).toEqual(expected);
 });
 
-test("an SRV response includes the addresses of its targets", () => {
+test('an SRV response includes the addresses of its targets', () => {
   const { additionals } = zone.answer({ name: at('_http._tcp.db'), type: 'SRV' })!;
   expect(additionals!.map(textOf).sort()).toEqual([
     `${at('10-244-2-8.db')} A 10.244.2.8`,
@@ -125,7 +130,7 @@ test("an SRV response includes the addresses of its targets", () => {
   ]);
 });
 
-test("serves AAAA and PTR records for user-defined IPv6 endpoints", () => {
+test('serves AAAA and PTR records for user-defined IPv6 endpoints', () => {
   const slice = sliceOf('db', ['fd00::1:a'], { name: 'db-six', ports: [{ ...http, port: 8080 }] });
   services.slice({ ...slice, addressType: 'IPv6' } as typeof slice);
   const name = at('fd00--1-a.db');
@@ -139,7 +144,7 @@ test("serves AAAA and PTR records for user-defined IPv6 endpoints", () => {
   expect(additionals!.map(textOf)).toContain(`${name} AAAA fd00::1:a`);
 });
 
-test("a negative response includes the SOA with its TTL", () => {
+test('a negative response includes the SOA with its TTL', () => {
   for (const [name, type] of [
     [at('none'), 'A'],
     [at('web'), 'AAAA'],
@@ -155,7 +160,7 @@ test("a negative response includes the SOA with its TTL", () => {
   }
 });
 
-test("a headless Service without ready endpoints has no A or SRV records", () => {
+test('a headless Service without ready endpoints has no A or SRV records', () => {
   services.slice(sliceOf('db', [{ addresses: ['10.244.1.7'], conditions: { ready: false } }]));
   services.drop('db-two');
   expect(lookup(at('db'))).toEqual(['NXDOMAIN']);
@@ -163,12 +168,12 @@ test("a headless Service without ready endpoints has no A or SRV records", () =>
   expect(lookup('7.1.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
 });
 
-test("includes unready endpoints with publishNotReadyAddresses", () => {
+test('includes unready endpoints with publishNotReadyAddresses', () => {
   services.service('db', { clusterIP: 'None', ports: [http], publishNotReadyAddresses: true });
   expect(lookup(at('db-2.db'))).toEqual([`${at('db-2.db')} A 10.244.1.9`]);
 });
 
-test("reflects changes and deletions immediately", () => {
+test('reflects changes and deletions immediately', () => {
   services.slice(sliceOf('db', ['10.244.3.3'], { name: 'db-two' }));
   expect(lookup(at('db'))).toEqual([`${at('db')} A 10.244.1.7`, `${at('db')} A 10.244.3.3`]);
   expect(lookup('8.2.244.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
@@ -177,25 +182,25 @@ test("reflects changes and deletions immediately", () => {
   expect(lookup('10.0.96.10.in-addr.arpa', 'PTR')).toEqual(['not ours']);
 });
 
-test("rotates the order of several addresses", () => {
+test('rotates the order of several addresses', () => {
   const firsts = [0, 1].map(
     () => (zone.answer({ name: at('db'), type: 'A' })!.answers![0] as { data: string }).data,
   );
   expect(new Set(firsts).size).toBe(2);
 });
 
-test("returns SERVFAIL for a CNAME loop", () => {
+test('returns SERVFAIL for a CNAME loop', () => {
   services.service('a', { type: 'ExternalName', externalName: at('b') });
   services.service('b', { type: 'ExternalName', externalName: at('a') });
   expect(lookup(at('a'))).toEqual(['code 2']);
 });
 
-test("returns NXDOMAIN for an ExternalName that is too long for DNS", () => {
+test('returns NXDOMAIN for an ExternalName that is too long for DNS', () => {
   services.service('long', { type: 'ExternalName', externalName: `${'a'.repeat(64)}.com` });
   expect(lookup(at('long'))).toEqual(['NXDOMAIN']);
 });
 
-test("a change to one of 1,000 Services reads only that Service", () => {
+test('a change to one of 1,000 Services reads only that Service', () => {
   for (let index = 0; index < 1_000; index += 1)
     services.service(`s${index}`, { clusterIP: `10.97.${index >> 8}.${index & 255}` });
   services.lookups = 0;
@@ -203,7 +208,7 @@ test("a change to one of 1,000 Services reads only that Service", () => {
   expect(services.lookups).toBe(1);
 });
 
-test("returns SERVFAIL instead of NXDOMAIN before the Services are synced", () => {
+test('returns SERVFAIL instead of NXDOMAIN before the Services are synced', () => {
   services.view.isKnown = false;
   expect(lookup(at('none'))).toEqual(['code 2']);
 });

@@ -34,7 +34,7 @@ beforeEach(async () => {
 });
 afterEach(() => checks.stop());
 
-test("reports the number of ready local endpoints, and 503 if there are none", async () => {
+test('reports the number of ready local endpoints, and 503 if there are none', async () => {
   expect(await servers.request(PORT)).toMatchObject({ status: 503 });
   const at = (nodeName: string, ip: string, ready = true) => ({
     addresses: [ip],
@@ -55,13 +55,13 @@ test("reports the number of ready local endpoints, and 503 if there are none", a
   });
 });
 
-test("does not count a terminating pod, even if it is published as ready", async () => {
+test('does not count a terminating pod, even if it is published as ready', async () => {
   const conditions = { ready: true, serving: true, terminating: true };
   services.slice(sliceOf('web', [{ addresses: ['10.244.1.2'], nodeName: 'n1', conditions }]));
   expect(await servers.request(PORT)).toMatchObject({ status: 503 });
 });
 
-test("closes the port when the Service no longer needs it or the checks stop", async () => {
+test('closes the port when the Service no longer needs it or the checks stop', async () => {
   services.service('web', { ...loadBalancer(), externalTrafficPolicy: 'Cluster' });
   await clock.advance(1);
   expect(await servers.request(PORT)).toBeUndefined();
@@ -72,7 +72,7 @@ test("closes the port when the Service no longer needs it or the checks stop", a
   expect(await servers.request(PORT + 1)).toBeUndefined();
 });
 
-test("records one Event if the port is in use, and serves it once it is free", async () => {
+test('records one Event if the port is in use, and serves it once it is free', async () => {
   const other = await servers.open(PORT + 1, () => ({ status: 200, headers: {}, body: 'other' }));
   services.service('api', loadBalancer(PORT + 1));
   await clock.advance(10_000);

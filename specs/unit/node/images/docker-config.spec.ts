@@ -26,11 +26,11 @@ test.each([
     ['registry.example', 'registry.example/team', 'registry.example/team/web'],
     ['registry.example/team/web', 'registry.example/team', 'registry.example'],
   ],
-])("for %s, the entries %j match as %j, in this order", (repository, registries, users) => {
+])('for %s, the entries %j match as %j, in this order', (repository, registries, users) => {
   expect(usersFor(repository, ...registries)).toEqual(users);
 });
 
-test("tries several Secrets for one registry in their given order", () => {
+test('tries several Secrets for one registry in their given order', () => {
   const first = config({ 'r.example': { username: 'one', password: '1' } });
   const second = config({ 'r.example': { auth: auth('two', '2:3') } });
   expect(credentialsFor('r.example/a', [...first, ...second])).toEqual([
@@ -39,7 +39,7 @@ test("tries several Secrets for one registry in their given order", () => {
   ]);
 });
 
-test("prefers auth over username and password, and reads the legacy dockercfg format", () => {
+test('prefers auth over username and password, and reads the legacy dockercfg format', () => {
   const text = JSON.stringify({ 'r.example': { username: 'x', password: 'y', auth: auth('u', 'p') } });
   expect(readDockerConfig(text, 'dockercfg')).toEqual([
     { where: 'r.example', auth: { username: 'u', password: 'p' } },
@@ -54,7 +54,7 @@ test.each([
     `{"auths": {"r.example": {"auth": "${btoa('hunter2')}"}}}`,
     'r.example: auth must be base64 of user:password',
   ],
-])("rejects %s without revealing its content", (text, message) => {
+])('rejects %s without revealing its content', (text, message) => {
   expect(() => readDockerConfig(text, 'dockerconfigjson')).toThrow(
     expect.objectContaining({ code: 'BAD_REQUEST', message }),
   );

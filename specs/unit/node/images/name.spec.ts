@@ -12,7 +12,7 @@ test.each([
   ['localhost/web', 'localhost', 'localhost/web', undefined, undefined],
   [`nginx@${DIGEST}`, 'docker.io', 'docker.io/library/nginx', undefined, DIGEST],
   [`ghcr.io/a/b:v1@${DIGEST}`, 'ghcr.io', 'ghcr.io/a/b', 'v1', DIGEST],
-])("parses %s as %s, %s, %s, %s", (name, registry, repository, tag, digest) => {
+])('parses %s as %s, %s, %s, %s', (name, registry, repository, tag, digest) => {
   expect(parseImageName(name)).toEqual({ registry, repository, tag, digest });
 });
 
@@ -31,7 +31,7 @@ test.each([
     'ab'.repeat(32),
     `invalid repository name (${'ab'.repeat(32)}), cannot specify 64-byte hexadecimal strings`,
   ],
-])("rejects the image name %s: %s", (name, problem) => {
+])('rejects the image name %s: %s', (name, problem) => {
   expect(parseImageName(name)).toEqual({ problem });
 });
 
@@ -41,7 +41,7 @@ test.each([
   ['nginx:1', undefined, 'IfNotPresent'],
   [`nginx@${DIGEST}`, undefined, 'IfNotPresent'],
   ['nginx', 'Never', 'Never'],
-])("the pull policy of %s with imagePullPolicy %s is %s", (image, requested, policy) => {
+])('the pull policy of %s with imagePullPolicy %s is %s', (image, requested, policy) => {
   expect(pullPolicyOf(parseImageName(image) as ImageName, requested)).toBe(policy);
 });
 
@@ -52,6 +52,6 @@ test.each([
   [7_000, '7s'],
   [62_500, '1m2.5s'],
   [3_600_000, '1h0m0s'],
-])("formats %d ms as %s", (ms, text) => {
+])('formats %d ms as %s', (ms, text) => {
   expect(goDuration(ms)).toBe(text);
 });

@@ -53,7 +53,7 @@ test("shares one pull among concurrent callers, and reports each caller's own wa
   expect(pulled).toEqual(['big', 'big']);
 });
 
-test("does not share a pull between callers with different credentials", async () => {
+test('does not share a pull between callers with different credentials', async () => {
   const { clock, pulled, pull } = setup({ mine: { pullMs: 1_000, password: 'right' } });
   const results = await clock.until(
     Promise.allSettled([pull('mine', 'right'), pull('mine'), pull('mine', 'right')]),
@@ -62,7 +62,7 @@ test("does not share a pull between callers with different credentials", async (
   expect(pulled).toEqual(['mine', 'mine']);
 });
 
-test("limits concurrent pulls, queues the rest in order, and rejects a pull when the queue is full", async () => {
+test('limits concurrent pulls, queues the rest in order, and rejects a pull when the queue is full', async () => {
   const images = Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [name, { pullMs: 1_000 }]));
   const { clock, pulled, pull } = setup(images, { pullsAtOnce: 2, pullsWaiting: 2 });
   const pulls = ['a', 'b', 'c', 'd'].map((name) => pull(name));
@@ -83,7 +83,7 @@ test("limits concurrent pulls, queues the rest in order, and rejects a pull when
   ]);
 });
 
-test("a failed pull frees its slot and is not cached", async () => {
+test('a failed pull frees its slot and is not cached', async () => {
   const { clock, pulled, pull } = setup({ bad: { exists: false, pullMs: 1_000 } }, { pullsAtOnce: 1 });
   const bad = expect(pull('bad')).rejects.toMatchObject({ code: 'RUNTIME' });
   const good = pull('good');
@@ -93,7 +93,7 @@ test("a failed pull frees its slot and is not cached", async () => {
   expect(pulled).toEqual(['bad', 'good', 'bad']);
 });
 
-test("tries credentials in order, and reports identical failures once if none works", async () => {
+test('tries credentials in order, and reports identical failures once if none works', async () => {
   const { clock, pulled, pull } = setup({ mine: { password: 'right' } });
   await clock.until(pull('mine', 'wrong', 'right', 'unused'));
   expect(pulled).toHaveLength(2);
@@ -105,7 +105,7 @@ test("tries credentials in order, and reports identical failures once if none wo
 test.each([
   ['space was freed', true, 2, 'fulfilled'],
   ['there is nothing to remove', false, 1, 'rejected'],
-])("a pull on a full disk when %s", async (_what, freesSpace, times, outcome) => {
+])('a pull on a full disk when %s', async (_what, freesSpace, times, outcome) => {
   let full = true;
   const pullError = () => {
     const kind = full ? ('diskFull' as const) : undefined;

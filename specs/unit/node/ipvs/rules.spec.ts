@@ -48,7 +48,7 @@ beforeEach(() => {
   rules = new IpvsPacketRules({ bridge: BRIDGE, scheduler: 'lc', run: machine.run });
 });
 
-test("writes the owned set, IPVS, the filter and the address in that order, and skips unchanged rules", async () => {
+test('writes the owned set, IPVS, the filter and the address in that order, and skips unchanged rules', async () => {
   await rules.keep(OWN, web);
   expect(machine.inputs).toEqual([
     `nft: add table ip ${BRIDGE}-services`,
@@ -75,7 +75,7 @@ test("reports a line that ipvsadm rejects, and rereads the kernel's state on the
   expect(machine.inputs[1]).toBe('ipvsadm: -a -t 10.96.0.20:80 -r 10.244.1.2:8080 -m -w 1');
 });
 
-test("deletes the UDP conntrack entries of Services that were removed while the agent was down", async () => {
+test('deletes the UDP conntrack entries of Services that were removed while the agent was down', async () => {
   const flow = (to: string, port: number) =>
     `udp 17 29 src=192.0.2.9 dst=${to} sport=47 dport=${port} src=10.244.1.9 dst=192.0.2.9 sport=53 dport=47 mark=0\n`;
   const owned = 'elements = { 10.96.0.7 . udp . 53, 192.0.2.1 . udp . 30053, 10.96.0.20 . tcp . 80 }';
@@ -94,7 +94,7 @@ test("deletes the UDP conntrack entries of Services that were removed while the 
   ]);
 });
 
-test("detects external changes to IPVS, the nftables table or the addresses", async () => {
+test('detects external changes to IPVS, the nftables table or the addresses', async () => {
   const addresses = [
     { ifname: 'eth0', addr_info: [{ local: '192.0.2.1' }] },
     { ifname: 'trou0123456abvs', addr_info: [{ local: '10.96.0.20' }] },
@@ -117,7 +117,7 @@ test("detects external changes to IPVS, the nftables table or the addresses", as
   }
 });
 
-test("adds node ports for a new node address without reporting the rules as damaged", async () => {
+test('adds node ports for a new node address without reporting the rules as damaged', async () => {
   const address = (...ips: string[]) =>
     JSON.stringify([{ ifname: 'eth0', addr_info: ips.map((local) => ({ local })) }]);
   await rules.keep(OWN, routesById([portRoute('web', { nodePort: 30_080, targets })]));
@@ -134,14 +134,14 @@ const twoDevices = [
   { ifname: 'trou0123456abvs', ifindex: 7 },
 ];
 
-test("refuses a second node on the same machine, because the IPVS table is shared", async () => {
+test('refuses a second node on the same machine, because the IPVS table is shared', async () => {
   machine.outputs['ip -j link show type dummy'] = JSON.stringify(twoDevices);
   await expect(rules.keep(OWN, web)).rejects.toThrow(
     'another node on this machine proxies Services with ip_vs, whose table is shared. Fix: use --proxy-mode nftables',
   );
 });
 
-describe("proxy mode selection", () => {
+describe('proxy mode selection', () => {
   const choose = async (choice: ProxyChoice) => {
     const {
       rules: chosen,
@@ -165,7 +165,7 @@ describe("proxy mode selection", () => {
     [{ mode: 'nftables' }, 'RealPacketRules', 'nftables'],
     [{ scheduler: 'sh' }, 'IpvsPacketRules', 'ip_vs (sh)'],
     [{ mode: 'ipvs' }, 'IpvsPacketRules', 'ip_vs (rr)'],
-  ])("with ip_vs in the kernel, %j selects %s", async (choice, ...expected) => {
+  ])('with ip_vs in the kernel, %j selects %s', async (choice, ...expected) => {
     expect(await choose(choice)).toEqual([...expected, true]);
   });
 
@@ -181,7 +181,7 @@ describe("proxy mode selection", () => {
       (answers) => Object.assign(answers, { 'ip -j link show type dummy': JSON.stringify(twoDevices) }),
     ],
   ])(
-    "falls back to nftables when %s, and rejects an explicit ipvs mode with a fix",
+    'falls back to nftables when %s, and rejects an explicit ipvs mode with a fix',
     async (why, fix, arrange) => {
       arrange(machine.outputs);
       expect(await choose({})).toEqual(['RealPacketRules', `nftables (${why})`, true]);
@@ -193,7 +193,7 @@ describe("proxy mode selection", () => {
     },
   );
 
-  test("uses IPVS only on request when another program has virtual services", async () => {
+  test('uses IPVS only on request when another program has virtual services', async () => {
     machine.outputs['ipvsadm -L -n'] = 'FWM  7 rr\n';
     const why = 'another program on this machine uses ip_vs';
     expect(await choose({})).toEqual(['RealPacketRules', `nftables (${why})`, true]);

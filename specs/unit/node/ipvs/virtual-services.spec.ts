@@ -1,13 +1,20 @@
 // The exact ipvsadm and nftables input that is generated for Services. It is compared as text because most kernels that
 // run this spec lack ip_vs.
-import { ipvsChangeScript, withDrainingTargets } from '../../../../actors/node/drivers/network/ipvs/change.ts';
-import { parseInterfaceAddresses, addressChangeScript, ipvsDeviceName } from '../../../../actors/node/drivers/network/ipvs/device.ts';
+import {
+  ipvsChangeScript,
+  withDrainingTargets,
+} from '../../../../actors/node/drivers/network/ipvs/change.ts';
+import {
+  addressChangeScript,
+  ipvsDeviceName,
+  parseInterfaceAddresses,
+} from '../../../../actors/node/drivers/network/ipvs/device.ts';
 import { ipvsFilterScript, parseOwnedServices } from '../../../../actors/node/drivers/network/ipvs/filter.ts';
 import { parseIpvsListing } from '../../../../actors/node/drivers/network/ipvs/listing.ts';
 import {
   addressesToBind,
-  type Scheduler,
   buildVirtualServices,
+  type Scheduler,
 } from '../../../../actors/node/drivers/network/ipvs/virtual-services.ts';
 import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
@@ -21,7 +28,7 @@ const desired = (routes: readonly PortRoute[], scheduler: Scheduler = 'rr') =>
 const noConnections: ReadonlySet<string> = new Set();
 
 describe('virtual services', () => {
-  test("a new Service gets a virtual service for each of its IPs, and for its node port on each node address", () => {
+  test('a new Service gets a virtual service for each of its IPs, and for its node port on each node address', () => {
     const route = web({ nodePort: 30_080, externalIPs: ['192.0.2.7'], affinitySeconds: 600 });
     expect(ipvsChangeScript(new Map(), desired([route]))).toBe(`\
 -A -t 10.96.0.20:80 -s rr -p 600
@@ -39,7 +46,7 @@ describe('virtual services', () => {
 `);
   });
 
-  test("a Local policy keeps only local pods, and without any the external IP relies on the filter", () => {
+  test('a Local policy keeps only local pods, and without any the external IP relies on the filter', () => {
     const both = { isInsideLocal: true, isOutsideLocal: true, externalIPs: ['192.0.2.7'] };
     const targetsOf = (route: PortRoute) =>
       [...desired([route])].map(([key, { targets }]) => [key, ...targets.keys()]);
@@ -47,10 +54,12 @@ describe('virtual services', () => {
       ['tcp 10.96.0.20:80', '10.244.1.2:8080'],
       ['tcp 192.0.2.7:80', '10.244.1.2:8080'],
     ]);
-    expect(targetsOf(web({ ...both, targets: [remoteTarget] }))).toEqual([['tcp 192.0.2.7:80', '10.244.2.2:8080']]);
+    expect(targetsOf(web({ ...both, targets: [remoteTarget] }))).toEqual([
+      ['tcp 192.0.2.7:80', '10.244.2.2:8080'],
+    ]);
   });
 
-  test("changing one endpoint among 1,000 Services writes one line", () => {
+  test('changing one endpoint among 1,000 Services writes one line', () => {
     const route = (index: number, targets = [localTarget, remoteTarget]) =>
       portRoute(`s${index}`, { clusterIP: `10.96.${Math.floor(index / 250)}.${1 + (index % 250)}`, targets });
     const thousand = Array.from({ length: 1_000 }, (_, index) => route(index));
@@ -61,7 +70,7 @@ describe('virtual services', () => {
     expect(ipvsChangeScript(before, after)).toBe('-a -t 10.96.0.8:80 -r 10.244.3.9:80 -m -w 1\n');
   });
 
-  test("drains a removed pod with weight 0, and deletes it when its connections have closed", () => {
+  test('drains a removed pod with weight 0, and deletes it when its connections have closed', () => {
     const before = desired([web()]);
     const after = desired([web({ targets: [localTarget] })]);
     const draining = withDrainingTargets(before, after, noConnections);
@@ -76,9 +85,11 @@ describe('virtual services', () => {
     );
   });
 
-  test("keeps a deleted Service until its established connections have closed", () => {
+  test('keeps a deleted Service until its established connections have closed', () => {
     const before = desired([web()]);
-    expect(ipvsChangeScript(before, withDrainingTargets(before, new Map(), noConnections))).toBe('-D -t 10.96.0.20:80\n');
+    expect(ipvsChangeScript(before, withDrainingTargets(before, new Map(), noConnections))).toBe(
+      '-D -t 10.96.0.20:80\n',
+    );
     const busy = new Set(['tcp 10.96.0.20:80 10.244.2.2:8080']);
     const draining = withDrainingTargets(before, new Map(), busy);
     expect(ipvsChangeScript(before, draining)).toBe(`\
@@ -86,18 +97,22 @@ describe('virtual services', () => {
 -d -t 10.96.0.20:80 -r 10.244.1.2:8080
 `);
     expect([...addressesToBind(new Map(), draining, ['192.0.2.1'])]).toEqual(['10.96.0.20']);
-    expect(ipvsChangeScript(draining, withDrainingTargets(draining, new Map(), noConnections))).toBe('-D -t 10.96.0.20:80\n');
+    expect(ipvsChangeScript(draining, withDrainingTargets(draining, new Map(), noConnections))).toBe(
+      '-D -t 10.96.0.20:80\n',
+    );
   });
 
-  test("for UDP, deletes a removed pod immediately, after adding the new one", () => {
-    const [before, after] = [localTarget, remoteTarget].map((one) => desired([web({ protocol: 'udp', targets: [one] })]));
+  test('for UDP, deletes a removed pod immediately, after adding the new one', () => {
+    const [before, after] = [localTarget, remoteTarget].map((one) =>
+      desired([web({ protocol: 'udp', targets: [one] })]),
+    );
     expect(ipvsChangeScript(before!, withDrainingTargets(before!, after!, noConnections))).toBe(`\
 -a -u 10.96.0.20:80 -r 10.244.2.2:8080 -m -w 1
 -d -u 10.96.0.20:80 -r 10.244.1.2:8080
 `);
   });
 
-  test("edits the virtual service in place when the scheduler or affinity timeout changes", () => {
+  test('edits the virtual service in place when the scheduler or affinity timeout changes', () => {
     const before = desired([web()]);
     expect(ipvsChangeScript(before, desired([web({ affinitySeconds: 60 })], 'sh'))).toBe(
       '-E -t 10.96.0.20:80 -s sh -b sh-fallback -p 60\n',
@@ -131,7 +146,7 @@ FWM  7 rr
   });
 });
 
-describe("nftables filter for IPVS", () => {
+describe('nftables filter for IPVS', () => {
   const options = {
     bridge: 't',
     podNetwork: '10.244.0.0/16',
@@ -160,7 +175,7 @@ describe("nftables filter for IPVS", () => {
       { isRestricted: true, sourceRanges: ['198.51.100.0/24'] },
       ['inside', 'bear-own', 'lb/default/web/tcp/80', 'bear-own'],
     ],
-  ])("verdicts for a Service with pods %s", (_where, more, chains) => {
+  ])('verdicts for a Service with pods %s', (_where, more, chains) => {
     const at = { externalIPs: ['192.0.2.7'], balancerIPs: ['192.0.2.8'], nodePort: 30_080 };
     const [inside, external, balanced, node] = chains;
     expect(verdicts(web({ ...at, ...more }))).toEqual([
@@ -171,7 +186,7 @@ describe("nftables filter for IPVS", () => {
     ]);
   });
 
-  test("does not take over a node address that a Service lists as an external IP", () => {
+  test('does not take over a node address that a Service lists as an external IP', () => {
     const written = text(web({ externalIPs: ['192.0.2.1', '192.0.2.7'] }));
     expect(/set addresses \{[^}]+\}/.exec(written)![0].match(/\d+(\.\d+){3}/g)).toEqual([
       '10.96.0.20',
@@ -179,7 +194,7 @@ describe("nftables filter for IPVS", () => {
     ]);
   });
 
-  test("drops new connections to the address of a deleted Service that is still draining", () => {
+  test('drops new connections to the address of a deleted Service that is still draining', () => {
     const none = routesById([]);
     const virtuals = desired([web()]);
     const written = ipvsFilterScript(options, {

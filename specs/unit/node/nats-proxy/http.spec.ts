@@ -1,6 +1,7 @@
 // Converts NATS messages to HTTP requests and responses to replies, and selects the pods that serve a Service.
-import { podResponseHeaders, toPodRequest } from '../../../../actors/node/agent/network/nats-proxy/http.ts';
+
 import { subjectBackendsOn } from '../../../../actors/node/agent/network/nats-proxy/backends.ts';
+import { podResponseHeaders, toPodRequest } from '../../../../actors/node/agent/network/nats-proxy/http.ts';
 import { orThrow } from '../../../../schemas/or-throw.ts';
 import { validate } from '../../../../schemas/validate.ts';
 
@@ -32,7 +33,7 @@ test.each<[string, Record<string, string>, Uint8Array, object]>([
     new Uint8Array(),
     { headers: { Accept: 'text/html' } },
   ],
-])("converts a message to an HTTP request (%#)", (rest, headers, body, expected) => {
+])('converts a message to an HTTP request (%#)', (rest, headers, body, expected) => {
   expect(request(rest, headers, body)).toMatchObject(expected);
   expect(Object.keys(request(rest, headers, body).headers)).toEqual(
     Object.keys((expected as any).headers ?? {}),
@@ -46,11 +47,11 @@ test.each([
     'Troupe-Path: Invalid value: "a": must begin with \'/\' and contain no whitespace',
   ],
   [{ 'Troupe-Path': '/a HTTP/1.1' }, 'Troupe-Path: Invalid value'],
-])("rejects the headers %j", (headers, message) => {
+])('rejects the headers %j', (headers, message) => {
   expect(() => request('', headers)).toThrow(message);
 });
 
-test("converts a status of 400 or above to a NATS micro error", () => {
+test('converts a status of 400 or above to a NATS micro error', () => {
   const headers = { 'content-type': 'text/plain', 'transfer-encoding': 'chunked', connection: 'close' };
   expect(podResponseHeaders({ status: 204, headers, body: data })).toEqual({
     'content-type': 'text/plain',
@@ -108,7 +109,7 @@ test.each([
   [undefined, []],
   ['nats', [8081]],
   ['grpc', []],
-])("with the annotation %s, ready local pods serve on ports %j", (annotation, ports) => {
+])('with the annotation %s, ready local pods serve on ports %j', (annotation, ports) => {
   expect(subjectBackendsOn('n1', service(annotation), [slice]).map(({ pod, port }) => [pod, port])).toEqual(
     ports.map((port) => ['a', port]),
   );
@@ -126,7 +127,7 @@ test.each([
     service('http', { type: 'ExternalName', externalName: 'a.b' }),
     'Forbidden: may not be set for ExternalName services',
   ],
-])("rejects an invalid troupe.dev/nats annotation (%#)", (object, message) => {
+])('rejects an invalid troupe.dev/nats annotation (%#)', (object, message) => {
   expect(() => orThrow(validate(object, { strict: true }))).toThrow(message);
   expect(() => orThrow(validate(service('http:81'), { strict: true }))).not.toThrow();
 });

@@ -91,7 +91,7 @@ afterEach(() => {
   for (const one of started.splice(0)) one.stop();
 });
 
-test("only ready pods of an annotated Service receive requests", async () => {
+test('only ready pods of an annotated Service receive requests', async () => {
   const view = node('n1');
   view.ready(['n1', 'a'], ['n2', 'b']);
   expect(await send()).toEqual(['200', 'a:8080 GET / ']);
@@ -106,7 +106,7 @@ test("only ready pods of an annotated Service receive requests", async () => {
 });
 
 test.each([{ serving: false }, { terminating: true }])(
-  "excludes a pod that is ready only through publishNotReadyAddresses: %j",
+  'excludes a pod that is ready only through publishNotReadyAddresses: %j',
   async (conditions) => {
     const view = node('n1');
     view.ready(['n1', 'a', conditions]);
@@ -116,7 +116,7 @@ test.each([{ serving: false }, { terminating: true }])(
   },
 );
 
-test("spreads requests over the pods of all nodes", async () => {
+test('spreads requests over the pods of all nodes', async () => {
   const pods: [string, string][] = [
     ['n1', 'a'],
     ['n1', 'b'],
@@ -128,7 +128,7 @@ test("spreads requests over the pods of all nodes", async () => {
   expect(received).toEqual(new Set(['a', 'b', 'c']));
 });
 
-test("NATS micro discovery lists each pod with its endpoints", async () => {
+test('NATS micro discovery lists each pod with its endpoints', async () => {
   node('n1').ready(['n1', 'a'], ['n1', 'b']);
   const received: any[] = [];
   client.subscribe('spec.inbox', ({ data }) => received.push(JSON.parse(new TextDecoder().decode(data))));
@@ -190,7 +190,7 @@ test.each<[string, () => void, string, RegExp]>([
     '500',
     /^oh$/,
   ],
-])("replies with an error status: %s", async (_name, arrange, code, text) => {
+])('replies with an error status: %s', async (_name, arrange, code, text) => {
   node('n1').ready(['n1', 'a']);
   arrange();
   const [status, body] = await send();
@@ -198,7 +198,7 @@ test.each<[string, () => void, string, RegExp]>([
   expect(body).toMatch(text);
 });
 
-test("honours Troupe-Timeout, rejects an invalid method, and limits concurrent requests", async () => {
+test('honours Troupe-Timeout, rejects an invalid method, and limits concurrent requests', async () => {
   node('n1').ready(['n1', 'a']);
   script = () => ({ status: 200, headers: {}, body: bytes(''), takesMs: 60_000 });
   expect((await send('', '', { 'Troupe-Timeout': '70' }))[1]).toMatch(/within 70 ms/);
@@ -212,7 +212,7 @@ test("honours Troupe-Timeout, rejects an invalid method, and limits concurrent r
   expect((await send())[0]).toBe('204');
 });
 
-test("forwards the message unchanged to a pod that speaks NATS", async () => {
+test('forwards the message unchanged to a pod that speaks NATS', async () => {
   const view = node('n1');
   view.service_ = {
     ...SERVICE,
@@ -223,7 +223,7 @@ test("forwards the message unchanged to a pod that speaks NATS", async () => {
   expect((await send('', '7'))[1]).toBe('a:8080 NATS web 7');
 });
 
-test("completes in-flight requests when a pod stops being ready", async () => {
+test('completes in-flight requests when a pod stops being ready', async () => {
   const view = node('n1');
   view.ready(['n1', 'a']);
   script = () => ({ status: 200, headers: {}, body: bytes('late'), takesMs: 500 });

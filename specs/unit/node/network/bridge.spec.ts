@@ -26,13 +26,13 @@ function fakeMachine(others: boolean, refusal: string) {
   return { run, done };
 }
 
-test("uses a bridge that the CNI plugin created concurrently", async () => {
+test('uses a bridge that the CNI plugin created concurrently', async () => {
   const { run, done } = fakeMachine(true, 'RTNETLINK answers: File exists');
   await ensureBridge(BRIDGE, run);
   expect(done).toEqual(['address replace 10.244.1.1/24 dev troupe0', 'link set dev troupe0 up']);
 });
 
-test("reports an error if the bridge cannot be created", async () => {
+test('reports an error if the bridge cannot be created', async () => {
   const { run } = fakeMachine(false, 'RTNETLINK answers: Operation not permitted');
   await expect(ensureBridge(BRIDGE, run)).rejects.toMatchObject({
     code: 'SETUP',

@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { bridgeName, writeCni } from '../../../../actors/node/drivers/network/cni.ts';
-import { releaseForwarding, acquireForwarding } from '../../../../actors/node/drivers/network/forwarding.ts';
+import { acquireForwarding, releaseForwarding } from '../../../../actors/node/drivers/network/forwarding.ts';
 
 let directory: string;
 beforeEach(async () => {
@@ -9,7 +9,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(directory, { recursive: true }));
 
-test("a bridge name is a valid interface name and is unique per node", () => {
+test('a bridge name is a valid interface name and is unique per node', () => {
   const names = ['/var/lib/troupe/a', '/var/lib/troupe/b', '/var/lib/troupe/a/'].map(bridgeName);
   expect(names[0]).toMatch(/^troupe[0-9a-f]{9}$/);
   expect(names[1]).not.toBe(names[0]);
@@ -17,7 +17,7 @@ test("a bridge name is a valid interface name and is unique per node", () => {
 });
 
 test.each(['', 'much-too-long-name', 'Upper', 'a b', '1st', '../x'])(
-  "rejects %j as a bridge name",
+  'rejects %j as a bridge name',
   async (bridge) => {
     await expect(writeCni({ directory, bridge, podCIDR: '10.1.2.0/24' })).rejects.toMatchObject({
       code: 'SETUP',
@@ -26,7 +26,7 @@ test.each(['', 'much-too-long-name', 'Upper', 'a b', '1st', '../x'])(
   },
 );
 
-describe("IP forwarding", () => {
+describe('IP forwarding', () => {
   const paths = () => ({
     switchFile: path.join(directory, 'switch'),
     memory: path.join(directory, 'run', 'memory'),
@@ -34,7 +34,7 @@ describe("IP forwarding", () => {
   const value = () => readFile(paths().switchFile, 'utf8');
 
   test.each(['0\n', '1\n'])(
-    "restores the original value %j only after the last node is removed",
+    'restores the original value %j only after the last node is removed',
     async (before) => {
       await writeFile(paths().switchFile, before);
       for (const user of ['a', 'b', 'a']) await acquireForwarding(user, paths());

@@ -1,5 +1,9 @@
 // Detects, from the kernel's socket and conntrack tables, connections that a pod has not accepted yet.
-import { hasDroppedClients, hasUnacceptedConnections, parseListenDrops } from '../../../../actors/node/drivers/network/real-arrivals.ts';
+import {
+  hasDroppedClients,
+  hasUnacceptedConnections,
+  parseListenDrops,
+} from '../../../../actors/node/drivers/network/real-arrivals.ts';
 
 const HEAD =
   '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n';
@@ -12,11 +16,11 @@ test.each([
   ['a half-open connection', socket('0900F40A:9C40', '03', '00000000'), true],
   ['an established connection with unread data', socket('0900F40A:9C40', '01', '00000010'), false],
   ['an empty table', '', false],
-])("pending connections in the socket table: %s", (_, sockets, expected) => {
+])('pending connections in the socket table: %s', (_, sockets, expected) => {
   expect(hasUnacceptedConnections(sockets)).toBe(expected);
 });
 
-test("reads ListenDrops from the TCP counters", () => {
+test('reads ListenDrops from the TCP counters', () => {
   const counters = 'TcpExt: SyncookiesSent ListenDrops\nTcpExt: 1 7\nIpExt: InNoRoutes\nIpExt: 0\n';
   expect([parseListenDrops(counters), parseListenDrops('')]).toEqual([7, 0]);
 });
@@ -32,7 +36,7 @@ test.each([
   ['is connected without a matching socket', flow(300, 'ESTABLISHED', 40_001), true],
   ['has closed its connection', flow(100, 'TIME_WAIT', 40_001), false],
   ['does not exist', '', false],
-])("pending connections in conntrack: a client that %s", (_, flows, expected) => {
+])('pending connections in conntrack: a client that %s', (_, flows, expected) => {
   const sockets = socket('0900F40A:9C40', '01', '00000000');
   expect(hasDroppedClients({ flows, sockets, stillFrom: 110 })).toBe(expected);
 });

@@ -1,4 +1,4 @@
-import { nodesWithSameAddress, desiredPodRoutes } from '../../../../actors/node/drivers/network/routes.ts';
+import { desiredPodRoutes, nodesWithSameAddress } from '../../../../actors/node/drivers/network/routes.ts';
 import {
   vxlanDevice,
   vxlanGateway,
@@ -26,7 +26,7 @@ function aNode(name: string, podCIDR: string | undefined, address: string, more:
 
 const n1 = aNode('n1', '10.244.0.0/24', '192.168.77.11');
 
-test("routes directly to a node on the same segment, and over VXLAN to one behind a router", () => {
+test('routes directly to a node on the same segment, and over VXLAN to one behind a router', () => {
   const nodes = [
     aNode('n3', '10.244.2.0/24', '192.168.78.13'),
     n1,
@@ -36,10 +36,13 @@ test("routes directly to a node on the same segment, and over VXLAN to one behin
     { podCIDR: '10.244.1.0/24', via: '192.168.77.12', how: 'direct' },
     { podCIDR: '10.244.2.0/24', via: '192.168.78.13', how: 'vxlan' },
   ]);
-  expect(desiredPodRoutes(nodes, { ...SELF, segments: [] }).map(({ how }) => how)).toEqual(['vxlan', 'vxlan']);
+  expect(desiredPodRoutes(nodes, { ...SELF, segments: [] }).map(({ how }) => how)).toEqual([
+    'vxlan',
+    'vxlan',
+  ]);
 });
 
-test("creates no route to itself, to a node with the same address, or to one without a CIDR or address", () => {
+test('creates no route to itself, to a node with the same address, or to one without a CIDR or address', () => {
   const nodes = [
     n1,
     aNode('twin', '10.244.1.0/24', '192.168.77.11'),
@@ -55,11 +58,13 @@ test("detects other machines with this node's address, and ignores nodes on the 
     return { ...node, status: { ...node.status, nodeInfo: { bootID } } } as Node;
   };
   const others = [booted('twin', 'a'), booted('double', 'b'), booted('other', 'b', '192.168.77.12')];
-  expect(nodesWithSameAddress([booted('n1', 'a'), ...others, booted('new', undefined)], SELF)).toEqual(['double']);
+  expect(nodesWithSameAddress([booted('n1', 'a'), ...others, booted('new', undefined)], SELF)).toEqual([
+    'double',
+  ]);
   expect(nodesWithSameAddress([booted('n1', undefined), ...others], SELF)).toEqual([]);
 });
 
-test("prefers the older of two nodes with the same CIDR, and ignores CIDRs that overlap its own", () => {
+test('prefers the older of two nodes with the same CIDR, and ignores CIDRs that overlap its own', () => {
   const nodes = [
     aNode('thief', '10.244.0.0/24', '192.168.77.19', { creationTimestamp: '2020-01-01T00:00:00Z' }),
     aNode('half', '10.244.0.128/25', '192.168.77.20', { creationTimestamp: '2020-01-01T00:00:00Z' }),
@@ -82,11 +87,11 @@ test.each([
   ['10.244.1.0/24', '192.168.77'],
   ['10.244.1.0/24', '0x7f.0.0.1'],
   ['10.244.1.0/24', 'fe80::1'],
-])("a node with the CIDR %j and the address %j gets no route", (podCIDR, address) => {
+])('a node with the CIDR %j and the address %j gets no route', (podCIDR, address) => {
   expect(desiredPodRoutes([n1, aNode('odd', podCIDR, address)], SELF)).toEqual([]);
 });
 
-test("derives the VXLAN MAC, gateway, VNI and device name from addresses and names", () => {
+test('derives the VXLAN MAC, gateway, VNI and device name from addresses and names', () => {
   expect(vxlanMac('192.168.77.12')).toBe('0a:54:c0:a8:4d:0c');
   expect(vxlanGateway('10.244.2.0/24')).toBe('10.244.2.0');
   expect(vxlanIdentifier('dev')).toBe(vxlanIdentifier('dev'));

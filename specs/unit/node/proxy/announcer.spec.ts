@@ -1,6 +1,9 @@
 // A node announces the load balancer IPs that are assigned to it, for as long as it is connected to the cluster.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { ADDRESS_LIFETIME_SECONDS, MemoryHeldAddresses } from '../../../../actors/node/drivers/network/held-addresses.ts';
+import {
+  ADDRESS_LIFETIME_SECONDS,
+  MemoryHeldAddresses,
+} from '../../../../actors/node/drivers/network/held-addresses.ts';
 import { LIVENESS } from '../../../../actors/node/liveness.ts';
 import { agentFixture } from '../../../support/fake-host.ts';
 
@@ -28,7 +31,7 @@ async function setup() {
   return { ...fixture, addressesHeld, start };
 }
 
-test("announces only its assigned IPs, and follows reassignments", async () => {
+test('announces only its assigned IPs, and follows reassignments', async () => {
   const { clock, host, addressesHeld, start } = await setup();
   const agent = await start();
   await clock.advance(backMs);
@@ -43,7 +46,7 @@ test("announces only its assigned IPs, and follows reassignments", async () => {
   expect([addressesHeld.held, clock.armed]).toEqual([['192.0.2.8'], 0]);
 });
 
-test("restores an address that another program removed", async () => {
+test('restores an address that another program removed', async () => {
   const { clock, addressesHeld, start } = await setup();
   const agent = await start();
   await clock.advance(backMs);
@@ -60,7 +63,7 @@ test("a crashed agent's addresses expire before failover, but outlast a restart"
   expect(heldMs).toBeGreaterThan(2 * packetsLookMs + backMs);
 });
 
-test("releases its addresses during a long partition, and restores those still assigned to it afterwards", async () => {
+test('releases its addresses during a long partition, and restores those still assigned to it afterwards', async () => {
   const { clock, host, addressesHeld, start, disconnect: cut, reconnect: mend } = await setup();
   host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
   const agent = await start();
@@ -82,7 +85,7 @@ test("releases its addresses during a long partition, and restores those still a
   await agent.stop({ leavePods: true });
 });
 
-test("a restarted agent keeps its addresses until it has synced the assignments", async () => {
+test('a restarted agent keeps its addresses until it has synced the assignments', async () => {
   const { clock, host, addressesHeld, start } = await setup();
   const first = await start();
   await clock.advance(10_000);
@@ -97,7 +100,7 @@ test("a restarted agent keeps its addresses until it has synced the assignments"
   await second.stop({ leavePods: true });
 });
 
-describe("when the machine cannot add an address", () => {
+describe('when the machine cannot add an address', () => {
   async function setupFailing() {
     const fixture = await setup();
     const { clock, host, addressesHeld } = fixture;
@@ -116,7 +119,7 @@ describe("when the machine cannot add an address", () => {
     return { ...fixture, condition, keep, stop };
   }
 
-  test("records a Service Event and a node condition after a few attempts, and clears the condition on success", async () => {
+  test('records a Service Event and a node condition after a few attempts, and clears the condition on success', async () => {
     const { clock, host, notes, addressesHeld, condition, keep, stop } = await setupFailing();
     host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
     await clock.advance(10);
@@ -135,7 +138,7 @@ describe("when the machine cannot add an address", () => {
     await stop();
   });
 
-  test("releases reassigned addresses immediately, and recovers even with none assigned", async () => {
+  test('releases reassigned addresses immediately, and recovers even with none assigned', async () => {
     const { clock, host, addressesHeld, condition, stop } = await setupFailing();
     host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
     await clock.advance(60_000);

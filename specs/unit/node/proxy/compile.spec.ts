@@ -61,7 +61,7 @@ const ips = (spec: Spec, endpoints: EndpointSpec[], zone?: string) => {
   return { targets: route!.targets.map(({ ip }) => ip), local: route!.local.map(({ ip }) => ip) };
 };
 
-test("routes a Service port to the ready endpoints of all its slices, without duplicates", () => {
+test('routes a Service port to the ready endpoints of all its slices, without duplicates', () => {
   const { routes, problems } = compileServiceRoutes(
     service(),
     [slice([{ ip: '10.244.1.3', node: 'n2' }, { ip: '10.244.1.2' }]), slice([{ ip: '10.244.1.2' }])],
@@ -81,7 +81,7 @@ test("routes a Service port to the ready endpoints of all its slices, without du
   ]);
 });
 
-test("matches ports by name and protocol, with a different port number per slice", () => {
+test('matches ports by name and protocol, with a different port number per slice', () => {
   const spec: Spec = {
     ports: [
       { name: 'a', port: 80 },
@@ -137,11 +137,11 @@ test.each<[string, EndpointSpec[], string[]]>([
   ],
   ['not ready and not terminating', [{ ip: '10.244.1.2', ready: false, serving: true }], []],
   ['invalid addresses', [{ ip: 'rubbish' }, { ip: '10.244.1.2; flush ruleset' }, { ip: '::1' }], []],
-])("selects endpoints: %s", (_what, endpoints, targets) => {
+])('selects endpoints: %s', (_what, endpoints, targets) => {
   expect(ips({}, endpoints).targets).toEqual(targets);
 });
 
-test("a Local policy falls back to terminating local pods independently of other nodes", () => {
+test('a Local policy falls back to terminating local pods independently of other nodes', () => {
   const endpoints: EndpointSpec[] = [
     { ip: '10.244.1.2', ready: false, serving: true, terminating: true },
     { ip: '10.244.2.2', node: 'n2' },
@@ -150,7 +150,10 @@ test("a Local policy falls back to terminating local pods independently of other
     targets: ['10.244.2.2'],
     local: ['10.244.1.2'],
   });
-  expect(ips({ internalTrafficPolicy: 'Cluster' }, endpoints)).toEqual({ targets: ['10.244.2.2'], local: [] });
+  expect(ips({ internalTrafficPolicy: 'Cluster' }, endpoints)).toEqual({
+    targets: ['10.244.2.2'],
+    local: [],
+  });
 });
 
 test.each<[string, EndpointSpec[], string | undefined, string[]]>([
@@ -205,11 +208,11 @@ test.each<[string, EndpointSpec[], string | undefined, string[]]>([
     undefined,
     ['10.244.1.2', '10.244.2.2'],
   ],
-])("with topology hints, a node prefers %s", (_what, endpoints, zone, targets) => {
+])('with topology hints, a node prefers %s', (_what, endpoints, zone, targets) => {
   expect(ips({}, endpoints, zone).targets).toEqual(targets);
 });
 
-test("compiles external IPs, load balancer IPs, source ranges, affinity and node ports", () => {
+test('compiles external IPs, load balancer IPs, source ranges, affinity and node ports', () => {
   const spec: Spec = {
     type: 'LoadBalancer',
     externalIPs: ['198.51.100.7', 'fd00::7'],
@@ -233,13 +236,15 @@ test("compiles external IPs, load balancer IPs, source ranges, affinity and node
       targets: [],
     },
   ]);
-  expect(compileServiceRoutes(service({ ...spec, type: 'ClusterIP' }, { status }), [], 'n1').routes[0]).toMatchObject({
+  expect(
+    compileServiceRoutes(service({ ...spec, type: 'ClusterIP' }, { status }), [], 'n1').routes[0],
+  ).toMatchObject({
     balancerIPs: [],
     isRestricted: false,
   });
-  expect(compileServiceRoutes(service({ ...spec, type: 'ClusterIP' }), [], 'n1').routes[0]).not.toHaveProperty(
-    'nodePort',
-  );
+  expect(
+    compileServiceRoutes(service({ ...spec, type: 'ClusterIP' }), [], 'n1').routes[0],
+  ).not.toHaveProperty('nodePort');
 });
 
 test.each<[string, Spec, object?]>([
@@ -254,7 +259,7 @@ test.each<[string, Spec, object?]>([
   });
 });
 
-test("reports an SCTP port as unsupported", () => {
+test('reports an SCTP port as unsupported', () => {
   const spec: Spec = {
     ports: [
       { name: 'a', port: 80 },
@@ -266,7 +271,7 @@ test("reports an SCTP port as unsupported", () => {
   expect(problems).toEqual(['spec.ports: port 81/SCTP is not routed to any pod: not supported']);
 });
 
-describe("route table", () => {
+describe('route table', () => {
   const compiled = (name: string, spec: Spec = {}) => compileServiceRoutes(service(spec, { name }), [], 'n1');
 
   test("reports whether a Service's routes changed, and reuses unchanged routes", () => {
@@ -284,7 +289,7 @@ describe("route table", () => {
     expect([...table.services()]).toEqual(['default/a']);
   });
 
-  test("gives a contested external IP or node port to one Service until that Service is deleted", () => {
+  test('gives a contested external IP or node port to one Service until that Service is deleted', () => {
     const table = new RouteTable();
     const shared: Spec = {
       type: 'NodePort',
@@ -305,7 +310,7 @@ describe("route table", () => {
     expect(b()).toMatchObject({ externalIPs: ['198.51.100.7'], nodePort: 30_001 });
   });
 
-  test("another Service cannot use a cluster IP as an external or load balancer IP", () => {
+  test('another Service cannot use a cluster IP as an external or load balancer IP', () => {
     const table = new RouteTable();
     const ports = [{ port: 80 }, { port: 81 }];
     const evil: Spec = { clusterIP: '10.96.0.66', externalIPs: ['10.96.0.20', '198.51.100.7'], ports };
@@ -329,7 +334,7 @@ describe("route table", () => {
     }
   });
 
-  test("a load balancer IP takes precedence on its own ports, and can be an external IP on others", () => {
+  test('a load balancer IP takes precedence on its own ports, and can be an external IP on others', () => {
     const table = new RouteTable();
     const externalIPs = ['198.51.100.8'];
     const ports = [{ port: 80 }, { port: 81 }];

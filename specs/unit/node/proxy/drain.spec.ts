@@ -10,7 +10,7 @@ import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 
 const { drainMs, drainSilentMs } = AGENT_LIMITS;
@@ -64,7 +64,7 @@ function setup(names: readonly string[], onMessage?: () => MessageFate) {
   return { clock, nodes, leave };
 }
 
-test("waits until every node has seen the terminating endpoint and updated its rules", async () => {
+test('waits until every node has seen the terminating endpoint and updated its rules', async () => {
   const { clock, nodes, leave } = setup(['n1', 'n2', 'n3']);
   let write = () => {};
   nodes[2]!.options.settled = () =>
@@ -84,7 +84,7 @@ test("waits until every node has seen the terminating endpoint and updated its r
   expect(clock.armed).toBe(0);
 });
 
-test("does not wait for a pod that is in no Service or that all nodes have already removed", async () => {
+test('does not wait for a pod that is in no Service or that all nodes have already removed', async () => {
   const { clock, nodes, leave } = setup(['n1', 'n2']);
   const other = leave('u2');
   for (const { seeTerminating } of nodes) seeTerminating();
@@ -93,7 +93,7 @@ test("does not wait for a pod that is in no Service or that all nodes have alrea
   expect([other.afterMs, left.afterMs]).toEqual([0, 0]);
 });
 
-test("waits the full timeout for an unresponsive node once, then a short one until it responds", async () => {
+test('waits the full timeout for an unresponsive node once, then a short one until it responds', async () => {
   const { clock, nodes, leave } = setup(['n1', 'n2']);
   nodes[0]!.seeTerminating();
   const first = leave();
@@ -113,7 +113,7 @@ test("waits the full timeout for an unresponsive node once, then a short one unt
   expect(clock.armed).toBe(0);
 });
 
-test("waits the full timeout again as soon as an unresponsive node sends any drain message", async () => {
+test('waits the full timeout again as soon as an unresponsive node sends any drain message', async () => {
   const { clock, nodes, leave } = setup(['n1', 'n2', 'n3']);
   const [one, two, three] = nodes as [(typeof nodes)[number], (typeof nodes)[number], (typeof nodes)[number]];
   one.seeTerminating();
@@ -131,7 +131,7 @@ test("waits the full timeout again as soon as an unresponsive node sends any dra
   expect(late.afterMs).toBe(drainSilentMs - 1 + 1_000);
 });
 
-test("waits for a slow node even though another node is unresponsive", async () => {
+test('waits for a slow node even though another node is unresponsive', async () => {
   const { clock, nodes, leave } = setup(['n1', 'n2', 'n3']);
   nodes[0]!.seeTerminating();
   nodes[1]!.seeTerminating();
@@ -163,7 +163,7 @@ test("reads each of a pod's many Services only once, when it changes", async () 
   expect([result.afterMs, services.lookups]).toEqual([names.length - 1, names.length]);
 });
 
-test("times out if the endpoint is never removed, without marking any node as unresponsive", async () => {
+test('times out if the endpoint is never removed, without marking any node as unresponsive', async () => {
   const { clock, nodes, leave } = setup(['n1', 'n2']);
   const first = leave();
   await clock.advance(60_000);
@@ -176,7 +176,12 @@ test("times out if the endpoint is never removed, without marking any node as un
 });
 
 test.each<[string, object, object, number]>([
-  ['has externalTrafficPolicy Local', { type: 'NodePort', externalTrafficPolicy: 'Local' }, TERMINATING, drainMs],
+  [
+    'has externalTrafficPolicy Local',
+    { type: 'NodePort', externalTrafficPolicy: 'Local' },
+    TERMINATING,
+    drainMs,
+  ],
   ['has internalTrafficPolicy Local', { internalTrafficPolicy: 'Local' }, TERMINATING, drainMs],
   ['publishes unready addresses', { publishNotReadyAddresses: true }, { ...TERMINATING, ready: true }, 0],
   ['has default policies', {}, TERMINATING, 0],
@@ -195,7 +200,7 @@ test.each<[string, object, object, number]>([
   },
 );
 
-test("with a Local policy, finishes draining as soon as another local pod is ready", async () => {
+test('with a Local policy, finishes draining as soon as another local pod is ready', async () => {
   const { clock, nodes, leave } = setup(['n1']);
   const { services } = nodes[0]!;
   const other = { ...endpoint('u2'), addresses: ['10.244.2.2'], nodeName: 'n2' };
@@ -211,7 +216,7 @@ test("with a Local policy, finishes draining as soon as another local pod is rea
   expect(result.afterMs).toBe(1_000);
 });
 
-test("does not delay the last pod of a Service with a Local policy", async () => {
+test('does not delay the last pod of a Service with a Local policy', async () => {
   const { clock, nodes, leave } = setup(['n1']);
   const { services } = nodes[0]!;
   services.service('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }], internalTrafficPolicy: 'Local' });
@@ -221,7 +226,7 @@ test("does not delay the last pod of a Service with a Local policy", async () =>
   expect(result.afterMs).toBe(0);
 });
 
-test("tolerates lost, duplicated and delayed requests and replies", async () => {
+test('tolerates lost, duplicated and delayed requests and replies', async () => {
   const random = seededRandom('fate');
   const fate = (): MessageFate => {
     const draw = random.below(3);
@@ -238,41 +243,38 @@ test("tolerates lost, duplicated and delayed requests and replies", async () => 
 test.each([
   ['proxies Services', true],
   ['uses an external network', false],
-])(
-  "an agent that %s stops containers after the drain, or immediately if forced",
-  async (_, isProxying) => {
-    const fixture = agentFixture();
-    const { clock, host, runtime } = fixture;
-    const addressing = { addresses: ['192.168.0.1'], podNetwork: '10.244.0.0/16' };
-    const packets = new MemoryPacketRules({ clock, random: seededRandom('rules'), ...addressing });
-    const agent = await fixture.start(
-      isProxying ? { packets, routes: new MemoryPodRoutes() } : { routes: NO_ROUTES },
-    );
-    await clock.until(agent.ready);
-    const metadata = { name: 'web', namespace: 'default' };
-    const spec = { clusterIP: '10.96.0.7', ports: [{ port: 80 }] };
-    host.setServiceObject({ apiVersion: 'v1', kind: 'Service', metadata, spec } as KubeObject);
-    const stop = jest.spyOn(runtime, 'stopContainer');
-    const [one, two, free] = [aPod('one'), aPod('two'), aPod('free')];
-    const setEndpoints = (conditions?: object) => {
-      const endpoints = [one, two].map(({ metadata }) => endpoint(metadata.uid!, conditions));
-      host.setServiceObject(sliceOf('web', endpoints, { ports: PORTS }));
-    };
-    for (const pod of [one, two, free]) await clock.until(host.run(pod));
-    setEndpoints();
-    await clock.advance(1_000);
-    await clock.until(host.stop(free));
-    await clock.advance(1);
-    expect(stop).toHaveBeenCalledTimes(1);
-    await clock.until(host.stop(one));
-    await clock.until(host.stop(two, 0));
-    await clock.advance(500);
-    expect(stop).toHaveBeenCalledTimes(2);
-    setEndpoints(TERMINATING);
-    await clock.advance(AGENT_LIMITS.packetsSoonMs);
-    expect(stop).toHaveBeenCalledTimes(3);
-    expect(stop.mock.calls.map(([, graceSeconds]) => graceSeconds)).toEqual([30, 0, 30]);
-    await agent.stop({ leavePods: true });
-    expect(clock.armed).toBe(0);
-  },
-);
+])('an agent that %s stops containers after the drain, or immediately if forced', async (_, isProxying) => {
+  const fixture = agentFixture();
+  const { clock, host, runtime } = fixture;
+  const addressing = { addresses: ['192.168.0.1'], podNetwork: '10.244.0.0/16' };
+  const packets = new MemoryPacketRules({ clock, random: seededRandom('rules'), ...addressing });
+  const agent = await fixture.start(
+    isProxying ? { packets, routes: new MemoryPodRoutes() } : { routes: NO_ROUTES },
+  );
+  await clock.until(agent.ready);
+  const metadata = { name: 'web', namespace: 'default' };
+  const spec = { clusterIP: '10.96.0.7', ports: [{ port: 80 }] };
+  host.setServiceObject({ apiVersion: 'v1', kind: 'Service', metadata, spec } as KubeObject);
+  const stop = jest.spyOn(runtime, 'stopContainer');
+  const [one, two, free] = [aPod('one'), aPod('two'), aPod('free')];
+  const setEndpoints = (conditions?: object) => {
+    const endpoints = [one, two].map(({ metadata }) => endpoint(metadata.uid!, conditions));
+    host.setServiceObject(sliceOf('web', endpoints, { ports: PORTS }));
+  };
+  for (const pod of [one, two, free]) await clock.until(host.run(pod));
+  setEndpoints();
+  await clock.advance(1_000);
+  await clock.until(host.stop(free));
+  await clock.advance(1);
+  expect(stop).toHaveBeenCalledTimes(1);
+  await clock.until(host.stop(one));
+  await clock.until(host.stop(two, 0));
+  await clock.advance(500);
+  expect(stop).toHaveBeenCalledTimes(2);
+  setEndpoints(TERMINATING);
+  await clock.advance(AGENT_LIMITS.packetsSoonMs);
+  expect(stop).toHaveBeenCalledTimes(3);
+  expect(stop.mock.calls.map(([, graceSeconds]) => graceSeconds)).toEqual([30, 0, 30]);
+  await agent.stop({ leavePods: true });
+  expect(clock.armed).toBe(0);
+});

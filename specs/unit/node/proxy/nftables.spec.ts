@@ -4,8 +4,8 @@ import { nftChangeScript } from '../../../../actors/node/drivers/network/nftable
 import { buildTableContent, emptyContent } from '../../../../actors/node/drivers/network/nftables/content.ts';
 import {
   mayLeaveStaleFlows,
-  udpFrontendsOf,
   staleFlows,
+  udpFrontendsOf,
 } from '../../../../actors/node/drivers/network/nftables/flows.ts';
 import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
 import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
@@ -28,8 +28,12 @@ function route(index: number, more: Partial<PortRoute> = {}): PortRoute {
 test.each([
   ['dnat ip to 10.244.2.71:80', {}],
   ['goto ep/default/s7/tcp/80/10.244.2.71/80', { affinitySeconds: 60 }],
-])("routes a packet with a fallback rule when the map is empty: %s", (end, more) => {
-  const lines = nftChangeScript('t', emptyContent(), buildTableContent(routesById([route(7, more)]), NETWORK)).split('\n');
+])('routes a packet with a fallback rule when the map is empty: %s', (end, more) => {
+  const lines = nftChangeScript(
+    't',
+    emptyContent(),
+    buildTableContent(routesById([route(7, more)]), NETWORK),
+  ).split('\n');
   const routingRules = lines.filter((line) => line.startsWith('add rule ip t svc/'));
   expect(routingRules.at(-2)).toMatch(/ v?map \{ /);
   expect(routingRules.at(-1)).toContain(` ${end} `);
@@ -46,7 +50,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
       .filter(Boolean);
   };
 
-  test("writes nothing if nothing changed", () => {
+  test('writes nothing if nothing changed', () => {
     expect(change(7, { ...thousand[7]! })).toEqual([]);
   });
 
@@ -57,7 +61,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
     expect(lines.at(-2)).toContain('numgen random mod 9 map { 0 : 10.244.2.72 . 80, ');
   });
 
-  test("removing the last endpoint deletes the chain and rejects the address", () => {
+  test('removing the last endpoint deletes the chain and rejects the address', () => {
     expect(change(7, { ...thousand[7]!, targets: [] })).toEqual([
       'delete element ip t service-ips { 10.96.0.8 . tcp . 80 }',
       'add element ip t refused-ips { 10.96.0.8 . tcp . 80 : goto refuse }',
@@ -66,7 +70,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
     ]);
   });
 
-  test("deleting a Service removes only its own elements and chain", () => {
+  test('deleting a Service removes only its own elements and chain', () => {
     expect(change(7, undefined)).toEqual([
       'delete element ip t service-ips { 10.96.0.8 . tcp . 80 }',
       'delete element ip t cluster-ips { 10.96.0.8 }',
@@ -75,7 +79,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
     ]);
   });
 
-  test("changing the affinity timeout replaces the sets, which cannot be modified", () => {
+  test('changing the affinity timeout replaces the sets, which cannot be modified', () => {
     const targets = [{ ip: '10.244.1.9', port: 80, isLocal: true }];
     const withAffinity = (affinitySeconds: number) =>
       buildTableContent(routesById([route(1, { targets, affinitySeconds })]), NETWORK);
@@ -86,7 +90,7 @@ describe('one change among 1,000 Services of 10 endpoints', () => {
     expect(lines.at(-2)).toBe('delete set ip t stay/default/s1/tcp/80/10.244.1.9/80/10');
   });
 
-  test("splits a large change into statements of bounded length", () => {
+  test('splits a large change into statements of bounded length', () => {
     const lines = nftChangeScript('t', emptyContent(), before).split('\n');
     const elements = lines.filter((line) => line.startsWith('add element ip t service-ips'));
     expect(elements).toHaveLength(4);
@@ -99,7 +103,7 @@ test("adds hairpin entries for pods in the node's CIDR, even if they are not mar
   expect([...elements.hairpin.keys()]).toEqual(['10.244.1.9 . 10.244.1.9']);
 });
 
-describe("stale UDP flows", () => {
+describe('stale UDP flows', () => {
   const flow = (to: string, port: number, by: string, at: number, from = '192.0.2.9') =>
     `udp      17 29 src=${from} dst=${to} sport=4711 dport=${port} [UNREPLIED] src=${by} dst=10.244.1.4 sport=${at} dport=4711 mark=0 use=1`;
   const replied = (line: string) => line.replace('[UNREPLIED] ', '');
@@ -125,14 +129,10 @@ describe("stale UDP flows", () => {
       flow('192.0.2.1', 30_053, '192.0.2.1', 30_053),
       ['192.0.2.1'],
     ],
-    [
-      'forwarded to a node port of another node',
-      replied(flow('192.0.2.7', 30_053, '192.0.2.7', 30_053)),
-      [],
-    ],
+    ['forwarded to a node port of another node', replied(flow('192.0.2.7', 30_053, '192.0.2.7', 30_053)), []],
     ['to an unrelated address', flow('10.96.0.3', 80, '10.244.1.9', 53), []],
     ['that cannot be parsed', 'conntrack v1.4.7 (conntrack-tools): 1 flow entries have been shown.', []],
-  ])("checks a flow %s", (_what, line, expected) => {
+  ])('checks a flow %s', (_what, line, expected) => {
     expect(staleBackends(line, [], [udp, route(2)])).toEqual(expected);
   });
 
@@ -141,7 +141,7 @@ describe("stale UDP flows", () => {
     ['to its node port', flow('192.0.2.1', 30_053, '10.244.1.2', 53), ['10.244.1.2']],
     ['of a program at that port', replied(flow('192.0.2.1', 30_053, '192.0.2.1', 30_053)), []],
     ['to another that has not changed', flow('10.96.0.4', 80, '10.244.1.9', 53), []],
-  ])("checks a flow %s after the Service is deleted", (_what, line, expected) => {
+  ])('checks a flow %s after the Service is deleted', (_what, line, expected) => {
     const other = route(3, { protocol: 'udp' });
     expect(staleBackends(line, [udp, other], [other])).toEqual(expected);
   });
@@ -150,17 +150,14 @@ describe("stale UDP flows", () => {
     ['from outside', '192.0.2.9', ['10.244.3.2']],
     ['of a pod', '10.244.1.4', []],
     ['of the node', '192.0.2.1', []],
-  ])(
-    "checks a flow %s to a remote pod through a node port with a Local policy",
-    (_what, from, expected) => {
-      const all = [...targets, { ip: '10.244.3.2', port: 53, isLocal: false }];
-      const localOnly = { ...udp, targets: all, isOutsideLocal: true };
-      const line = flow('192.0.2.7', 30_053, '10.244.3.2', 53, from);
-      expect(staleBackends(line, [{ ...localOnly, isOutsideLocal: false }], [localOnly])).toEqual(expected);
-    },
-  );
+  ])('checks a flow %s to a remote pod through a node port with a Local policy', (_what, from, expected) => {
+    const all = [...targets, { ip: '10.244.3.2', port: 53, isLocal: false }];
+    const localOnly = { ...udp, targets: all, isOutsideLocal: true };
+    const line = flow('192.0.2.7', 30_053, '10.244.3.2', 53, from);
+    expect(staleBackends(line, [{ ...localOnly, isOutsideLocal: false }], [localOnly])).toEqual(expected);
+  });
 
-  test("scans flows only when a UDP route has changed or been removed", () => {
+  test('scans flows only when a UDP route has changed or been removed', () => {
     const before = udpFrontendsOf(routesById([udp, route(2)]));
     const needsScan = (...now: PortRoute[]) => mayLeaveStaleFlows(before, udpFrontendsOf(routesById(now)));
     expect(mayLeaveStaleFlows(new Map(), before)).toBe(true);
@@ -170,7 +167,7 @@ describe("stale UDP flows", () => {
   });
 });
 
-test("the in-memory rules expire session affinity after the timeout since the last packet", async () => {
+test('the in-memory rules expire session affinity after the timeout since the last packet', async () => {
   const clock = new ManualClock();
   const addresses = ['192.0.2.1'];
   const rules = new MemoryPacketRules({

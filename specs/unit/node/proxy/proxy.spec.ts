@@ -54,7 +54,7 @@ function setup() {
   return { clock, services, rules, keep, events, errors, proxy, stop };
 }
 
-test("batches simultaneous changes into one write, and skips changes that affect no rule", async () => {
+test('batches simultaneous changes into one write, and skips changes that affect no rule', async () => {
   const { clock, services, rules, keep, proxy, stop } = setup();
   services.service('web', WEB);
   services.slice(sliceOf('web', ['10.244.1.2'], { ports: PORTS }));
@@ -83,7 +83,7 @@ test("batches simultaneous changes into one write, and skips changes that affect
   expect(clock.armed).toBe(0);
 });
 
-test("`settled` waits for the write in flight and for changes made since", async () => {
+test('`settled` waits for the write in flight and for changes made since', async () => {
   const { clock, services, rules, keep, proxy, stop } = setup();
   services.service('web', WEB);
   let finishWrite = () => {};
@@ -142,7 +142,7 @@ test("leaves a previous agent's rules in place until the Services are synced", a
   stop();
 });
 
-test("retries rejected rules with back-off, and records one Event", async () => {
+test('retries rejected rules with back-off, and records one Event', async () => {
   const { clock, services, rules, keep, events, errors, proxy, stop } = setup();
   services.service('web', WEB);
   keep.mockRejectedValue(new Error('no nftables here'));
@@ -164,7 +164,7 @@ test("retries rejected rules with back-off, and records one Event", async () => 
   stop();
 });
 
-test("restores rules that another program removed within one check interval", async () => {
+test('restores rules that another program removed within one check interval', async () => {
   const { clock, services, rules, events, proxy, stop } = setup();
   services.service('web', WEB);
   proxy.open(OWN);
@@ -179,7 +179,7 @@ test("restores rules that another program removed within one check interval", as
   stop();
 });
 
-test("records one Event on a Service with an unsupported port", async () => {
+test('records one Event on a Service with an unsupported port', async () => {
   const { clock, services, events, proxy, stop } = setup();
   const ports = [{ port: 9, protocol: 'SCTP' }];
   services.service('web', { ...WEB, ports });
@@ -193,7 +193,7 @@ test("records one Event on a Service with an unsupported port", async () => {
   stop();
 });
 
-test("an agent routes from its cached Services during a partition, and reports rule failures as a condition", async () => {
+test('an agent routes from its cached Services during a partition, and reports rule failures as a condition', async () => {
   const fixture = agentFixture();
   const { clock, host } = fixture;
   const rules = newRules(clock);
@@ -226,7 +226,7 @@ test("an agent routes from its cached Services during a partition, and reports r
   expect(clock.armed).toBe(0);
 });
 
-test("an agent that starts during a partition still prefers pods in its zone", async () => {
+test('an agent that starts during a partition still prefers pods in its zone', async () => {
   const fixture = agentFixture();
   const { clock, host } = fixture;
   const rules = newRules(clock);
@@ -238,7 +238,9 @@ test("an agent that starts during a partition still prefers pods in its zone", a
   const inZone = (ip: string, name: string) => ({ addresses: [ip], hints: { forZones: [{ name }] } });
   const metadata = { name: 'web', namespace: 'default' };
   host.setServiceObject({ apiVersion: 'v1', kind: 'Service', metadata, spec: WEB } as KubeObject);
-  host.setServiceObject(sliceOf('web', [inZone('10.244.1.2', 'east'), inZone('10.244.2.2', 'west')], { ports: PORTS }));
+  host.setServiceObject(
+    sliceOf('web', [inZone('10.244.1.2', 'east'), inZone('10.244.2.2', 'west')], { ports: PORTS }),
+  );
   /** Runs one agent on the previous agent's files. */
   const startAndStop = async (expected: readonly string[]) => {
     const agent = await fixture.start({ packets: rules, routes: new MemoryPodRoutes() });
@@ -257,7 +259,7 @@ test("an agent that starts during a partition still prefers pods in its zone", a
   await startAndStop(['10.244.1.2', '10.244.2.2']);
 });
 
-test("an agent that is stopped during network setup leaves no timers running", async () => {
+test('an agent that is stopped during network setup leaves no timers running', async () => {
   const fixture = agentFixture();
   let finishSetup = () => {};
   const networkSetup = new Promise<void>((resolve) => {

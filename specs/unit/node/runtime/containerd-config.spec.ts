@@ -4,7 +4,7 @@ import {
   mirrorConfig,
 } from '../../../../actors/node/drivers/runtime/containerd-config.ts';
 
-test("keeps all state in its own directory, and makes the first OCI runtime the default", () => {
+test('keeps all state in its own directory, and makes the first OCI runtime the default', () => {
   const text = containerdConfig(containerdPaths('/n'), {
     cniConfDir: '/n/cni',
     cniBinDir: '/usr/lib/cni',
@@ -31,7 +31,7 @@ test("keeps all state in its own directory, and makes the first OCI runtime the 
   }
 });
 
-test("escapes quotes and newlines in paths", () => {
+test('escapes quotes and newlines in paths', () => {
   const evil = '/n"\n[plugins]\\';
   const text = containerdConfig(containerdPaths(evil), {
     cniConfDir: evil,
@@ -43,7 +43,7 @@ test("escapes quotes and newlines in paths", () => {
   expect(text).toContain('conf_dir = "/n\\"\\n[plugins]\\\\"');
 });
 
-test("sets a mirror as the server too, so that the upstream registry is never contacted", () => {
+test('sets a mirror as the server too, so that the upstream registry is never contacted', () => {
   expect(mirrorConfig('http://127.0.0.1:5000')).toBe(
     'server = "http://127.0.0.1:5000"\n[host."http://127.0.0.1:5000"]\n  capabilities = ["pull", "resolve"]\n',
   );

@@ -29,7 +29,7 @@ test.each([
   expect(runtimeErrorKind(error)).toBe(kind);
 });
 
-test("a name conflict includes the ID that holds the name", () => {
+test('a name conflict includes the ID that holds the name', () => {
   const details = 'failed to reserve sandbox name "a_b_c_0": name "a_b_c_0" is reserved for "4f0a"';
   expect(runtimeError('RunPodSandbox', { code: 2, details }).details).toEqual({
     grpcCode: 2,
@@ -39,11 +39,11 @@ test("a name conflict includes the ID that holds the name", () => {
   });
 });
 
-test("an error that is not from the runtime has no kind", () => {
+test('an error that is not from the runtime has no kind', () => {
   expect(runtimeErrorKind(new Error('x'))).toBeUndefined();
 });
 
-test("redacts secrets from error messages", () => {
+test('redacts secrets from error messages', () => {
   const details =
     'rpc error: code = Unknown desc = GET "https://joe:pw1@reg.example/token?scope=a&sig=s1gn": ' +
     'Authorization: Bearer abcdefghijkl refused hunter2';
@@ -51,6 +51,6 @@ test("redacts secrets from error messages", () => {
   expect(message).toBe('GET "https://reg.example/token": Authorization: Bearer [hidden] refused [hidden]');
 });
 
-test("truncates long error messages", () => {
+test('truncates long error messages', () => {
   expect(runtimeError('PullImage', { code: 2, details: 'x'.repeat(100_000) }).message).toHaveLength(2_049);
 });

@@ -114,7 +114,7 @@ test("emits containerd's events after a resync that confirms the subscription", 
   expect(fake.requests[0].namespace).toEqual(['k8s.io']);
 });
 
-test("emits another resync after the runtime restarts", async () => {
+test('emits another resync after the runtime restarts', async () => {
   const start = () =>
     serve({
       events: containerdEvents([
@@ -156,17 +156,17 @@ test("uses CRI's GetContainerEvents for other runtimes", async () => {
   ]);
 });
 
-test("a consumer can stop at the first resync", async () => {
+test('a consumer can stop at the first resync', async () => {
   await serve({ runtime: { getContainerEvents() {} } });
   expect(await take(1)).toEqual([{ type: 'resync' }]);
 });
 
-test("emits periodic resyncs for a runtime without events", async () => {
+test('emits periodic resyncs for a runtime without events', async () => {
   await serve({ runtime: {} });
   expect(await take(2)).toEqual([{ type: 'resync' }, { type: 'resync' }]);
 });
 
-test("waits while the runtime is unreachable, and ends when its signal aborts", async () => {
+test('waits while the runtime is unreachable, and ends when its signal aborts', async () => {
   const runtime = connectCri({ socket, clock: systemClock() });
   const signal = AbortSignal.timeout(300);
   const taken: RuntimeEvent[] = [];

@@ -4,7 +4,7 @@ import { exitCodeOf } from '../../../../actors/node/drivers/runtime/cri-streams.
 test.each([
   ['{"status":"Success"}', 0],
   ['{"reason":"NonZeroExitCode","details":{"causes":[{"reason":"ExitCode","message":"7"}]}}', 7],
-])("parses the exit code of %s", (text, code) => {
+])('parses the exit code of %s', (text, code) => {
   expect(exitCodeOf('Exec', text)).toBe(code);
 });
 
@@ -14,6 +14,6 @@ test.each([
   ['{"message":"it failed"}', 'it failed'],
   ['{"reason":"NonZeroExitCode","details":{"causes":[{"reason":"ExitCode","message":"seven"}]}}', 'ExitCode'],
   ['{"reason":"NonZeroExitCode","details":{"causes":{}}}', 'NonZeroExitCode'],
-])("throws for %s, which has no exit code", (text, message) => {
+])('throws for %s, which has no exit code', (text, message) => {
   expect(() => exitCodeOf('Exec', text)).toThrow(message);
 });

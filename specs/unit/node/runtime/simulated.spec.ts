@@ -61,11 +61,11 @@ test.each([
   ['a@sha256:1', undefined],
   ['a b', undefined],
   ['a//b', undefined],
-])("normalizes the image name %s to %s", (name, reference) => {
+])('normalizes the image name %s to %s', (name, reference) => {
   expect(imageReference(name)).toBe(reference);
 });
 
-test("allocates pod IPs round-robin until the range is exhausted", () => {
+test('allocates pod IPs round-robin until the range is exhausted', () => {
   const addresses = new PodAddresses('192.168.7.8/29');
   const all = [1, 2, 3, 4, 5].map(() => addresses.allocate());
   expect(all).toEqual(['192.168.7.10', '192.168.7.11', '192.168.7.12', '192.168.7.13', '192.168.7.14']);
@@ -80,7 +80,7 @@ test("allocates pod IPs round-robin until the range is exhausted", () => {
   ]);
 });
 
-test("refuses a sandbox when the pod CIDR is exhausted", async () => {
+test('refuses a sandbox when the pod CIDR is exhausted', async () => {
   const { runtime } = simulated({ podCIDR: '10.1.0.0/30' });
   await runtime.runPodSandbox(pod('a'));
   await expect(runtime.runPodSandbox(pod('b'))).rejects.toMatchObject({
@@ -89,7 +89,7 @@ test("refuses a sandbox when the pod CIDR is exhausted", async () => {
   });
 });
 
-test("image pulls take the configured time and fail as configured", async () => {
+test('image pulls take the configured time and fail as configured', async () => {
   const { runtime, clock } = simulated({
     images: {
       slow: { pullMs: 5_000, sizeBytes: 7 },
@@ -110,7 +110,7 @@ test("image pulls take the configured time and fail as configured", async () => 
   expect((await runtime.listImages()).map(({ tags }) => tags[0])).toEqual(['docker.io/library/gone:latest']);
 });
 
-test("scripted containers log, exit and handle SIGTERM at the configured times", async () => {
+test('scripted containers log, exit and handle SIGTERM at the configured times', async () => {
   const lines: [string, string][] = [];
   const { runtime, clock } = simulated({
     writeLog: (path, line) => lines.push([path, line]),
@@ -146,7 +146,7 @@ test("scripted containers log, exit and handle SIGTERM at the configured times",
   expect(clock.armed).toBe(0);
 });
 
-test("injects errors, delays and lost responses", async () => {
+test('injects errors, delays and lost responses', async () => {
   const calls: string[] = [];
   let fault: ReturnType<NonNullable<SimulatedRuntimeOptions['fault']>>;
   const { runtime, clock } = simulated({
@@ -168,7 +168,7 @@ test("injects errors, delays and lost responses", async () => {
   expect(calls).toEqual(['runPodSandbox default/a', 'runPodSandbox default/a', 'listPodSandbox ']);
 });
 
-test("a call in flight when the runtime is killed fails as unavailable and has no effect", async () => {
+test('a call in flight when the runtime is killed fails as unavailable and has no effect', async () => {
   const { runtime, clock } = simulated({ latencyMs: { runPodSandbox: 100 } });
   const waiting = runtime.runPodSandbox(pod('a')).catch((error: unknown) => error);
   runtime.kill();
@@ -178,7 +178,7 @@ test("a call in flight when the runtime is killed fails as unavailable and has n
   expect(await runtime.listPodSandbox()).toEqual([]);
 });
 
-test("loses events while it is down, and emits a resync afterwards", async () => {
+test('loses events while it is down, and emits a resync afterwards', async () => {
   const { runtime, clock } = simulated({ images: { job: { run: { exitAfterMs: 1_000 } } } });
   const events = await collect(runtime, async () => {
     const { id } = await run(runtime, 'a', 'job');
@@ -192,7 +192,7 @@ test("loses events while it is down, and emits a resync afterwards", async () =>
   expect(events.map(({ type }) => type)).toEqual(['resync', 'started', 'started', 'resync']);
 });
 
-test("a power loss stops sandboxes and containers, and frees their IPs", async () => {
+test('a power loss stops sandboxes and containers, and frees their IPs', async () => {
   const { runtime } = simulated({ podCIDR: '10.1.0.0/30' });
   const { sandbox, id } = await run(runtime, 'a');
   runtime.losePower();
@@ -205,7 +205,7 @@ test("a power loss stops sandboxes and containers, and frees their IPs", async (
   await runtime.runPodSandbox(pod('b'));
 });
 
-test("the same seed gives the same IDs, and closing ends event streams but keeps containers", async () => {
+test('the same seed gives the same IDs, and closing ends event streams but keeps containers', async () => {
   const [one, two] = [simulated(), simulated()];
   expect(await run(one.runtime, 'a')).toEqual(await run(two.runtime, 'a'));
   const listening = collect(one.runtime, () => one.clock.advance(0));
@@ -214,7 +214,7 @@ test("the same seed gives the same IDs, and closing ends event streams but keeps
   expect(await one.runtime.listContainers()).toHaveLength(1);
 });
 
-test("starts and removes 5,000 pods with an event for each step", async () => {
+test('starts and removes 5,000 pods with an event for each step', async () => {
   const count = 5_000;
   const { runtime, clock } = simulated();
   const sandboxes: string[] = [];

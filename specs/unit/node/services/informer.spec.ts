@@ -55,7 +55,7 @@ beforeEach(async () => {
 });
 afterEach(() => controller.abort());
 
-test("notifies once per change to a Service or slice, keyed by the Service", async () => {
+test('notifies once per change to a Service or slice, keyed by the Service', async () => {
   await world.clock.until(client.create(service('web')));
   const one = startInformer();
   await world.clock.until(one.informer.known(controller.signal));
@@ -71,7 +71,7 @@ test("notifies once per change to a Service or slice, keyed by the Service", asy
   expect(one.informer.service('default/web')).toBeUndefined();
 });
 
-test("moves a relabelled slice to its new Service", async () => {
+test('moves a relabelled slice to its new Service', async () => {
   const one = startInformer();
   await world.clock.until(client.create(slice('s', 'a', '10.0.0.1')));
   await world.clock.until(client.apply(slice('s', 'b', '10.0.0.2')));
@@ -82,7 +82,7 @@ test("moves a relabelled slice to its new Service", async () => {
   expect(one.changedKeys).toContain('default/a');
 });
 
-test("a restarted agent starts from its cache on disk, then catches up with changes", async () => {
+test('a restarted agent starts from its cache on disk, then catches up with changes', async () => {
   await world.clock.until(client.create(slice('s', 'old', '10.0.0.1')));
   await world.clock.until(client.create(slice('t', 'web', '10.0.0.2')));
   const before = startInformer();
@@ -103,7 +103,7 @@ test("a restarted agent starts from its cache on disk, then catches up with chan
   expect(keysOf(next)).toEqual(['default/web']);
 });
 
-test("keeps its state while no host responds, and catches up afterwards", async () => {
+test('keeps its state while no host responds, and catches up afterwards', async () => {
   await world.clock.until(client.create(slice('s', 'web', '10.0.0.1')));
   const one = startInformer();
   await world.clock.until(one.informer.known(controller.signal));

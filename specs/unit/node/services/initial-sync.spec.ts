@@ -1,5 +1,5 @@
 // A container that is created before the node has synced the Services.
-import { aPod, agentFixture } from '../../../support/fake-host.ts';
+import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 test("a container waits with kubelet's message until the Services are synced", async () => {
   const { clock, host, start } = agentFixture();

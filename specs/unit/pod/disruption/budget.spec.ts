@@ -3,10 +3,10 @@
 import { Stepper } from '../../../../actors/kernel/activation/step.ts';
 import {
   type BudgetContext,
-  expectedPodCount,
-  stillDisrupted,
   budgetTotals,
   decideEviction,
+  expectedPodCount,
+  stillDisrupted,
 } from '../../../../actors/pod/disruption/budget.ts';
 import { budgetMachine } from '../../../../actors/pod/disruption/machine.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
@@ -53,7 +53,7 @@ test.each([
   [{}, 3, 0, 0, 3],
   [{ minAvailable: 0 }, 0, 0, 0, 0],
 ] as [object, number, number, number, number][])(
-  "%j with %i healthy and %i unhealthy pods: desiredHealthy %i, disruptionsAllowed %i",
+  '%j with %i healthy and %i unhealthy pods: desiredHealthy %i, disruptionsAllowed %i',
   (spec, healthy, unhealthy, desiredHealthy, disruptionsAllowed) => {
     expect(budgetTotals(context(spec, healthy, unhealthy))).toEqual({
       expectedPods: healthy + unhealthy,
@@ -81,7 +81,7 @@ test("percentages and maxUnavailable use the controllers' replica counts", () =>
   expect(expectedPodCount({ minAvailable: 1 }, [...pods, { name: 'd' }])).toEqual({ expected: 4, fault: '' });
 });
 
-test("a pod with a granted eviction is not counted as healthy, and a repeated request is granted again", () => {
+test('a pod with a granted eviction is not counted as healthy, and a repeated request is granted again', () => {
   const granted = context({ minAvailable: 2 }, 3, 0, { p0: { uid: 'uid-p0', at: 1 } });
   expect(budgetTotals(granted)).toMatchObject({ currentHealthy: 2, disruptionsAllowed: 0 });
   expect(decideEviction(claim('p0'), granted)).toEqual({ granted: true, free: true });
@@ -93,7 +93,7 @@ test("a pod with a granted eviction is not counted as healthy, and a repeated re
   });
 });
 
-test("allows evicting an unready pod if the budget is met or the policy is AlwaysAllow", () => {
+test('allows evicting an unready pod if the budget is met or the policy is AlwaysAllow', () => {
   expect(decideEviction(claim('p2', false), context({ minAvailable: 2 }, 2, 1)).granted).toBe(true);
   expect(decideEviction(claim('p2', false), context({ minAvailable: 3 }, 2, 1)).granted).toBe(false);
   const always = { minAvailable: 3, unhealthyPodEvictionPolicy: 'AlwaysAllow' };
@@ -110,13 +110,13 @@ test("refuses evictions until the budget's current generation has been counted",
   });
 });
 
-test("a grant expires when the pod is deleted or replaced, or after two minutes", () => {
+test('a grant expires when the pod is deleted or replaced, or after two minutes', () => {
   const disrupted = { p0: { uid: 'uid-p0', at: 0 }, p1: { uid: 'before', at: 0 }, gone: { uid: 'g', at: 0 } };
   expect(Object.keys(stillDisrupted(disrupted, counted(3), 119_000))).toEqual(['p0']);
   expect(stillDisrupted(disrupted, counted(3), 120_000)).toEqual({});
 });
 
-describe("budget state machine", () => {
+describe('budget state machine', () => {
   const stepper = new Stepper(budgetMachine);
   const start = () => {
     const initial = stepper.start({ object: budget({ minAvailable: 2 }), disrupted: {} } as never);
@@ -124,7 +124,7 @@ describe("budget state machine", () => {
   };
   const claimed = { type: 'budget.claim', ...claim('p0'), at: 2_000 };
 
-  test("grants one eviction, and clears the grant when the pod is deleted", () => {
+  test('grants one eviction, and clears the grant when the pod is deleted', () => {
     const granted = stepper.step(start(), claimed as never);
     expect([...granted.arm]).toEqual([['disruption.expired', 120_000]]);
     expect(stepper.step(granted, claimed as never).changed).toBe(false);
@@ -143,7 +143,7 @@ describe("budget state machine", () => {
     ]);
   });
 
-  test("ignores a count from an older revision", () => {
+  test('ignores a count from an older revision', () => {
     const now = start();
     const old = { type: 'budget.counted', counted: counted(4, 0, 4), at: 2_000 };
     expect(stepper.step(now, old as never).changed).toBe(false);
@@ -153,7 +153,7 @@ describe("budget state machine", () => {
     expect(stepper.step(now, same as never).changed).toBe(false);
   });
 
-  test("records a NotDeleted Event and counts the pod again when a grant expires", () => {
+  test('records a NotDeleted Event and counts the pod again when a grant expires', () => {
     const granted = stepper.step(start(), claimed as never);
     const expired = stepper.step(granted, { type: 'disruption.expired', at: 122_000 } as never);
     expect(expired.effects).toEqual([
@@ -186,7 +186,7 @@ test.each([
     /spec.selector.matchExpressions\[0\].operator: Invalid/,
   ],
   [{ unhealthyPodEvictionPolicy: 'Never' }, /spec.unhealthyPodEvictionPolicy: Unsupported value: "Never"/],
-])("rejects the spec %j", (spec, message) => {
+])('rejects the spec %j', (spec, message) => {
   const outcome: any = validate(budget(spec), { strict: true });
   expect(outcome.left?.message).toMatch(message);
 });

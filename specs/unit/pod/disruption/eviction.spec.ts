@@ -1,7 +1,7 @@
 // Evictions end to end: the API, the budget and pod actors, and the budget's recount from the view.
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { HeartbeatWorld, conditionOf } from '../../../support/heartbeat-world.ts';
+import { conditionOf, HeartbeatWorld } from '../../../support/heartbeat-world.ts';
 import { podNamed } from '../../../support/kernel-world.ts';
 
 const budget = (spec: object): KubeObject => ({
@@ -31,7 +31,7 @@ async function setup(spec: object | undefined, pods = 3, hosts = 1) {
   return { world, status, evict };
 }
 
-test("evicts pods gracefully up to the budget, and refuses further evictions with 429", async () => {
+test('evicts pods gracefully up to the budget, and refuses further evictions with 429', async () => {
   const { world, status, evict } = await setup({ minAvailable: 2 });
   expect(await status()).toMatchObject({
     expectedPods: 3,
@@ -61,7 +61,7 @@ test("evicts pods gracefully up to the budget, and refuses further evictions wit
 });
 
 test.each([1, 3])(
-  "concurrent evictions never share the last allowed disruption (%i hosts)",
+  'concurrent evictions never share the last allowed disruption (%i hosts)',
   async (hosts) => {
     const { world, evict, status } = await setup({ minAvailable: 3 }, 4, hosts);
     const outcomes = await Promise.all(['web-0', 'web-1', 'web-2', 'web-3'].map((name) => evict(name)));
@@ -71,7 +71,7 @@ test.each([1, 3])(
   },
 );
 
-test("an eviction sets DisruptionTarget and applies its own grace period", async () => {
+test('an eviction sets DisruptionTarget and applies its own grace period', async () => {
   const { world, evict } = await setup(undefined, 1);
   world.partition('n1', 'n2');
   expect(await evict('web-0', { gracePeriodSeconds: 7 })).toBe('evicted');
@@ -84,7 +84,7 @@ test("an eviction sets DisruptionTarget and applies its own grace period", async
   });
 });
 
-test("does not use the budget for missing, replaced or pending pods, or for dry runs", async () => {
+test('does not use the budget for missing, replaced or pending pods, or for dry runs', async () => {
   const { world, evict, status } = await setup({ minAvailable: 3 });
   expect(hasCode(await evict('nobody'), 'NOT_FOUND')).toBe(true);
   expect(hasCode(await evict('web-0', { preconditions: { uid: 'another' } }), 'CONFLICT')).toBe(true);
@@ -103,7 +103,7 @@ test("does not use the budget for missing, replaced or pending pods, or for dry 
   expect(await world.exists('waiting')).toBe(false);
 });
 
-test("maxUnavailable allows no evictions for pods without a controller", async () => {
+test('maxUnavailable allows no evictions for pods without a controller', async () => {
   const { world, evict, status } = await setup({ maxUnavailable: 1 });
   expect(await status()).toMatchObject({
     disruptionsAllowed: 0,
@@ -115,7 +115,7 @@ test("maxUnavailable allows no evictions for pods without a controller", async (
   ]);
 });
 
-test("refuses to evict a pod that two budgets select", async () => {
+test('refuses to evict a pod that two budgets select', async () => {
   const { world, evict } = await setup({ minAvailable: 1 });
   const second = { ...budget({ minAvailable: 1 }), metadata: { name: 'second', namespace: 'default' } };
   await world.clock.until(world.api.create(second));
@@ -125,7 +125,7 @@ test("refuses to evict a pod that two budgets select", async () => {
   );
 });
 
-test("a budget keeps counting after its host fails", async () => {
+test('a budget keeps counting after its host fails', async () => {
   const { world, status } = await setup({ minAvailable: 2 }, 3, 2);
   world.silent.add('h1');
   world.partition();
@@ -135,7 +135,7 @@ test("a budget keeps counting after its host fails", async () => {
   expect(await status()).toMatchObject({ expectedPods: 2, currentHealthy: 2, disruptionsAllowed: 0 });
 });
 
-test("rejects an invalid Eviction, and evictions of kinds other than pods", async () => {
+test('rejects an invalid Eviction, and evictions of kinds other than pods', async () => {
   const { world } = await setup(undefined, 1);
   const bus = world.network.bus('raw');
   const evictRaw = async (subject: string, body: object) => {
@@ -151,7 +151,7 @@ test("rejects an invalid Eviction, and evictions of kinds other than pods", asyn
   );
   expect(await evictRaw('pods.default.web-0', { kind: 'Pod' })).toMatch(/must be an Eviction/);
   expect(await evictRaw('nodes._.n1', eviction)).toBe('nodes do not support evict');
-  expect(await evictRaw('pods.default.web-0', { ...eviction, deleteOptions: { gracePeriodSeconds: -1 } })).toBe(
-    'deleteOptions.gracePeriodSeconds: Invalid value: -1: must be greater than or equal to 0',
-  );
+  expect(
+    await evictRaw('pods.default.web-0', { ...eviction, deleteOptions: { gracePeriodSeconds: -1 } }),
+  ).toBe('deleteOptions.gracePeriodSeconds: Invalid value: -1: must be greater than or equal to 0');
 });

@@ -43,7 +43,7 @@ function bound() {
   });
 }
 
-test("checks one binding per event loop turn, so that other work runs in between", async () => {
+test('checks one binding per event loop turn, so that other work runs in between', async () => {
   const pods = bound();
   let turns = 0;
   let isRunning = true;
@@ -58,7 +58,7 @@ test("checks one binding per event loop turn, so that other work runs in between
   expect(turns).toBeGreaterThanOrEqual(PODS);
 });
 
-test("skips the check for a run request that a later one has superseded", async () => {
+test('skips the check for a run request that a later one has superseded', async () => {
   const { scope, nodeName, order } = bound()[0]!;
   order(1);
   expect(await verifyBinding(scope, nodeName, '7/0')).toEqual({ verdict: 'overtaken' });

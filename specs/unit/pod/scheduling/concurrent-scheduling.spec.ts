@@ -5,7 +5,7 @@ import { Reservations } from '../../../../actors/node/agent/resources/reservatio
 import { podRequestsOf } from '../../../../actors/pod/requests.ts';
 import { PlacedPods } from '../../../../actors/pod/scheduling/placed-pods.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { HOSTS, ConcurrentSchedulers } from '../../../support/concurrent-schedulers.ts';
+import { ConcurrentSchedulers, HOSTS } from '../../../support/concurrent-schedulers.ts';
 import { nodeObject, podObject } from '../../../support/scheduling-fixture.ts';
 
 const GIB = 2 ** 30;
@@ -83,7 +83,13 @@ const placing = fc.record({ pods: fc.array(podParams, { minLength: 2, maxLength:
 type Move = { pod: number } | { host: number; shows: number };
 
 /** Plays the moves and then runs to completion, checking node capacity after each move. */
-async function play({ pods, moves: all }: { pods: PodParams[]; moves: Move[] }): Promise<ConcurrentSchedulers> {
+async function play({
+  pods,
+  moves: all,
+}: {
+  pods: PodParams[];
+  moves: Move[];
+}): Promise<ConcurrentSchedulers> {
   const hosts = new ConcurrentSchedulers(nodes, Array(NODES).fill(CAPACITY), pods.map(podOf));
   for (const move of all) {
     if ('shows' in move) hosts.advanceView(move.host, move.shows);
@@ -162,11 +168,11 @@ function expectRulesHold(hosts: ConcurrentSchedulers): void {
 
 const property = fc.asyncProperty(placing, async (game) => expectRulesHold(await play(game as never)));
 
-test("never overcommits a node, and respects anti-affinity and maxSkew", async () => {
+test('never overcommits a node, and respects anti-affinity and maxSkew', async () => {
   await fc.assert(property, { numRuns: RUNS, seed: 1 });
 }, 60_000);
 
-test("the property fails if pods skip the conflict check after binding", async () => {
+test('the property fails if pods skip the conflict check after binding', async () => {
   const { get } = PlacedPods.prototype;
   PlacedPods.prototype.get = () => undefined;
   try {
@@ -176,7 +182,7 @@ test("the property fails if pods skip the conflict check after binding", async (
   }
 }, 60_000);
 
-test("the property fails if nodes grant offers without checking capacity", async () => {
+test('the property fails if nodes grant offers without checking capacity', async () => {
   const reservations = Reservations.prototype as unknown as { refusalReasons: () => readonly string[] };
   const { refusalReasons } = reservations;
   reservations.refusalReasons = () => [];

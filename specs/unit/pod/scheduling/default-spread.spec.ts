@@ -1,6 +1,11 @@
 // Pods without spread constraints are spread over nodes and zones by their controller or their Services.
 import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
-import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
+import {
+  nodeObject,
+  type PodParts,
+  podObject,
+  SchedulingFixture,
+} from '../../../support/scheduling-fixture.ts';
 
 const requests = { cpu: '50m', memory: '64Mi' };
 const ownedBy = (kind: string, uid = 'owner') => ({
@@ -53,7 +58,12 @@ test('counts replicas that are being offered, but not terminating ones or those 
   fixture.bind(podObject('other', { requests, ...ownedBy('ReplicaSet', 'other') }), 'n2');
   const [first, second] = ['first', 'second'].map((name) => podObject(name, { requests, metadata }));
   expect(fixture.ranked(second!)[0]).toBe('n2');
-  fixture.table.assume({ namespace: 'default', name: 'first' }, podInfoOf(first!), 'n2', fixture.revision + 1);
+  fixture.table.assume(
+    { namespace: 'default', name: 'first' },
+    podInfoOf(first!),
+    'n2',
+    fixture.revision + 1,
+  );
   expect(fixture.ranked(second!)[0]).toBe('n1');
 });
 

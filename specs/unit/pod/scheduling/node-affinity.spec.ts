@@ -24,9 +24,13 @@ test.each([
   ['Gt, which never matches a non-numeric value', label('size', 'Gt', '5'), ['a']],
   ['Lt', label('size', 'Lt', '5'), ['b']],
   ['a name', { matchFields: [{ key: 'metadata.name', operator: 'In', values: ['c'] }] }, ['c']],
-  ['an excluded name', { matchFields: [{ key: 'metadata.name', operator: 'NotIn', values: ['c'] }] }, ['a', 'b']],
+  [
+    'an excluded name',
+    { matchFields: [{ key: 'metadata.name', operator: 'NotIn', values: ['c'] }] },
+    ['a', 'b'],
+  ],
   ['an empty term, which matches no node', {}, []],
-])("required node affinity with %s", (_what, term, names) => {
+])('required node affinity with %s', (_what, term, names) => {
   const pod = podObject('web', { spec: required(term) });
   expect(fixture.ranked(pod).sort()).toEqual(names);
   for (const reasons of Object.values(fixture.refused(pod))) {
@@ -34,7 +38,7 @@ test.each([
   }
 });
 
-test("terms are ORed, expressions in a term are ANDed, and nodeSelector must match too", () => {
+test('terms are ORed, expressions in a term are ANDed, and nodeSelector must match too', () => {
   const both = {
     matchExpressions: [
       ...label('zone', 'Exists').matchExpressions,
@@ -48,7 +52,7 @@ test("terms are ORed, expressions in a term are ANDed, and nodeSelector must mat
   expect(fixture.ranked(podObject('web', { spec }))).toEqual(['b']);
 });
 
-test("ranks nodes by the weights of preferred terms", () => {
+test('ranks nodes by the weights of preferred terms', () => {
   const preferred = (...terms: [number, object][]) => ({
     affinity: {
       nodeAffinity: {

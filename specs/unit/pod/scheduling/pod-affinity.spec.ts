@@ -36,7 +36,7 @@ function podWithRule(
 const app = (name: string, of: string, more: object = {}) =>
   podObject(name, { labels: { app: of }, ...more });
 
-test("required affinity fits only zones that have a matching pod", () => {
+test('required affinity fits only zones that have a matching pod', () => {
   const fixture = new SchedulingFixture(...nodes());
   const pod = podWithRule('web', 'web', 'podAffinity', term('db', ZONE));
   expect(fixture.ranked(pod)).toEqual([]);
@@ -47,7 +47,7 @@ test("required affinity fits only zones that have a matching pod", () => {
   expect(fixture.ranked(pod)).toEqual([]);
 });
 
-test("with self-affinity, the first pod fits any node in a zone and the next must join its zone", () => {
+test('with self-affinity, the first pod fits any node in a zone and the next must join its zone', () => {
   const fixture = new SchedulingFixture(...nodes());
   const pod = (name: string) => podWithRule(name, 'web', 'podAffinity', term('web', ZONE));
   expect(fixture.ranked(pod('w1')).sort()).toEqual(['a1', 'a2', 'b1', 'b2']);
@@ -56,7 +56,7 @@ test("with self-affinity, the first pod fits any node in a zone and the next mus
   expect(fixture.ranked(pod('w2')).sort()).toEqual(['a1', 'a2']);
 });
 
-test("one existing pod must match all required affinity terms, as in Kubernetes", () => {
+test('one existing pod must match all required affinity terms, as in Kubernetes', () => {
   const fixture = new SchedulingFixture(...nodes());
   const pod = podWithRule('web', 'web', 'podAffinity', term('db', ZONE), {
     topologyKey: HOST,
@@ -68,7 +68,7 @@ test("one existing pod must match all required affinity terms, as in Kubernetes"
   expect(fixture.ranked(pod)).toEqual(['b1']);
 });
 
-test("required anti-affinity excludes zones with a matching pod, but not nodes without a zone", () => {
+test('required anti-affinity excludes zones with a matching pod, but not nodes without a zone', () => {
   const fixture = new SchedulingFixture(...nodes());
   const pod = podWithRule('web', 'web', 'podAntiAffinity', term('web', ZONE));
   fixture.bind(app('other', 'web'), 'a1');
@@ -76,19 +76,26 @@ test("required anti-affinity excludes zones with a matching pod, but not nodes w
   expect(fixture.choose(pod).refused.get('a2')).toEqual({ reasons: [ANTI_AFFINITY_REASON], isFull: true });
 });
 
-test("the anti-affinity of existing pods excludes a matching new pod", () => {
+test('the anti-affinity of existing pods excludes a matching new pod', () => {
   const fixture = new SchedulingFixture(...nodes());
   fixture.bind(podWithRule('loner', 'loner', 'podAntiAffinity', term('web', ZONE)), 'b2');
   expect(fixture.ranked(app('web', 'web')).sort()).toEqual(['a1', 'a2', 'c1']);
-  expect(fixture.choose(app('web', 'web')).refused.get('b1')).toEqual({ reasons: [EXISTING_PODS_REASON], isFull: true });
+  expect(fixture.choose(app('web', 'web')).refused.get('b1')).toEqual({
+    reasons: [EXISTING_PODS_REASON],
+    isFull: true,
+  });
   expect(fixture.ranked(app('db', 'db'))).toHaveLength(5);
 });
 
-test("hostname anti-affinity puts three pods on three nodes, and rejects a fourth", () => {
+test('hostname anti-affinity puts three pods on three nodes, and rejects a fourth', () => {
   const fixture = new SchedulingFixture(...['x', 'y', 'z'].map((name) => nodeObject(name)));
   const pod = (n: number) => podWithRule(`w${n}`, 'web', 'podAntiAffinity', term('web', HOST));
   for (let n = 0; n < 3; n += 1) fixture.bind(pod(n), fixture.ranked(pod(n))[0]!);
-  expect(fixture.refused(pod(3))).toEqual({ x: [ANTI_AFFINITY_REASON], y: [ANTI_AFFINITY_REASON], z: [ANTI_AFFINITY_REASON] });
+  expect(fixture.refused(pod(3))).toEqual({
+    x: [ANTI_AFFINITY_REASON],
+    y: [ANTI_AFFINITY_REASON],
+    z: [ANTI_AFFINITY_REASON],
+  });
 });
 
 test.each([
@@ -101,7 +108,7 @@ test.each([
     { namespaces: ['default'], namespaceSelector: { matchLabels: { env: 'prod' } } },
     ['c1'],
   ],
-])("an affinity term selects namespaces: %s", (_what, more, names) => {
+])('an affinity term selects namespaces: %s', (_what, more, names) => {
   const fixture = new SchedulingFixture(...nodes(), {
     apiVersion: 'v1',
     kind: 'Namespace',
@@ -109,10 +116,12 @@ test.each([
   });
   fixture.bind(app('own', 'web'), 'a1');
   fixture.bind(app('theirs', 'web', { namespace: 'prod' }), 'b1');
-  expect(fixture.ranked(podWithRule('p', 'x', 'podAntiAffinity', term('web', ZONE, more))).sort()).toEqual(names);
+  expect(fixture.ranked(podWithRule('p', 'x', 'podAntiAffinity', term('web', ZONE, more))).sort()).toEqual(
+    names,
+  );
 });
 
-test("re-evaluates a namespaceSelector when namespace labels change", () => {
+test('re-evaluates a namespaceSelector when namespace labels change', () => {
   const namespace = (env: string) => ({
     apiVersion: 'v1',
     kind: 'Namespace',
@@ -144,7 +153,7 @@ test("matchLabelKeys and mismatchLabelKeys use the pod's own label values", () =
   expect(fixture.ranked(pod({ mismatchLabelKeys: ['version'] })).sort()).toEqual(['b1', 'b2', 'c1']);
 });
 
-test("scores preferred affinity and anti-affinity, including the preferences of existing pods", () => {
+test('scores preferred affinity and anti-affinity, including the preferences of existing pods', () => {
   const preferring = (how: string, weight: number, of: string) => ({
     affinity: {
       [how]: {
@@ -161,11 +170,14 @@ test("scores preferred affinity and anti-affinity, including the preferences of 
       .join('');
   expect(zones(podObject('p', { spec: preferring('podAffinity', 50, 'db') }))).toBe('bbaa');
   expect(zones(podObject('p', { spec: preferring('podAntiAffinity', 50, 'db') }))).toBe('aabb');
-  fixture.bind(podObject('shy', { labels: { app: 'shy' }, spec: preferring('podAntiAffinity', 100, 'web') }), 'a1');
+  fixture.bind(
+    podObject('shy', { labels: { app: 'shy' }, spec: preferring('podAntiAffinity', 100, 'web') }),
+    'a1',
+  );
   expect(zones(app('p', 'web'))).toBe('bbaa');
 });
 
-test("updates cached match counts as pods are added, changed and removed", () => {
+test('updates cached match counts as pods are added, changed and removed', () => {
   const fixture = new SchedulingFixture(...nodes());
   const pod = podWithRule('web', 'web', 'podAntiAffinity', term('db', HOST));
   expect(fixture.ranked(pod)).toHaveLength(5);

@@ -1,5 +1,11 @@
 // Node filtering and ranking, and the reasons for rejected nodes: resources, names, taints and conditions.
-import { type NodeParts, nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
+import {
+  type NodeParts,
+  nodeObject,
+  type PodParts,
+  podObject,
+  SchedulingFixture,
+} from '../../../support/scheduling-fixture.ts';
 
 const GIB = 2 ** 30;
 const withRequests = { requests: { cpu: '500m', memory: '1Gi' } };
@@ -12,13 +18,13 @@ function filled(node: NodeParts, requests: Record<string, string>): SchedulingFi
   return fixture;
 }
 
-test("ranks the less allocated node first", () => {
+test('ranks the less allocated node first', () => {
   const fixture = new SchedulingFixture(nodeObject('busy'), nodeObject('free'));
   fixture.bind(podObject('other', { requests: { cpu: '3', memory: '1Gi' } }), 'busy');
   expect(fixture.ranked(web())).toEqual(['free', 'busy']);
 });
 
-test("spreads pods without requests too", () => {
+test('spreads pods without requests too', () => {
   const fixture = new SchedulingFixture(nodeObject('a'), nodeObject('b'));
   fixture.bind(podObject('other'), 'a');
   for (let n = 0; n < 10; n += 1) {
@@ -26,7 +32,7 @@ test("spreads pods without requests too", () => {
   }
 });
 
-test("breaks ties differently for each pod, but deterministically for the same pod", () => {
+test('breaks ties differently for each pod, but deterministically for the same pod', () => {
   const nodes = ['a', 'b', 'c', 'd'].map((name) => nodeObject(name));
   const [fixture, other] = [new SchedulingFixture(...nodes), new SchedulingFixture(...[...nodes].reverse())];
   const pods = Array.from({ length: 40 }, (_, n) => web({ metadata: { uid: `u${n}` } }));
@@ -103,7 +109,7 @@ test.each<[string, NodeParts, Record<string, string>, Record<string, string>]>([
     { 'example.com/gpu': '2' },
   ],
   ['Too many pods', { allocatable: { pods: '1' } }, {}, {}],
-])("rejects a node with %s, which preemption could resolve", (reason, node, used, requests) => {
+])('rejects a node with %s, which preemption could resolve', (reason, node, used, requests) => {
   const fixture = filled(node, used);
   const pod = podObject('web', { requests });
   expect(fixture.choose(pod).refused.get('n')).toEqual({ reasons: [reason], isFull: true });
@@ -111,7 +117,7 @@ test.each<[string, NodeParts, Record<string, string>, Record<string, string>]>([
   expect(fixture.ranked(pod)).toEqual(['n']);
 });
 
-test("lists every insufficient resource, and preemption helps only if the pod fits the empty node", () => {
+test('lists every insufficient resource, and preemption helps only if the pod fits the empty node', () => {
   const fixture = filled({ allocatable: { pods: '1' } }, { cpu: '3600m', memory: '7680Mi' });
   const reasons = ['Too many pods', 'Insufficient cpu', 'Insufficient memory'];
   const refusalOf = (requests: Record<string, string>) =>
@@ -127,7 +133,7 @@ test("lists every insufficient resource, and preemption helps only if the pod fi
   });
 });
 
-test("rejects a host port conflict, unless the host IPs differ", () => {
+test('rejects a host port conflict, unless the host IPs differ', () => {
   const port = (hostIP: string, hostPort = 80) => ({ ports: [{ containerPort: 80, hostPort, hostIP }] });
   const fixture = new SchedulingFixture(nodeObject('n'));
   fixture.bind(podObject('other', port('10.0.0.1')), 'n');
@@ -146,19 +152,19 @@ test.each([
   [{ key: 'gpu', operator: 'Exists' }, true],
   [{ operator: 'Exists' }, true],
   [{ operator: 'Exists', effect: 'NoExecute' }, false],
-])("the toleration %j admits a pod to a tainted node: %s", (toleration, fits) => {
+])('the toleration %j admits a pod to a tainted node: %s', (toleration, fits) => {
   const tainted = nodeObject('n', { spec: { taints: [{ key: 'gpu', value: 'yes', effect: 'NoSchedule' }] } });
   const pod = web({ spec: { tolerations: [toleration] } });
   expect(new SchedulingFixture(tainted).ranked(pod)).toEqual(fits ? ['n'] : []);
 });
 
-test("a cordoned node accepts a pod that tolerates the unschedulable taint", () => {
+test('a cordoned node accepts a pod that tolerates the unschedulable taint', () => {
   const cordoned = nodeObject('n', { spec: { unschedulable: true } });
   const tolerations = [{ key: 'node.kubernetes.io/unschedulable', operator: 'Exists', effect: 'NoSchedule' }];
   expect(new SchedulingFixture(cordoned).ranked(web({ spec: { tolerations } }))).toEqual(['n']);
 });
 
-test("ranks a node with an untolerated PreferNoSchedule taint last", () => {
+test('ranks a node with an untolerated PreferNoSchedule taint last', () => {
   const soft = { spec: { taints: [{ key: 'old', effect: 'PreferNoSchedule' }] } };
   const fixture = new SchedulingFixture(nodeObject('old', soft), nodeObject('new'));
   fixture.bind(podObject('other', { requests: { cpu: '2' } }), 'new');
@@ -169,16 +175,20 @@ test("ranks a node with an untolerated PreferNoSchedule taint last", () => {
   ]);
 });
 
-test("a pod with nodeName fits only that node", () => {
+test('a pod with nodeName fits only that node', () => {
   const fixture = new SchedulingFixture(nodeObject('a'), nodeObject('b', { spec: { unschedulable: true } }));
   const pod = web({ spec: { nodeName: 'b' } });
   expect(fixture.ranked(pod)).toEqual(['b']);
   expect(fixture.refused(pod)).toEqual({ a: ["node(s) didn't match the requested node name"] });
 });
 
-test("prefers a node that already has the image", () => {
+test('prefers a node that already has the image', () => {
   const images = [{ names: ['docker.io/library/nginx:latest'], sizeBytes: 800_000_000 }];
-  const fixture = new SchedulingFixture(nodeObject('a'), nodeObject('b', { status: { images } }), nodeObject('c'));
+  const fixture = new SchedulingFixture(
+    nodeObject('a'),
+    nodeObject('b', { status: { images } }),
+    nodeObject('c'),
+  );
   expect(fixture.ranked(web())[0]).toBe('b');
   // When all nodes have the image, the less allocated one wins.
   for (const name of ['a', 'c']) fixture.add(nodeObject(name, { status: { images } }));
@@ -186,7 +196,7 @@ test("prefers a node that already has the image", () => {
   expect(fixture.ranked(web()).at(-1)).toBe('b');
 });
 
-test("prefers the node whose CPU and memory usage would be more balanced", () => {
+test('prefers the node whose CPU and memory usage would be more balanced', () => {
   const fixture = new SchedulingFixture(nodeObject('a'), nodeObject('b'));
   fixture.bind(podObject('cpu', { requests: { cpu: '2', memory: '0' } }), 'a');
   fixture.bind(podObject('memory', { requests: { cpu: '0', memory: '4Gi' } }), 'b');

@@ -1,4 +1,9 @@
-import { refusalFromReply, unschedulableMessage, type Refusal, unresolvable } from '../../../../actors/pod/scheduling/refusals.ts';
+import {
+  type Refusal,
+  refusalFromReply,
+  unresolvable,
+  unschedulableMessage,
+} from '../../../../actors/pod/scheduling/refusals.ts';
 
 const refused = new Map<string, Refusal>([
   ['a', { reasons: ['Insufficient cpu', 'Insufficient memory'], isFull: true }],
@@ -8,7 +13,7 @@ const refused = new Map<string, Refusal>([
 const REASONS =
   '0/3 nodes are available: 1 Insufficient memory, 1 node(s) were unschedulable, 2 Insufficient cpu.';
 
-test("counts reasons over all nodes, and explains why preemption would not help", () => {
+test('counts reasons over all nodes, and explains why preemption would not help', () => {
   expect(unschedulableMessage(refused, {})).toBe(
     `${REASONS} preemption: 0/3 nodes are available: 1 Preemption is not helpful for scheduling, ` +
       '2 No preemption victims found for incoming pod.',
@@ -20,7 +25,7 @@ test("counts reasons over all nodes, and explains why preemption would not help"
   expect(unschedulableMessage(new Map(), {})).toBe('no nodes available to schedule pods');
 });
 
-test("omits the preemption part for a nominated pod, and reports preemptionPolicy Never", () => {
+test('omits the preemption part for a nominated pod, and reports preemptionPolicy Never', () => {
   expect(unschedulableMessage(refused, { nominated: 'a' })).toBe(REASONS);
   const words = 'not eligible due to preemptionPolicy=Never.';
   expect(unschedulableMessage(refused, { words })).toBe(`${REASONS} preemption: ${words}`);
@@ -33,7 +38,7 @@ test.each([
   ["node(s) didn't have free ports for the requested pod ports", true],
   ['node(s) did not answer', false],
   ['the node is leaving', false],
-])("a node's refusal \"%s\" can be resolved by preemption: %s", (reason, isFull) => {
+])('a node\'s refusal "%s" can be resolved by preemption: %s', (reason, isFull) => {
   expect(refusalFromReply([reason])).toEqual({ reasons: [reason], isFull });
   expect(refusalFromReply([reason, 'the node is leaving']).isFull).toBe(false);
 });

@@ -1,6 +1,7 @@
 // In a large cluster, a pod without preferences scores only a sample of the nodes that fit.
-import { rankNodes } from '../../../../actors/pod/scheduling/ranking.ts';
+
 import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+import { rankNodes } from '../../../../actors/pod/scheduling/ranking.ts';
 import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 
 const NAMES = Array.from({ length: 600 }, (_, index) => `n${index}`);

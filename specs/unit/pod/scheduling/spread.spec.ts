@@ -52,7 +52,7 @@ test.each([
     { labelSelector: { matchLabels: { app: 'db' } } },
     'a1 a2 b1 c1',
   ],
-])("feasible nodes under maxSkew: %s", (_what, [a, b, c], constraint, names) => {
+])('feasible nodes under maxSkew: %s', (_what, [a, b, c], constraint, names) => {
   const fixture = populated(a!, b!, c!);
   const pod = spread('p', constraint);
   expect(fixture.ranked(pod).sort().join(' ')).toBe(names);
@@ -63,7 +63,7 @@ test.each([
   }
 });
 
-test("does not count terminating pods or pods in other namespaces", () => {
+test('does not count terminating pods or pods in other namespaces', () => {
   const fixture = populated(0, 0, 0);
   const terminating = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
   fixture.bind(podObject('leaving', { labels: { app: 'web' }, ...terminating }), 'a1');
@@ -86,7 +86,7 @@ test("counts only nodes that match the pod's node affinity, unless nodeAffinityP
   expect(fixture.ranked(spread('p', { nodeAffinityPolicy: 'Ignore' }, notZoneC))).toEqual([]);
 });
 
-test("counts nodes with untolerated taints, unless nodeTaintsPolicy is Honor", () => {
+test('counts nodes with untolerated taints, unless nodeTaintsPolicy is Honor', () => {
   const fixture = populated(1, 1, 0);
   fixture.add(
     nodeObject('c1', { labels: { [ZONE]: 'c' }, spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }),
@@ -95,14 +95,14 @@ test("counts nodes with untolerated taints, unless nodeTaintsPolicy is Honor", (
   expect(fixture.ranked(spread('p', { nodeTaintsPolicy: 'Honor' })).sort()).toEqual(['a1', 'a2', 'b1']);
 });
 
-test("matchLabelKeys counts only pods with the same label values", () => {
+test('matchLabelKeys counts only pods with the same label values', () => {
   const fixture = populated(0, 0, 0);
   fixture.bind(podObject('old', { labels: { app: 'web', version: '1' } }), 'a1');
   const pod = spread('p', { matchLabelKeys: ['version'] }, {}, { version: '2' });
   expect(fixture.ranked(pod)).toHaveLength(4);
 });
 
-test("two constraints must both be satisfied", () => {
+test('two constraints must both be satisfied', () => {
   const fixture = populated(1, 1, 0);
   const hosts = { maxSkew: 1, topologyKey: 'kubernetes.io/hostname', whenUnsatisfiable: 'DoNotSchedule' };
   const zones = { maxSkew: 2, topologyKey: ZONE, whenUnsatisfiable: 'DoNotSchedule' };
@@ -112,7 +112,7 @@ test("two constraints must both be satisfied", () => {
   expect(fixture.ranked(pod).sort()).toEqual(['a2', 'c1']);
 });
 
-test("ScheduleAnyway ranks the emptiest zone first and rejects no node", () => {
+test('ScheduleAnyway ranks the emptiest zone first and rejects no node', () => {
   const fixture = populated(3, 1, 0);
   const pod = spread('p', { whenUnsatisfiable: 'ScheduleAnyway' });
   const [first, second] = fixture.ranked(pod);
@@ -120,7 +120,7 @@ test("ScheduleAnyway ranks the emptiest zone first and rejects no node", () => {
   expect(fixture.refused(pod)).toEqual({});
 });
 
-test("100 pods scheduled in sequence never exceed maxSkew", () => {
+test('100 pods scheduled in sequence never exceed maxSkew', () => {
   const fixture = populated(0, 0, 0);
   for (let n = 0; n < 100; n += 1) {
     const pod = spread(`p${n}`);

@@ -1,10 +1,15 @@
 // Preemption victim selection: as few pods as possible, with the lowest priority, on the node where it costs least.
 import fc from 'fast-check';
 import { planPreemption } from '../../../../actors/pod/preemption.ts';
-import { victimsOn } from '../../../../actors/pod/scheduling/victims.ts';
 import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+import { victimsOn } from '../../../../actors/pod/scheduling/victims.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { nodeObject, type PodParts, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
+import {
+  nodeObject,
+  type PodParts,
+  podObject,
+  SchedulingFixture,
+} from '../../../support/scheduling-fixture.ts';
 
 const ranked = (name: string, priority: number, cpu: string, more: PodParts = {}): KubeObject =>
   podObject(name, { ...more, requests: { cpu }, spec: { priority, ...more.spec } });
@@ -24,7 +29,7 @@ function plan(fixture: SchedulingFixture, pod: KubeObject) {
   return { nominated, victims: victims?.map(({ uid }) => uid.slice(4)), words };
 }
 
-test("selects the fewest victims, with the lowest priorities", () => {
+test('selects the fewest victims, with the lowest priorities', () => {
   const fixture = new SchedulingFixture(nodeObject('n'));
   fixture.bind(ranked('a', 5, '1'), 'n');
   fixture.bind(ranked('b', 1, '1'), 'n');
@@ -37,7 +42,7 @@ test("selects the fewest victims, with the lowest priorities", () => {
   });
 });
 
-test("preempts one large low-priority pod instead of also a higher-priority one", () => {
+test('preempts one large low-priority pod instead of also a higher-priority one', () => {
   const fixture = new SchedulingFixture(nodeObject('n'));
   fixture.bind(ranked('large', 1, '3'), 'n');
   fixture.bind(ranked('small', 2, '1'), 'n');
@@ -47,7 +52,7 @@ test("preempts one large low-priority pod instead of also a higher-priority one"
 test.each([
   ['pods of equal priority', 5],
   ['pods of higher priority', 6],
-])("never preempts %s", (_what, priority) => {
+])('never preempts %s', (_what, priority) => {
   const fixture = new SchedulingFixture(nodeObject('n'));
   fixture.bind(ranked('a', priority, '4'), 'n');
   expect(plan(fixture, ranked('high', 5, '2'))).toEqual({
@@ -57,14 +62,14 @@ test.each([
   });
 });
 
-test("finds a victim on the last of many nodes when all other pods have a higher priority", () => {
+test('finds a victim on the last of many nodes when all other pods have a higher priority', () => {
   const names = Array.from({ length: 200 }, (_, index) => `n${index}`);
   const fixture = new SchedulingFixture(...names.map((name) => nodeObject(name)));
   for (const name of names) fixture.bind(ranked(`on-${name}`, name === 'n199' ? 1 : 20, '4'), name);
   expect(plan(fixture, ranked('high', 10, '2')).victims).toEqual(['on-n199']);
 });
 
-test("does not preempt on a node that is too small or has an untolerated taint", () => {
+test('does not preempt on a node that is too small or has an untolerated taint', () => {
   const fixture = new SchedulingFixture(
     nodeObject('small', { allocatable: { cpu: '1' } }),
     nodeObject('tainted', { spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }),
@@ -73,7 +78,7 @@ test("does not preempt on a node that is too small or has an untolerated taint",
   expect(plan(fixture, ranked('high', 10, '2')).nominated).toBeUndefined();
 });
 
-test("picks the node by the lowest victim priority, then the fewest victims, then the latest start", () => {
+test('picks the node by the lowest victim priority, then the fewest victims, then the latest start', () => {
   const fixture = new SchedulingFixture(...['x', 'y', 'z'].map((name) => nodeObject(name)));
   fixture.bind(ranked('x1', 3, '4'), 'x');
   fixture.bind(ranked('y1', 2, '2'), 'y');
@@ -85,7 +90,7 @@ test("picks the node by the lowest victim priority, then the fewest victims, the
   expect(plan(fixture, ranked('high', 10, '4')).nominated).toBe('w');
 });
 
-test("keeps the longer-running of two pods with equal priority", () => {
+test('keeps the longer-running of two pods with equal priority', () => {
   const fixture = new SchedulingFixture(nodeObject('n'));
   fixture.bind(ranked('old', 1, '2', startedAt(1)), 'n');
   fixture.bind(ranked('young', 1, '2', startedAt(2)), 'n');
@@ -101,7 +106,7 @@ const budget = (app: string, disruptionsAllowed: number): KubeObject =>
     status: { disruptionsAllowed },
   }) as KubeObject;
 
-test("avoids violating a disruption budget if possible, and violates it otherwise", () => {
+test('avoids violating a disruption budget if possible, and violates it otherwise', () => {
   const fixture = new SchedulingFixture(nodeObject('n'), budget('kept', 0));
   fixture.bind(ranked('kept', 1, '2', { labels: { app: 'kept' } }), 'n');
   fixture.bind(ranked('free', 2, '2'), 'n');
@@ -114,7 +119,7 @@ test("avoids violating a disruption budget if possible, and violates it otherwis
   expect(plan(fixture, ranked('high', 10, '2')).victims).toEqual(['kept']);
 });
 
-test("preempts pods whose anti-affinity excludes the new pod", () => {
+test('preempts pods whose anti-affinity excludes the new pod', () => {
   const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'web' } } };
   const spec = { affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } };
   const fixture = new SchedulingFixture(nodeObject('n'));
@@ -123,7 +128,7 @@ test("preempts pods whose anti-affinity excludes the new pod", () => {
   expect(plan(fixture, ranked('high', 10, '1', { labels: { app: 'web' } })).victims).toEqual(['shy']);
 });
 
-test("selects no more victims while they terminate, and reserves their resources against pods of no higher priority", () => {
+test('selects no more victims while they terminate, and reserves their resources against pods of no higher priority', () => {
   const fixture = new SchedulingFixture(nodeObject('n'), nodeObject('m'));
   fixture.bind(ranked('a', 1, '4'), 'm');
   fixture.bind(ranked('b', 2, '4', { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }), 'n');
@@ -144,7 +149,7 @@ test("selects no more victims while they terminate, and reserves their resources
   expect(fixture.ranked(ranked('low', 1, '2'))).toEqual(['n']);
 });
 
-test("does not preempt with preemptionPolicy Never", () => {
+test('does not preempt with preemptionPolicy Never', () => {
   const fixture = new SchedulingFixture(nodeObject('n'));
   fixture.bind(ranked('a', 1, '4'), 'n');
   expect(plan(fixture, ranked('high', 10, '2', { spec: { preemptionPolicy: 'Never' } }))).toMatchObject({
@@ -152,7 +157,7 @@ test("does not preempt with preemptionPolicy Never", () => {
   });
 });
 
-test("the victims are always sufficient and minimal", () => {
+test('the victims are always sufficient and minimal', () => {
   const pods = fc.array(
     fc.record({ cpu: fc.integer({ min: 1, max: 40 }), priority: fc.integer({ min: 0, max: 9 }) }),
     { maxLength: 8 },
@@ -171,7 +176,13 @@ test("the victims are always sufficient and minimal", () => {
           fixture.bind(ranked(`p${index}`, one.priority, `${one.cpu}00m`), 'n');
         }
         const podInfo = podInfoOf(ranked('high', priority, `${cpu}00m`));
-        const found = victimsOn(podInfo, fixture.table, fixture.table.node('n')!, [...fixture.table.on('n')], []);
+        const found = victimsOn(
+          podInfo,
+          fixture.table,
+          fixture.table.node('n')!,
+          [...fixture.table.on('n')],
+          [],
+        );
         const sum = (some: readonly { requests: { cpuMillis: number } }[]) =>
           some.reduce((total, { requests }) => total + requests.cpuMillis, 0);
         const free = 4_000 - used * 100;
@@ -190,7 +201,7 @@ test("the victims are always sufficient and minimal", () => {
   );
 });
 
-test("nominates another node when the nominated node becomes unreachable", () => {
+test('nominates another node when the nominated node becomes unreachable', () => {
   const fixture = new SchedulingFixture(nodeObject('lost'), nodeObject('other'));
   const terminating = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
   fixture.bind(ranked('gone', 1, '3', terminating), 'lost');

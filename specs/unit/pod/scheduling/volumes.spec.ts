@@ -43,7 +43,7 @@ test("schedules a pod to a node that matches its volume's node affinity", async 
   );
 });
 
-test("a pod waits for a claim that is missing or unbound", async () => {
+test('a pod waits for a claim that is missing or unbound', async () => {
   await world.create(podUsing('a', ['web']));
   expect(await whereIs('a')).toBe('2 persistentvolumeclaim "web" not found.');
   await world.create(claim('web', '1Gi'));
@@ -54,7 +54,7 @@ test("a pod waits for a claim that is missing or unbound", async () => {
   expect(await whereIs('a')).toMatch(/^n[12]$/);
 });
 
-test("ReadWriteOncePod: the second pod waits until the first is deleted", async () => {
+test('ReadWriteOncePod: the second pod waits until the first is deleted', async () => {
   await bound('web', {}, ['ReadWriteOncePod']);
   await world.create(podUsing('a', ['web']));
   await world.create(podUsing('b', ['web']));
@@ -75,7 +75,7 @@ test("ReadWriteOnce: the second pod is scheduled to the first pod's node, or wai
   expect(await whereIs('c')).toContain('1 node(s) had volume that is exclusively attached to another node');
 });
 
-test("ReadWriteOncePod: of several concurrently scheduled pods, only one keeps its node", async () => {
+test('ReadWriteOncePod: of several concurrently scheduled pods, only one keeps its node', async () => {
   await bound('web', {}, ['ReadWriteOncePod']);
   const names = ['a', 'b', 'c'];
   await world.clock.until(Promise.all(names.map((name) => world.api.create(podUsing(name, ['web'])))));
@@ -86,9 +86,11 @@ test("ReadWriteOncePod: of several concurrently scheduled pods, only one keeps i
   expect(running).toHaveLength(1);
 });
 
-test("WaitForFirstConsumer: schedules only where a volume is available, and one of two competing pods waits", async () => {
+test('WaitForFirstConsumer: schedules only where a volume is available, and one of two competing pods waits', async () => {
   const deferredClass = { volumeBindingMode: 'WaitForFirstConsumer' };
-  await world.create(storageClass('disks', { ...deferredClass, provisioner: 'kubernetes.io/no-provisioner' }));
+  await world.create(
+    storageClass('disks', { ...deferredClass, provisioner: 'kubernetes.io/no-provisioner' }),
+  );
   await world.create(disk('only', 'n2', { storageClassName: 'disks' }));
   for (const name of ['x', 'y']) await world.create(claim(name, '1Gi', { storageClassName: 'disks' }));
   const pods = [podUsing('a', ['x']), podUsing('b', ['y'])];
@@ -101,7 +103,7 @@ test("WaitForFirstConsumer: schedules only where a volume is available, and one 
   expect((await Promise.all(['a', 'b'].map(whereIs))).sort()).toEqual(['n1', 'n2']);
 });
 
-describe("WaitForFirstConsumer with two claims", () => {
+describe('WaitForFirstConsumer with two claims', () => {
   const preferN1 = {
     affinity: {
       nodeAffinity: {
@@ -118,7 +120,7 @@ describe("WaitForFirstConsumer with two claims", () => {
     await world.create(storageClass('disks', { volumeBindingMode: 'WaitForFirstConsumer', provisioner }));
   });
 
-  test("schedules to a node with a volume for each claim, despite a preference for another", async () => {
+  test('schedules to a node with a volume for each claim, despite a preference for another', async () => {
     for (const [name, node] of Object.entries({ a: 'n1', b: 'n2', c: 'n2' }))
       await world.create(disk(name, node, deferredClass));
     for (const name of ['x', 'y']) await world.create(claim(name, '1Gi', deferredClass));
@@ -127,7 +129,7 @@ describe("WaitForFirstConsumer with two claims", () => {
     expect((await stateOf()).sort()).toEqual(['Bound b', 'Bound c', 'n2']);
   });
 
-  test("binds each claim to the volume that the scheduler matched for it", async () => {
+  test('binds each claim to the volume that the scheduler matched for it', async () => {
     for (const [name, node] of Object.entries({ only: 'n1', b: 'n2', c: 'n2' }))
       await world.create(disk(name, node, deferredClass));
     const selector = { matchLabels: { name: 'b' } };
@@ -139,7 +141,7 @@ describe("WaitForFirstConsumer with two claims", () => {
     expect(await stateOf()).toEqual(['n2', 'Bound b', 'Bound c']);
   });
 
-  test("does not count one large volume for both claims", async () => {
+  test('does not count one large volume for both claims', async () => {
     await world.create(disk('large', 'n1', { ...deferredClass, capacity: { storage: '9Gi' } }));
     for (const name of ['x', 'y']) await world.create(claim(name, '1Gi', deferredClass));
     await world.create(podUsing('a', ['x', 'y']));
@@ -155,7 +157,7 @@ describe("WaitForFirstConsumer with two claims", () => {
   });
 });
 
-describe("WaitForFirstConsumer when provisioning fails on the selected node", () => {
+describe('WaitForFirstConsumer when provisioning fails on the selected node', () => {
   const SELECTED = 'volume.kubernetes.io/selected-node';
   const only = { nodeSelector: { 'kubernetes.io/hostname': 'n1' } };
   const preferN1 = {
@@ -174,19 +176,25 @@ describe("WaitForFirstConsumer when provisioning fails on the selected node", ()
     storageOf('n1').refuse = 'no space left on device';
   });
 
-  test.each([0, 8])("reschedules the pod to another node (failure after %i in-progress replies)", async (inProgress) => {
-    const { storage } = world.agents.get('n1')!;
-    const answer = storage.handle.bind(storage);
-    let remaining = inProgress;
-    storage.handle = (verb, body) => (remaining-- > 0 ? { done: false } : answer(verb, body));
-    await world.create(podUsing('a', ['web'], preferN1));
-    await world.advanceSeconds(5 + inProgress * 30);
-    expect([await whereIs('a'), await world.stateOf('web')]).toEqual(['n2', expect.stringMatching('Bound')]);
-    expect((await world.claim('web')).metadata.annotations).toMatchObject({ [SELECTED]: 'n2' });
-    expect([storageOf('n1').volumes.size, storageOf('n2').volumes.size]).toEqual([0, 1]);
-  });
+  test.each([0, 8])(
+    'reschedules the pod to another node (failure after %i in-progress replies)',
+    async (inProgress) => {
+      const { storage } = world.agents.get('n1')!;
+      const answer = storage.handle.bind(storage);
+      let remaining = inProgress;
+      storage.handle = (verb, body) => (remaining-- > 0 ? { done: false } : answer(verb, body));
+      await world.create(podUsing('a', ['web'], preferN1));
+      await world.advanceSeconds(5 + inProgress * 30);
+      expect([await whereIs('a'), await world.stateOf('web')]).toEqual([
+        'n2',
+        expect.stringMatching('Bound'),
+      ]);
+      expect((await world.claim('web')).metadata.annotations).toMatchObject({ [SELECTED]: 'n2' });
+      expect([storageOf('n1').volumes.size, storageOf('n2').volumes.size]).toEqual([0, 1]);
+    },
+  );
 
-  test("retries on the same node with back-off if no other node fits", async () => {
+  test('retries on the same node with back-off if no other node fits', async () => {
     await world.create(podUsing('a', ['web'], only));
     await world.advanceSeconds(600);
     expect(await world.stateOf('web')).toBe('Pending ');
@@ -199,7 +207,7 @@ describe("WaitForFirstConsumer when provisioning fails on the selected node", ()
     expect([await whereIs('a'), await world.stateOf('web')]).toEqual(['n1', expect.stringMatching('Bound')]);
   });
 
-  test("a later pod can use another node, even after the selected node is deleted", async () => {
+  test('a later pod can use another node, even after the selected node is deleted', async () => {
     await world.create(podUsing('a', ['web'], only));
     await world.advanceSeconds(10);
     world.partition('n1');
@@ -211,7 +219,7 @@ describe("WaitForFirstConsumer when provisioning fails on the selected node", ()
   });
 });
 
-test("schedules a pod without claims normally", async () => {
+test('schedules a pod without claims normally', async () => {
   await world.create(podNamed('plain'));
   expect(await whereIs('plain')).toMatch(/^n[12]$/);
 });

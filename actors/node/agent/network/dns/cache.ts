@@ -1,6 +1,6 @@
 // An LRU cache of responses from upstream DNS servers. An entry expires with its TTL.
 import type { Clock } from '../../../../../messaging/ports.ts';
-import { reduceTtls, cacheLifetimeOf } from '../../../drivers/dns/wire-format.ts';
+import { cacheLifetimeOf, reduceTtls } from '../../../drivers/dns/wire-format.ts';
 
 export interface CacheLimits {
   readonly entries: number;

@@ -3,11 +3,11 @@
 // Requests are limited in number and duration. The forwarder skips its own addresses and accepts only responses that
 // match the query.
 import type { Clock, Random } from '../../../../../messaging/ports.ts';
-import { FLAG, isTruncated, questionEnd, dataViewOf } from '../../../drivers/dns/wire-format.ts';
 import type { DnsLimits } from '../../../drivers/dns/limits.ts';
 import { encodeUpstreamQuery, type Query } from '../../../drivers/dns/message.ts';
 import { RCODE } from '../../../drivers/dns/records.ts';
-import type { DnsSockets, DnsEndpoint, Way } from '../../../ports/dns-sockets.ts';
+import { dataViewOf, FLAG, isTruncated, questionEnd } from '../../../drivers/dns/wire-format.ts';
+import type { DnsEndpoint, DnsSockets, Way } from '../../../ports/dns-sockets.ts';
 import { AnswerCache } from './cache.ts';
 
 export interface ForwarderOptions {
@@ -90,11 +90,22 @@ export class Forwarder {
     return errorResponse;
   }
 
-  private queryUpstream(server: DnsEndpoint, query: Query, transport: Way, timeoutMs: number): Promise<Uint8Array> {
+  private queryUpstream(
+    server: DnsEndpoint,
+    query: Query,
+    transport: Way,
+    timeoutMs: number,
+  ): Promise<Uint8Array> {
     const { sockets, random } = this.options;
     const id = random.below(0x10000);
     const isAnswer = (bytes: Uint8Array) => isAnswerTo(query, id, bytes);
-    return sockets.exchange({ server, bytes: encodeUpstreamQuery(query, id), way: transport, timeoutMs, isAnswer });
+    return sockets.exchange({
+      server,
+      bytes: encodeUpstreamQuery(query, id),
+      way: transport,
+      timeoutMs,
+      isAnswer,
+    });
   }
 }
 

@@ -7,11 +7,14 @@ import { backOff } from '../../../../../schemas/back-off.ts';
 import { DNS_LIMITS, type DnsLimits } from '../../../drivers/dns/limits.ts';
 import type { DnsListener, DnsSockets } from '../../../ports/dns-sockets.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
-import { DnsQueryHandler } from './query-handler.ts';
 import { Forwarder } from './forwarder.ts';
+import { DnsQueryHandler } from './query-handler.ts';
 import { Zone } from './zone.ts';
 
-type NameServerScope = Pick<NodeScope, 'node' | 'services' | 'resolver' | 'clock' | 'trace' | 'note' | 'signal'>;
+type NameServerScope = Pick<
+  NodeScope,
+  'node' | 'services' | 'resolver' | 'clock' | 'trace' | 'note' | 'signal'
+>;
 
 export class NameServer {
   private readonly scope: NameServerScope;

@@ -1,7 +1,6 @@
 // Answers a DNS query from the cluster zone in memory, or forwards it to the upstream servers. Takes and returns raw
 // bytes, tolerates malformed input and uses no sockets.
 import type { Trace } from '../../../../../messaging/ports.ts';
-import { isTruncated } from '../../../drivers/dns/wire-format.ts';
 import {
   cnameTargetRecords,
   finalizeResponse,
@@ -11,6 +10,7 @@ import {
   writeAnswer,
 } from '../../../drivers/dns/message.ts';
 import { type Answer, RCODE } from '../../../drivers/dns/records.ts';
+import { isTruncated } from '../../../drivers/dns/wire-format.ts';
 import type { Way } from '../../../ports/dns-sockets.ts';
 import type { Forwarder } from './forwarder.ts';
 import type { Zone } from './zone.ts';
@@ -52,7 +52,11 @@ export class DnsQueryHandler {
     const zoneAnswer = zone.answer(question);
     if (!zoneAnswer) return this.forwardUpstream(query, transport);
     if (zoneAnswer.outside === undefined) return writeAnswer(query, zoneAnswer, transport);
-    return writeAnswer(query, await this.resolveExternalCname(query, zoneAnswer.outside, zoneAnswer, transport), transport);
+    return writeAnswer(
+      query,
+      await this.resolveExternalCname(query, zoneAnswer.outside, zoneAnswer, transport),
+      transport,
+    );
   }
 
   private async forwardUpstream(query: Query, transport: Way): Promise<Uint8Array> {
@@ -64,7 +68,12 @@ export class DnsQueryHandler {
   /**
    * Appends the upstream records of an external CNAME target, because the stub resolvers in pods do not follow CNAMEs.
    */
-  private async resolveExternalCname(query: Query, name: string, zoneAnswer: Answer, transport: Way): Promise<Answer> {
+  private async resolveExternalCname(
+    query: Query,
+    name: string,
+    zoneAnswer: Answer,
+    transport: Way,
+  ): Promise<Answer> {
     const message = await this.options.forwarder.ask(withQueryName(query, name), transport);
     if (!message) return zoneAnswer;
     const answers = [...(zoneAnswer.answers ?? []), ...cnameTargetRecords(message)];

@@ -4,15 +4,15 @@
 
 import {
   type Answer,
-  type SoaData,
   type Question,
   RCODE,
   type Record,
+  type SoaData,
   type SrvData,
   TTL_SECONDS,
 } from '../../../drivers/dns/records.ts';
 import type { ServiceView } from '../../../ports/services.ts';
-import { serviceNamesOf, type ServiceNames } from './service-names.ts';
+import { type ServiceNames, serviceNamesOf } from './service-names.ts';
 
 const SPECIFICATION = '1.1.0';
 const REVERSE = '.arpa';

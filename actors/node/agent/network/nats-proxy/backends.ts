@@ -6,7 +6,11 @@ import {
   isReadyAndNotTerminating,
 } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
-import { type SubjectProtocol, subjectPort, subjectProtocolOf } from '../../../../../schemas/service/subject.ts';
+import {
+  type SubjectProtocol,
+  subjectPort,
+  subjectProtocolOf,
+} from '../../../../../schemas/service/subject.ts';
 
 export interface SubjectBackend {
   readonly way: SubjectProtocol;

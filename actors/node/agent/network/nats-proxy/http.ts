@@ -3,7 +3,7 @@
 import { errorHeaders, HEADER } from '../../../../../messaging/envelope.ts';
 import type { Headers, Message } from '../../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
-import type { PodResponse, PodMessage, PodRequest } from '../../../ports/pod-requests.ts';
+import type { PodMessage, PodRequest, PodResponse } from '../../../ports/pod-requests.ts';
 
 /** Hop-by-hop, NATS and Troupe headers, which are not forwarded in either direction. */
 const UNFORWARDED_HEADERS =
@@ -19,7 +19,8 @@ export function toPodRequest(
   root: string,
 ): Pick<PodRequest, 'method' | 'path' | 'headers' | 'body'> {
   const method = headers[HEADER.method] ?? (data.length > 0 ? 'POST' : 'GET');
-  if (!/^[A-Z]{1,16}$/.test(method)) throw invalidHeader(HEADER.method, method, 'must be a method such as GET');
+  if (!/^[A-Z]{1,16}$/.test(method))
+    throw invalidHeader(HEADER.method, method, 'must be a method such as GET');
   const path = headers[HEADER.path] ?? pathOf(subject.slice(root.length));
   if (!/^\/[\x21-\x7e]{0,4096}$/.test(path)) {
     throw invalidHeader(HEADER.path, path.slice(0, 128), "must begin with '/' and contain no whitespace");
@@ -60,7 +61,10 @@ function forwardableHeaders(headers: Headers): Record<string, string> {
 
 /** The NATS headers of a response. A status of 400 or above becomes a NATS micro service error. */
 export function podResponseHeaders({ status, headers }: PodResponse): Headers {
-  const replyHeaders: Record<string, string> = { ...forwardableHeaders(headers), [HEADER.status]: String(status) };
+  const replyHeaders: Record<string, string> = {
+    ...forwardableHeaders(headers),
+    [HEADER.status]: String(status),
+  };
   if (status < 400) return replyHeaders;
   const error = `the pod responded with ${status}`;
   return {

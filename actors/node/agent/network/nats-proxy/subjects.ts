@@ -10,8 +10,8 @@ import { VERSION } from '../../../../../schemas/version.ts';
 import type { PodRequests } from '../../../ports/pod-requests.ts';
 import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
-import { podResponseHeaders, MAX_HEADER_BYTES, toPodMessage, toPodRequest } from './http.ts';
 import { type SubjectBackend, subjectBackendsOn } from './backends.ts';
+import { MAX_HEADER_BYTES, podResponseHeaders, toPodMessage, toPodRequest } from './http.ts';
 
 export interface ServiceSubjectsOptions {
   readonly world: Pick<World, 'bus' | 'clock' | 'random' | 'trace'>;
@@ -50,7 +50,10 @@ export class ServiceSubjects {
   private reconcile(key: string): void {
     const { services, node } = this.options;
     const wanted = new Map(
-      subjectBackendsOn(node, services.service(key), services.slices(key)).map((one) => [JSON.stringify(one), one]),
+      subjectBackendsOn(node, services.service(key), services.slices(key)).map((one) => [
+        JSON.stringify(one),
+        one,
+      ]),
     );
     const members = this.open.get(key) ?? new Map<string, Subscription>();
     for (const [name, member] of members) {
@@ -77,7 +80,12 @@ export class ServiceSubjects {
         { name: 'path', subject: `${root}.>` },
       ],
     };
-    return serveMicroService(world.bus, world, description, (message) => void this.forward(message, root, backend));
+    return serveMicroService(
+      world.bus,
+      world,
+      description,
+      (message) => void this.forward(message, root, backend),
+    );
   }
 
   private async forward(message: Message, root: string, backend: SubjectBackend): Promise<void> {
@@ -98,7 +106,12 @@ export class ServiceSubjects {
         );
       }
       const mostBytes = bus.maxPayloadBytes - MAX_HEADER_BYTES - 1_024;
-      const target = { host: backend.host, port: backend.port, timeoutMs: this.timeoutOf(message), mostBytes };
+      const target = {
+        host: backend.host,
+        port: backend.port,
+        timeoutMs: this.timeoutOf(message),
+        mostBytes,
+      };
       if (backend.way === 'nats') {
         const { body, headers } = await requests.ask({ ...toPodMessage(message, root), ...target });
         message.respond(body, headers);

@@ -55,7 +55,10 @@ export function compileServiceRoutes(
         port: port.port,
         ...shared,
         ...(hasNodePorts(spec) && isPort(port.nodePort) && { nodePort: port.nodePort }),
-        targets: fallback && all.length === 0 ? [fallback] : selectTargets(all, (ready) => preferByHints(ready, node, zone)),
+        targets:
+          fallback && all.length === 0
+            ? [fallback]
+            : selectTargets(all, (ready) => preferByHints(ready, node, zone)),
         local: shared.isInsideLocal || shared.isOutsideLocal ? selectTargets(all.filter(isLocal)) : [],
       },
     ];
@@ -115,16 +118,29 @@ function toCandidates(endpoint: Endpoint, port: number, node: string): Candidate
   if (!isAddress(ip)) return [];
   const { ready = true, serving = true, terminating = false } = conditions;
   const isServingTerminating = (ready || serving) && terminating;
-  return [{ ip, port, hints, isLocal: nodeName === node, isReady: isReadyAndNotTerminating(endpoint), isServingTerminating }];
+  return [
+    {
+      ip,
+      port,
+      hints,
+      isLocal: nodeName === node,
+      isReady: isReadyAndNotTerminating(endpoint),
+      isServingTerminating,
+    },
+  ];
 }
 
 /**
  * The preferred ready endpoints or, if none is ready, those that are terminating but still serving. Deduplicated and
  * sorted.
  */
-function selectTargets(all: readonly CandidateEndpoint[], preferred = (ready: readonly CandidateEndpoint[]) => ready): Target[] {
+function selectTargets(
+  all: readonly CandidateEndpoint[],
+  preferred = (ready: readonly CandidateEndpoint[]) => ready,
+): Target[] {
   const ready = all.filter(({ isReady }) => isReady);
-  const chosen = ready.length > 0 ? preferred(ready) : all.filter(({ isServingTerminating }) => isServingTerminating);
+  const chosen =
+    ready.length > 0 ? preferred(ready) : all.filter(({ isServingTerminating }) => isServingTerminating);
   const unique = new Map(
     chosen.map(({ ip, port, isLocal }) => [`${ip}:${port}`, { ip, port, isLocal }] as const),
   );

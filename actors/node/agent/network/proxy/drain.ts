@@ -14,7 +14,10 @@
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../../../messaging/ports.ts';
 import { parseDrain, type Subjects } from '../../../../../messaging/subjects.ts';
-import { type EndpointSlice, isReadyAndNotTerminating } from '../../../../../schemas/service/endpoint-slice.ts';
+import {
+  type EndpointSlice,
+  isReadyAndNotTerminating,
+} from '../../../../../schemas/service/endpoint-slice.ts';
 import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
 import { compileServiceRoutes } from './compile.ts';
@@ -108,7 +111,8 @@ export class ServiceDrainer {
     const { node: requester, uid } = parseDrain(subject);
     const key = `${requester} ${uid}`;
     this.silent.delete(requester);
-    if (requester === node || this.pendingRequests.has(key) || this.pendingRequests.size >= limits.drains) return;
+    if (requester === node || this.pendingRequests.has(key) || this.pendingRequests.size >= limits.drains)
+      return;
     this.pendingRequests.add(key);
     const isDrained = await this.awaitLocalDrain(parseServiceKeys(data), uid, limits.drainMs);
     this.pendingRequests.delete(key);
@@ -117,7 +121,11 @@ export class ServiceDrainer {
   }
 
   /** Waits until this node no longer routes to the pod. Returns false on timeout. */
-  private async awaitLocalDrain(services: readonly string[], uid: string, withinMs: number): Promise<boolean> {
+  private async awaitLocalDrain(
+    services: readonly string[],
+    uid: string,
+    withinMs: number,
+  ): Promise<boolean> {
     const { clock, settled } = this.options;
     const finished = new AbortController();
     const leave = async () => {

@@ -3,7 +3,7 @@
 // drop them.
 
 import type { Clock } from '../../../../../messaging/ports.ts';
-import type { PodNetworkRef, Arrivals } from '../../../ports/arrivals.ts';
+import type { Arrivals, PodNetworkRef } from '../../../ports/arrivals.ts';
 
 const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 1_000;

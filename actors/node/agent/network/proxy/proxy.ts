@@ -154,7 +154,10 @@ export class ServiceProxy {
     this.lastCheckMs = clock.monotonic() - since;
     if (isIntact) return;
     this.isWriteDue = true;
-    this.recordWarning('ServiceRulesRestored', 'Restoring pod and Service network rules that another program changed');
+    this.recordWarning(
+      'ServiceRulesRestored',
+      'Restoring pod and Service network rules that another program changed',
+    );
   }
 
   private async write(): Promise<void> {
@@ -163,7 +166,8 @@ export class ServiceProxy {
     this.isApplied = false;
     const unapplied = (await this.options.rules.keep(this.podCIDR!, this.table.routes())).join('; ');
     this.isApplied = true;
-    if (unapplied !== '' && unapplied !== this.unapplied) this.recordWarning('ServiceRulesIncomplete', unapplied);
+    if (unapplied !== '' && unapplied !== this.unapplied)
+      this.recordWarning('ServiceRulesIncomplete', unapplied);
     this.unapplied = unapplied;
   }
 

@@ -10,7 +10,11 @@ const NONE: VirtualService = { how: '', targets: new Map() };
  * 0, and is deleted once it has no connections. UDP has no connection end to wait for, so its clients are rerouted
  * immediately.
  */
-export function withDrainingTargets(current: VirtualServices, desired: VirtualServices, busy: ReadonlySet<string>): VirtualServices {
+export function withDrainingTargets(
+  current: VirtualServices,
+  desired: VirtualServices,
+  busy: ReadonlySet<string>,
+): VirtualServices {
   const all = new Map(desired);
   for (const [key, { how, targets }] of current) {
     // The `dh` scheduler rejects the clients of a target with weight 0.

@@ -50,8 +50,16 @@ export function oldestIpvsDevice(text: string): string | undefined {
 }
 
 /** Returns the `ip -batch` commands that update the device's addresses, or an empty string if nothing differs. */
-export function addressChangeScript(device: string, current: ReadonlySet<string>, desired: ReadonlySet<string>): string {
-  const additions = [...desired].filter((ip) => !current.has(ip)).map((ip) => `address add ${ip}/32 dev ${device}\n`);
-  const removals = [...current].filter((ip) => !desired.has(ip)).map((ip) => `address delete ${ip}/32 dev ${device}\n`);
+export function addressChangeScript(
+  device: string,
+  current: ReadonlySet<string>,
+  desired: ReadonlySet<string>,
+): string {
+  const additions = [...desired]
+    .filter((ip) => !current.has(ip))
+    .map((ip) => `address add ${ip}/32 dev ${device}\n`);
+  const removals = [...current]
+    .filter((ip) => !desired.has(ip))
+    .map((ip) => `address delete ${ip}/32 dev ${device}\n`);
   return [...additions, ...removals].join('');
 }

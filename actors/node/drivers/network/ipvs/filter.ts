@@ -30,7 +30,10 @@ export interface IpvsFilterInput {
 }
 
 /** Returns the script that replaces the whole table. */
-export function ipvsFilterScript(options: FilterOptions, { routes, virtuals, addresses }: IpvsFilterInput): string {
+export function ipvsFilterScript(
+  options: FilterOptions,
+  { routes, virtuals, addresses }: IpvsFilterInput,
+): string {
   const { bridge, podNetwork } = options;
   const table = serviceTableName(bridge);
   const all = [...routes.values()];
@@ -48,7 +51,9 @@ export function ipvsFilterScript(options: FilterOptions, { routes, virtuals, add
       'ipv4_addr',
       [...addresses].filter((ip) => !current.has(ip)),
     ),
-    collection('set hairpin', 'ipv4_addr . ipv4_addr', [...new Set(localTargets.map(({ ip }) => `${ip} . ${ip}`))]),
+    collection('set hairpin', 'ipv4_addr . ipv4_addr', [
+      ...new Set(localTargets.map(({ ip }) => `${ip} . ${ip}`)),
+    ]),
     chain('refuse', ['reject']),
     chain('bear-own', [`meta mark set meta mark | ${MARK} accept`]),
     chain('inside', [`ip saddr ${podNetwork} accept`, 'goto bear-own']),

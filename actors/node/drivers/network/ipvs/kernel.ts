@@ -5,11 +5,17 @@ import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import { serviceTableName } from '../nftables/base-table.ts';
 import type { Run } from '../real-routes.ts';
 import { ipvsChangeScript } from './change.ts';
-import { type InterfaceAddresses, parseInterfaceAddresses, addressChangeScript, ipvsDeviceName, oldestIpvsDevice } from './device.ts';
-import { OWNED_SET, parseOwnedServices, markOwnedScript } from './filter.ts';
-import { checkIpvsPrerequisites, type IpvsProblem, ipvsProblemError } from './prerequisites.ts';
+import {
+  addressChangeScript,
+  type InterfaceAddresses,
+  ipvsDeviceName,
+  oldestIpvsDevice,
+  parseInterfaceAddresses,
+} from './device.ts';
+import { markOwnedScript, OWNED_SET, parseOwnedServices } from './filter.ts';
 import { hasVirtualServices, type IpvsListing, parseIpvsListing } from './listing.ts';
-import { REQUIRED_SETTINGS, hasIpvsSettings, applyIpvsSettings, type IpvsSetting } from './settings.ts';
+import { checkIpvsPrerequisites, type IpvsProblem, ipvsProblemError } from './prerequisites.ts';
+import { applyIpvsSettings, hasIpvsSettings, type IpvsSetting, REQUIRED_SETTINGS } from './settings.ts';
 
 const BRIDGE_NETFILTER_SYSCTL = '/proc/sys/net/bridge/bridge-nf-call-iptables';
 const USED_BY_ANOTHER_NODE: IpvsProblem = {
@@ -49,7 +55,8 @@ export class IpvsKernel {
     const problem = await checkIpvsPrerequisites(this.run);
     if (problem) return problem;
     if (!(await this.hasDevice())) {
-      if (!isShared && hasVirtualServices(await this.mustRun('ipvsadm', ['-L', '-n']))) return USED_BY_ANOTHER_PROGRAM;
+      if (!isShared && hasVirtualServices(await this.mustRun('ipvsadm', ['-L', '-n'])))
+        return USED_BY_ANOTHER_PROGRAM;
       await this.mustRun('ip', ['link', 'add', this.device, 'type', 'dummy']);
     }
     const links = await this.mustRun('ip', ['-j', 'link', 'show', 'type', 'dummy']);

@@ -10,10 +10,16 @@ import { runProgram } from '../../runtime/programs.ts';
 import { UdpFlowCleaner } from '../nftables/flow-cleaner.ts';
 import type { Run } from '../real-routes.ts';
 import { ipvsChangeScript, withDrainingTargets } from './change.ts';
-import { type InterfaceAddresses, addressChangeScript } from './device.ts';
+import { addressChangeScript, type InterfaceAddresses } from './device.ts';
 import { ipvsFilterScript } from './filter.ts';
 import { type AppliedFilter, IpvsKernel } from './kernel.ts';
-import { addressesToBind, ipvsUdpFrontends, type Scheduler, type VirtualServices, buildVirtualServices } from './virtual-services.ts';
+import {
+  addressesToBind,
+  buildVirtualServices,
+  ipvsUdpFrontends,
+  type Scheduler,
+  type VirtualServices,
+} from './virtual-services.ts';
 
 export interface IpvsRulesOptions {
   /** The node's bridge. The device and table names are derived from it. */

@@ -30,7 +30,12 @@ type Values = ReadonlyMap<IpvsSetting, number>;
 /** Runs a program; throws when it fails. */
 type MustRun = (...command: Parameters<Run>) => Promise<string>;
 
-export const REQUIRED_SETTINGS = ['conntrack', 'expire_nodest_conn', 'expire_quiescent_template', 'tcp'] as const;
+export const REQUIRED_SETTINGS = [
+  'conntrack',
+  'expire_nodest_conn',
+  'expire_quiescent_template',
+  'tcp',
+] as const;
 
 const ALIAS = 'before:';
 
@@ -42,7 +47,11 @@ export function parseOriginalValues(link: string): Values {
 }
 
 /** Raises the given settings to their minimums and restores all others to their original values. */
-export async function applyIpvsSettings(device: string, wanted: readonly IpvsSetting[], mustRun: MustRun): Promise<void> {
+export async function applyIpvsSettings(
+  device: string,
+  wanted: readonly IpvsSetting[],
+  mustRun: MustRun,
+): Promise<void> {
   const original = parseOriginalValues(await mustRun('ip', ['link', 'show', 'dev', device]));
   const current = await currentValues(mustRun);
   const save = (values: Values) => {
@@ -67,7 +76,9 @@ export async function hasIpvsSettings(wanted: readonly IpvsSetting[], mustRun: M
 
 async function currentValues(mustRun: MustRun): Promise<Values> {
   const lines = (await mustRun('cat', Object.values(PATHS))).split('\n');
-  const switches = Object.keys(PATHS).map((name, index) => [name as IpvsSetting, Number(lines[index])] as const);
+  const switches = Object.keys(PATHS).map(
+    (name, index) => [name as IpvsSetting, Number(lines[index])] as const,
+  );
   const [, tcp] = /: (\d+) \d+ \d+/.exec(await mustRun('ipvsadm', ['-L', '--timeout'])) ?? [];
   return new Map([...switches, ['tcp', Number(tcp)]]);
 }

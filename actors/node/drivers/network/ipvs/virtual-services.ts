@@ -66,7 +66,10 @@ export function serviceAddresses(routes: PortRoutes): ReadonlySet<string> {
 }
 
 /** Yields the UDP frontends among these virtual service keys, in the format of nftables/flows.ts. */
-export function* ipvsUdpFrontends(keys: Iterable<string>, nodeAddresses: readonly string[]): Iterable<string> {
+export function* ipvsUdpFrontends(
+  keys: Iterable<string>,
+  nodeAddresses: readonly string[],
+): Iterable<string> {
   for (const key of keys) {
     const [, ip = '', port] = /^udp (.+):(\d+)$/.exec(key) ?? [];
     if (port !== undefined) yield `${nodeAddresses.includes(ip) ? '' : ip}:${port}`;

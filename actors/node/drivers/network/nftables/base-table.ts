@@ -3,7 +3,7 @@
 //
 // DNAT runs before routing, and the reject rules run after DNAT, so a packet that another cluster's table has
 // translated is not rejected here. Packets from another cluster's pods are left to that cluster.
-import { type Chain, MAPS, type MapName, fingerprintedChain } from './content.ts';
+import { type Chain, fingerprintedChain, MAPS, type MapName } from './content.ts';
 
 /** Marks packets for masquerading, as in kube-proxy. */
 const MARK = '0x4000';
@@ -78,7 +78,9 @@ export function baseChains({ bridge, own, seesBridged }: BaseTableOptions): Read
     ['refuse-incoming', [foreign, ...rejectRules], { type: 'filter', hook: 'prerouting', priority: -90 }],
     ['refuse-own', rejectRules, { type: 'filter', hook: 'output', priority: -90 }],
   ];
-  return new Map(chains.map(([name, rules, hook]) => [name, { ...fingerprintedChain(rules), ...(hook && { hook }) }]));
+  return new Map(
+    chains.map(([name, rules, hook]) => [name, { ...fingerprintedChain(rules), ...(hook && { hook }) }]),
+  );
 }
 
 /** Returns the script that replaces the table with one that has no Services. */

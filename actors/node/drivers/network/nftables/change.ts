@@ -1,6 +1,6 @@
 // Computes the nftables transaction that turns a table's current content into the desired content, touching only the
 // differences. Pure.
-import { type TableContent, MAPS } from './content.ts';
+import { MAPS, type TableContent } from './content.ts';
 
 /** Maximum elements per line of the transaction. */
 const MAX_ELEMENTS_PER_LINE = 256;
@@ -21,8 +21,12 @@ export function nftChangeScript(table: string, current: TableContent, desired: T
   });
   const lines = [
     ...newSets.map(([name, seconds]) => `add set ip ${table} ${name} ${setText(seconds)}`),
-    ...newChains.filter(([name]) => !current.chains.has(name)).map(([name]) => `add chain ip ${table} ${name}`),
-    ...newChains.filter(([name]) => current.chains.has(name)).map(([name]) => `flush chain ip ${table} ${name}`),
+    ...newChains
+      .filter(([name]) => !current.chains.has(name))
+      .map(([name]) => `add chain ip ${table} ${name}`),
+    ...newChains
+      .filter(([name]) => current.chains.has(name))
+      .map(([name]) => `flush chain ip ${table} ${name}`),
     ...newChains.flatMap(([name, { rules }]) => rules!.map((rule) => `add rule ip ${table} ${name} ${rule}`)),
     ...elements.flatMap(({ map, gone, made }) => [
       ...inBatches(gone).map((keys) => `delete element ip ${table} ${map} { ${keys.join(', ')} }`),
@@ -44,6 +48,7 @@ function setText(seconds: number): string {
 
 function inBatches<T>(all: readonly T[]): T[][] {
   const parts: T[][] = [];
-  for (let at = 0; at < all.length; at += MAX_ELEMENTS_PER_LINE) parts.push(all.slice(at, at + MAX_ELEMENTS_PER_LINE));
+  for (let at = 0; at < all.length; at += MAX_ELEMENTS_PER_LINE)
+    parts.push(all.slice(at, at + MAX_ELEMENTS_PER_LINE));
   return parts;
 }

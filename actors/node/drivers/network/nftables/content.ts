@@ -40,7 +40,9 @@ export function emptyContent(): TableContent {
   return {
     chains: new Map(),
     sets: new Map(),
-    elements: Object.fromEntries(MAPS.map((name) => [name, new Map()])) as unknown as TableContent['elements'],
+    elements: Object.fromEntries(
+      MAPS.map((name) => [name, new Map()]),
+    ) as unknown as TableContent['elements'],
   };
 }
 
@@ -90,10 +92,15 @@ function buildRouteContent(route: PortRoute, { podNetwork, own }: NodeCidrs): Ro
   const { id, clusterIP, targets, local, isInsideLocal, isOutsideLocal, affinitySeconds } = route;
   const elements: [MapName, string, string][] = [];
   if (clusterIP !== undefined) elements.push(['cluster-ips', clusterIP, '']);
-  if (targets.length === 0) return { chains: [], sets: [], elements: [...elements, ...rejectElements(route)] };
-  const chains: [string, Chain][] = [[`svc/${id}`, fingerprintedChain(loadBalancingRules(route, targets, podNetwork))]];
-  if (local.length > 0) chains.push([`loc/${id}`, fingerprintedChain(loadBalancingRules(route, local, podNetwork))]);
-  if (isExposedExternally(route)) chains.push([`ext/${id}`, fingerprintedChain(externalRules(route, podNetwork))]);
+  if (targets.length === 0)
+    return { chains: [], sets: [], elements: [...elements, ...rejectElements(route)] };
+  const chains: [string, Chain][] = [
+    [`svc/${id}`, fingerprintedChain(loadBalancingRules(route, targets, podNetwork))],
+  ];
+  if (local.length > 0)
+    chains.push([`loc/${id}`, fingerprintedChain(loadBalancingRules(route, local, podNetwork))]);
+  if (isExposedExternally(route))
+    chains.push([`ext/${id}`, fingerprintedChain(externalRules(route, podNetwork))]);
   if (route.isRestricted && route.balancerIPs.length > 0)
     chains.push([`lb/${id}`, fingerprintedChain(sourceRangeRules(route))]);
   const all = distinct([...targets, ...local]);
@@ -111,7 +118,8 @@ function buildRouteContent(route: PortRoute, { podNetwork, own }: NodeCidrs): Ro
   if (isOutsideLocal && local.length === 0) elements.push(...rejectElements(route));
   // Only a pod on this node can need hairpin NAT here.
   const localTargets = all.filter(({ ip, isLocal }) => isLocal || contains(own, `${ip}/32`));
-  for (const ip of new Set(localTargets.map((one) => one.ip))) elements.push(['hairpin', `${ip} . ${ip}`, '']);
+  for (const ip of new Set(localTargets.map((one) => one.ip)))
+    elements.push(['hairpin', `${ip} . ${ip}`, '']);
   return { chains, sets, elements };
 }
 
@@ -172,7 +180,8 @@ function loadBalancingRules(route: PortRoute, targets: readonly Target[], podNet
     return rules;
   }
   const chainOf = ({ ip, port }: Target) => `ep/${id}/${ip}/${port}`;
-  for (const target of targets) rules.push(`ip saddr @${affinitySetName(route, target)} goto ${chainOf(target)}`);
+  for (const target of targets)
+    rules.push(`ip saddr @${affinitySetName(route, target)} goto ${chainOf(target)}`);
   const list = targets.map((target, index) => `${index} : goto ${chainOf(target)}`).join(', ');
   rules.push(`numgen random mod ${targets.length} vmap { ${list} }`, `goto ${chainOf(first)}`);
   return rules;

@@ -3,7 +3,7 @@
 import type { PortRoutes } from '../../../ports/proxy.ts';
 import { parseInterfaceAddresses } from '../ipvs/device.ts';
 import type { Run } from '../real-routes.ts';
-import { mayLeaveStaleFlows, type UdpFrontends, udpFrontendsOf, staleFlows } from './flows.ts';
+import { mayLeaveStaleFlows, staleFlows, type UdpFrontends, udpFrontendsOf } from './flows.ts';
 
 const NO_CONNTRACK =
   'conntrack is not installed: UDP flows to a deleted pod are rerouted only after they go idle';

@@ -1,7 +1,8 @@
 // Parses a node's table from the JSON output of nft(8). The agent uses it to detect drift and, after a restart, to
 // continue from the existing rules. Unknown objects are treated as foreign. Pure.
-import { type Chain, type TableContent, emptyContent, MAPS, type MapName } from './content.ts';
+
 import { type BaseTableOptions, baseChains } from './base-table.ts';
+import { type Chain, emptyContent, MAPS, type MapName, type TableContent } from './content.ts';
 
 export interface KernelTable {
   /** The base chains and maps match what this agent would write. */

@@ -7,10 +7,16 @@ import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { PacketRules, PortRoutes } from '../../../ports/proxy.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import type { Run } from '../real-routes.ts';
-import { nftChangeScript } from './change.ts';
-import { type TableContent, buildTableContent, emptyContent, nftUdpFrontends, type NodeCidrs } from './content.ts';
-import { UdpFlowCleaner } from './flow-cleaner.ts';
 import { type BaseTableOptions, baseTableScript, serviceTableName } from './base-table.ts';
+import { nftChangeScript } from './change.ts';
+import {
+  buildTableContent,
+  emptyContent,
+  type NodeCidrs,
+  nftUdpFrontends,
+  type TableContent,
+} from './content.ts';
+import { UdpFlowCleaner } from './flow-cleaner.ts';
 import { type KernelTable, parseKernelTable } from './kernel-table.ts';
 import { removeTable } from './remove-table.ts';
 
@@ -95,7 +101,10 @@ export class RealPacketRules implements PacketRules {
     if (exitCode === 1 && stderr.includes('No such file or directory')) {
       return { hasFrame: false, content: emptyContent() };
     }
-    throw new TroupeError('SETUP', `nft failed to list table ${this.table}: ${nftErrorMessage(stderr, exitCode)}`);
+    throw new TroupeError(
+      'SETUP',
+      `nft failed to list table ${this.table}: ${nftErrorMessage(stderr, exitCode)}`,
+    );
   }
 
   private async write(text: string): Promise<void> {
@@ -106,7 +115,10 @@ export class RealPacketRules implements PacketRules {
     }
     this.applied = undefined;
     this.rejectedWrites += 1;
-    throw new TroupeError('SETUP', `nftables rejected the Service rules: ${nftErrorMessage(stderr, exitCode)}`);
+    throw new TroupeError(
+      'SETUP',
+      `nftables rejected the Service rules: ${nftErrorMessage(stderr, exitCode)}`,
+    );
   }
 
   /** Passes large scripts in a file, because nft applies a partial script if the writer of its pipe dies midway. */

@@ -8,7 +8,7 @@ import { packageFile } from '../../../../../messaging/system/index.ts';
 import type { Untyped } from '../../../../../schemas/any.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
-import { sanitizeRuntimeMessage, GRPC, type GrpcFailure } from '../../runtime/cri-errors.ts';
+import { GRPC, type GrpcFailure, sanitizeRuntimeMessage } from '../../runtime/cri-errors.ts';
 
 /** A decoded message; the loader fills in defaults. */
 export type Wire = Record<string, Untyped>;
@@ -116,7 +116,8 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
     const plugin = capabilitiesIn('plugin', await identity!('getPluginCapabilities', {}));
     // The node and controller plugins both report the capabilities of the whole driver.
     const hasController = plugin.includes(CONTROLLER_CAPABILITY);
-    const controllerCapabilities = hasController && (await ifImplemented(controller!('controllerGetCapabilities', {})));
+    const controllerCapabilities =
+      hasController && (await ifImplemented(controller!('controllerGetCapabilities', {})));
     const nodeInfo = await ifImplemented(node!('nodeGetInfo', {}));
     const can = [
       ...plugin.filter((one) => controllerCapabilities || one !== CONTROLLER_CAPABILITY),

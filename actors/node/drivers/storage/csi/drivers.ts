@@ -2,10 +2,17 @@
 // registered as the kubelet does it, and its driver is available until the socket is removed.
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { sharedAbortController } from '../../../../../messaging/shared-abort.ts';
 import type { Clock, Trace } from '../../../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../../../messaging/shared-abort.ts';
 import { unknownDriver } from '../../../ports/storage-rules.ts';
-import { ATTACH_CAPABILITY, CONTROLLER_CAPABILITY, type CsiDriver, withController, hasTopologyConstraints, registerCsiPlugin } from './driver.ts';
+import {
+  ATTACH_CAPABILITY,
+  CONTROLLER_CAPABILITY,
+  type CsiDriver,
+  hasTopologyConstraints,
+  registerCsiPlugin,
+  withController,
+} from './driver.ts';
 
 const SCAN_INTERVAL_MS = 1_000;
 /** Scans to skip before retrying a socket that failed to register. */
@@ -90,7 +97,8 @@ export class CsiDrivers {
   private *drivers(): Iterable<CsiDriver> {
     const all = [...this.sockets.values()].flatMap(({ driver }) => driver ?? []);
     for (const driver of all.filter(({ nodeId }) => nodeId !== undefined)) {
-      const isItsController = ({ name, can }: CsiDriver) => name === driver.name && can.has(CONTROLLER_CAPABILITY);
+      const isItsController = ({ name, can }: CsiDriver) =>
+        name === driver.name && can.has(CONTROLLER_CAPABILITY);
       const separateController = driver.lacksController ? all.find(isItsController) : undefined;
       yield separateController ? withController(driver, separateController) : driver;
     }

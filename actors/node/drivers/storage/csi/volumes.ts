@@ -14,7 +14,13 @@ import type { MachineVolume, VolumeUse } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { isMounted } from '../../runtime/mounts.ts';
 import { type PublishedAt, type StagedAt, unbind, type VolumeKind } from '../real-kinds.ts';
-import { ATTACH_CAPABILITY, type CsiDriver, hasTopologyConstraints, CsiFailedPrecondition, type Wire } from './driver.ts';
+import {
+  ATTACH_CAPABILITY,
+  type CsiDriver,
+  CsiFailedPrecondition,
+  hasTopologyConstraints,
+  type Wire,
+} from './driver.ts';
 import type { DriverSecrets } from './secrets.ts';
 import { checkContent, contentSource, deleteUnusableVolume } from './snapshots.ts';
 
@@ -87,7 +93,9 @@ export class CsiVolumes implements VolumeKind {
       parameters: { ...Object.fromEntries(parameters), ...createMetadata(request) },
       secrets,
       volumeContentSource: contentSource(driver, request),
-      ...(hasTopologyConstraints(driver) && { accessibilityRequirements: { requisite: [nodeTopology], preferred: [nodeTopology] } }),
+      ...(hasTopologyConstraints(driver) && {
+        accessibilityRequirements: { requisite: [nodeTopology], preferred: [nodeTopology] },
+      }),
     });
     // A retry with the same name may return the ID.
     if (!volume?.volumeId)
@@ -236,7 +244,8 @@ export class CsiVolumes implements VolumeKind {
     const source = sourceOf(volume);
     const { driver: name, volumeHandle: volumeId } = source;
     const driver = this.driverNamed(name);
-    const secrets = knownSecrets ?? (await this.secrets.of(source, 'controllerPublishSecretRef').catch(withoutSecrets));
+    const secrets =
+      knownSecrets ?? (await this.secrets.of(source, 'controllerPublishSecretRef').catch(withoutSecrets));
     for (const nodeId of nodeIds) {
       await driver.controller('controllerUnpublishVolume', { volumeId, nodeId, secrets });
     }
@@ -273,7 +282,10 @@ export class CsiVolumes implements VolumeKind {
 function createMetadata({ name, claim }: Provision): Record<string, string> {
   return {
     [`${RESERVED_PREFIX}pv/name`]: name,
-    ...(claim && { [`${RESERVED_PREFIX}pvc/name`]: claim.name, [`${RESERVED_PREFIX}pvc/namespace`]: claim.namespace }),
+    ...(claim && {
+      [`${RESERVED_PREFIX}pvc/name`]: claim.name,
+      [`${RESERVED_PREFIX}pvc/namespace`]: claim.namespace,
+    }),
   };
 }
 
