@@ -56,24 +56,7 @@ export function createRoutes(
   }
   on(['GET'], '/version', () => ({ value: versionDocument() }));
   for (const [path, route] of Object.entries(telemetry.routes())) on(['GET'], path, route);
-  const { kinds } = world.client;
-  const served = async () => aggregation.withResources(resourcesFor((await kinds.refresh()).all));
-  const core = resourcesFor(SERVED_KINDS);
-  on(['GET'], '/api', ({ headers }) => groupsResponse(core, true, headers.accept));
-  on(['GET'], '/apis', async ({ headers }) => groupsResponse(await served(), false, headers.accept));
-  on(['GET'], '/apis/:group', async (_request, { group }) => found(groupDocument(await served(), group!)));
-  on(['GET'], '/api/:version', (_request, { version }) => found(resourcesDocument(core, version!)));
-  on(['GET'], '/apis/:group/:version', async (_request, { group, version }) =>
-    found(resourcesDocument(await served(), `${group}/${version}`)),
-  );
-  on(['GET'], '/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discovered(kinds)) }));
-  on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) =>
-    openapiResponse(kinds, version!, query),
-  );
-  on(['GET'], '/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
-    openapiResponse(kinds, `${group}/${version}`, query),
-  );
-  on(['GET'], '/openapi/v2', ({ headers }) => openapiV2(SERVED_KINDS, headers.accept));
+  addDiscoveryRoutes((path, route) => on(['GET'], path, route), world.client.kinds, aggregation);
   const objects: Route = (request, params) => handleObjectRequest(world, request, params);
   for (const base of ['/api/:version', '/apis/:group/:version']) {
     for (const path of pathsBelow(base)) on(METHODS, path, objects);
@@ -105,6 +88,28 @@ export function createRoutes(
     if (!route) throw resourceNotFound();
     return (route.store as Route)(request, route.params);
   });
+}
+
+function addDiscoveryRoutes(
+  get: (path: string, route: Route) => void,
+  kinds: Discovery,
+  aggregation: Aggregation,
+): void {
+  const served = async () => aggregation.withResources(resourcesFor((await kinds.refresh()).all));
+  const core = resourcesFor(SERVED_KINDS);
+  get('/api', ({ headers }) => groupsResponse(core, true, headers.accept));
+  get('/apis', async ({ headers }) => groupsResponse(await served(), false, headers.accept));
+  get('/apis/:group', async (_request, { group }) => found(groupDocument(await served(), group!)));
+  get('/api/:version', (_request, { version }) => found(resourcesDocument(core, version!)));
+  get('/apis/:group/:version', async (_request, { group, version }) =>
+    found(resourcesDocument(await served(), `${group}/${version}`)),
+  );
+  get('/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discovered(kinds)) }));
+  get('/openapi/v3/api/:version', ({ query }, { version }) => openapiResponse(kinds, version!, query));
+  get('/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
+    openapiResponse(kinds, `${group}/${version}`, query),
+  );
+  get('/openapi/v2', ({ headers }) => openapiV2(SERVED_KINDS, headers.accept));
 }
 
 function found(value: object | undefined): GatewayResponse {

@@ -8,7 +8,6 @@ import type { World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import type { Subjects } from '../../messaging/subjects.ts';
 import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
-import type { TroupeError } from '../../schemas/errors.ts';
 import type { ActivationHost, ActiveActor } from './activation/activation-host.ts';
 import { Catalog } from './activation/catalog.ts';
 import { EffectRunner } from './activation/effect-runner.ts';
@@ -133,8 +132,7 @@ export class Host implements ActivationHost, DeadlinesHost {
       ...shared,
       hosts: this.hosts,
       leases: this.leases,
-      capableHosts: (serving) =>
-        this.versions.capableHosts(serving, (host) => this.hosts.readableVersionsOf(host)),
+      capableHosts: (serving) => this.versions.capableHosts(serving, (one) => hosts.readableVersionsOf(one)),
       onTake: (shard, finished) => this.ownership.begin(shard, finished),
       onRelease: (shard) => this.ownership.drain(shard),
       isIdle: (shard) => this.catalog.isIdle(shard),
@@ -142,7 +140,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     });
     this.ownership = this.createOwnership();
     this.requester = new ActorRequester(this, this.catalog);
-    const dependencies = { world, cluster, name, subjects, view, router, asking: this.requester, notes };
+    const dependencies = { world, cluster, name, subjects, view, router, requester: this.requester, notes };
     this.effectRunner = new EffectRunner({
       ...dependencies,
       signal: this.stopping.signal,
@@ -162,13 +160,9 @@ export class Host implements ActivationHost, DeadlinesHost {
 
   private createOwnership(): ShardOwnership {
     const { world, limits, view, catalog, deadlines } = this;
+    const parts = { world, limits, view, catalog, deadlines, signal: this.stopped };
     return new ShardOwnership({
-      world,
-      limits,
-      view,
-      catalog,
-      deadlines,
-      signal: this.stopping.signal,
+      ...parts,
       keeps: (id) => this.keeps(id),
       listen: (shard) => this.mailboxListener.listen(shard),
       reconcile: (key) => this.dispatcher.enqueue(key),
@@ -236,10 +230,8 @@ export class Host implements ActivationHost, DeadlinesHost {
     else for (const { record } of view.all(this.hostedKind!)) this.versions.observe(this.hostedKind!, record);
     this.view.onChange((change) => this.onViewChange(change));
     const { limits, subjects, name: host } = this;
-    await Promise.all([
-      view ?? this.view.start(),
-      untilNameIsFree({ ...this.world, subjects, host, limits }),
-    ]);
+    const loaded = view ?? this.view.start();
+    await Promise.all([loaded, untilNameIsFree({ ...this.world, subjects, host, limits })]);
     prepare?.(this);
     if (this.hostedKind) answerPings(this.world.bus, subjects, this.hostedKind, signal);
     this.dispatcher.start();
@@ -324,9 +316,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.catalog.activate(id).deliver({ event, uid, traceparent, id: this.nextId(), answer: () => {} });
   }
 
-  /**
-   * Passes a change in the view on to the activation and the deadline index, since another host may have written it.
-   */
+  /** Passes a change on to the activation and the deadline index, since another host may have written it. */
   private onViewChange({ key, revision, now }: Change): void {
     const id = idOfKey(key);
     const isOurs = this.hostedKind ? this.runs(id) : !isCustomPlural(id.plural);
@@ -349,12 +339,8 @@ export class Host implements ActivationHost, DeadlinesHost {
     return this.effectRunner.perform(activation, effect, record, revision);
   }
 
-  deadLetter(id: ActorId, message: ActorMessage, error: TroupeError): void {
-    this.effectRunner.deadLetter(id, message, error, this.catalog.definition(id.plural)?.kind);
-  }
-
-  quarantined(activation: ActiveActor, record: ActorRecord, message: ActorMessage, error: Error): void {
-    this.effectRunner.quarantined(activation, record, message, error);
+  get failures(): ActivationHost['failures'] {
+    return this.effectRunner;
   }
 
   nextId(): string {

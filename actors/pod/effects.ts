@@ -1,7 +1,7 @@
 // The effects of a Pod actor: it offers the pod to nodes, evicts the victims of a preemption, and sends the requests to
 // run, update and stop the pod. Each is idempotent. Nodes and victims are chosen by functions of the view
-// (scheduling/attempt.ts, preemption.ts), and binding-conflicts.ts checks a stored binding with the same filters. The results
-// are events: only the machine binds, unbinds or nominates the pod.
+// (scheduling/attempt.ts, preemption.ts), and binding-conflicts.ts checks a stored binding with the same filters. The
+// results are events: only the machine binds, unbinds or nominates the pod.
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

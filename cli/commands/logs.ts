@@ -64,7 +64,8 @@ export const command: CommandDefinition<LogsFlags> = {
     const sources = listLogSources(session, pods, target, flags.allContainers === true);
     if (flags.follow && sources.length > maxRequests) {
       throw new UsageError(
-        `you are attempting to follow ${sources.length} log streams, but maximum allowed concurrency is ${maxRequests}, ` +
+        `you are attempting to follow ${sources.length} log streams, ` +
+          `but maximum allowed concurrency is ${maxRequests}, ` +
           'use --max-log-requests to increase the limit',
       );
     }

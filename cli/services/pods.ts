@@ -46,7 +46,8 @@ export async function resolvePodArgument(
   if (plural === 'pods') return { pod: name };
   if (!selectsPods(plural)) {
     throw new UsageError(
-      `cannot ${verb} ${plural}: only pods and resources that select pods are supported: ${POD_SELECTING_KINDS.join(', ')}`,
+      `cannot ${verb} ${plural}: only pods and resources that select pods are supported: ` +
+        POD_SELECTING_KINDS.join(', '),
     );
   }
   const client = await session.client();

@@ -63,7 +63,8 @@ function checkChain({ table, name, hook, rules }: DropPolicyChain, podNetwork: s
     return `nft insert rule ${table} ${name} ip ${end} ${podNetwork} accept`;
   });
   const directions = lacking.map((end) => (end === 'saddr' ? 'from' : 'to')).join(' and ');
-  const found = `${table} ${name} has a drop policy, and no rule accepts all traffic ${directions} ${podNetwork}: ${lost}`;
+  const traffic = `all traffic ${directions} ${podNetwork}`;
+  const found = `${table} ${name} has a drop policy, and no rule accepts ${traffic}: ${lost}`;
   return warning('firewall', found, fixes.join(' && '));
 }
 

@@ -158,8 +158,8 @@ export class StreamApi {
   }
 
   /**
-   * Sends a request that creates or deletes a stream or consumer. Throws {@link JetStreamError}, UNAVAILABLE, TIMEOUT or
-   * FORBIDDEN.
+   * Sends a request that creates or deletes a stream or consumer. Throws {@link JetStreamError}, UNAVAILABLE, TIMEOUT
+   * or FORBIDDEN.
    */
   call(verb: string, body?: object, withinMs = this.#timeoutMs): Promise<object> {
     return this.#elections.withLeaderCheck(META_GROUP, () => this.#request(verb, body, withinMs));

@@ -1,5 +1,5 @@
-// One end of a stream: bytes in named channels, in both directions, over two NATS subjects (see handshake.ts). NATS can lose
-// messages, so each direction has sequence numbers: a duplicate is dropped, and a gap ends the stream with
+// One end of a stream: bytes in named channels, in both directions, over two NATS subjects (see handshake.ts). NATS can
+// lose messages, so each direction has sequence numbers: a duplicate is dropped, and a gap ends the stream with
 // STREAM_BROKEN. Each channel has credit-based flow control, so a slow reader costs one window and blocks no other
 // stream. Both sides send keepalives, so a stream's resources are released soon after its peer dies.
 import { fromStatus, isStatus, TroupeError } from '../../schemas/errors.ts';

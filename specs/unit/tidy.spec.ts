@@ -54,6 +54,7 @@ const ADAPTERS = [
   'actors/node/drivers/files/real',
   'actors/node/drivers/volumes/real',
   'actors/node/drivers/storage/real',
+  'actors/node/drivers/storage/disk-space.ts',
   'actors/node/drivers/storage/csi/',
   'actors/node/drivers/probes/real',
   'actors/node/drivers/nats-proxy/real',

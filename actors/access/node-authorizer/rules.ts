@@ -50,46 +50,7 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
     throw forbidden(id, noRelationship(node));
   };
   return {
-    async authorizeRequest(node, request) {
-      // A machine that has no epoch yet may use the API, but may not send events to actors.
-      if (request.epoch !== undefined) checkEpoch(view, node, request.epoch);
-      switch (request.plural) {
-        case 'nodes':
-          return checkNode(node, request, async () => {
-            await view.reach(await bucket.lastRevision());
-            return view.get(keyOf(request))?.record.object;
-          });
-        case 'pods':
-          return checkPod(node, request, () => checkFresh(() => bound.isBound(node, keyOf(request))));
-        case 'secrets':
-          return checkReferenced(node, request, () =>
-            checkFresh(
-              () =>
-                bound.isReferenced(node, keyOf(request)) ||
-                isDriverSecret(view, bound.claimsOn(node), request),
-            ),
-          );
-        case 'configmaps':
-        case 'persistentvolumeclaims':
-          return checkReferenced(node, request, () =>
-            checkFresh(() => bound.isReferenced(node, keyOf(request))),
-          );
-        case 'persistentvolumes':
-          return checkReferenced(node, request, () =>
-            checkFresh(() => bound.isReferenced(node, claimKeyOf(view, request))),
-          );
-        case 'serviceaccounts':
-          return checkToken(node, request, view, checkFresh);
-        case 'services':
-        case 'endpointslices':
-          // These contain no secrets, and every node's Service proxy needs all of them.
-          return checkRead(node, request);
-        case 'events':
-          return checkEvent(node, request);
-        default:
-          throw verbForbidden(node, request.verb, request);
-      }
-    },
+    authorizeRequest: (node, request) => authorizeRequest({ view, bucket, bound, checkFresh }, node, request),
     authorizeEvent(node, id, event, epoch) {
       const isAllowed = NODE_EVENT_TYPES[id.plural]?.includes(event.type) ?? false;
       if (!isAllowed) throw forbidden(id, `node "${node}" is not allowed to send "${event.type}"`);
@@ -108,6 +69,55 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
         throw forbidden(id, noRelationship(node));
     },
   };
+}
+
+interface RuleScope {
+  readonly view: View;
+  readonly bucket: Bucket;
+  readonly bound: BoundPods;
+  readonly checkFresh: (isTrue: () => boolean) => Promise<boolean>;
+}
+
+async function authorizeRequest(
+  { view, bucket, bound, checkFresh }: RuleScope,
+  node: string,
+  request: Parameters<NodeRules['authorizeRequest']>[1],
+): Promise<void> {
+  // A machine that has no epoch yet may use the API, but may not send events to actors.
+  if (request.epoch !== undefined) checkEpoch(view, node, request.epoch);
+  switch (request.plural) {
+    case 'nodes':
+      return checkNode(node, request, async () => {
+        await view.reach(await bucket.lastRevision());
+        return view.get(keyOf(request))?.record.object;
+      });
+    case 'pods':
+      return checkPod(node, request, () => checkFresh(() => bound.isBound(node, keyOf(request))));
+    case 'secrets':
+      return checkReferenced(node, request, () =>
+        checkFresh(
+          () =>
+            bound.isReferenced(node, keyOf(request)) || isDriverSecret(view, bound.claimsOn(node), request),
+        ),
+      );
+    case 'configmaps':
+    case 'persistentvolumeclaims':
+      return checkReferenced(node, request, () => checkFresh(() => bound.isReferenced(node, keyOf(request))));
+    case 'persistentvolumes':
+      return checkReferenced(node, request, () =>
+        checkFresh(() => bound.isReferenced(node, claimKeyOf(view, request))),
+      );
+    case 'serviceaccounts':
+      return checkToken(node, request, view, checkFresh);
+    case 'services':
+    case 'endpointslices':
+      // These contain no secrets, and every node's Service proxy needs all of them.
+      return checkRead(node, request);
+    case 'events':
+      return checkEvent(node, request);
+    default:
+      throw verbForbidden(node, request.verb, request);
+  }
 }
 
 function checkRead(node: string, request: NodeApiRequest): void {

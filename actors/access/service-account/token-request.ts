@@ -76,7 +76,8 @@ async function boundObject(
   if (kind !== 'Pod') return { [kind.toLowerCase()]: nameAndUid(object) };
   const { spec } = object as Pod;
   if (serviceAccountNameOf(spec) !== account.name) {
-    const text = `cannot bind a token for serviceaccount "${account.name}" to a pod that runs as "${serviceAccountNameOf(spec)}"`;
+    const runsAs = serviceAccountNameOf(spec);
+    const text = `cannot bind a token for serviceaccount "${account.name}" to a pod that runs as "${runsAs}"`;
     throw new TroupeError('BAD_REQUEST', text);
   }
   const node = host.view.get(keyOf({ plural: 'nodes', namespace: '', name: spec?.nodeName ?? '' }));

@@ -3,6 +3,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
 import type { AdmissionHost } from '../admission/plugin.ts';
 import type { SharedRule } from '../dispatch/observation.ts';
 import type { MessageLog } from '../inspect/message-log.ts';
@@ -59,7 +60,9 @@ export interface ActivationHost extends AdmissionHost {
     record: ActorRecord,
     revision: number,
   ): Promise<void> | undefined;
-  /** Publishes an unprocessable message as a dead letter. */
-  deadLetter(id: ActorId, mail: ActorMessage, error: TroupeError): void;
-  quarantined(activation: ActiveActor, record: ActorRecord, mail: ActorMessage, error: Error): void;
+  /** Reports what supervision has given up on. */
+  readonly failures: {
+    deadLetter(id: ActorId, message: ActorMessage, error: TroupeError, kind: Kind): void;
+    quarantined(activation: ActiveActor, record: ActorRecord, message: ActorMessage, error: Error): void;
+  };
 }

@@ -28,7 +28,6 @@ import { isRefusal } from '../../../messaging/outcome.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { admitOnce } from '../admission/slow-results.ts';
-import { checkObjectSize } from '../api/sizes.ts';
 import type { VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import { Reconciler } from '../dispatch/reconciler.ts';
@@ -38,15 +37,8 @@ import { type ActorRecord, stateOf, withResourceVersion } from '../store/record.
 import { commitAttributes, messageSpan, withTrace } from '../telemetry/actor-spans.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
 import { CachedRecord } from './cached-record.ts';
-import {
-  DEADLINE,
-  type Decision,
-  decide,
-  decideVerb,
-  factEffect,
-  isVerb,
-  type LoadedRecord,
-} from './decide.ts';
+import { DEADLINE, type Decision, factEffect, isVerb, type LoadedRecord } from './decide.ts';
+import { decideOnCached } from './decide-on-cached.ts';
 import { Fences } from './fences.ts';
 import { type ActorMessage, Mailbox } from './mailbox.ts';
 import { withQuarantine } from './quarantine.ts';
@@ -220,19 +212,8 @@ export class Activation {
     }
   }
 
-  /** `outcome` is the result of admission, for a write verb. */
   private decide(message: ActorMessage, outcome?: VerbOutcome): Decision {
-    const { bus, clock } = this.host.world;
-    const { id, definition, kind, cache } = this;
-    const context = { id, definition, stepper: kind.stepper, nowMs: clock.now() };
-    const decision = outcome
-      ? decideVerb(outcome, message, cache.current, context)
-      : decide(message, cache.current, context);
-    if (decision.object && message.event.type !== 'object.delete') {
-      checkObjectSize(id, this.cache.current?.record.object, decision.object, bus.maxPayloadBytes);
-    }
-    const record = decision.record && cache.versioned(decision.record);
-    return record === decision.record ? decision : Object.assign({}, decision, { record });
+    return decideOnCached(this.id, this.kind, this.cache, this.host.world, message, outcome);
   }
 
   /** Reads the record and resumes the effects of an unsettled one, since its previous host may have crashed. */
@@ -346,7 +327,7 @@ export class Activation {
     if (this.cache.current) await this.quarantine(message, error);
     this.span?.fail(fault);
     this.kind.counts.deadLetters += 1;
-    this.host.deadLetter(this.id, message, fault);
+    this.host.failures.deadLetter(this.id, message, fault, this.definition.kind);
     message.answer({ ok: false, error: fault });
     return false;
   }
@@ -360,6 +341,6 @@ export class Activation {
     this.cache.set(record, written);
     this.host.committed(this, record, written);
     this.kind.counts.quarantines += 1;
-    this.host.quarantined(this, record, message, error);
+    this.host.failures.quarantined(this, record, message, error);
   }
 }

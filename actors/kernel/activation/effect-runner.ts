@@ -32,7 +32,7 @@ export interface EffectRunnerOptions {
   readonly subjects: Subjects;
   readonly view: View;
   readonly router: Router;
-  readonly asking: ActorRequester;
+  readonly requester: ActorRequester;
   readonly notes: EventRecorder;
   /** Aborted when the host stops. */
   readonly signal: AbortSignal;
@@ -130,7 +130,7 @@ export class EffectRunner {
       view: this.options.view,
       ask: (to, event, how) => {
         const identity = how?.id === undefined || requestsDryRun(how.options) ? undefined : 'effect';
-        return this.options.asking.askFromActor(id, to, event, { ...sender, ...how, identity });
+        return this.options.requester.askFromActor(id, to, event, { ...sender, ...how, identity });
       },
       askNode: (node, verb, body, how) => {
         this.options.inspector.log?.add('request', key, `node/${node}`, verb);

@@ -1,6 +1,6 @@
 // Shard leases in the leases bucket. A lease names a host and its incarnation, and is valid as long as that host sends
-// heartbeats (host-membership.ts). So leases need no renewal, and are written only when a shard changes owner. A lease can be
-// wrong for a moment: correctness depends only on the compare-and-set of records (see activation.ts).
+// heartbeats (host-membership.ts). So leases need no renewal, and are written only when a shard changes owner. A lease
+// can be wrong for a moment: correctness depends only on the compare-and-set of records (see activation.ts).
 
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';

@@ -35,7 +35,8 @@ export function unschedulableMessage(
   if (refused.size === 0) return 'no nodes available to schedule pods';
   const all = [...refused.values()];
   const { words = plan.nominated === undefined ? noPreemptionMessage(all) : undefined } = plan;
-  return `${unavailableMessage(all.map(({ reasons }) => reasons))}${words === undefined ? '' : ` preemption: ${words}`}`;
+  const preemption = words === undefined ? '' : ` preemption: ${words}`;
+  return unavailableMessage(all.map(({ reasons }) => reasons)) + preemption;
 }
 
 /** Explains why preemption would not help. */

@@ -41,7 +41,8 @@ export function handleAgentRequest(options: InboxOptions, message: Message): voi
     return;
   }
   if (ownEpoch !== undefined && targetEpoch < ownEpoch) {
-    const reason = `node "${options.node}" is now registered by another machine: its epoch is ${ownEpoch}, not ${targetEpoch}`;
+    const epochs = `its epoch is ${ownEpoch}, not ${targetEpoch}`;
+    const reason = `node "${options.node}" is now registered by another machine: ${epochs}`;
     respondError(message, new TroupeError('UNAVAILABLE', reason));
     return;
   }

@@ -306,14 +306,12 @@ export class PodVolumes {
       for (let attempt = 0; !this.isStopped && !signal().aborted; attempt += 1) {
         const volumes = mountedVolumes(this.pod).filter(isProjectedVolume);
         const outcomes = await Promise.allSettled(volumes.map((volume) => this.publish(volume)));
-        const reasons = outcomes.flatMap((outcome) =>
-          outcome.status === 'rejected' ? [outcome.reason] : [],
-        );
         for (const [index, outcome] of outcomes.entries()) {
           if (outcome.status === 'rejected') this.recordRefreshFailure(volumes[index]!, outcome.reason);
         }
         // A missing object needs no retry, because the watch reports when it reappears.
-        if (reasons.every((reason) => reason instanceof VolumeProblem)) return;
+        if (outcomes.every((one) => one.status === 'fulfilled' || one.reason instanceof VolumeProblem))
+          return;
         await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MAX_MS), signal());
       }
     });

@@ -10,10 +10,10 @@ export const ADDRESS_LIFETIME_SECONDS = 35;
 
 export interface HeldAddresses {
   /**
-   * Announces exactly these addresses for {@link ADDRESS_LIFETIME_SECONDS}. New ones are advertised to the neighbours, whose ARP
-   * caches may point to another machine. The addresses reach only Services, not the machine's own servers. Addresses
-   * that other programs added are neither removed nor filtered. After a `SETUP` error, the machine announces a subset
-   * of these addresses.
+   * Announces exactly these addresses for {@link ADDRESS_LIFETIME_SECONDS}. New ones are advertised to the neighbours,
+   * whose ARP caches may point to another machine. The addresses reach only Services, not the machine's own servers.
+   * Addresses that other programs added are neither removed nor filtered. After a `SETUP` error, the machine announces
+   * a subset of these addresses.
    */
   keep(addresses: readonly string[]): Promise<void>;
   /** Checks that the machine could announce addresses, as far as possible without adding one. Errors: `SETUP`. */

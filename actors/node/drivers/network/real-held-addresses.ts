@@ -53,7 +53,8 @@ export class RealHeldAddresses implements HeldAddresses {
     const isOnUplink = ({ device }: Address) => device === uplink.device;
     await this.remove(kept.filter((one) => !isOnUplink(one)));
     const added = held.filter((ip) => !kept.some((one) => one.ip === ip && isOnUplink(one)));
-    const flags = `metric ${this.metric} noprefixroute valid_lft ${ADDRESS_LIFETIME_SECONDS} preferred_lft ${ADDRESS_LIFETIME_SECONDS}`;
+    const lifetimes = `valid_lft ${ADDRESS_LIFETIME_SECONDS} preferred_lft ${ADDRESS_LIFETIME_SECONDS}`;
+    const flags = `metric ${this.metric} noprefixroute ${lifetimes}`;
     await this.batch(held.map((ip) => `address replace ${ip}/32 dev ${uplink.device} ${flags}`));
     for (const ip of added) await this.announce(ip, uplink);
   }

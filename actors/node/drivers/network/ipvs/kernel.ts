@@ -70,7 +70,9 @@ export class IpvsKernel {
     return (await this.run('cat', [BRIDGE_NETFILTER_SYSCTL])).stdout.trim() === '1';
   }
 
-  /** Applies the required kernel settings. `hasExternalIPs` means that neighbours may send ARP requests for Service IPs. */
+  /**
+   * Applies the required kernel settings. `hasExternalIPs` means that neighbours may send ARP requests for Service IPs.
+   */
   async configure(hasExternalIPs: boolean): Promise<void> {
     await this.applySettings(settingsFor(hasExternalIPs));
   }

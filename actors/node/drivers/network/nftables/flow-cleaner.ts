@@ -19,8 +19,8 @@ export class UdpFlowCleaner {
   }
 
   /**
-   * Records the UDP frontends that a previous agent installed, in the format of {@link UdpFrontends}. Ignored once frontends
-   * are known.
+   * Records the UDP frontends that a previous agent installed, in the format of {@link UdpFrontends}. Ignored once
+   * frontends are known.
    */
   adoptFrontends(frontends: Iterable<string>): void {
     this.frontends ??= new Map([...frontends].map((frontend) => [frontend, undefined]));

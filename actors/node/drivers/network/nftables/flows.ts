@@ -81,8 +81,8 @@ export function staleFlows(
 }
 
 /**
- * Returns the valid targets for a destination. `isInCluster` marks an in-cluster client, which may reach any endpoint even
- * through an external address.
+ * Returns the valid targets for a destination. `isInCluster` marks an in-cluster client, which may reach any endpoint
+ * even through an external address.
  */
 function targetsAt(route: PortRoute, address: string, isInCluster: boolean): readonly Target[] {
   const { clusterIP, port, isInsideLocal, isOutsideLocal, targets, local } = route;

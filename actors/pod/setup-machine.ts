@@ -1,0 +1,182 @@
+// Actions, guards and delays of the Pod machine. The statechart is in machine.ts.
+
+import { assign, enqueueActions, setup } from 'xstate';
+import { backOff } from '../../schemas/back-off.ts';
+import { sameJson } from '../../schemas/same-json.ts';
+import { withDeletionTimestamp } from '../kernel/api/verbs.ts';
+import { effect, eventOf, kernelEffect, kernelEffects, ownEffect } from '../kernel/registry/machine-types.ts';
+import {
+  contextAfterBinding,
+  contextAfterRefusal,
+  contextAfterUnschedulable,
+  contextAfterYield,
+  schedulingRetryMs,
+} from './binding.ts';
+import type { PodContext } from './context.ts';
+import {
+  announceStatusChange,
+  boundNodeName,
+  contextAfterNodeChange,
+  contextAfterReport,
+  contextAfterStatusUpdate,
+  evictionDeadline,
+  evictionDetails,
+  isDeletionRequested,
+  missedStop,
+  runRequestId,
+} from './context-updates.ts';
+import { armUpdate, setEvictionTimer, setOrphanTimer } from './deadlines.ts';
+import { BY_GARBAGE_COLLECTION, disruptionTargetCondition, PREEMPTED } from './disruption.ts';
+import type { PodEvent } from './events.ts';
+import { preemptedEvent, taintEvictionEvent } from './eviction-events.ts';
+import { schedulingHoldReason } from './scheduling-hold.ts';
+import { isEnded, type ReportedStatus } from './status.ts';
+
+const exponentialDelay = (firstMs: number, maxMs: number) => (arg: { context: PodContext }) =>
+  backOff(arg.context.attempts, firstMs, maxMs);
+
+export const podSetup = setup({
+  types: { context: {} as PodContext, events: {} as PodEvent, tags: {} as 'settled' },
+  actions: {
+    place: effect(),
+    run: effect<{ node: string; order: string; isPinned: boolean; attempts: number }>(),
+    preempt: effect<Pick<PodContext, 'attempts'>>(),
+    stop: effect<{ node: string }>(),
+    update: effect<{ node: string }>(),
+    ...kernelEffects,
+    syncSpec: enqueueActions(({ context, enqueue }) => {
+      enqueue(ownEffect({ type: 'update', params: { node: boundNodeName(context.object) } }));
+      armUpdate(enqueue);
+    }),
+    storeNodeState: enqueueActions(({ context, event, enqueue }) => {
+      const after = {
+        ...context,
+        ...contextAfterNodeChange(context, eventOf(event, 'node.state'), event.at),
+      };
+      announceStatusChange(context, after, enqueue);
+      enqueue.assign({ node: after.node, ready: after.ready });
+      setOrphanTimer(context, after, enqueue);
+      const [was, is] = [evictionDeadline(context), evictionDeadline(after)];
+      if (was === is || isDeletionRequested(context)) return;
+      setEvictionTimer(is, event.at, enqueue);
+      if (is === undefined)
+        enqueue(kernelEffect(taintEvictionEvent(context.object, 'Cancelling deletion of')));
+    }),
+    /** Recomputes the eviction deadline, since the tolerations may have changed. */
+    resetEvictionTimer: enqueueActions(({ context, event, enqueue }) => {
+      if (!context.node || isDeletionRequested(context)) return;
+      const { node } = contextAfterNodeChange(context, context.node, event.at);
+      enqueue.assign({ node });
+      setEvictionTimer(evictionDeadline({ ...context, node }), event.at, enqueue);
+    }),
+    /** Clears the previous node's state and eviction timers when the binding changes. */
+    forgetNode: enqueueActions(({ context, event, enqueue }) => {
+      if (!context.node) return;
+      enqueue.assign({ node: undefined });
+      setEvictionTimer(undefined, event.at, enqueue);
+      setOrphanTimer(context, { ...context, node: undefined }, enqueue);
+    }),
+    evict: enqueueActions(({ context, event, enqueue }) => {
+      const { graceSeconds, by, ...why } = evictionDetails(event);
+      const object = withDeletionTimestamp(context.object, graceSeconds, event.at);
+      enqueue.assign({ object, disruption: disruptionTargetCondition(why, event.at) });
+      if (event.type === 'eviction.due')
+        enqueue(kernelEffect(taintEvictionEvent(object, 'Marking for deletion')));
+      if (why.reason === PREEMPTED) enqueue(kernelEffect(preemptedEvent(object, by)));
+      enqueue(kernelEffect({ type: 'announce', params: { fact: 'evicted', reason: why.reason } }));
+      enqueue(kernelEffect({ type: 'announce', params: { fact: 'deleting' } }));
+    }),
+    orphan: assign({ disruption: ({ event }) => disruptionTargetCondition(BY_GARBAGE_COLLECTION, event.at) }),
+    bind: assign(({ context, event }) => contextAfterBinding(context, eventOf(event, 'pod.granted'))),
+    unbind: assign(({ context, event }) => contextAfterRefusal(context, eventOf(event, 'pod.refused'))),
+    leave: assign(({ context }) => contextAfterYield(context)),
+    storeSchedulingFailure: assign(({ context, event }) =>
+      contextAfterUnschedulable(context, eventOf(event, 'pod.unplaced')),
+    ),
+    /** A report that only confirms the pod's removal carries no status. */
+    storeReport: assign(({ context, event }) => {
+      const { counter, status } = eventOf(event, 'node.reported');
+      const known = 'phase' in status ? contextAfterReport(context, eventOf(event, 'node.reported')) : {};
+      return { ...known, counter, attempts: 0, nominated: undefined };
+    }),
+    storeConditions: assign(({ context, event }) => contextAfterStatusUpdate(context, event.at)),
+    announceConditions: enqueueActions(({ context, event, enqueue }) => {
+      const after = { ...context, ...contextAfterStatusUpdate(context, event.at) };
+      announceStatusChange(context, after, enqueue);
+    }),
+    storeCounter: assign({ counter: ({ event }) => eventOf(event, 'node.reported').counter }),
+    announceBinding: enqueueActions(({ context, enqueue }) => {
+      enqueue(
+        kernelEffect({
+          type: 'announce',
+          params: { fact: 'scheduled', node: boundNodeName(context.object) },
+        }),
+      );
+    }),
+    announceYielding: enqueueActions(({ context, event, enqueue }) => {
+      const { message } = eventOf(event, 'pod.gaveWay');
+      const params = { fact: 'unscheduled', node: boundNodeName(context.object), message };
+      enqueue(kernelEffect({ type: 'announce', params }));
+    }),
+    announceReport: enqueueActions(({ context, event, enqueue }) => {
+      announceStatusChange(
+        context,
+        { ...context, ...contextAfterReport(context, eventOf(event, 'node.reported')) },
+        enqueue,
+      );
+    }),
+    countAttempt: assign({ attempts: ({ context }) => context.attempts + 1 }),
+    restart: assign({ attempts: 0 }),
+  },
+  guards: {
+    /** The report comes from the pod's node, has the pod's UID, and is newer than the stored one. */
+    isNewerReport: ({ context, event }) => {
+      const { uid, node, counter } = eventOf(event, 'node.reported');
+      const { object } = context;
+      return uid === object.metadata.uid && node === boundNodeName(object) && counter > context.counter;
+    },
+    /** The event concerns the pod's node and differs from the stored node state. */
+    hasNodeChanged: ({ context, event }) => {
+      const nodeState = eventOf(event, 'node.state');
+      const next = contextAfterNodeChange(context, nodeState, event.at).node;
+      return nodeState.node === boundNodeName(context.object) && !sameJson(next, context.node);
+    },
+    isTerminating: ({ context }) => isDeletionRequested(context),
+    /** The eviction targets this pod's UID, and the pod is not already terminating. */
+    canEvict: ({ context, event }) =>
+      !isDeletionRequested(context) &&
+      (event.type !== 'pod.evict' || event.uid === context.object.metadata.uid),
+    hasNoGrace: ({ context, event }) => {
+      const { metadata } = withDeletionTimestamp(
+        context.object,
+        evictionDetails(event).graceSeconds,
+        event.at,
+      );
+      return metadata.deletionGracePeriodSeconds === 0;
+    },
+    isReleased: ({ context }) => schedulingHoldReason(context.object) === undefined,
+    /** A Binding named another node during the offer. */
+    isBoundElsewhere: ({ context, event }) =>
+      ![eventOf(event, 'pod.granted').node, ''].includes(boundNodeName(context.object)),
+    isNodeBehind: ({ context: { object, reported }, event }) => {
+      const status = event.type === 'node.reported' ? (event.status as ReportedStatus) : reported;
+      return Number(status?.observedGeneration) < (object.metadata.generation ?? 1);
+    },
+    isOrphan: ({ context }) => context.node?.exists === false,
+    /** The pod has no finalizers, or the node that could report its final status was deleted. */
+    canRemove: ({ context: { object, node } }) =>
+      (object.metadata.finalizers ?? []).length === 0 || node?.exists === false,
+    isForced: ({ context }) => context.object.metadata.deletionGracePeriodSeconds === 0,
+    /** A late refusal must not unbind a pod that has sent a newer run request and may already be running. */
+    isLatestRunRequest: ({ context, event }) =>
+      eventOf(event, 'pod.refused', 'pod.gaveWay').order === runRequestId(context),
+    isGone: ({ event }) => eventOf(event, 'node.reported').gone,
+    missedStop: ({ context, event }) => missedStop(context.object, eventOf(event, 'node.reported')),
+    isEnded: ({ event }) => isEnded(eventOf(event, 'node.reported').status as ReportedStatus),
+  },
+  delays: {
+    replace: ({ context }) => schedulingRetryMs(context),
+    reorder: exponentialDelay(1_000, 15_000),
+    restop: exponentialDelay(1_000, 15_000),
+  },
+});
