@@ -6,7 +6,7 @@ interface Timers<Type> {
   raise(event: { type: Type; at: number }, options: { id: string; delay: number }): void;
 }
 
-/** Replaces the timer of the event `type`. Times are epoch milliseconds; without `due` it is only cancelled. */
+/** Replaces the timer of the event `type`. Times are epoch milliseconds; without `dueAt` it is only cancelled. */
 export function setDeadline<const Type extends string>(
   enqueue: Timers<NoInfer<Type>>,
   type: Type,

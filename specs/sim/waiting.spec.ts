@@ -119,13 +119,13 @@ async function foundWithin(seeds: number, isFound: (outcome: Outcome) => boolean
 }
 
 test('planted bug: detects a change that requeues no waiting pod', async () => {
-  const waker = SchedulingQueue.prototype as unknown as { gather: () => void };
-  const { gather } = waker;
-  waker.gather = () => {};
+  const queue = SchedulingQueue.prototype as unknown as { schedulePass: () => void };
+  const { schedulePass } = queue;
+  queue.schedulePass = () => {};
   try {
     expect(await foundWithin(SEEDS, ({ unused }) => unused > 0)).toBe(true);
   } finally {
-    waker.gather = gather;
+    queue.schedulePass = schedulePass;
   }
 }, 120_000);
 
@@ -133,7 +133,7 @@ test('planted bug: detects requeueing in name order instead of priority order', 
   const pods = QueuedPods.prototype;
   const { queue } = pods;
   pods.queue = function byName(this: QueuedPods) {
-    return queue.call(this).sort((deletion, right) => (deletion.key < right.key ? -1 : 1));
+    return queue.call(this).sort((left, right) => (left.key < right.key ? -1 : 1));
   };
   try {
     expect(await foundWithin(SEEDS, ({ unfair }) => unfair > 0)).toBe(true);

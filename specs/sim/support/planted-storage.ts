@@ -68,7 +68,7 @@ export const PLANTED_STORAGE_BUGS: readonly PlantedBug[] = [
     noticed: ['what is to be kept is never removed'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...STORAGE_SWARM },
-    plant: () => stubGuards({ isToRemove: true, isToKeep: false }),
+    plant: () => stubGuards({ shouldDelete: true, shouldRetain: false }),
   },
   {
     name: 'a claim asks two nodes for its volume and takes what the second makes',

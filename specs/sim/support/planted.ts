@@ -278,7 +278,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, shapes: ['configured'], configures: 0.4 },
     plant: () => {
-      const plants = ['onFact', 'look'].map((method) =>
+      const plants = ['onFact', 'refresh'].map((method) =>
         replaceMethod(ClusterReferences, method, () => async () => {}),
       );
       return { remove: () => plants.forEach(({ remove }) => void remove()) };

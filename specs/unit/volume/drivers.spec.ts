@@ -175,7 +175,7 @@ describe('a driver with node-local volumes', () => {
     const serving = selected.storage.handle;
     failWith(selected, 'UNSERVED');
     await world.advanceSeconds(60);
-    Object.assign(selected.storage, { mute: 0, answer: serving });
+    Object.assign(selected.storage, { lostReplies: 0, handle: serving });
     await world.advanceSeconds(120);
     expect(provisionedTwice()).toEqual([]);
   });
